@@ -16,11 +16,11 @@ func (h *Host) answer(q question) answer {
 	a := answer{Cluster: h.ClusterID(), Wall: h.cfg.Clock().UnixNano()}
 	r, ok := h.running()
 	if !ok {
-		a.Err = "it is only starting"
+		a.Err = "it is still starting"
 		return a
 	}
 	if h.cfg.Removed(q.From) && q.Kind != askIsRemoved && q.Kind != askReplaces { // so that the caller can detect its removal
-		a.Err = fmt.Sprintf("the node %s was removed from the mesh", q.From)
+		a.Err = fmt.Sprintf("node %s was removed from the mesh", q.From)
 		return a
 	}
 	if err := h.refuseForeign(q); err != "" {
@@ -49,7 +49,7 @@ func (h *Host) answer(q question) answer {
 		h.promise(q, &a)
 	case askWithout:
 		a.Peers = h.cfg.Dir.current().Peers
-		a.Yes, a.Err = h.canDoWithout(q.Without)
+		a.Yes, a.Err = h.proveQuorumWithout(q.Without)
 	case askGivenUp:
 		l := h.cfg.Dir.current()
 		a.Yes = slices.Contains(l.GivenUp, q.Cluster)
@@ -59,14 +59,14 @@ func (h *Host) answer(q question) answer {
 	return a
 }
 
-// canDoWithout proves, on the leader, that the cluster holds every committed entry without the
-// damaged node old, which requests the proof (DESIGN.md 11). The proof is an entry committed after
-// the request: a majority of the voters has stored it and all earlier entries, and the damaged node
-// cannot be among them because it is not running Raft. If another process is running as that node,
-// its data directory is a copy and the proof is invalid.
-func (h *Host) canDoWithout(old string) (yes bool, why string) {
+// proveQuorumWithout proves, on the leader, that the cluster holds every committed entry without
+// the damaged node old, which requests the proof (DESIGN.md 11). The proof is an entry committed
+// after the request: a majority of the voters has stored it and all earlier entries, and the
+// damaged node cannot be among them because it is not running Raft. If another process is running
+// as that node, its data directory is a copy and the proof is invalid.
+func (h *Host) proveQuorumWithout(old string) (yes bool, reason string) {
 	if h.cfg.Removed(old) {
-		return false, "the cluster has removed the node " + old
+		return false, "the cluster has removed node " + old
 	}
 	if _, leads := h.leadingTerm(); !leads {
 		return false, ""
@@ -74,10 +74,10 @@ func (h *Host) canDoWithout(old string) (yes bool, why string) {
 	ctx, cancel := context.WithTimeout(h.ctx, h.cfg.scaled(2*time.Second))
 	defer cancel()
 	if err := h.Barrier(ctx); err != nil {
-		return false, "it commits nothing without the node " + old
+		return false, "it cannot commit without node " + old
 	}
 	if _, err := h.askOnce(old, question{Kind: askStatus, Cluster: h.ClusterID()}); err == nil {
-		return false, fmt.Sprintf("another process runs as the node %s: one of them uses a copied data directory", old)
+		return false, fmt.Sprintf("another process is running as node %s: one of them is using a copied data directory", old)
 	}
 	return true, ""
 }
@@ -92,7 +92,7 @@ func (h *Host) refuseForeign(q question) string {
 		return ""
 	}
 	h.inquire(func() { h.verifyForeign(mine, q) })
-	return fmt.Sprintf("it belongs to the cluster %s, not to %s", mine, q.Cluster)
+	return fmt.Sprintf("it belongs to cluster %s, not %s", mine, q.Cluster)
 }
 
 // verifyForeign halts this node if the caller is reachable at its known address and confirms that
@@ -100,10 +100,10 @@ func (h *Host) refuseForeign(q question) string {
 func (h *Host) verifyForeign(mine string, q question) {
 	a, err := h.askOnce(q.From, question{Kind: askStatus, Cluster: mine})
 	if err != nil || a.Cluster != q.Cluster {
-		h.cfg.Logger.Warn("refused a question in the name of a node of another cluster, which does not confirm it", "node", q.From, "cluster", q.Cluster, "error", err)
+		h.cfg.Logger.Warn("refused a request claiming to be from a node of another cluster; that node did not confirm it", "node", q.From, "cluster", q.Cluster, "error", err)
 		return
 	}
-	h.halt(fmt.Errorf("this node belongs to the cluster %s, but the node %s of the cluster %s calls it by its id; check --join and the data directory %s", mine, q.From, q.Cluster, h.cfg.Dir.Path()))
+	h.halt(fmt.Errorf("this node belongs to cluster %s, but node %s of cluster %s is addressing it by its ID; check --join and the data directory %s", mine, q.From, q.Cluster, h.cfg.Dir.Path()))
 }
 
 // inquire runs ask in the background to verify an incoming question with other nodes. One inquiry
@@ -126,11 +126,11 @@ func (h *Host) adopt(q question, a *answer) {
 	l := h.cfg.Dir.current()
 	switch {
 	case q.Cluster == "":
-		a.Err = "it was asked to join a cluster without a name"
+		a.Err = "it was asked to join a cluster without an ID"
 	case l.ClusterID != "" && l.ClusterID != q.Cluster:
-		a.Err = fmt.Sprintf("it belongs to the cluster %s, not to %s", l.ClusterID, q.Cluster)
+		a.Err = fmt.Sprintf("it belongs to cluster %s, not %s", l.ClusterID, q.Cluster)
 	case l.Promise.ClusterID != "" && l.Promise.ClusterID != q.Cluster && l.Promise.Owner != h.id:
-		a.Err = fmt.Sprintf("it promised to help create the cluster %s, not %s; start it with an empty data directory if that one never came to be", l.Promise.ClusterID, q.Cluster)
+		a.Err = fmt.Sprintf("it promised to help create cluster %s, not %s; if that cluster was never created, start it with an empty data directory", l.Promise.ClusterID, q.Cluster)
 	}
 	if a.Err != "" {
 		return
@@ -152,7 +152,7 @@ func (h *Host) adopt(q question, a *answer) {
 // cluster has removed this node.
 func (h *Host) handleRemoved(q question, a *answer) {
 	if q.Cluster == "" || q.Cluster != h.ClusterID() {
-		a.Err = "only its own cluster can say that"
+		a.Err = "only its own cluster can report its removal"
 		return
 	}
 	a.Yes = true
@@ -171,11 +171,11 @@ func (h *Host) confirmRemoval() {
 		}
 	}
 	if !h.cfg.Removed(h.id) && confirmed < len(others)/2+1 {
-		h.cfg.Logger.Warn("another node says that this one was removed, but too few voters confirm it", "confirmed", confirmed, "of", len(others))
+		h.cfg.Logger.Warn("another node reports that this node was removed, but too few voters confirm it", "confirmed", confirmed, "of", len(others))
 		return
 	}
 	if err := h.Leave(); err != nil {
-		h.cfg.Logger.Error("this node was removed but cannot write that down", "error", err)
+		h.cfg.Logger.Error("this node was removed but failed to persist the removal", "error", err)
 	}
 }
 

@@ -11,7 +11,7 @@ import (
 )
 
 // A removed node loses its connections and may only ask whether it was removed.
-func TestRemovedNodeLearnsIt(t *testing.T) {
+func TestRemovedNodeLearnsOfRemoval(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1)
@@ -30,20 +30,20 @@ func TestRemovedNodeLearnsIt(t *testing.T) {
 		c.removed["x"] = true
 		c.mu.Unlock()
 		if _, err := conn.Read(make([]byte, 1)); err == nil {
-			t.Error("the connection of a removed node goes on")
+			t.Error("the connection of a removed node is still open")
 		}
 		if _, err := ask(t.Context(), asker, n.name, question{Kind: askStatus}); err == nil || !strings.Contains(err.Error(), "was removed") {
-			t.Errorf("a removed node is answered: %v", err)
+			t.Errorf("status request from a removed node was not refused: %v", err)
 		}
 		if a, err := ask(t.Context(), asker, n.name, question{Kind: askIsRemoved}); err != nil || !a.Yes {
-			t.Errorf("a removed node does not learn it: %+v, %v", a, err)
+			t.Errorf("removed node did not learn of its removal: %+v, %v", a, err)
 		}
 	})
 }
 
 // A single message can neither stop the only node nor corrupt its term, even if the sender has the
 // secret.
-func TestForgedMessagesToALoneNode(t *testing.T) {
+func TestForgedMessagesToSingleNode(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1)
@@ -59,7 +59,7 @@ func TestForgedMessagesToALoneNode(t *testing.T) {
 		header := raft.RPCHeader{ProtocolVersion: 3, ID: []byte("x"), Addr: []byte("x")}
 		forged := &raft.AppendEntriesRequest{RPCHeader: header, Term: 99, LeaderCommitIndex: 99}
 		if err := trans.AppendEntries(raft.ServerID(n.name), raft.ServerAddress(n.name), forged, &raft.AppendEntriesResponse{}); err == nil {
-			t.Error("entries of an unknown node are taken")
+			t.Error("entries from an unknown node were accepted")
 		}
 		time.Sleep(5 * time.Second)
 		if f := n.fatals(); len(f) > 0 {

@@ -35,7 +35,7 @@ func (h *Host) promise(q question, a *answer) {
 	case h.HasState() || h.SeesState():
 		a.Status = &status{HasState: true, Boot: h.cfg.Dir.Identity().Boot}
 	case q.Expect != h.cfg.BootstrapExpect || q.Expect < 2:
-		a.Err = "it was started with another --bootstrap-expect"
+		a.Err = "it was started with a different --bootstrap-expect"
 	case l.Promise == wanted:
 		a.Yes = true
 	case l.Promise == promise{}, l.Promise.Owner == h.id && !l.Creating && q.From < h.id:
@@ -53,11 +53,11 @@ func (h *Host) promise(q question, a *answer) {
 	}
 }
 
-// createTogether runs the bootstrap protocol until a cluster exists.
-func (h *Host) createTogether() {
+// runBootstrap runs the bootstrap protocol until a cluster exists.
+func (h *Host) runBootstrap() {
 	ticker := time.NewTicker(h.cfg.scaled(tick))
 	defer ticker.Stop()
-	var before []string
+	var previous []string
 	for {
 		select {
 		case <-ticker.C:
@@ -74,11 +74,11 @@ func (h *Host) createTogether() {
 		if h.SeesState() {
 			return
 		}
-		now := h.waiting()
-		if len(now) >= h.cfg.BootstrapExpect && now[0] == h.id && slices.Equal(now, before) {
-			h.tryCreate(now[1:])
+		current := h.waiting()
+		if len(current) >= h.cfg.BootstrapExpect && current[0] == h.id && slices.Equal(current, previous) {
+			h.tryCreate(current[1:])
 		}
-		before = now
+		previous = current
 	}
 }
 
@@ -112,7 +112,7 @@ func (h *Host) releasePromise(p promise) {
 		return
 	}
 	if err := h.cfg.Dir.update(func(l *lineage) { l.Promise = promise{} }); err != nil {
-		h.cfg.Logger.Warn("a promise could not be taken back", "error", err)
+		h.cfg.Logger.Warn("failed to withdraw a bootstrap promise", "error", err)
 	}
 }
 
@@ -122,7 +122,7 @@ func (h *Host) tryCreate(others []string) {
 	cluster, err := h.recordIntent()
 	h.creating.Unlock()
 	if err != nil {
-		h.cfg.Logger.Warn("no cluster can be created", "error", err)
+		h.cfg.Logger.Warn("cannot create a cluster", "error", err)
 		return
 	}
 	promised := 1
@@ -130,13 +130,13 @@ func (h *Host) tryCreate(others []string) {
 		a, err := h.askOnce(id, question{Kind: askPromise, Cluster: cluster, Expect: h.cfg.BootstrapExpect})
 		switch {
 		case err != nil:
-			h.cfg.Logger.Info("no promise to create a cluster", "node", id, "reason", err)
+			h.cfg.Logger.Info("node did not promise to help create the cluster", "node", id, "reason", err)
 		case a.Status != nil && a.Status.HasState:
 			return
 		case a.Yes:
 			promised++
 		case a.Promise.Owner != "":
-			h.cfg.Logger.Info("no promise to create a cluster", "node", id, "promised_to", a.Promise.Owner)
+			h.cfg.Logger.Info("node did not promise to help create the cluster", "node", id, "promised_to", a.Promise.Owner)
 		}
 	}
 	if promised < h.cfg.BootstrapExpect {
@@ -148,6 +148,6 @@ func (h *Host) tryCreate(others []string) {
 		return // abandoned in the meantime
 	}
 	if err := h.create(cluster); err != nil {
-		h.cfg.Logger.Error("the cluster was not created", "error", err)
+		h.cfg.Logger.Error("failed to create the cluster", "error", err)
 	}
 }

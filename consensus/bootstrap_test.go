@@ -23,7 +23,7 @@ func (c *testCluster) clusters() map[string]int {
 
 // Nodes that start at different times, discover each other late and crash in between never create
 // two clusters. Once the faults stop, they form one.
-func TestExpectNeverMakesTwoClusters(t *testing.T) {
+func TestBootstrapExpectNeverCreatesTwoClusters(t *testing.T) {
 	t.Parallel()
 	for seed := range seeds(20) {
 		synctest.Test(t, func(t *testing.T) { expectScenario(t, seed) })
@@ -83,7 +83,7 @@ func expectScenario(t *testing.T, seed int64) {
 	}
 }
 
-func TestExpectGivesWayToAClusterThatExists(t *testing.T) {
+func TestBootstrapExpectJoinsExistingCluster(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1)
@@ -97,7 +97,7 @@ func TestExpectGivesWayToAClusterThatExists(t *testing.T) {
 	})
 }
 
-func TestExpectNeedsTheSameNumber(t *testing.T) {
+func TestBootstrapExpectMustMatch(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 0)
@@ -156,17 +156,17 @@ func TestForeignClusterStopsTheNode(t *testing.T) {
 		c := newCluster(t, 3)
 		other := newCluster(t, 0)
 		other.net = c.net
-		stranger := other.add("x0")
-		stranger.start()
-		if err := stranger.host.Bootstrap(); err != nil {
+		foreign := other.add("x0")
+		foreign.start()
+		if err := foreign.host.Bootstrap(); err != nil {
 			t.Fatal(err)
 		}
 		other.write("a")
 		asker := c.asker("x0")
 		defer asker.Stop()
-		cluster := stranger.host.ClusterID()
+		cluster := foreign.host.ClusterID()
 
-		if _, err := ask(t.Context(), asker, "n1", question{Kind: askAdopt, Cluster: cluster}); err == nil || !strings.Contains(err.Error(), "it belongs to the cluster") {
+		if _, err := ask(t.Context(), asker, "n1", question{Kind: askAdopt, Cluster: cluster}); err == nil || !strings.Contains(err.Error(), "it belongs to cluster") {
 			t.Fatalf("adoption by another cluster: %v", err)
 		}
 		if f := c.nodes[1].fatals(); len(f) > 0 {
@@ -174,19 +174,19 @@ func TestForeignClusterStopsTheNode(t *testing.T) {
 		}
 		ask := func() {
 			if _, err := ask(t.Context(), asker, "n1", question{Kind: askTerm, Cluster: cluster, Term: 1}); err == nil {
-				t.Fatal("a question of another cluster was answered")
+				t.Fatal("a request from another cluster was answered")
 			}
 		}
 		ask()
 		time.Sleep(2 * time.Second)
 		if f := c.nodes[1].fatals(); len(f) > 0 {
-			t.Fatalf("the node stopped for a caller that it cannot reach: %v", f)
+			t.Fatalf("the node stopped because of a caller that it cannot reach: %v", f)
 		}
 		c.mu.Lock()
-		c.foreign = stranger
+		c.foreign = foreign
 		c.mu.Unlock()
 		ask()
-		eventually(t, "the sentence", time.Second, func() bool { return len(c.nodes[1].fatals()) == 1 })
+		eventually(t, "the fatal error", time.Second, func() bool { return len(c.nodes[1].fatals()) == 1 })
 		if got := c.nodes[1].fatals()[0].Error(); !strings.Contains(got, cluster) || !strings.Contains(got, "--join") {
 			t.Fatal(got)
 		}
@@ -194,7 +194,7 @@ func TestForeignClusterStopsTheNode(t *testing.T) {
 }
 
 // A node that has taken over another node's address is not mistaken for that node.
-func TestSwappedAddressesHarmNothing(t *testing.T) {
+func TestSwappedAddressesAreHarmless(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3)
@@ -222,30 +222,30 @@ func TestSwappedAddressesHarmNothing(t *testing.T) {
 		time.Sleep(20 * time.Second)
 		for _, n := range []*testNode{l, others[0]} {
 			if n.host.isKnownPeer("x") {
-				t.Fatal("a call of an unknown node is taken")
+				t.Fatal("an unknown node is accepted as a peer")
 			}
 		}
 		swap()
 		c.write("b")
-		eventually(t, "all nodes are level", time.Minute, func() bool { return c.allApplied(2) })
+		eventually(t, "all nodes have caught up", time.Minute, func() bool { return c.allApplied(2) })
 	})
 }
 
 // Two candidates that cannot see each other collect one promise each, and neither creates a
 // cluster. Once they see each other, the lower one does, with the help of the nodes that had
 // promised to the higher one.
-func TestRivalCandidatesBecomeOneCluster(t *testing.T) {
+func TestCompetingCandidatesFormOneCluster(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 0, withConfig(func(cfg *Config) { cfg.BootstrapExpect = 3 }))
-		apart := func(yes bool) {
+		partition := func(yes bool) {
 			c.mu.Lock()
 			c.hidden[[2]string{"n0", "n1"}], c.hidden[[2]string{"n1", "n0"}] = yes, yes
 			c.mu.Unlock()
 			c.net.CutBoth("n0", "n3", yes)
 			c.net.CutBoth("n1", "n2", yes)
 		}
-		apart(true)
+		partition(true)
 		for i := range 4 {
 			c.add(fmt.Sprint("n", i)).start()
 		}
@@ -254,9 +254,9 @@ func TestRivalCandidatesBecomeOneCluster(t *testing.T) {
 			t.Fatalf("clusters %v", got)
 		}
 		if a, b := c.nodes[2].dir.current().Promise.Owner, c.nodes[3].dir.current().Promise.Owner; a != "n0" || b != "n1" {
-			t.Fatalf("the promises went to %q and %q: the test shows nothing", a, b)
+			t.Fatalf("the promises went to %q and %q: the test proves nothing", a, b)
 		}
-		apart(false)
+		partition(false)
 		eventually(t, "one cluster of four", time.Minute, func() bool {
 			got := c.clusters()
 			return len(got) == 1 && got[c.nodes[0].host.ClusterID()] == 4
@@ -265,7 +265,7 @@ func TestRivalCandidatesBecomeOneCluster(t *testing.T) {
 }
 
 // A candidate that abandoned its cluster while the last promise was in flight does not create it.
-func TestGivenUpClusterIsNotCreated(t *testing.T) {
+func TestAbandonedClusterIsNotCreated(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 0, withConfig(func(cfg *Config) { cfg.BootstrapExpect = 3 }))
@@ -294,7 +294,7 @@ func TestGivenUpClusterIsNotCreated(t *testing.T) {
 		c.net.Cut("n3", "n1", false)
 		<-done
 		if owner := c.nodes[2].dir.current().Promise.Owner; owner != "n1" {
-			t.Fatalf("the last promise went to %q: the test shows nothing", owner)
+			t.Fatalf("the last promise went to %q: the test proves nothing", owner)
 		}
 		if got := c.clusters(); len(got) != 0 {
 			t.Fatalf("clusters %v", got)
@@ -312,7 +312,7 @@ func TestAllPromisesAreNeeded(t *testing.T) {
 		}
 		time.Sleep(30 * time.Second)
 		if got := c.clusters(); len(got) != 0 {
-			t.Fatalf("clusters %v with two promises of three", got)
+			t.Fatalf("clusters %v with two of three promises", got)
 		}
 		c.net.CutBoth("n0", "n2", false)
 		eventually(t, "the cluster", time.Minute, func() bool { return c.voterCount() == 3 })

@@ -28,7 +28,7 @@ func (h *Host) VotersTime(ctx context.Context) (Clocks, error) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	defer cancel()
-	began := time.Now() // readings are adjusted to this instant using the monotonic clock
+	start := time.Now() // readings are adjusted to this instant using the monotonic clock
 	answers := make(chan time.Time, len(voters))
 	for _, id := range voters {
 		wg.Go(func() {
@@ -40,7 +40,7 @@ func (h *Host) VotersTime(ctx context.Context) (Clocks, error) {
 					return
 				}
 			}
-			answers <- wall.Add(-time.Since(began))
+			answers <- wall.Add(-time.Since(start))
 		})
 	}
 	var clocks []time.Time
@@ -53,7 +53,7 @@ func (h *Host) VotersTime(ctx context.Context) (Clocks, error) {
 				clocks = append(clocks, at)
 			}
 		case <-late:
-			return clocksOf(clocks, need, time.Since(began)), nil
+			return clocksOf(clocks, need, time.Since(start)), nil
 		}
 		if len(clocks) == need && late == nil {
 			late = time.After(lateClockTimeout)
@@ -62,7 +62,7 @@ func (h *Host) VotersTime(ctx context.Context) (Clocks, error) {
 	if len(clocks) < need {
 		return Clocks{}, ErrNoQuorum
 	}
-	return clocksOf(clocks, need, time.Since(began)), nil
+	return clocksOf(clocks, need, time.Since(start)), nil
 }
 
 // clocksOf computes Clocks for a majority of size need, and advances the result by ago, the age of

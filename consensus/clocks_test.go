@@ -6,17 +6,17 @@ import (
 )
 
 // One wrong clock affects neither of the two times, even while another voter is down.
-func TestAMajorityDecidesTheTime(t *testing.T) {
+func TestMajorityDeterminesTime(t *testing.T) {
 	t.Parallel()
 	const need = 2 // of three
 	for name, tt := range map[string]struct {
 		clocks             []int
 		reached, notPassed int64
 	}{
-		"all are right":             {[]int{100, 100, 100}, 100, 100},
-		"one is ahead":              {[]int{100, 900, 101}, 101, 101},
-		"one is behind, one away":   {[]int{100, 10}, 10, 100}, // log time neither advances to the first nor goes back to the second
-		"one is ahead, one is away": {[]int{900, 100}, 100, 900},
+		"all are correct":            {[]int{100, 100, 100}, 100, 100},
+		"one is ahead":               {[]int{100, 900, 101}, 101, 101},
+		"one is behind, one is down": {[]int{100, 10}, 10, 100}, // log time neither advances to the first nor goes back to the second
+		"one is ahead, one is down":  {[]int{900, 100}, 100, 900},
 	} {
 		var clocks []time.Time
 		for _, s := range tt.clocks {

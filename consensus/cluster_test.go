@@ -131,13 +131,13 @@ type testCluster struct {
 
 	newStore func() logstore.Backend
 
-	mu        sync.Mutex // guards the rest
-	nodes     []*testNode
-	removed   map[string]bool
-	foreign   *testNode // belongs to another cluster, but is visible in gossip
-	leaving   map[string]bool
-	strangers bool               // no two IDs share a name
-	hidden    map[[2]string]bool // the first node's gossip does not see the second
+	mu            sync.Mutex // guards the rest
+	nodes         []*testNode
+	removed       map[string]bool
+	foreign       *testNode // belongs to another cluster, but is visible in gossip
+	leaving       map[string]bool
+	distinctNames bool               // no two IDs share a name
+	hidden        map[[2]string]bool // the first node's gossip does not see the second
 }
 
 // newCluster creates a cluster of n voters named n0, n1, ... and stops all nodes at the end of the
@@ -230,8 +230,8 @@ func credentials(t testing.TB, node string) *transport.Credentials {
 }
 
 // asker returns an Asker that acts as the named node, from a host of the same name.
-func (c *testCluster) asker(name string) *transport.Asker {
-	return transport.NewAsker(transport.Dialer{Network: c.net.Host(name), Credentials: credentials(c.t, name)}, c.lookup)
+func (c *testCluster) asker(name string) *transport.RPCClient {
+	return transport.NewRPCClient(transport.Dialer{Network: c.net.Host(name), Credentials: credentials(c.t, name)}, c.lookup)
 }
 
 // transport returns a Raft transport that acts as the named node, from a separate host.
@@ -265,7 +265,7 @@ func (n *testNode) start() {
 		Lookup: n.c.lookup, Members: func() []MemberInfo { return n.c.members(n.name) },
 		Removed:   func(id string) bool { n.c.mu.Lock(); defer n.c.mu.Unlock(); return n.c.removed[id] },
 		Leaving:   func(id string) bool { n.c.mu.Lock(); defer n.c.mu.Unlock(); return n.c.leaving[id] },
-		SameNode:  func(old, by string) bool { n.c.mu.Lock(); defer n.c.mu.Unlock(); return !n.c.strangers },
+		SameNode:  func(old, by string) bool { n.c.mu.Lock(); defer n.c.mu.Unlock(); return !n.c.distinctNames },
 		ReplaceID: func(old, by string) { n.c.mu.Lock(); defer n.c.mu.Unlock(); n.c.removed[old] = true },
 		Voters:    func() int { n.c.mu.Lock(); defer n.c.mu.Unlock(); return n.c.voters },
 		Fatal:     func(err error) { n.c.mu.Lock(); defer n.c.mu.Unlock(); n.fatal = append(n.fatal, err) },
@@ -321,7 +321,7 @@ func eventually(t testing.TB, what string, within time.Duration, ok func() bool)
 	t.Helper()
 	for end := time.Now().Add(within); !ok(); time.Sleep(max(within/500, 5*time.Millisecond)) {
 		if time.Now().After(end) {
-			t.Fatalf("%s: not within %v", what, within)
+			t.Fatalf("%s: timed out after %v", what, within)
 		}
 	}
 }
@@ -383,10 +383,10 @@ func (c *testCluster) allApplied(entries int) bool {
 	return !slices.ContainsFunc(c.nodes, func(n *testNode) bool { return n.machine.Index() != uint64(entries) })
 }
 
-// haveApplied waits until every node has applied len(want) entries, and compares them with want.
-func (c *testCluster) haveApplied(want ...string) {
+// awaitApplied waits until every node has applied len(want) entries, and compares them with want.
+func (c *testCluster) awaitApplied(want ...string) {
 	c.t.Helper()
-	eventually(c.t, "all nodes are level", time.Minute, func() bool { return c.allApplied(len(want)) })
+	eventually(c.t, "all nodes have caught up", time.Minute, func() bool { return c.allApplied(len(want)) })
 	for _, n := range c.nodes {
 		if diff := cmp.Diff(want, n.machine.snapshot()); diff != "" {
 			c.t.Fatalf("node %s: %s", n.name, diff)

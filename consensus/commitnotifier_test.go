@@ -10,7 +10,7 @@ import (
 
 // An idle leader sends little to its followers, yet they learn of each commit immediately, even
 // after a restart.
-func TestIdleLeaderSaysLittle(t *testing.T) {
+func TestIdleLeaderSendsLittleTraffic(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, voters(3))
@@ -19,24 +19,24 @@ func TestIdleLeaderSaysLittle(t *testing.T) {
 		before := c.net.Writes()
 		time.Sleep(10 * time.Second)
 		if each := (c.net.Writes() - before) / 10 / 2; each > 50 {
-			t.Errorf("%d writes a second for each follower of an idle leader", each)
+			t.Errorf("%d writes per second to each follower of an idle leader", each)
 		} else {
-			t.Logf("%d writes a second for each follower of an idle leader", each)
+			t.Logf("%d writes per second to each follower of an idle leader", each)
 		}
 		c.write("second")
-		eventually(t, "all know of the commit", 5*time.Millisecond, func() bool { return c.allApplied(2) })
+		eventually(t, "all nodes have applied the commit", 5*time.Millisecond, func() bool { return c.allApplied(2) })
 		for _, n := range c.nodes {
 			if n != c.leader() {
 				n.kill()
 				n.start()
 			}
 		}
-		eventually(t, "all know of both commits after a restart", 5*time.Second, func() bool { return c.allApplied(2) })
+		eventually(t, "all nodes have applied both commits after a restart", 5*time.Second, func() bool { return c.allApplied(2) })
 	})
 }
 
 // A leader that stalls for 200 ms every second keeps its leadership.
-func TestShortPausesCostNoLead(t *testing.T) {
+func TestLeadershipSurvivesShortPauses(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, voters(3))
@@ -55,21 +55,21 @@ func TestShortPausesCostNoLead(t *testing.T) {
 			}
 			time.Sleep(800 * time.Millisecond)
 		}
-		if _, now, leads := leader.host.Leader(); !leads || now != term {
-			t.Errorf("the lead was lost: the term was %d and is %d", term, now)
+		if _, now, isLeader := leader.host.Leader(); !isLeader || now != term {
+			t.Errorf("leadership was lost: the term was %d and is now %d", term, now)
 		}
 	})
 }
 
 // A wait for the end of a leadership returns as soon as the next leader is known.
-func TestLedByEnds(t *testing.T) {
+func TestLedByIsCanceledOnLeaderChange(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, voters(3))
 		old := c.leader()
 		for _, n := range c.nodes {
 			if n.host.LedBy("another").Err() == nil {
-				t.Errorf("%s believes that another node leads", n.name)
+				t.Errorf("%s considers another node the leader", n.name)
 			}
 		}
 		time.Sleep(time.Minute)
@@ -81,29 +81,29 @@ func TestLedByEnds(t *testing.T) {
 			t.Fatal(err)
 		}
 		for i, led := range contexts {
-			eventually(t, c.nodes[i].name+" knows of the next leader", 200*time.Millisecond, func() bool { return led.Err() != nil })
+			eventually(t, c.nodes[i].name+" learns of the next leader", 200*time.Millisecond, func() bool { return led.Err() != nil })
 		}
 	})
 }
 
 // A former leader that now follows a newer one sends no commit notifications to its former
 // followers, because their entries may differ.
-func TestFormerLeaderTellsNothing(t *testing.T) {
+func TestFormerLeaderSendsNoCommitNotifications(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 5)
 		c.write("first")
 		old := c.leader()
-		with := c.nodes[(slices.Index(c.nodes, old)+1)%len(c.nodes)]
+		follower := c.nodes[(slices.Index(c.nodes, old)+1)%len(c.nodes)]
 		cut := func(from *testNode, cut bool) {
 			for _, n := range c.nodes {
-				if n != old && n != with {
+				if n != old && n != follower {
 					c.net.CutBoth(from.name, n.name, cut)
 				}
 			}
 		}
 		cut(old, true)
-		cut(with, true)
+		cut(follower, true)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		if err := old.host.Propose(ctx, entryOn(1, "lost")); err == nil {
@@ -111,11 +111,11 @@ func TestFormerLeaderTellsNothing(t *testing.T) {
 		}
 		c.write("second")
 		cut(old, false)
-		eventually(t, "the former leader follows", time.Minute, func() bool { return old.machine.Index() == 2 })
+		eventually(t, "the former leader has caught up as a follower", time.Minute, func() bool { return old.machine.Index() == 2 })
 		time.Sleep(time.Second) // enough time to apply it
-		if list := with.machine.snapshot(); slices.Contains(list, "lost") {
-			t.Errorf("%s applied %q, which was never committed", with.name, list)
+		if list := follower.machine.snapshot(); slices.Contains(list, "lost") {
+			t.Errorf("%s applied %q, which was never committed", follower.name, list)
 		}
-		cut(with, false)
+		cut(follower, false)
 	})
 }

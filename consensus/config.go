@@ -80,9 +80,9 @@ const leadingTick = tick * 3 / 2
 func (c *Config) complete() error {
 	switch {
 	case c.Dir == nil, c.Machine == nil, c.Mux == nil, c.Network == nil, c.Logger == nil:
-		return errors.New("the consensus host lacks a directory, a machine, a mux, a network or a logger")
+		return errors.New("the consensus host requires a directory, a machine, a mux, a network and a logger")
 	case c.Lookup == nil, c.Members == nil, c.Removed == nil, c.Voters == nil, c.Fatal == nil, c.SameNode == nil, c.ReplaceID == nil, c.Leaving == nil:
-		return errors.New("the consensus host lacks Lookup, Members, Removed, Leaving, Voters, Fatal, SameNode or ReplaceID")
+		return errors.New("the consensus host requires Lookup, Members, Removed, Leaving, Voters, Fatal, SameNode and ReplaceID")
 	}
 	if c.Multiplier <= 0 {
 		c.Multiplier = 1

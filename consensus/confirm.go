@@ -117,13 +117,13 @@ func (c *confirmer) round(ctx context.Context) (Confirmation, error) {
 	answers := make(chan answer, len(voters))
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
-	open := 0
+	pending := 0
 	for _, id := range voters {
 		if id == c.self {
 			yes++
 			continue
 		}
-		open++
+		pending++
 		c.wg.Add(1)
 		go func() {
 			defer c.wg.Done()
@@ -134,7 +134,7 @@ func (c *confirmer) round(ctx context.Context) (Confirmation, error) {
 			answers <- a
 		}()
 	}
-	for ; yes < need && yes+open >= need; open-- {
+	for ; yes < need && yes+pending >= need; pending-- {
 		a := <-answers
 		if a.Term > term {
 			return Confirmation{}, ErrNotLeader

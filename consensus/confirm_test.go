@@ -52,12 +52,12 @@ func TestCallersDuringARoundShareTheNext(t *testing.T) {
 		}
 		synctest.Wait()
 		if len(rounds) != 1 {
-			t.Fatalf("two callers that came together took %d rounds", len(rounds))
+			t.Fatalf("two concurrent callers took %d rounds", len(rounds))
 		}
 		cancel()
 		c.wg.Wait()
 		if _, err := c.confirm(t.Context()); !errors.Is(err, ErrStopped) {
-			t.Fatalf("after the end: %v", err)
+			t.Fatalf("after stopping: %v", err)
 		}
 	})
 }
@@ -70,8 +70,8 @@ func TestConfirmNeedsAMajority(t *testing.T) {
 		answers map[string]answer
 		want    error
 	}{
-		"alone":           {voters: []string{"a"}},
-		"both of two":     {voters: []string{"a", "b"}, answers: map[string]answer{"b": yes}},
+		"single voter":    {voters: []string{"a"}},
+		"two of two":      {voters: []string{"a", "b"}, answers: map[string]answer{"b": yes}},
 		"one of two":      {voters: []string{"a", "b"}, want: ErrNoQuorum},
 		"two of three":    {voters: []string{"a", "b", "c"}, answers: map[string]answer{"c": yes}},
 		"a later term":    {voters: []string{"a", "b", "c"}, answers: map[string]answer{"b": {Term: 5}}, want: ErrNotLeader},
@@ -119,7 +119,7 @@ func TestBufferedRepliesConfirmNothing(t *testing.T) {
 		eventually(t, "three voters", 10*time.Minute, func() bool { return len(old.voterIDs()) == 3 })
 		time.Sleep(5 * time.Second)
 		if _, err := old.ConfirmTerm(t.Context()); err != nil {
-			t.Fatalf("while all is well: %v", err)
+			t.Fatalf("on a healthy cluster: %v", err)
 		}
 
 		c.net.Cut("n1", "n0", true) // from now on, replies to the old leader are buffered
@@ -135,10 +135,10 @@ func TestBufferedRepliesConfirmNothing(t *testing.T) {
 		synctest.Wait()
 		c.net.Cut("n2", "n0", false) // the old leader resumes
 		if err := verify.Error(); err != nil {
-			t.Logf("this version of raft is not taken in: %v", err)
+			t.Logf("this version of raft ignores the stale reply: %v", err)
 		}
-		if _, leads := old.leadingTerm(); !leads {
-			t.Fatal("the old leader has noticed: the test shows nothing")
+		if _, isLeader := old.leadingTerm(); !isLeader {
+			t.Fatal("the old leader has already stepped down: the test proves nothing")
 		}
 		c.net.Cut("n0", "n2", false)
 		if _, err := old.ConfirmTerm(t.Context()); !errors.Is(err, ErrNotLeader) && !errors.Is(err, ErrNoQuorum) {

@@ -36,15 +36,15 @@ func (t *recordingStore) StoreLogs(logs []*raft.Log) error {
 }
 
 // The first start of a node may crash after any write, and the next start resumes from there.
-func TestFirstStartEndsAnywhere(t *testing.T) {
+func TestFirstStartSurvivesCrashAfterAnyWrite(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 0)
 		first := c.add("n0")
-		tape := &recordingStore{Backend: first.store}
-		first.store = tape
+		recorder := &recordingStore{Backend: first.store}
+		first.store = recorder
 		first.dir.save = func(l lineage) error {
-			tape.record(func(disk *testNode) { disk.dir.lineage = l })
+			recorder.record(func(disk *testNode) { disk.dir.lineage = l })
 			return nil
 		}
 		first.start()
@@ -53,15 +53,15 @@ func TestFirstStartEndsAnywhere(t *testing.T) {
 		}
 		c.write("one")
 		first.kill()
-		for end := range tape.writes {
+		for end := range recorder.writes {
 			n := c.add("n0")
-			for _, write := range tape.writes[:end] {
+			for _, write := range recorder.writes[:end] {
 				write(n)
 			}
 			n.start()
 			if !n.host.HasState() {
 				if err := n.host.Bootstrap(); err != nil {
-					t.Fatalf("after %d of %d writes: %v", end, len(tape.writes), err)
+					t.Fatalf("after %d of %d writes: %v", end, len(recorder.writes), err)
 				}
 			}
 			c.write("one")

@@ -34,7 +34,7 @@ func (h *Host) Bootstrap() error {
 	h.creating.Lock()
 	defer h.creating.Unlock()
 	if h.HasState() {
-		return fmt.Errorf("%w: this data directory belongs to the cluster %s; start with --join to return to it", ErrHeldState, h.cfg.Dir.Identity().ClusterID)
+		return fmt.Errorf("%w: this data directory belongs to cluster %s; start with --join to rejoin it", ErrHeldState, h.cfg.Dir.Identity().ClusterID)
 	}
 	id, err := h.recordIntent()
 	if err != nil {
@@ -48,7 +48,7 @@ func (h *Host) Bootstrap() error {
 func (h *Host) recordIntent() (string, error) {
 	l := h.cfg.Dir.current()
 	if l.Promise.ClusterID != "" && l.Promise.Owner != h.id {
-		return "", fmt.Errorf("this node promised the node %s to help create its cluster and creates none itself; start that node, or start this one with an empty data directory", l.Promise.Owner)
+		return "", fmt.Errorf("this node promised to help node %s create its cluster and cannot create its own; start that node, or start this node with an empty data directory", l.Promise.Owner)
 	}
 	if l.Promise.Owner == h.id {
 		return l.Promise.ClusterID, nil
@@ -68,7 +68,7 @@ func (h *Host) create(cluster string) error {
 		return h.raft.BootstrapCluster(h.onlySelf()).Error()
 	})
 	if err != nil {
-		return fmt.Errorf("create the cluster %s: %w", cluster, err)
+		return fmt.Errorf("create cluster %s: %w", cluster, err)
 	}
 	if err := h.cfg.Dir.update(func(l *lineage) { l.Held, l.Creating = true, false }); err != nil {
 		return err
@@ -76,8 +76,8 @@ func (h *Host) create(cluster string) error {
 	return h.leadAlone()
 }
 
-// leadAlone lets the only voter of a cluster lead without waiting for the heartbeats of a leader
-// that cannot exist. Raft checks the heartbeat timeout at once when it is shortened.
+// leadAlone lets the only voter of a cluster become leader without waiting for heartbeats from a
+// leader that cannot exist. Raft checks the heartbeat timeout immediately when it is shortened.
 func (h *Host) leadAlone() error {
 	servers := h.raft.GetConfiguration().Configuration().Servers
 	voters := slices.DeleteFunc(slices.Clone(servers), func(s raft.Server) bool { return s.Suffrage != raft.Voter })
@@ -87,7 +87,7 @@ func (h *Host) leadAlone() error {
 	rc := h.raft.ReloadableConfig()
 	rc.HeartbeatTimeout = h.cfg.scaled(tick)
 	if err := h.raft.ReloadConfig(rc); err != nil {
-		return fmt.Errorf("take the lead alone: %w", err)
+		return fmt.Errorf("become leader as the only voter: %w", err)
 	}
 	return nil
 }

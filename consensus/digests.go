@@ -17,7 +17,7 @@ type verdict int
 const (
 	consistentState verdict = iota // no voter is known to differ, or the majority agrees with this node
 	wrongState                     // a majority agrees on another digest
-	dividedState                   // some differ, and no majority is known to agree on anything
+	divergedState                  // some differ, and no majority is known to agree on anything
 )
 
 // judgeDigest compares a node's digest with the known digests of the voters, which include its own
@@ -36,7 +36,7 @@ func judgeDigest(mine uint64, voters int, known []uint64) verdict {
 		differ = differ || d != mine
 	}
 	if differ && count[mine] < need {
-		return dividedState
+		return divergedState
 	}
 	return consistentState
 }
@@ -76,17 +76,17 @@ func (h *Host) compare(index, mine uint64) {
 	switch judgeDigest(mine, len(voters), known) {
 	case wrongState:
 		h.halt(&logstore.DamageError{File: filepath.Join(h.cfg.Dir.Path(), "raft"),
-			Reason: fmt.Sprintf("the state that this node made of it differs at index %d from that of a majority of the voters", index)})
-	case dividedState:
-		if !h.divided.Swap(true) {
-			h.cfg.Logger.Error("the replicas of the state differ, and no majority agrees on one: save a backup, and report this as a bug", "index", index)
+			Reason: fmt.Sprintf("the state that this node derived from it differs from the majority of the voters at index %d", index)})
+	case divergedState:
+		if !h.diverged.Swap(true) {
+			h.cfg.Logger.Error("the state replicas have diverged and no majority agrees: take a backup and report this as a bug", "index", index)
 		}
 	case consistentState:
-		if len(known) > len(voters)/2 && h.divided.Swap(false) {
-			h.cfg.Logger.Info("the replicas of the state agree again", "index", index)
+		if len(known) > len(voters)/2 && h.diverged.Swap(false) {
+			h.cfg.Logger.Info("the state replicas are consistent again", "index", index)
 		}
 	}
 }
 
-// Divided reports whether the replicas have diverged and no majority agrees on one state.
-func (h *Host) Divided() bool { return h.divided.Load() }
+// Diverged reports whether the replicas have diverged and no majority agrees on one state.
+func (h *Host) Diverged() bool { return h.diverged.Load() }

@@ -13,7 +13,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/transport"
 )
 
-func TestJudge(t *testing.T) {
+func TestJudgeDigest(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		mine   uint64
@@ -21,19 +21,19 @@ func TestJudge(t *testing.T) {
 		known  []uint64
 		want   verdict
 	}{
-		"alone":                             {1, 1, []uint64{1}, consistentState},
-		"all agree":                         {1, 3, []uint64{1, 1, 1}, consistentState},
-		"nobody answers":                    {1, 3, []uint64{1}, consistentState},
-		"another one is wrong":              {1, 3, []uint64{1, 1, 2}, consistentState},
-		"this one is wrong":                 {2, 3, []uint64{1, 1, 2}, wrongState},
-		"a replica is wrong":                {2, 3, []uint64{1, 1}, wrongState},
-		"a replica and one of three differ": {2, 3, []uint64{1}, dividedState},
-		"all differ":                        {1, 3, []uint64{1, 2, 3}, dividedState},
-		"one of two":                        {1, 2, []uint64{1, 2}, dividedState},
-		"two of three, the third is away":   {1, 3, []uint64{1, 2}, dividedState},
-		"two of five are wrong":             {1, 5, []uint64{1, 1, 1, 2, 3}, consistentState},
-		"one of these two":                  {3, 5, []uint64{1, 1, 1, 2, 3}, wrongState},
-		"no majority among five":            {1, 5, []uint64{1, 1, 2, 2, 3}, dividedState},
+		"single voter":                           {1, 1, []uint64{1}, consistentState},
+		"all agree":                              {1, 3, []uint64{1, 1, 1}, consistentState},
+		"no peer answers":                        {1, 3, []uint64{1}, consistentState},
+		"another node is wrong":                  {1, 3, []uint64{1, 1, 2}, consistentState},
+		"this node is wrong":                     {2, 3, []uint64{1, 1, 2}, wrongState},
+		"a replica is wrong":                     {2, 3, []uint64{1, 1}, wrongState},
+		"a replica and one of three differ":      {2, 3, []uint64{1}, divergedState},
+		"all differ":                             {1, 3, []uint64{1, 2, 3}, divergedState},
+		"one of two":                             {1, 2, []uint64{1, 2}, divergedState},
+		"two of three, the third is down":        {1, 3, []uint64{1, 2}, divergedState},
+		"two of five are wrong":                  {1, 5, []uint64{1, 1, 1, 2, 3}, consistentState},
+		"this node is one of the two wrong ones": {3, 5, []uint64{1, 1, 1, 2, 3}, wrongState},
+		"no majority among five":                 {1, 5, []uint64{1, 1, 2, 2, 3}, divergedState},
 	} {
 		if got := judgeDigest(c.mine, c.voters, c.known); got != c.want {
 			t.Errorf("%s: %d, want %d", name, got, c.want)
@@ -43,7 +43,7 @@ func TestJudge(t *testing.T) {
 
 // When one of three replicas is corrupted, only that one stops, and it reports its state as
 // damaged. When a second one is corrupted differently, no node stops, and all log the divergence.
-func TestReplicasThatDiffer(t *testing.T) {
+func TestDivergentReplicas(t *testing.T) {
 	t.Parallel()
 	for _, corrupted := range []int{1, 2} {
 		t.Run(fmt.Sprint(corrupted), func(t *testing.T) {
@@ -55,8 +55,8 @@ func TestReplicasThatDiffer(t *testing.T) {
 				}
 				time.Sleep(10 * time.Second)
 				for _, n := range c.nodes {
-					if n.host.Divided() || len(n.fatals()) > 0 {
-						t.Fatalf("%s finds a difference where there is none: %v", n.name, n.fatals())
+					if n.host.Diverged() || len(n.fatals()) > 0 {
+						t.Fatalf("%s reports divergence although the replicas agree: %v", n.name, n.fatals())
 					}
 				}
 				for i := range corrupted {
@@ -66,8 +66,8 @@ func TestReplicasThatDiffer(t *testing.T) {
 				for i, n := range c.nodes {
 					var damage *logstore.DamageError
 					stopped := slices.ContainsFunc(n.fatals(), func(err error) bool { return errors.As(err, &damage) })
-					if stopped != (corrupted == 1 && i == 0) || n.host.Divided() != (corrupted == 2) {
-						t.Errorf("%s: stopped %v, divided %v", n.name, n.fatals(), n.host.Divided())
+					if stopped != (corrupted == 1 && i == 0) || n.host.Diverged() != (corrupted == 2) {
+						t.Errorf("%s: stopped %v, divided %v", n.name, n.fatals(), n.host.Diverged())
 					}
 				}
 			})
@@ -76,7 +76,7 @@ func TestReplicasThatDiffer(t *testing.T) {
 }
 
 // A node whose state was corrupted in memory rejoins as a new replica with the state of the others.
-func TestWrongReplicaComesBackClean(t *testing.T) {
+func TestCorruptReplicaRejoinsClean(t *testing.T) {
 	t.Parallel()
 	damaged := make(chan *logstore.DamageError, 3)
 	c := newDiskCluster(t, 3, withDiskConfig(func(cfg *Config) {
@@ -93,9 +93,9 @@ func TestWrongReplicaComesBackClean(t *testing.T) {
 	for _, name := range []string{"n0", "n1", "n2"} {
 		c.awaitSavedPeers(name)
 	}
-	leads, _ := c.leader()
+	leaderName, _ := c.leader()
 	victim := "n1"
-	if leads == victim {
+	if leaderName == victim {
 		victim = "n2"
 	}
 	eventually(t, "all entries", time.Minute, func() bool { return c.nodes[victim].machine.Index() == 10 })
@@ -107,7 +107,7 @@ func TestWrongReplicaComesBackClean(t *testing.T) {
 	}
 	c.start(victim)
 	c.write(10, 12)
-	eventually(t, "the state of the others", time.Minute, func() bool {
+	eventually(t, "the state matches the other nodes", time.Minute, func() bool {
 		return slices.Equal(c.nodes[victim].machine.snapshot(), entries(0, 12))
 	})
 }

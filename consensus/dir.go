@@ -29,10 +29,10 @@ type Identity struct {
 // Dir is the locked data directory of one running node.
 //
 //	lock             held by the running process
-//	lineage          the ids and the progress of this node; stays when raft/ is moved aside
+//	lineage          this node's IDs and progress; stays when raft/ is moved aside
 //	raft/log.db      log and stable values
 //	raft/snapshots/
-//	raft.damaged-N/  raft/ of a former id of this node: see Quarantine
+//	raft.damaged-N/  raft/ of a former ID of this node: see Quarantine
 //	raft.replaced-N/ raft/ of a cluster that this node left: see Offline.Succeed
 type Dir struct {
 	path string
@@ -90,10 +90,10 @@ func laterID(id string) string {
 func OpenDir(path string) (*Dir, error) {
 	abs, err := filepath.Abs(path)
 	if err != nil {
-		return nil, fmt.Errorf("find the data directory %s: %w", path, err)
+		return nil, fmt.Errorf("resolve the data directory %s: %w", path, err)
 	}
 	if err := os.MkdirAll(abs, 0o700); err != nil {
-		return nil, fmt.Errorf("make the data directory %s: %w", abs, err)
+		return nil, fmt.Errorf("create the data directory %s: %w", abs, err)
 	}
 	lock, err := lockDir(abs)
 	if err != nil {
@@ -117,7 +117,7 @@ const lockTimeout = 2 * time.Second
 func lockDir(path string) (*os.File, error) {
 	f, err := os.OpenFile(filepath.Join(path, "lock"), os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
-		return nil, fmt.Errorf("open the lock of the data directory %s: %w", path, err)
+		return nil, fmt.Errorf("open the lock file of the data directory %s: %w", path, err)
 	}
 	for deadline := time.Now().Add(lockTimeout); ; time.Sleep(lockTimeout / 50) {
 		err = syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
@@ -128,7 +128,7 @@ func lockDir(path string) (*os.File, error) {
 	if err != nil {
 		f.Close()
 		if errors.Is(err, syscall.EWOULDBLOCK) {
-			return nil, fmt.Errorf("the data directory %s is in use by another process; stop that one or choose another --data-dir", path)
+			return nil, fmt.Errorf("the data directory %s is in use by another process; stop that process or choose another --data-dir", path)
 		}
 		return nil, fmt.Errorf("lock the data directory %s: %w", path, err)
 	}
@@ -137,7 +137,7 @@ func lockDir(path string) (*os.File, error) {
 
 func (d *Dir) load() error {
 	l := &d.lineage
-	known := logstore.ReadSealed(filepath.Join(d.path, "lineage"), l)
+	readErr := logstore.ReadSealed(filepath.Join(d.path, "lineage"), l)
 	if l.Replaced != "" {
 		if err := installSuccessor(d.path, filepath.Join(d.path, l.Replaced)); err != nil {
 			return err
@@ -148,14 +148,14 @@ func (d *Dir) load() error {
 	_, err := os.Stat(filepath.Join(raftDir, "log.db"))
 	hasLog := !missing(err)
 	switch {
-	case missing(known) && hasLog:
-		return &logstore.DamageError{File: filepath.Join(d.path, "lineage"), Reason: "it is missing beside a log"}
-	case missing(known):
+	case missing(readErr) && hasLog:
+		return &logstore.DamageError{File: filepath.Join(d.path, "lineage"), Reason: "it is missing although a log exists"}
+	case missing(readErr):
 		if err := d.checkForeign(); err != nil {
 			return err
 		}
-	case known != nil:
-		return known
+	case readErr != nil:
+		return readErr
 	}
 	if err := d.checkClone(); err != nil {
 		return err
@@ -164,7 +164,7 @@ func (d *Dir) load() error {
 		return &RemovedError{Cluster: l.ClusterID, ID: l.NodeID, Log: raftDir}
 	}
 	if err := os.MkdirAll(raftDir, 0o700); err != nil {
-		return fmt.Errorf("make %s: %w", raftDir, err)
+		return fmt.Errorf("create %s: %w", raftDir, err)
 	}
 	l.settleID(hasLog)
 	if d.boot <= l.Boot {
@@ -196,20 +196,20 @@ func (d *Dir) checkClone() error {
 	if err := logstore.ReadSealed(filepath.Join(d.lineage.Path, "lineage"), &origin); err != nil || origin.NodeID != d.lineage.NodeID {
 		return nil // moved, not copied
 	}
-	return fmt.Errorf("the data directory %s is a copy of %s: two nodes with one id would lose acknowledged writes; start a new node with an empty --data-dir instead", d.path, d.lineage.Path)
+	return fmt.Errorf("the data directory %s is a copy of %s: two nodes with the same ID would lose acknowledged writes; start a new node with an empty --data-dir instead", d.path, d.lineage.Path)
 }
 
 // checkForeign refuses a directory that contains files of other programs.
 func (d *Dir) checkForeign() error {
 	entries, err := os.ReadDir(d.path)
 	if err != nil {
-		return fmt.Errorf("look into the data directory %s: %w", d.path, err)
+		return fmt.Errorf("read the data directory %s: %w", d.path, err)
 	}
 	for _, e := range entries {
 		switch name := e.Name(); {
 		case name == "lock", name == "lost+found", name == "raft", strings.HasPrefix(name, "."):
 		default:
-			return fmt.Errorf("the data directory %s holds %q and is none of this program's; choose an empty one with --data-dir", d.path, name)
+			return fmt.Errorf("the data directory %s contains %q and does not belong to this program; choose an empty directory with --data-dir", d.path, name)
 		}
 	}
 	return nil

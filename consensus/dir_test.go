@@ -21,7 +21,7 @@ func checkRefused(t *testing.T, path string, parts ...string) {
 	}
 	for _, part := range parts {
 		if !strings.Contains(err.Error(), part) {
-			t.Fatalf("the sentence lacks %q: %v", part, err)
+			t.Fatalf("the error does not contain %q: %v", part, err)
 		}
 	}
 }
@@ -36,7 +36,7 @@ func mustOpenDir(t *testing.T, path string) *Dir {
 	return d
 }
 
-func TestIdentityStaysAndBootIsNew(t *testing.T) {
+func TestNodeIDPersistsAndBootIDChanges(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "data")
 	d := mustOpenDir(t, path)
@@ -61,10 +61,10 @@ func TestForeignDirIsRefused(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(path, "thesis.tex"), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	checkRefused(t, path, "thesis.tex", "choose an empty one")
+	checkRefused(t, path, "thesis.tex", "choose an empty directory")
 }
 
-func TestDamagedLineageIsNamed(t *testing.T) {
+func TestDamagedLineageIsReported(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "data")
 	mustOpenDir(t, path).Close()
@@ -92,7 +92,7 @@ func TestCloneIsRefusedAndMoveIsNot(t *testing.T) {
 	}
 }
 
-func TestRemovedNodeStaysOut(t *testing.T) {
+func TestRemovedNodeCannotRestart(t *testing.T) {
 	t.Parallel()
 	path := dirWithEntries(t, 3)
 	d := mustOpenDir(t, path)
@@ -106,12 +106,12 @@ func TestRemovedNodeStaysOut(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := mustOpenDir(t, path).Identity().NodeID; got == old {
-		t.Fatal("the removed id came back")
+		t.Fatal("the removed ID was reused")
 	}
 }
 
 // A process that died while creating its first log left nothing that could be lost.
-func TestUnfinishedFirstLogIsMadeAgain(t *testing.T) {
+func TestIncompleteFirstLogIsRecreated(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "data")
 	mustOpenDir(t, path).Close()
@@ -121,7 +121,7 @@ func TestUnfinishedFirstLogIsMadeAgain(t *testing.T) {
 	mustOpenDisk(t, path, nil).stop()
 }
 
-func TestLaterBootsCompareGreaterWhateverTheClock(t *testing.T) {
+func TestBootIDsIncreaseRegardlessOfClock(t *testing.T) {
 	path := t.TempDir()
 	d, err := OpenDir(path)
 	if err != nil {
@@ -143,7 +143,7 @@ func TestLaterBootsCompareGreaterWhateverTheClock(t *testing.T) {
 }
 
 // A process that is killed while replacing a file leaves the new file incomplete.
-func TestUnfinishedFilesGo(t *testing.T) {
+func TestIncompleteFilesAreRemoved(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	left := filepath.Join(dir, ".new-123")
@@ -156,6 +156,6 @@ func TestUnfinishedFilesGo(t *testing.T) {
 	}
 	defer d.Close()
 	if _, err := os.Stat(left); !missing(err) {
-		t.Errorf("it is still there: %v", err)
+		t.Errorf("the file still exists: %v", err)
 	}
 }

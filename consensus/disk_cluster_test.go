@@ -168,7 +168,7 @@ func TestThreeNodesOnDisk(t *testing.T) {
 		c.start(fmt.Sprint("n", i))
 	}
 	c.write(40, 50)
-	eventually(t, "all nodes are level", time.Minute, func() bool {
+	eventually(t, "all nodes have caught up", time.Minute, func() bool {
 		for _, n := range c.nodes {
 			if n.machine.Index() != 50 {
 				return false

@@ -73,9 +73,9 @@ func mustOpenDisk(t *testing.T, path string, tune func(*Config)) *diskNode {
 	return n
 }
 
-func (n *diskNode) awaitLead(t *testing.T) {
+func (n *diskNode) awaitLeadership(t *testing.T) {
 	t.Helper()
-	eventually(t, "the lead", time.Minute, func() bool { return n.host.Barrier(t.Context()) == nil })
+	eventually(t, "leadership", time.Minute, func() bool { return n.host.Barrier(t.Context()) == nil })
 }
 
 func (n *diskNode) write(t testing.TB, from, to int) {
@@ -103,7 +103,7 @@ func dirWithEntries(t *testing.T, k int) string {
 	if err := n.host.Bootstrap(); err != nil {
 		t.Fatal(err)
 	}
-	n.awaitLead(t)
+	n.awaitLeadership(t)
 	n.write(t, 0, k)
 	return path
 }
@@ -113,15 +113,15 @@ func TestRestartKeepsEverything(t *testing.T) {
 	path := dirWithEntries(t, 50)
 	n := mustOpenDisk(t, path, nil)
 	defer n.stop()
-	n.awaitLead(t)
+	n.awaitLeadership(t)
 	if diff := cmp.Diff(entries(0, 50), n.machine.snapshot()); diff != "" {
 		t.Fatal(diff)
 	}
 	if err := n.host.Bootstrap(); !errors.Is(err, ErrHeldState) {
-		t.Fatalf("a second creation: %v", err)
+		t.Fatalf("second Bootstrap: %v", err)
 	}
 	if n.host.ClusterID() == "" || !n.host.HasState() {
-		t.Fatal("the node does not know its cluster")
+		t.Fatal("the node has no cluster ID or no state")
 	}
 }
 
@@ -135,16 +135,16 @@ func TestSnapshotKeepsTheLogSmall(t *testing.T) {
 	if err := n.host.Bootstrap(); err != nil {
 		t.Fatal(err)
 	}
-	n.awaitLead(t)
+	n.awaitLeadership(t)
 	n.write(t, 0, 300)
-	eventually(t, "the log is cut", time.Minute, func() bool {
+	eventually(t, "the log is truncated", time.Minute, func() bool {
 		s := n.host.Stats()
 		return s.SnapshotIndex > 200 && s.LastIndex-s.FirstIndex < 100 && s.LogBytes > 0
 	})
 	n.stop()
 	n = mustOpenDisk(t, path, small)
 	defer n.stop()
-	n.awaitLead(t)
+	n.awaitLeadership(t)
 	if diff := cmp.Diff(entries(0, 300), n.machine.snapshot()); diff != "" {
 		t.Fatal(diff)
 	}
@@ -158,11 +158,11 @@ func checkDamage(t *testing.T, err error) {
 		t.Fatalf("got %v, want a logstore.DamageError", err)
 	}
 	if !strings.Contains(err.Error(), damaged.File) || !strings.Contains(err.Error(), "move the data directory aside") {
-		t.Fatalf("the sentence names no file or no remedy: %v", err)
+		t.Fatalf("the error does not name the file or the remedy: %v", err)
 	}
 }
 
-func TestFlippedBitInAnEntryIsNoticed(t *testing.T) {
+func TestFlippedBitInEntryIsDetected(t *testing.T) {
 	t.Parallel()
 	path := dirWithEntries(t, 20)
 	file := filepath.Join(path, "raft", "log.db")
@@ -180,7 +180,7 @@ func TestFlippedBitInAnEntryIsNoticed(t *testing.T) {
 	checkDamage(t, err)
 }
 
-func TestDamagedSnapshotIsNamed(t *testing.T) {
+func TestDamagedSnapshotIsReported(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "data")
 	small := func(c *Config) {
@@ -190,7 +190,7 @@ func TestDamagedSnapshotIsNamed(t *testing.T) {
 	if err := n.host.Bootstrap(); err != nil {
 		t.Fatal(err)
 	}
-	n.awaitLead(t)
+	n.awaitLeadership(t)
 	n.write(t, 0, 120)
 	eventually(t, "a snapshot", time.Minute, func() bool { return n.host.Stats().SnapshotIndex > 0 })
 	n.stop()
@@ -214,7 +214,7 @@ func TestDamagedSnapshotIsNamed(t *testing.T) {
 
 // A clean stop writes a full snapshot, so that the next start replays nothing. It skips the
 // snapshot if there are only a few entries.
-func TestCleanStopSparesTheNextStart(t *testing.T) {
+func TestCleanStopAvoidsReplay(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "data")
 	tune := func(c *Config) { c.SnapshotBytes, c.SnapshotInterval = 16000, time.Hour }
@@ -222,7 +222,7 @@ func TestCleanStopSparesTheNextStart(t *testing.T) {
 	if err := n.host.Bootstrap(); err != nil {
 		t.Fatal(err)
 	}
-	n.awaitLead(t)
+	n.awaitLeadership(t)
 	for _, c := range []struct {
 		from, to int
 		left     int64
@@ -230,9 +230,9 @@ func TestCleanStopSparesTheNextStart(t *testing.T) {
 		n.write(t, c.from, c.to)
 		n.stop()
 		n = mustOpenDisk(t, path, tune)
-		n.awaitLead(t)
+		n.awaitLeadership(t)
 		if left := n.host.fsm.since.Load(); left != c.left {
-			t.Errorf("after entry %d a start applies %d bytes again, want %d", c.to, left, c.left)
+			t.Errorf("after entry %d a restart replays %d bytes, want %d", c.to, left, c.left)
 		}
 	}
 	defer n.stop()

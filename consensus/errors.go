@@ -14,19 +14,19 @@ var (
 	// and decide again.
 	ErrUnknown = errors.New("the outcome of the proposal is unknown")
 	// ErrNoQuorum means that no majority of the voters answered in time.
-	ErrNoQuorum = errors.New("no majority of the voters answers")
+	ErrNoQuorum = errors.New("a majority of the voters is not responding")
 	// ErrStopped means that the host was stopped or has halted.
 	ErrStopped = errors.New("the consensus host is stopped")
 	// ErrHeldState is returned by an attempt to create a cluster on a node that has, or once had,
 	// cluster state.
-	ErrHeldState = errors.New("this node has held the state of a cluster and never creates another one")
+	ErrHeldState = errors.New("this node has held cluster state and cannot create another cluster")
 )
 
 // ReplacedError reports that a node stopped because its mesh has a successor. Its data is intact.
 type ReplacedError struct{ Cluster, Successor, Dir string }
 
 func (e *ReplacedError) Error() string {
-	return fmt.Sprintf("the mesh of this node (cluster %s) was lost and recovered from another node: its successor %s runs now. To join that one, run 'coflux-node recover --data-dir %s --give-up' and start this node again with --join", e.Cluster, e.Successor, e.Dir)
+	return fmt.Sprintf("this node's mesh (cluster %s) was lost and recovered from another node: its successor %s is now running. To join the successor, run 'coflux-node recover --data-dir %s --give-up' and restart this node with --join", e.Cluster, e.Successor, e.Dir)
 }
 
 // RemovedError reports that a node stopped, or will not start again, because its cluster has
@@ -37,5 +37,5 @@ type RemovedError struct {
 }
 
 func (e *RemovedError) Error() string {
-	return fmt.Sprintf("this node was removed from its mesh (cluster %s), and its id %s never comes back. To have it join again as a new node, move %s aside and start it with --join", e.Cluster, e.ID, e.Log)
+	return fmt.Sprintf("this node was removed from its mesh (cluster %s), and its ID %s cannot be reused. To rejoin as a new node, move %s aside and start the node with --join", e.Cluster, e.ID, e.Log)
 }

@@ -41,7 +41,7 @@ func (f *fsm) Apply(l *raft.Log) any {
 		return applied{err: err}
 	}
 	if !f.tooOld(err) {
-		f.halt(&logstore.HaltError{What: "it can not apply a committed entry", Err: err})
+		f.halt(&logstore.HaltError{What: "it cannot apply a committed entry", Err: err})
 	}
 	runtime.Goexit()
 	return nil
@@ -89,7 +89,7 @@ func (c *countingReader) Read(b []byte) (int, error) {
 
 type fsmSnapshot struct {
 	frozen io.WriterTo
-	of     *fsm
+	owner  *fsm
 	since  int64 // bytes of entries that it saves a restart from replaying; 0 once written
 }
 
@@ -104,9 +104,9 @@ func (s *fsmSnapshot) Persist(sink raft.SnapshotSink) error {
 		return err
 	}
 	s.since = 0
-	s.of.size.Store(n)
+	s.owner.size.Store(n)
 	return nil
 }
 
 // Release is called even for a snapshot that Raft never began to write.
-func (s *fsmSnapshot) Release() { s.of.since.Add(s.since) }
+func (s *fsmSnapshot) Release() { s.owner.since.Add(s.since) }

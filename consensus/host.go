@@ -19,22 +19,22 @@ import (
 
 // Host runs Raft on this node.
 type Host struct {
-	cfg           Config
-	id            string
-	store         *logstore.Store
-	snaps         raft.SnapshotStore
-	stream        *transport.StreamLayer
-	asker         *transport.Asker
-	answers       *transport.Answerer // set by Start
-	confirms      *confirmer
-	events        *eventQueue
-	members       *membership
-	fsm           *fsm
-	seen          *progressTable
-	found         progress // the progress of the log when it was opened
-	notify        chan bool
-	alone         atomic.Bool   // see Alone
-	leaderContext leaderContext // see LedBy
+	cfg             Config
+	id              string
+	store           *logstore.Store
+	snaps           raft.SnapshotStore
+	stream          *transport.StreamLayer
+	asker           *transport.RPCClient
+	answers         *transport.RPCServer // set by Start
+	confirms        *confirmer
+	events          *eventQueue
+	members         *membership
+	fsm             *fsm
+	seen            *progressTable
+	initialProgress progress // the progress of the log when it was opened
+	notify          chan bool
+	alone           atomic.Bool   // see Alone
+	leaderContext   leaderContext // see LedBy
 
 	raft   *raft.Raft // set by Start
 	ctx    context.Context
@@ -44,7 +44,7 @@ type Host struct {
 	creating  sync.Mutex  // held while deciding which cluster this node belongs to
 	inquiring atomic.Bool // see inquire
 
-	divided         atomic.Bool // see watchDigests
+	diverged        atomic.Bool // see watchDigests
 	successorLogged atomic.Bool // see checkSuccessor
 	haltOnce        sync.Once
 	halted          chan struct{} // closed when the node must not continue
@@ -80,7 +80,7 @@ func Open(cfg Config) (*Host, error) {
 	}
 	cfg.Mux.Refuse(cfg.Removed)
 	h.stream = cfg.Mux.Raft(cfg.Network, h.ClusterID, cfg.Lookup, h.isKnownPeer)
-	h.asker = transport.NewAsker(cfg.Mux.Dialer(cfg.Network), cfg.Lookup)
+	h.asker = transport.NewRPCClient(cfg.Mux.Dialer(cfg.Network), cfg.Lookup)
 	h.confirms = &confirmer{
 		self: id, leading: h.leadingTerm, voters: h.voterIDs, ask: h.askTerm,
 		timeout: cfg.scaled(2 * tick), wake: make(chan struct{}, 1),
@@ -94,7 +94,7 @@ func (h *Host) openStores() error {
 	path := h.cfg.Dir.Path()
 	var err error
 	if h.cfg.Store != nil {
-		h.store = logstore.On(h.cfg.Store, h.halt)
+		h.store = logstore.New(h.cfg.Store, h.halt)
 	} else if h.store, err = h.openLog(filepath.Join(path, "raft", "log.db")); err != nil {
 		return err
 	}
@@ -156,7 +156,7 @@ func (h *Host) Start() error {
 	h.store.Run()
 	h.state = hostRunning
 	h.members = newMembership(h)
-	h.answers = h.cfg.Mux.Answer(h.reply)
+	h.answers = h.cfg.Mux.ServeRPC(h.reply)
 	h.confirms.start(h.ctx)
 	h.goFunc(h.watchLeadership)
 	h.goFunc(h.watchLeader)
@@ -165,7 +165,7 @@ func (h *Host) Start() error {
 	h.goFunc(h.watchDigests)
 	h.goFunc(h.takeSnapshots)
 	if h.cfg.BootstrapExpect > 1 && !h.cfg.Dir.Held() {
-		h.goFunc(h.createTogether)
+		h.goFunc(h.runBootstrap)
 	}
 	return nil
 }
@@ -192,7 +192,7 @@ func (h *Host) newRaft(trans raft.Transport) (r *raft.Raft, err error) {
 	}()
 	cache, err := raft.NewLogCache(512, h.store)
 	if err != nil {
-		return nil, fmt.Errorf("make the cache of the log: %w", err)
+		return nil, fmt.Errorf("create the log cache: %w", err)
 	}
 	r, err = raft.NewRaft(h.cfg.raft(h.notify), h.fsm, cache, h.store, h.snaps, trans)
 	if err != nil {
@@ -217,7 +217,7 @@ func (h *Host) startError(err error) error {
 	case errors.Is(err, raft.ErrLogNotFound):
 		return &logstore.DamageError{File: h.store.File(), Reason: "entries are missing between the newest readable snapshot and the end of the log", Err: err}
 	case err.Error() == "failed to load any existing snapshots":
-		return &logstore.DamageError{File: filepath.Join(h.cfg.Dir.Path(), "raft", "snapshots"), Reason: "no snapshot in it can be read"}
+		return &logstore.DamageError{File: filepath.Join(h.cfg.Dir.Path(), "raft", "snapshots"), Reason: "it contains no readable snapshot"}
 	}
 	return fmt.Errorf("start Raft on the log %s: %w", h.store.File(), err)
 }
@@ -226,17 +226,17 @@ func (h *Host) startError(err error) error {
 // idempotent.
 func (h *Host) Stop() {
 	h.mu.Lock()
-	was := h.state
+	previous := h.state
 	h.state = hostStopping
 	h.mu.Unlock()
-	if was == hostStopping {
+	if previous == hostStopping {
 		<-h.stopped
 		return
 	}
 	defer close(h.stopped)
 	h.cancel()
 	h.store.Stop()
-	if was == hostRunning {
+	if previous == hostRunning {
 		h.awaitRaft(h.proposals.Wait)
 		h.awaitRaft(h.lastSnapshot)
 		h.raft.Shutdown().Error()
@@ -246,9 +246,9 @@ func (h *Host) Stop() {
 	h.stream.Close()
 	h.asker.Stop()
 	h.awaitRaft(h.wg.Wait)
-	if was == hostRunning && !h.stream.Passive() {
+	if previous == hostRunning && !h.stream.Passive() {
 		if err := h.seen.record(map[string]progress{h.id: h.progress()}, true); err != nil {
-			h.cfg.Logger.Warn("where the log ends was not written down", "error", err)
+			h.cfg.Logger.Warn("failed to persist the last log position", "error", err)
 		}
 	}
 	if err := h.store.Close(); err != nil {

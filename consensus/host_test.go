@@ -22,7 +22,7 @@ func TestOneNodeCommits(t *testing.T) {
 }
 
 // A single node waits for no other node, either at bootstrap or at a restart.
-func TestLoneNodeLeadsAtOnce(t *testing.T) {
+func TestSingleNodeBecomesLeaderImmediately(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 0)
@@ -35,7 +35,7 @@ func TestLoneNodeLeadsAtOnce(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			eventually(t, "the lead", 20*time.Millisecond, func() bool { return n.host.Barrier(t.Context()) == nil })
+			eventually(t, "leadership", 20*time.Millisecond, func() bool { return n.host.Barrier(t.Context()) == nil })
 			n.kill()
 			n.start()
 		}
@@ -58,10 +58,10 @@ func TestFailoverLosesNothing(t *testing.T) {
 				want = append(want, text)
 				c.write(text)
 				l.start()
-				eventually(t, "all nodes are level", time.Minute, func() bool { return c.allApplied(len(want)) })
+				eventually(t, "all nodes have caught up", time.Minute, func() bool { return c.allApplied(len(want)) })
 			}
 		}
-		c.haveApplied(want...)
+		c.awaitApplied(want...)
 		for _, n := range c.nodes {
 			if f := n.fatals(); len(f) > 0 {
 				t.Fatalf("node %s: %v", n.name, f)

@@ -112,7 +112,7 @@ func (h *Host) askTerm(ctx context.Context, id string, term uint64) (answer, err
 func (h *Host) TransferLeadership(ctx context.Context) error {
 	err := h.await(ctx, func() error { return h.raft.LeadershipTransfer().Error() })
 	if err != nil {
-		return fmt.Errorf("hand the lead over: %w", err)
+		return fmt.Errorf("transfer leadership: %w", err)
 	}
 	return nil
 }
@@ -123,7 +123,7 @@ func (h *Host) TransferLeadershipTo(ctx context.Context, id string) error {
 		return h.raft.LeadershipTransferToServer(raft.ServerID(id), raft.ServerAddress(id)).Error()
 	})
 	if err != nil {
-		return fmt.Errorf("hand the lead to the node %s: %w", id, err)
+		return fmt.Errorf("transfer leadership to node %s: %w", id, err)
 	}
 	return nil
 }
@@ -140,10 +140,10 @@ func (h *Host) watchLeadership() {
 	h.goFunc(func() { h.events.run(h.ctx) })
 	for {
 		select {
-		case leads := <-h.notify:
-			h.setHeartbeatTimeout(leads)
-			h.events.push(leads)
-			h.members.lead(leads)
+		case isLeader := <-h.notify:
+			h.setHeartbeatTimeout(isLeader)
+			h.events.push(isLeader)
+			h.members.lead(isLeader)
 		case <-h.ctx.Done():
 			return
 		}
@@ -151,15 +151,15 @@ func (h *Host) watchLeadership() {
 }
 
 // setHeartbeatTimeout sets the heartbeat timeout for a leader or a follower.
-func (h *Host) setHeartbeatTimeout(leads bool) {
+func (h *Host) setHeartbeatTimeout(isLeader bool) {
 	rc := h.raft.ReloadableConfig()
 	rc.HeartbeatTimeout = h.cfg.scaled(tick)
-	if leads {
+	if isLeader {
 		rc.HeartbeatTimeout = h.cfg.scaled(leadingTick)
 	}
 	rc.ElectionTimeout = rc.HeartbeatTimeout // it must not be shorter
 	if err := h.raft.ReloadConfig(rc); err != nil {
-		h.cfg.Logger.Warn("the interval of heartbeats was not changed", "error", err)
+		h.cfg.Logger.Warn("failed to change the heartbeat interval", "error", err)
 	}
 }
 
@@ -168,8 +168,8 @@ type eventQueue struct {
 	out  chan bool
 	wake chan struct{} // capacity 1
 
-	mu   sync.Mutex // guards the rest
-	open []bool
+	mu      sync.Mutex // guards the rest
+	pending []bool
 }
 
 func newEventQueue() *eventQueue {
@@ -178,9 +178,9 @@ func newEventQueue() *eventQueue {
 
 func (q *eventQueue) push(v bool) {
 	q.mu.Lock()
-	q.open = append(q.open, v)
-	if len(q.open) > 2 {
-		q.open = q.open[len(q.open)-2:]
+	q.pending = append(q.pending, v)
+	if len(q.pending) > 2 {
+		q.pending = q.pending[len(q.pending)-2:]
 	}
 	q.mu.Unlock()
 	select {
@@ -192,11 +192,11 @@ func (q *eventQueue) push(v bool) {
 func (q *eventQueue) pop() (v, ok bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if len(q.open) == 0 {
+	if len(q.pending) == 0 {
 		return false, false
 	}
-	v = q.open[0]
-	q.open = q.open[1:]
+	v = q.pending[0]
+	q.pending = q.pending[1:]
 	return v, true
 }
 

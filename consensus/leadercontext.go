@@ -26,31 +26,31 @@ func (h *Host) LedBy(id string) context.Context {
 	l := &h.leaderContext
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if now, _, _ := h.Leader(); l.ctx == nil || now != "" && now != l.leaderID {
+	if current, _, _ := h.Leader(); l.ctx == nil || current != "" && current != l.leaderID {
 		if l.ctx != nil {
 			time.AfterFunc(leaderGrace, l.cancel)
 		}
-		l.leaderID = now
+		l.leaderID = current
 		l.ctx, l.cancel = context.WithCancel(context.Background())
 	}
 	if id == l.leaderID {
 		return l.ctx
 	}
-	over, end := context.WithCancel(context.Background())
-	end()
-	return over
+	canceled, cancel := context.WithCancel(context.Background())
+	cancel()
+	return canceled
 }
 
 // watchLeader observes leader changes while the host is running.
 func (h *Host) watchLeader() {
-	news := make(chan raft.Observation, 1)
-	observer := raft.NewObserver(news, false, func(o *raft.Observation) bool { _, leader := o.Data.(raft.LeaderObservation); return leader })
+	observations := make(chan raft.Observation, 1)
+	observer := raft.NewObserver(observations, false, func(o *raft.Observation) bool { _, leader := o.Data.(raft.LeaderObservation); return leader })
 	h.raft.RegisterObserver(observer)
 	defer h.raft.DeregisterObserver(observer)
 	for {
 		h.LedBy("")
 		select {
-		case <-news:
+		case <-observations:
 		case <-h.ctx.Done():
 			return
 		}

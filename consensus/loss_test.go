@@ -19,10 +19,10 @@ var losses = map[string]func(t *testing.T, log, older string) error{
 	"empty":             func(_ *testing.T, log, _ string) error { return os.Truncate(log, 0) },
 	"missing":           func(_ *testing.T, log, _ string) error { return os.Remove(log) },
 	"no raft directory": func(_ *testing.T, log, _ string) error { return os.RemoveAll(filepath.Dir(log)) },
-	"made anew":         func(_ *testing.T, log, _ string) error { return errors.Join(os.Remove(log), logstore.Create(log)) },
+	"recreated":         func(_ *testing.T, log, _ string) error { return errors.Join(os.Remove(log), logstore.Create(log)) },
 	"an older copy":     func(_ *testing.T, log, older string) error { return os.Rename(older, log) },
 	"a shorter one":     shorten,
-	"of another node": func(t *testing.T, log, _ string) error {
+	"from another node": func(t *testing.T, log, _ string) error {
 		return os.Rename(filepath.Join(dirWithEntries(t, 99), "raft", "log.db"), log)
 	},
 }
@@ -47,7 +47,7 @@ func copyFile(t testing.TB, from, to string) {
 
 // A single node that has lost part of its log reports that at every start, because no other node
 // can detect it.
-func TestLostLogIsNoticedAlone(t *testing.T) {
+func TestSingleNodeDetectsLostLog(t *testing.T) {
 	t.Parallel()
 	for name, lose := range losses {
 		t.Run(name, func(t *testing.T) {
@@ -57,7 +57,7 @@ func TestLostLogIsNoticedAlone(t *testing.T) {
 			copyFile(t, log, older)
 			n := mustOpenDisk(t, path, nil)
 			id := n.host.ID()
-			n.awaitLead(t)
+			n.awaitLeadership(t)
 			n.write(t, 10, 20)
 			n.stop()
 			if err := lose(t, log, older); err != nil {
@@ -67,7 +67,7 @@ func TestLostLogIsNoticedAlone(t *testing.T) {
 				_, err := openDisk(t, path, nil)
 				var damage *logstore.DamageError
 				if !errors.As(err, &damage) {
-					t.Fatalf("it starts with %v, want damage", err)
+					t.Fatalf("start returned %v, want a DamageError", err)
 				}
 				err = Quarantine(t.Context(), QuarantineConfig{Secrets: transport.Only(testSecret), Path: path, Damage: damage, Network: transport.TCP()})
 				if err == nil || !strings.Contains(err.Error(), "if this was the only node, restore a backup") {
@@ -75,7 +75,7 @@ func TestLostLogIsNoticedAlone(t *testing.T) {
 				}
 			}
 			if now := mustOpenDir(t, path).Identity().NodeID; now != id {
-				t.Fatalf("its id was %s and is %s", id, now)
+				t.Fatalf("node ID changed from %s to %s", id, now)
 			}
 		})
 	}
@@ -83,7 +83,7 @@ func TestLostLogIsNoticedAlone(t *testing.T) {
 
 // One of three voters was down, and one of the two that acknowledged the last entries loses them.
 // It must not vote for the one that was down, even though no node that saw its longer log is up.
-func TestLostLogElectsNobody(t *testing.T) {
+func TestNodeWithLostLogDoesNotVote(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{"empty", "a shorter one"} {
 		t.Run(name, func(t *testing.T) {
@@ -102,7 +102,7 @@ func TestLostLogElectsNobody(t *testing.T) {
 			c.start("n0")
 			c.write(30, 31)
 			for _, n := range c.nodes {
-				eventually(t, "the history", time.Minute, func() bool { return n.machine.Index() == 31 })
+				eventually(t, "the full history is applied", time.Minute, func() bool { return n.machine.Index() == 31 })
 				if diff := cmp.Diff(entries(0, 31), n.machine.snapshot()); diff != "" {
 					t.Fatal(diff)
 				}

@@ -43,20 +43,20 @@ func newMembership(h *Host) *membership {
 
 // lead starts or stops the reconciliation loop when leadership changes. A new run waits for the
 // previous one to end. It is called from a single goroutine.
-func (m *membership) lead(leads bool) {
+func (m *membership) lead(isLeader bool) {
 	if m.cancel != nil {
 		m.cancel()
 		m.cancel = nil
 	}
-	if !leads {
+	if !isLeader {
 		return
 	}
 	ctx, cancel := context.WithCancel(m.h.ctx)
-	before, done := m.done, make(chan struct{})
+	previous, done := m.done, make(chan struct{})
 	m.cancel, m.done = cancel, done
 	m.h.goFunc(func() {
 		defer close(done)
-		<-before
+		<-previous
 		m.run(ctx)
 	})
 }
@@ -85,11 +85,11 @@ func (m *membership) run(ctx context.Context) {
 
 // warn logs why a change for a node failed. It suppresses repeats, because the change is retried on
 // every tick.
-func (m *membership) warn(ctx context.Context, node, what string, err error) {
-	text := fmt.Sprint(what, err)
+func (m *membership) warn(ctx context.Context, node, msg string, err error) {
+	text := fmt.Sprint(msg, err)
 	if ctx.Err() == nil && m.warned[node] != text {
 		m.warned[node] = text
-		m.h.cfg.Logger.Warn(what, "node", node, "error", err)
+		m.h.cfg.Logger.Warn(msg, "node", node, "error", err)
 	}
 }
 
@@ -129,7 +129,7 @@ func (m *membership) add(ctx context.Context, info MemberInfo) bool {
 		err = m.h.raft.AddNonvoter(raft.ServerID(info.ID), raft.ServerAddress(info.ID), 0, 0).Error()
 	}
 	if err != nil {
-		m.warn(ctx, info.ID, "a node could not be taken in; it is tried again", err)
+		m.warn(ctx, info.ID, "failed to add a node; retrying", err)
 		return false
 	}
 	delete(m.warned, info.ID)
@@ -142,16 +142,16 @@ var errFewHealthy = errors.New("fewer than a majority of the other voters are he
 func (m *membership) remove(ctx context.Context, s Server) {
 	if s.ID == m.h.id {
 		if err := m.h.TransferLeadership(ctx); err != nil {
-			m.warn(ctx, s.ID, "a removed leader keeps the lead until another node can take it", err)
+			m.warn(ctx, s.ID, "a removed leader remains leader until another node can take over", err)
 		}
 		return
 	}
-	if now, ok := m.h.Standing(); s.Voter && !(ok && now.majorityWithout(s.ID)) {
-		m.warn(ctx, s.ID, "a removed voter stays in the configuration", errFewHealthy)
+	if now, ok := m.h.Health(); s.Voter && !(ok && now.majorityWithout(s.ID)) {
+		m.warn(ctx, s.ID, "a removed voter remains in the configuration", errFewHealthy)
 		return
 	}
 	err := m.h.raft.RemoveServer(raft.ServerID(s.ID), 0, 0).Error()
 	if err != nil && !errors.Is(err, raft.ErrLeadershipLost) {
-		m.warn(ctx, s.ID, "a removed node stays in the configuration", err)
+		m.warn(ctx, s.ID, "a removed node remains in the configuration", err)
 	}
 }

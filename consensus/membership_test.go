@@ -41,12 +41,12 @@ func TestReplicasBecomeVotersInPairs(t *testing.T) {
 		c.add("n2").start()
 		eventually(t, "three voters", time.Minute, func() bool { return c.voterCount() == 3 })
 		if a, b := c.nodes[0].host.ClusterID(), c.nodes[2].host.ClusterID(); a != b || a == "" {
-			t.Fatalf("the clusters are %q and %q", a, b)
+			t.Fatalf("the cluster IDs are %q and %q", a, b)
 		}
 	})
 }
 
-func TestDeadVoterIsReplacedAndNeverJustRemoved(t *testing.T) {
+func TestDeadVoterIsKeptUntilReplaced(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, voters(3), withConfig(func(cfg *Config) { cfg.ReplaceAfter = 15 * time.Second }))
@@ -65,15 +65,15 @@ func TestDeadVoterIsReplacedAndNeverJustRemoved(t *testing.T) {
 		dead.start()
 		time.Sleep(20 * time.Second)
 		if diff := cmp.Diff([]string{"n0", "n1", "n3"}, c.voterNames()); diff != "" {
-			t.Fatalf("after the return: %s", diff)
+			t.Fatalf("after the dead voter returned: %s", diff)
 		}
 		if diff := cmp.Diff([]string{"a", "b"}, dead.machine.snapshot()); diff != "" {
-			t.Fatalf("the one that returned is no replica: %s", diff)
+			t.Fatalf("the returned node is not an up-to-date replica: %s", diff)
 		}
 	})
 }
 
-func TestShortAbsenceChangesNothing(t *testing.T) {
+func TestShortOutageKeepsVoters(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, voters(3))
@@ -91,7 +91,7 @@ func TestShortAbsenceChangesNothing(t *testing.T) {
 	})
 }
 
-func TestRemovedIDNeverComesBack(t *testing.T) {
+func TestRemovedIDNeverRejoins(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3)
@@ -104,7 +104,7 @@ func TestRemovedIDNeverComesBack(t *testing.T) {
 		eventually(t, "the removal", time.Minute, func() bool {
 			return !slices.ContainsFunc(c.leader().host.Servers(), func(s Server) bool { return s.ID == gone.name })
 		})
-		eventually(t, "the sentence", time.Minute, func() bool { return len(gone.fatals()) == 1 })
+		eventually(t, "the fatal error", time.Minute, func() bool { return len(gone.fatals()) == 1 })
 		if got := gone.fatals()[0].Error(); !strings.Contains(got, "was removed") || !strings.Contains(got, "--join") {
 			t.Fatal(got)
 		}
@@ -112,10 +112,10 @@ func TestRemovedIDNeverComesBack(t *testing.T) {
 		gone.start()
 		time.Sleep(20 * time.Second)
 		if slices.ContainsFunc(c.leader().host.Servers(), func(s Server) bool { return s.ID == gone.name }) {
-			t.Fatal("the removed id is back")
+			t.Fatal("the removed ID has rejoined")
 		}
 		if !gone.dir.current().Removed {
-			t.Fatal("the removed node has not written it down")
+			t.Fatal("the removed node has not persisted its removal")
 		}
 		c.write("a")
 	})
@@ -149,7 +149,7 @@ func TestFreshNodeGetsTheSnapshot(t *testing.T) {
 			c.write(want[i])
 			time.Sleep(20 * time.Millisecond) // lets some snapshots happen
 		}
-		eventually(t, "the log is cut", 3*time.Second, func() bool {
+		eventually(t, "the log is truncated", 3*time.Second, func() bool {
 			s := c.leader().host.Stats()
 			return s.FirstIndex >= 100 && s.LastIndex-s.FirstIndex <= 150
 		})
@@ -208,7 +208,7 @@ func churn(t *testing.T, rng *rand.Rand) {
 			n.start()
 		}
 	}
-	c.haveApplied(want...)
+	c.awaitApplied(want...)
 	for _, n := range c.nodes {
 		if f := n.fatals(); len(f) > 0 {
 			t.Fatalf("node %s: %v", n.name, f)
@@ -229,7 +229,7 @@ func TestLeaderNeverDemotesItself(t *testing.T) {
 		c.mu.Unlock()
 		time.Sleep(30 * time.Second)
 		if got := c.leader(); got != l || !slices.Contains(c.voterNames(), l.name) {
-			t.Fatalf("%s leads, voters %v", got.name, c.voterNames())
+			t.Fatalf("the leader is %s, voters %v", got.name, c.voterNames())
 		}
 	})
 }
@@ -247,20 +247,20 @@ func TestVoterChanges(t *testing.T) {
 		dead, spare, candidates      string
 		wantPromotions, wantDemotion string
 	}{
-		"one spare node waits for its pair":    {target: 5, voters: 1, healthy: 1, candidates: "b"},
-		"a pair":                               {target: 5, voters: 1, healthy: 1, candidates: "b c", wantPromotions: "b c"},
-		"one of three is left out":             {target: 5, voters: 1, healthy: 1, candidates: "b c d", wantPromotions: "b c"},
-		"an interrupted pair is completed":     {target: 3, voters: 2, healthy: 2, spare: "b", candidates: "c", wantPromotions: "c"},
-		"enough":                               {target: 3, voters: 3, healthy: 3, spare: "b c", candidates: "d e"},
-		"dead without replacement":             {target: 3, voters: 3, healthy: 2, dead: "c", spare: "b"},
-		"dead, the replacement first":          {target: 3, voters: 3, healthy: 2, dead: "c", spare: "b", candidates: "d", wantPromotions: "d"},
-		"dead, the replacement votes":          {target: 3, voters: 4, healthy: 3, dead: "c", spare: "b d", wantDemotion: "c"},
-		"two dead of five are replaced singly": {target: 5, voters: 5, healthy: 3, dead: "d e", spare: "b c", candidates: "f g", wantPromotions: "f"},
-		"two dead, one replacement votes":      {target: 5, voters: 6, healthy: 4, dead: "d e", spare: "b c f", candidates: "g", wantDemotion: "d"},
-		"never below a healthy majority":       {target: 3, voters: 4, healthy: 2, dead: "c d", spare: "b"},
-		"too many: the dead go first":          {target: 3, voters: 5, healthy: 4, dead: "e", spare: "b c d", wantDemotion: "e"},
-		"too many: never the leader":           {target: 3, voters: 5, healthy: 5, spare: "b c d e", wantDemotion: "d e"},
-		"too many: down to one":                {target: 1, voters: 3, healthy: 3, spare: "b c", wantDemotion: "b c"},
+		"one spare node waits for its pair":           {target: 5, voters: 1, healthy: 1, candidates: "b"},
+		"a pair":                                      {target: 5, voters: 1, healthy: 1, candidates: "b c", wantPromotions: "b c"},
+		"one of three is left out":                    {target: 5, voters: 1, healthy: 1, candidates: "b c d", wantPromotions: "b c"},
+		"an interrupted pair is completed":            {target: 3, voters: 2, healthy: 2, spare: "b", candidates: "c", wantPromotions: "c"},
+		"enough voters":                               {target: 3, voters: 3, healthy: 3, spare: "b c", candidates: "d e"},
+		"dead without replacement":                    {target: 3, voters: 3, healthy: 2, dead: "c", spare: "b"},
+		"dead, the replacement is promoted first":     {target: 3, voters: 3, healthy: 2, dead: "c", spare: "b", candidates: "d", wantPromotions: "d"},
+		"dead, the replacement votes":                 {target: 3, voters: 4, healthy: 3, dead: "c", spare: "b d", wantDemotion: "c"},
+		"two dead of five are replaced one at a time": {target: 5, voters: 5, healthy: 3, dead: "d e", spare: "b c", candidates: "f g", wantPromotions: "f"},
+		"two dead, one replacement votes":             {target: 5, voters: 6, healthy: 4, dead: "d e", spare: "b c f", candidates: "g", wantDemotion: "d"},
+		"never below a healthy majority":              {target: 3, voters: 4, healthy: 2, dead: "c d", spare: "b"},
+		"too many: dead voters are demoted first":     {target: 3, voters: 5, healthy: 4, dead: "e", spare: "b c d", wantDemotion: "e"},
+		"too many: never the leader":                  {target: 3, voters: 5, healthy: 5, spare: "b c d e", wantDemotion: "d e"},
+		"too many: down to one":                       {target: 1, voters: 3, healthy: 3, spare: "b c", wantDemotion: "b c"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

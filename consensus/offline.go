@@ -37,10 +37,10 @@ type Offline struct {
 
 	members int // number of servers in the latest configuration, voting or not
 
-	path   string
-	lock   *os.File
-	was    lineage
-	logger hclog.Logger
+	path    string
+	lock    *os.File
+	lineage lineage
+	logger  hclog.Logger
 }
 
 // Ahead is a server that held entries which this node does not have.
@@ -71,29 +71,29 @@ var ErrNoState = errors.New("its node never belonged to a mesh")
 func lockOffline(path string, logger hclog.Logger) (*Offline, error) {
 	path, err := filepath.Abs(path)
 	if err != nil {
-		return nil, fmt.Errorf("find the data directory: %w", err)
+		return nil, fmt.Errorf("resolve the data directory: %w", err)
 	}
 	if _, err := os.Stat(filepath.Join(path, "lineage")); missing(err) {
-		return nil, fmt.Errorf("%s is not the data directory of a node: check --data-dir", path)
+		return nil, fmt.Errorf("%s is not a node's data directory: check --data-dir", path)
 	}
 	lock, err := lockDir(path)
 	if err != nil {
 		return nil, err
 	}
 	o := &Offline{path: path, lock: lock, logger: logger}
-	err = logstore.ReadSealed(filepath.Join(path, "lineage"), &o.was)
-	if err == nil && !o.was.Held {
-		err = fmt.Errorf("%s holds no state: %w", path, ErrNoState)
+	err = logstore.ReadSealed(filepath.Join(path, "lineage"), &o.lineage)
+	if err == nil && !o.lineage.Held {
+		err = fmt.Errorf("%s contains no state: %w", path, ErrNoState)
 	}
 	if err != nil {
 		o.Close()
 		return nil, err
 	}
-	o.ClusterID, o.NodeID = o.was.ClusterID, o.was.NodeID
+	o.ClusterID, o.NodeID = o.lineage.ClusterID, o.lineage.NodeID
 	return o, nil
 }
 
-// Healthy reports whether the node can continue by itself: it is the only voter, and its log is
+// Healthy reports whether the node can continue on its own: it is the only voter, and its log is
 // intact.
 func (o *Offline) Healthy() bool {
 	return len(o.Voters) == 1 && o.Voters[0] == o.NodeID && o.Damage == "" && len(o.Ahead) == 0
@@ -135,7 +135,7 @@ func (o *Offline) read(machine Machine) error {
 		return err
 	}
 	if o.LastIndex == 0 {
-		return fmt.Errorf("%s holds neither a snapshot nor an entry that can be read: %s", o.path, o.Damage)
+		return fmt.Errorf("%s contains no readable snapshot or log entry: %s", o.path, o.Damage)
 	}
 	o.findAhead()
 	return nil
@@ -154,7 +154,7 @@ func (o *Offline) restore(snapshots raft.SnapshotStore, machine Machine) error {
 			content.Close()
 		}
 		if err != nil {
-			o.Damage = fmt.Sprintf("the snapshot %s cannot be read: %v", meta.ID, err)
+			o.Damage = fmt.Sprintf("cannot read snapshot %s: %v", meta.ID, err)
 			continue
 		}
 		o.Term, o.LastIndex = meta.Term, meta.Index
@@ -196,7 +196,7 @@ func (o *Offline) replay(log raft.LogStore, machine Machine) error {
 		switch entry.Type {
 		case raft.LogCommand:
 			if err := machine.Apply(entry.Data); err != nil && !errors.Is(err, ErrRefused) {
-				return fmt.Errorf("entry %d of the log cannot be applied: %w", i, err)
+				return fmt.Errorf("cannot apply log entry %d: %w", i, err)
 			}
 		case raft.LogConfiguration:
 			o.configure(raft.DecodeConfiguration(entry.Data))
@@ -224,8 +224,8 @@ func (h *Host) Unconfirmed(machine Machine) error {
 // them if its log has lost entries.
 func (o *Offline) findAhead() {
 	mine := logEnd{LastIndex: o.LastIndex, LastTerm: o.Term}
-	for _, id := range slices.Sorted(maps.Keys(o.was.Seen)) {
-		if s := o.was.Seen[id]; s.after(mine) {
+	for _, id := range slices.Sorted(maps.Keys(o.lineage.Seen)) {
+		if s := o.lineage.Seen[id]; s.after(mine) {
 			o.Ahead = append(o.Ahead, Ahead{NodeID: id, Term: s.LastTerm, LastIndex: s.LastIndex})
 		}
 	}
@@ -234,7 +234,7 @@ func (o *Offline) findAhead() {
 // Answering returns the other voters that currently answer for the cluster at their last known
 // addresses.
 func (o *Offline) Answering(ctx context.Context, dialer transport.Dialer) []string {
-	a := transport.NewAsker(dialer, func(id string) (string, bool) { at, ok := o.was.Peers[id]; return at, ok })
+	a := transport.NewRPCClient(dialer, func(id string) (string, bool) { at, ok := o.lineage.Peers[id]; return at, ok })
 	defer a.Stop()
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()

@@ -34,11 +34,11 @@ func (p progress) merge(o progress) progress {
 func (p progress) lacks(seen progress) string {
 	switch {
 	case seen.Boot > p.Boot:
-		return "the node has been started since, and this log does not know of it"
+		return "the node has been restarted since, and this log has no record of it"
 	case seen.Term > p.Term:
-		return fmt.Sprintf("the node was in term %d, and this log says %d", seen.Term, p.Term)
+		return fmt.Sprintf("the node was in term %d, but this log is at term %d", seen.Term, p.Term)
 	case seen.after(p.logEnd):
-		return fmt.Sprintf("the log reached entry %d of term %d, and it ends with entry %d of term %d", seen.LastIndex, seen.LastTerm, p.LastIndex, p.LastTerm)
+		return fmt.Sprintf("the log had reached entry %d of term %d, but it now ends at entry %d of term %d", seen.LastIndex, seen.LastTerm, p.LastIndex, p.LastTerm)
 	}
 	return ""
 }
@@ -87,14 +87,14 @@ func (t *progressTable) forget(except []string) {
 }
 
 func (t *progressTable) persist(force bool) error {
-	kept := t.dir.current().Seen
-	if maps.Equal(t.known, kept) {
+	saved := t.dir.current().Seen
+	if maps.Equal(t.known, saved) {
 		return nil
 	}
-	urgent := force || len(t.known) != len(kept)
-	for id, now := range t.known {
-		was := kept[id]
-		urgent = urgent || now.Boot != was.Boot || now.Term != was.Term
+	urgent := force || len(t.known) != len(saved)
+	for id, current := range t.known {
+		previous := saved[id]
+		urgent = urgent || current.Boot != previous.Boot || current.Term != previous.Term
 	}
 	if !urgent && time.Since(t.at) < progressSaveInterval {
 		return nil
@@ -130,7 +130,7 @@ func (h *Host) watchProgress() {
 		h.checkSuccessor()
 		err := errors.Join(h.seen.record(seen, false), h.rememberPeers())
 		if err != nil && !warned {
-			h.cfg.Logger.Warn("how far the nodes are, and where, was not written down; it is tried again", "error", err)
+			h.cfg.Logger.Warn("failed to persist node progress and addresses; retrying", "error", err)
 		}
 		warned = err != nil
 		select {
@@ -144,20 +144,20 @@ func (h *Host) watchProgress() {
 // rememberPeers persists the addresses of the other servers, for use if startup finds the log
 // damaged. A server that gossip does not report keeps its previous address.
 func (h *Host) rememberPeers() error {
-	before, now := h.cfg.Dir.current().Peers, map[string]string{}
+	previous, current := h.cfg.Dir.current().Peers, map[string]string{}
 	for _, s := range h.Servers() {
 		addr, ok := h.cfg.Lookup(s.ID)
 		if !ok || addr == "" {
-			addr = before[s.ID]
+			addr = previous[s.ID]
 		}
 		if s.ID != h.id && addr != "" {
-			now[s.ID] = addr
+			current[s.ID] = addr
 		}
 	}
-	if maps.Equal(before, now) {
+	if maps.Equal(previous, current) {
 		return nil
 	}
-	return h.cfg.Dir.update(func(l *lineage) { l.Peers = now })
+	return h.cfg.Dir.update(func(l *lineage) { l.Peers = current })
 }
 
 // progress returns this node's progress while it participates in Raft.

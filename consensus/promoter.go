@@ -76,9 +76,10 @@ func (d *pilotDelegate) FetchServerStats(ctx context.Context, servers map[raft.S
 func (d *pilotDelegate) RemoveFailedServer(*autopilot.Server) {}
 
 // promoter decides which servers vote (DESIGN.md 8). It keeps an odd number of voters, reached by
-// back-to-back pairs, up to the replicated setting. A voter that has been silent for long is
-// replaced: a healthy replica is promoted first, and then the dead voter is demoted to a replica,
-// so the quorum never depends on more servers than before. A failure alone never demotes a voter.
+// back-to-back pairs, up to the replicated setting. A voter that has been unresponsive for too long
+// is replaced: a healthy replica is promoted first, and then the dead voter is demoted to a
+// replica, so the quorum never depends on more servers than before. A failure alone never demotes a
+// voter.
 //
 // A voter that an operator has removed from the mesh is replaced in the same way, but immediately,
 // and even if it is healthy.
@@ -138,7 +139,7 @@ func (p *promoter) decide(c *autopilot.Config, s *autopilot.State) autopilot.Raf
 	healthy, voters := 0, 0
 	stable := p.stableFor(c, s)
 	for id, srv := range s.Servers {
-		leaves := p.leaving(string(id))
+		isLeaving := p.leaving(string(id))
 		switch {
 		case srv.HasVotingRights():
 			voters++
@@ -148,12 +149,12 @@ func (p *promoter) decide(c *autopilot.Config, s *autopilot.State) autopilot.Raf
 			if srv.State == autopilot.RaftLeader {
 				continue // the leader neither replaces nor demotes itself
 			}
-			if leaves || !srv.Health.Healthy && p.now().Sub(srv.Health.StableSince) >= p.replaceAfter {
+			if isLeaving || !srv.Health.Healthy && p.now().Sub(srv.Health.StableSince) >= p.replaceAfter {
 				dead = append(dead, id)
 			} else {
 				spare = append(spare, id)
 			}
-		case !leaves && srv.Health.IsStable(p.now(), stable):
+		case !isLeaving && srv.Health.IsStable(p.now(), stable):
 			candidates = append(candidates, id)
 		}
 	}

@@ -24,7 +24,7 @@ func TestEntryFromBeforeAFlapIsRefused(t *testing.T) {
 		first := c.leader()
 		stale := entryOn(first.machine.Index(), "decided before the flap")
 		if !<-first.host.LeadershipEvents() {
-			t.Fatal("the first event of a leader is not true")
+			t.Fatal("the leader's first leadership event is not true")
 		}
 
 		if err := first.host.TransferLeadership(t.Context()); err != nil {
@@ -34,15 +34,15 @@ func TestEntryFromBeforeAFlapIsRefused(t *testing.T) {
 		if err := c.leader().host.TransferLeadershipTo(t.Context(), first.name); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, "the first leader leads again", time.Minute, func() bool { return c.leader() == first })
+		eventually(t, "the first leader regains leadership", time.Minute, func() bool { return c.leader() == first })
 		if err := first.host.Propose(t.Context(), stale); !errors.Is(err, ErrRefused) {
 			t.Fatalf("the stale entry: %v, want ErrRefused", err)
 		}
 		if lost, won := <-first.host.LeadershipEvents(), <-first.host.LeadershipEvents(); lost || !won {
-			t.Fatalf("the flap is seen as %v, %v", lost, won)
+			t.Fatalf("leadership events for the flap: %v, %v", lost, won)
 		}
 		c.write("c")
-		c.haveApplied("a", "b", "c")
+		c.awaitApplied("a", "b", "c")
 	})
 }
 
@@ -62,7 +62,7 @@ func TestProposalWithoutQuorumIsUnknown(t *testing.T) {
 			t.Fatalf("a proposal without a quorum: %v", err)
 		}
 		if err := old.host.Propose(t.Context(), entryOn(1, "late")); !errors.Is(err, ErrNotLeader) {
-			t.Fatalf("a proposal of a former leader: %v", err)
+			t.Fatalf("a proposal by a former leader: %v", err)
 		}
 		eventually(t, "a new leader", time.Minute, func() bool {
 			for _, n := range c.nodes {
@@ -76,7 +76,7 @@ func TestProposalWithoutQuorumIsUnknown(t *testing.T) {
 			c.net.CutBoth(old.name, n.name, false)
 		}
 		c.write("b")
-		c.haveApplied("a", "b")
+		c.awaitApplied("a", "b")
 	})
 }
 
@@ -87,7 +87,7 @@ func TestUnknownEntryHaltsEveryNode(t *testing.T) {
 		c := newCluster(t, 3)
 		c.write("a")
 		if err := c.leader().host.Propose(t.Context(), entryOn(1, "unknown")); !errors.Is(err, ErrUnknown) {
-			t.Fatalf("the proposer is told %v", err)
+			t.Fatalf("Propose returned %v", err)
 		}
 		for _, n := range c.nodes {
 			eventually(t, n.name+" halts", 5*time.Second, func() bool { return len(n.fatals()) > 0 })
@@ -133,7 +133,7 @@ func newFaultyStore() logstore.Backend { return &faultyStore{InmemStore: raft.Ne
 
 // A node with a full disk refuses the write and hands leadership to another node. Once it has space
 // again, it catches up automatically.
-func TestFullDiskStepsDownAndGoesOn(t *testing.T) {
+func TestFullDiskStepsDownAndRecovers(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, withStore(newFaultyStore))
@@ -145,7 +145,7 @@ func TestFullDiskStepsDownAndGoesOn(t *testing.T) {
 		}
 		c.write("b")
 		if c.leader() == full {
-			t.Fatal("the node with the full disk leads")
+			t.Fatal("the node with the full disk is still the leader")
 		}
 		full.store.(*faultyStore).err.Store(syscall.Errno(0))
 		eventually(t, "the node caught up", time.Minute, func() bool { return full.machine.Index() == 2 })
@@ -166,7 +166,7 @@ func TestFailedWriteStopsTheNode(t *testing.T) {
 		if err := bad.host.Propose(t.Context(), entryOn(1, "b")); !errors.Is(err, ErrUnknown) {
 			t.Fatalf("a proposal on a failing disk: %v", err)
 		}
-		eventually(t, "the sentence", time.Second, func() bool { return len(bad.fatals()) == 1 })
+		eventually(t, "the fatal error", time.Second, func() bool { return len(bad.fatals()) == 1 })
 		if f := bad.fatals(); !errors.Is(f[0], syscall.EIO) {
 			t.Fatal(f)
 		}
@@ -176,7 +176,7 @@ func TestFailedWriteStopsTheNode(t *testing.T) {
 }
 
 // Stopping a host unblocks its callers.
-func TestStopEndsWaiters(t *testing.T) {
+func TestStopUnblocksWaiters(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1)

@@ -59,7 +59,7 @@ func Quarantine(ctx context.Context, cfg QuarantineConfig) error {
 	}
 	path, err := filepath.Abs(cfg.Path)
 	if err != nil {
-		return fmt.Errorf("find the data directory %s: %w", cfg.Path, err)
+		return fmt.Errorf("resolve the data directory %s: %w", cfg.Path, err)
 	}
 	lock, err := lockDir(path)
 	if err != nil {
@@ -68,15 +68,15 @@ func Quarantine(ctx context.Context, cfg QuarantineConfig) error {
 	defer lock.Close()
 	q := &quarantine{cfg: cfg, path: path, addrs: map[string]string{}}
 	if err := q.run(ctx); err != nil {
-		return fmt.Errorf("%w; this node did not do so by itself: %w", cfg.Damage, err)
+		return fmt.Errorf("%w; this node could not do so automatically: %w", cfg.Damage, err)
 	}
 	return nil
 }
 
 type quarantine struct {
-	cfg  QuarantineConfig
-	path string
-	was  lineage
+	cfg     QuarantineConfig
+	path    string
+	lineage lineage
 
 	mu    sync.Mutex        // guards addrs
 	addrs map[string]string // peer address by node ID
@@ -86,7 +86,7 @@ func (q *quarantine) run(ctx context.Context) error {
 	if err := q.checkLocal(); err != nil {
 		return err
 	}
-	q.cfg.Logger.Error("the data of this node is damaged; asking the other nodes whether they can do without it", "damage", q.cfg.Damage.File, "reason", q.cfg.Damage.Reason, "id", q.was.NodeID)
+	q.cfg.Logger.Error("this node's data is damaged; checking whether the other nodes can continue without it", "damage", q.cfg.Damage.File, "reason", q.cfg.Damage.Reason, "id", q.lineage.NodeID)
 	if err := q.prove(ctx); err != nil {
 		return err
 	}
@@ -97,20 +97,20 @@ func (q *quarantine) run(ctx context.Context) error {
 func (q *quarantine) checkLocal() error {
 	inside, err := filepath.Rel(filepath.Join(q.path, "raft"), q.cfg.Damage.File)
 	if err != nil || inside == ".." || strings.HasPrefix(inside, ".."+string(filepath.Separator)) {
-		return errors.New("what is damaged lies outside the directory raft, and nobody else has it")
+		return errors.New("the damaged file is outside the raft directory, and no other node has a copy")
 	}
-	if err := logstore.ReadSealed(filepath.Join(q.path, "lineage"), &q.was); err != nil {
-		return fmt.Errorf("which node this is cannot be read: %w", err)
+	if err := logstore.ReadSealed(filepath.Join(q.path, "lineage"), &q.lineage); err != nil {
+		return fmt.Errorf("cannot read this node's identity: %w", err)
 	}
-	switch l := q.was; {
+	switch l := q.lineage; {
 	case !l.Held || l.ClusterID == "" || l.NodeID == "":
-		return errors.New("it belongs to no cluster that could give it its state again")
+		return errors.New("it belongs to no cluster that could restore its state")
 	case l.Removed:
-		return fmt.Errorf("the cluster has removed the node %s", l.NodeID)
+		return fmt.Errorf("the cluster has removed node %s", l.NodeID)
 	}
-	maps.Copy(q.addrs, q.was.Peers)
+	maps.Copy(q.addrs, q.lineage.Peers)
 	if len(q.addrs) == 0 {
-		return errors.New("it knows no other node of its cluster")
+		return errors.New("it has no address for any other node in its cluster")
 	}
 	return nil
 }
@@ -124,22 +124,22 @@ func (q *quarantine) prove(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	a := transport.NewAsker(dialer, q.lookup)
+	a := transport.NewRPCClient(dialer, q.lookup)
 	defer a.Stop()
 	lastReason := ""
 	for {
-		why := q.round(ctx, a)
-		if why == "" {
+		reason := q.round(ctx, a)
+		if reason == "" {
 			return nil
 		}
-		if why != lastReason && ctx.Err() == nil {
-			lastReason = why
-			q.cfg.Logger.Warn("a healthy quorum without this node is not proved yet", "reason", why)
+		if reason != lastReason && ctx.Err() == nil {
+			lastReason = reason
+			q.cfg.Logger.Warn("a healthy quorum without this node has not been confirmed yet", "reason", reason)
 		}
 		select {
 		case <-time.After(quarantineRetryInterval):
 		case <-ctx.Done():
-			return fmt.Errorf("a healthy quorum without it was not found within %s: %s", q.cfg.Timeout, lastReason)
+			return fmt.Errorf("no healthy quorum without this node was found within %s: %s", q.cfg.Timeout, lastReason)
 		}
 	}
 }
@@ -153,7 +153,7 @@ func (q *quarantine) lookup(id string) (string, bool) {
 
 // round queries every known node and collects further peer addresses from the answers. It returns
 // "" if the proof succeeded.
-func (q *quarantine) round(ctx context.Context, a *transport.Asker) (why string) {
+func (q *quarantine) round(ctx context.Context, a *transport.RPCClient) (reason string) {
 	ctx, cancel := context.WithTimeout(ctx, quarantineAskTimeout)
 	defer cancel()
 	q.mu.Lock()
@@ -163,8 +163,8 @@ func (q *quarantine) round(ctx context.Context, a *transport.Asker) (why string)
 	proved, answered, refusal := false, 0, ""
 	for _, id := range known {
 		wg.Go(func() {
-			ans, err := ask(ctx, a, id, question{Kind: askWithout, Cluster: q.was.ClusterID, Without: q.was.NodeID})
-			if ans.Cluster != q.was.ClusterID {
+			ans, err := ask(ctx, a, id, question{Kind: askWithout, Cluster: q.lineage.ClusterID, Without: q.lineage.NodeID})
+			if ans.Cluster != q.lineage.ClusterID {
 				return
 			}
 			q.mu.Lock()
@@ -175,7 +175,7 @@ func (q *quarantine) round(ctx context.Context, a *transport.Asker) (why string)
 				refusal = err.Error()
 			}
 			for id, addr := range ans.Peers {
-				if id != q.was.NodeID {
+				if id != q.lineage.NodeID {
 					q.addrs[id] = addr
 				}
 			}
@@ -188,7 +188,7 @@ func (q *quarantine) round(ctx context.Context, a *transport.Asker) (why string)
 	case refusal != "":
 		return refusal
 	}
-	return fmt.Sprintf("%d other nodes of the cluster answer, and none of them leads", answered)
+	return fmt.Sprintf("%d other nodes in the cluster responded, but none of them is the leader", answered)
 }
 
 // leave moves raft/ aside. After a crash before the rename, the next start finds the damage and
@@ -198,8 +198,8 @@ func (q *quarantine) leave() error {
 	if err := q.cfg.step(stepProved); err != nil {
 		return err
 	}
-	next := q.was
-	next.Leaving = q.was.NodeID
+	next := q.lineage
+	next.Leaving = q.lineage.NodeID
 	if err := logstore.WriteSealed(filepath.Join(q.path, "lineage"), next); err != nil {
 		return err
 	}
@@ -221,11 +221,11 @@ func (q *quarantine) leave() error {
 	if err := atomicfile.SyncDir(q.path); err != nil {
 		return fmt.Errorf("move the damaged log aside: %w", err)
 	}
-	q.cfg.Logger.Warn("the damaged log was moved aside: this node comes back as a new replica and fetches the state from the others; its blobs and logs stay",
-		"moved", to, "left-id", q.was.NodeID)
+	q.cfg.Logger.Warn("moved the damaged log aside: this node will rejoin as a new replica and fetch the state from the other nodes; its blobs and logs are kept",
+		"moved", to, "left-id", q.lineage.NodeID)
 	for len(kept) >= maxDamagedLogs {
 		if err := os.RemoveAll(damagedPath(q.path, kept[0])); err != nil {
-			q.cfg.Logger.Warn("an old damaged log cannot be removed", "error", err)
+			q.cfg.Logger.Warn("failed to remove an old damaged log", "error", err)
 		}
 		kept = kept[1:]
 	}
@@ -242,7 +242,7 @@ func damagedPath(dir string, n int) string {
 func damagedLogs(dir string) (numbers []int, err error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
-		return nil, fmt.Errorf("look for damaged logs: %w", err)
+		return nil, fmt.Errorf("list damaged logs: %w", err)
 	}
 	for _, e := range entries {
 		if n, err := strconv.Atoi(strings.TrimPrefix(e.Name(), damagedPrefix)); err == nil && strings.HasPrefix(e.Name(), damagedPrefix) && n > 0 {

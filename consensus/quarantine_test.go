@@ -32,7 +32,7 @@ func flip(t testing.TB, file, text string) {
 		at = bytes.Index(raw, []byte(text))
 	}
 	if at < 0 {
-		t.Fatalf("%s does not hold %q", file, text)
+		t.Fatalf("%s does not contain %q", file, text)
 	}
 	if len(raw) == 0 {
 		raw = []byte{0}
@@ -57,7 +57,7 @@ func (c *diskCluster) damaged(name string) *logstore.DamageError {
 	_, err := c.tryStart(name)
 	var damage *logstore.DamageError
 	if !errors.As(err, &damage) {
-		c.t.Fatalf("%s starts with %v, want damage", name, err)
+		c.t.Fatalf("starting %s returned %v, want a DamageError", name, err)
 	}
 	return damage
 }
@@ -69,7 +69,7 @@ func (c *diskCluster) quarantine(name string, damage *logstore.DamageError, time
 // awaitSavedPeers waits until a node has saved the addresses of the other nodes.
 func (c *diskCluster) awaitSavedPeers(name string) {
 	c.t.Helper()
-	eventually(c.t, "the places of the others", time.Minute, func() bool {
+	eventually(c.t, "the peer addresses are saved", time.Minute, func() bool {
 		return len(c.nodes[name].dir.current().Peers) == len(c.nodes)-1
 	})
 }
@@ -86,20 +86,20 @@ func crashAt(at string) func(string) error {
 	}
 }
 
-func TestDamagedNodeComesBackAsAnother(t *testing.T) {
+func TestDamagedNodeRejoinsWithNewID(t *testing.T) {
 	t.Parallel()
-	harm := map[string]func(t testing.TB, dir string){
+	corruptions := map[string]func(t testing.TB, dir string){
 		"a flipped bit in an entry":    func(t testing.TB, dir string) { flip(t, filepath.Join(dir, "raft", "log.db"), "entry-0010") },
 		"a truncated log":              truncateLog,
 		"no snapshot can be read":      func(t testing.TB, dir string) { flipSnapshots(t, dir) },
-		"crash before it is noted":     truncateLog,
+		"crash before it is recorded":  truncateLog,
 		"crash before the rename":      truncateLog,
 		"crash right after the rename": truncateLog,
 	}
 	crash := map[string]string{
-		"crash before it is noted": stepProved, "crash before the rename": stepLeaving, "crash right after the rename": stepMoved,
+		"crash before it is recorded": stepProved, "crash before the rename": stepLeaving, "crash right after the rename": stepMoved,
 	}
-	for name, damage := range harm {
+	for name, damage := range corruptions {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			var tune func(*Config)
@@ -149,31 +149,32 @@ func checkRejoins(t *testing.T, c *diskCluster, damage func(testing.TB, string),
 	}
 	n := c.start(victim)
 	if n.host.ID() == old {
-		t.Fatal("the old id has an emptied log")
+		t.Fatal("the node kept its old ID with an empty log")
 	}
 	if diff := cmp.Diff([]string{old}, n.dir.Former()); diff != "" {
 		t.Fatal(diff)
 	}
 	if err := n.host.Bootstrap(); !errors.Is(err, ErrHeldState) {
-		t.Fatalf("it creates another cluster: %v", err)
+		t.Fatalf("Bootstrap did not refuse to create another cluster: %v", err)
 	}
-	eventually(t, "the new voter in the place of the old", time.Minute, func() bool {
+	eventually(t, "the new voter replaces the old one", time.Minute, func() bool {
 		_, l := c.leader()
 		ids := l.host.voterIDs()
 		return len(l.host.Servers()) == 3 && len(ids) == 3 && slices.Contains(ids, n.host.ID())
 	})
 	c.write(70, 80)
-	eventually(t, "the history", time.Minute, func() bool { return n.machine.Index() == 80 })
+	eventually(t, "the full history is applied", time.Minute, func() bool { return n.machine.Index() == 80 })
 	if diff := cmp.Diff(entries(0, 80), n.machine.snapshot()); diff != "" {
 		t.Fatal(diff)
 	}
-	eventually(t, "the old id is given up", time.Minute, func() bool { c.mu.Lock(); defer c.mu.Unlock(); return c.removed[old] })
+	eventually(t, "the old ID is removed", time.Minute, func() bool { c.mu.Lock(); defer c.mu.Unlock(); return c.removed[old] })
 	c.kill(victim)
-	neverAgain(t, c.dir(victim))
+	checkDamagedLogIsRefused(t, c.dir(victim))
 }
 
-// neverAgain puts the damaged log back in its place.
-func neverAgain(t *testing.T, dir string) {
+// checkDamagedLogIsRefused moves the damaged log back into place and checks that the node reports
+// damage.
+func checkDamagedLogIsRefused(t *testing.T, dir string) {
 	t.Helper()
 	raft := filepath.Join(dir, "raft")
 	if err := errors.Join(os.Rename(raft, raft+".new"), os.Rename(raft+".damaged-1", raft)); err != nil {
@@ -202,7 +203,7 @@ func TestDamageFoundWhileRunning(t *testing.T) {
 	victim, v := c.leader()
 	old := v.host.ID()
 	c.awaitSavedPeers(victim)
-	v.host.halt(&logstore.DamageError{File: v.host.store.File(), Reason: "entry 5 does not fit its checksum"})
+	v.host.halt(&logstore.DamageError{File: v.host.store.File(), Reason: "entry 5 does not match its checksum"})
 	var damage *logstore.DamageError
 	if err := <-found; !errors.As(err, &damage) {
 		t.Fatal(err)
@@ -212,9 +213,9 @@ func TestDamageFoundWhileRunning(t *testing.T) {
 		t.Fatal(err)
 	}
 	if n := c.start(victim); n.host.ID() == old {
-		t.Fatal("the old id has an emptied log")
+		t.Fatal("the node kept its old ID with an empty log")
 	}
-	eventually(t, "three servers, the old one not among them", time.Minute, func() bool {
+	eventually(t, "three servers, excluding the old one", time.Minute, func() bool {
 		_, l := c.leader()
 		ids := l.host.voterIDs()
 		return len(ids) == 3 && !slices.Contains(ids, old)
@@ -237,7 +238,7 @@ func TestTwoDamagedNodesStayDown(t *testing.T) {
 		damage := c.damaged(name)
 		before := tree(t, c.dir(name))
 		err := c.quarantine(name, damage, 3*time.Second, nil)
-		if !errors.As(err, new(*logstore.DamageError)) || !strings.Contains(err.Error(), damage.File) || !strings.Contains(err.Error(), "healthy quorum without it was not found") {
+		if !errors.As(err, new(*logstore.DamageError)) || !strings.Contains(err.Error(), damage.File) || !strings.Contains(err.Error(), "healthy quorum without this node was found") {
 			t.Fatal(err)
 		}
 		if diff := cmp.Diff(before, tree(t, c.dir(name))); diff != "" {
@@ -261,7 +262,7 @@ func tree(t *testing.T, dir string) (out []string) {
 }
 
 // All other nodes but one have changed their addresses, and that one supplies the new addresses.
-func TestDamagedNodeFindsThoseThatMoved(t *testing.T) {
+func TestDamagedNodeFindsPeersWithNewAddresses(t *testing.T) {
 	t.Parallel()
 	c := newDiskCluster(t, 3)
 	c.write(0, 5)
@@ -298,14 +299,14 @@ func TestQuarantineIsRefused(t *testing.T) {
 		file    string
 		want    string
 	}{
-		"a single node":             {file: "raft/log.db", want: "it knows no other node of its cluster"},
-		"nobody answers":            {prepare: peers, file: "raft/log.db", want: "0 other nodes of the cluster answer"},
-		"the lineage is damaged":    {prepare: peers, file: "lineage", want: "outside the directory raft"},
-		"another directory":         {prepare: peers, file: "../elsewhere/raft/log.db", want: "outside the directory raft"},
-		"the lineage too":           {prepare: func(t testing.TB, dir string) { flip(t, filepath.Join(dir, "lineage"), "boot") }, file: "raft/log.db", want: "which node this is cannot be read"},
-		"it was removed":            {prepare: change(func(l *lineage) { l.Removed = true }), file: "raft/log.db", want: "has removed the node"},
-		"it never held state":       {prepare: change(func(l *lineage) { l.Held = false }), file: "raft/identity", want: "belongs to no cluster"},
-		"it only creates a cluster": {prepare: change(func(l *lineage) { l.Held, l.Creating = false, true }), file: "raft/identity", want: "belongs to no cluster"},
+		"a single node":                        {file: "raft/log.db", want: "it has no address for any other node in its cluster"},
+		"no peer answers":                      {prepare: peers, file: "raft/log.db", want: "0 other nodes in the cluster responded"},
+		"the lineage is damaged":               {prepare: peers, file: "lineage", want: "outside the raft directory"},
+		"another directory":                    {prepare: peers, file: "../elsewhere/raft/log.db", want: "outside the raft directory"},
+		"the lineage is also damaged":          {prepare: func(t testing.TB, dir string) { flip(t, filepath.Join(dir, "lineage"), "boot") }, file: "raft/log.db", want: "cannot read this node's identity"},
+		"node was removed":                     {prepare: change(func(l *lineage) { l.Removed = true }), file: "raft/log.db", want: "has removed node"},
+		"the node never had state":             {prepare: change(func(l *lineage) { l.Held = false }), file: "raft/identity", want: "belongs to no cluster"},
+		"the node is still creating a cluster": {prepare: change(func(l *lineage) { l.Held, l.Creating = false, true }), file: "raft/identity", want: "belongs to no cluster"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -326,20 +327,20 @@ func TestQuarantineIsRefused(t *testing.T) {
 	}
 }
 
-func TestFewDamagedLogsAreKept(t *testing.T) {
+func TestOnlyRecentDamagedLogsAreKept(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "data")
 	for i := range 5 {
 		d := mustOpenDir(t, dir)
 		id := d.Identity().NodeID
 		d.Close()
-		q := &quarantine{path: dir, was: d.current(), cfg: QuarantineConfig{Secrets: transport.Only(testSecret), step: crashAt("")}}
+		q := &quarantine{path: dir, lineage: d.current(), cfg: QuarantineConfig{Secrets: transport.Only(testSecret), step: crashAt("")}}
 		q.cfg.Logger = hclog.NewNullLogger()
 		if err := q.leave(); err != nil {
 			t.Fatal(err)
 		}
 		if got := mustOpenDir(t, dir); got.Identity().NodeID == id || len(got.Former()) != i+1 {
-			t.Fatalf("the id was %s, now %+v, formerly %v", id, got.Identity(), got.Former())
+			t.Fatalf("the ID was %s, now %+v, former IDs %v", id, got.Identity(), got.Former())
 		} else {
 			got.Close()
 		}
@@ -372,8 +373,8 @@ func TestProofOfAHealthyQuorum(t *testing.T) {
 			}
 			return proofs, reasons
 		}
-		if n, why := ask("n2"); n != 0 || !strings.Contains(why, "another process runs as the node n2") {
-			t.Fatalf("while it runs: %d proofs, %q", n, why)
+		if n, why := ask("n2"); n != 0 || !strings.Contains(why, "another process is running as node n2") {
+			t.Fatalf("while the node is running: %d proofs, %q", n, why)
 		}
 		c.nodes[2].kill()
 		c.leader()
@@ -382,13 +383,13 @@ func TestProofOfAHealthyQuorum(t *testing.T) {
 		}
 		l := c.leader()
 		c.nodes[1-slices.Index(c.nodes, l)].kill()
-		if n, why := ask("n2"); n != 0 || !strings.Contains(why, "commits nothing without") {
+		if n, why := ask("n2"); n != 0 || !strings.Contains(why, "cannot commit without") {
 			t.Fatalf("one of three: %d proofs, %q", n, why)
 		}
 		c.nodes[2].start()
 		c.leader()
 		c.removed["gone"] = true
-		if n, why := ask("gone"); n != 0 || !strings.Contains(why, "has removed the node gone") {
+		if n, why := ask("gone"); n != 0 || !strings.Contains(why, "has removed node gone") {
 			t.Fatalf("a removed node: %d proofs, %q", n, why)
 		}
 	})

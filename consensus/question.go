@@ -73,12 +73,12 @@ func (e logEnd) after(o logEnd) bool {
 }
 
 // ask sends a question to a node. If the node refuses it, ask returns both the answer and an error.
-func ask(ctx context.Context, by *transport.Asker, id string, q question) (a answer, err error) {
-	if err := by.Ask(ctx, id, q, &a); err != nil {
+func ask(ctx context.Context, asker *transport.RPCClient, id string, q question) (a answer, err error) {
+	if err := asker.Call(ctx, id, q, &a); err != nil {
 		return answer{}, err
 	}
 	if a.Err != "" {
-		return a, fmt.Errorf("the node %s refuses: %s", id, a.Err)
+		return a, fmt.Errorf("node %s refused the request: %s", id, a.Err)
 	}
 	return a, nil
 }
@@ -99,8 +99,8 @@ func (h *Host) reply(from string, raw []byte) (any, error) {
 	err := state.Contain(func() error { a = h.answer(q); return nil })
 	var bug *state.Panic
 	if errors.As(err, &bug) {
-		h.cfg.Logger.Error("the node ran into a bug and goes on", "with", "the question "+q.Kind+" of the node "+from, "panic", bug.Value, "stack", bug.Stack)
-		return answer{Err: "it ran into a bug: " + err.Error()}, nil
+		h.cfg.Logger.Error("recovered from a panic (this is a bug); the node keeps running", "with", "the request "+q.Kind+" of the node "+from, "panic", bug.Value, "stack", bug.Stack)
+		return answer{Err: "internal error: " + err.Error()}, nil
 	}
 	return a, nil
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// raftLogger logs Raft's info messages at debug level. This package and its callers log what an
-// operator needs to know themselves.
+// raftLogger logs Raft's info messages at debug level. This package and its callers already log
+// what an operator needs to know.
 type raftLogger struct {
 	hclog.Logger
 	outages *sync.Map // outage by message about an unreachable peer
@@ -22,7 +22,7 @@ type raftLogger struct {
 
 var _ hclog.Logger = raftLogger{}
 
-func newRaftLogger(under hclog.Logger) raftLogger { return raftLogger{under, new(sync.Map)} }
+func newRaftLogger(base hclog.Logger) raftLogger { return raftLogger{base, new(sync.Map)} }
 
 // electionMessages are the messages that Raft repeats several times a second while no majority is
 // reachable. 'coflux nodes' and the node's own log report that once.

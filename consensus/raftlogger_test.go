@@ -16,7 +16,7 @@ import (
 
 // Each unreachable peer is logged separately, once a minute. A peer that was restarted is not
 // logged.
-func TestUnreachablePeersAreToldOfSeldom(t *testing.T) {
+func TestUnreachablePeerLogsAreRateLimited(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var out bytes.Buffer
@@ -32,35 +32,35 @@ func TestUnreachablePeersAreToldOfSeldom(t *testing.T) {
 		}
 		for text, want := range map[string]int{"a:1": 2, "b:1": 2, "c:1": 0, "something else": 90} {
 			if got := strings.Count(out.String(), text); got != want {
-				t.Errorf("%s stands in %d lines, not in %d", text, got, want)
+				t.Errorf("%s appears in %d lines, want %d", text, got, want)
 			}
 		}
 	})
 }
 
 // A closed connection is not an error, but data that is not Raft's protocol is.
-func TestEndedConnectionsAreNoErrors(t *testing.T) {
+func TestClosedConnectionsAreNotLoggedAsErrors(t *testing.T) {
 	t.Parallel()
-	for err, told := range map[error]bool{
+	for err, wantLogged := range map[error]bool{
 		&net.OpError{Op: "read", Err: net.ErrClosed}:                                  false,
 		&net.OpError{Op: "read", Err: os.NewSyscallError("read", syscall.ECONNRESET)}: false,
 		errors.New("unknown rpc type 71"):                                             true,
 	} {
 		var out bytes.Buffer
 		newRaftLogger(hclog.New(&hclog.LoggerOptions{Output: &out, Level: hclog.Info})).Error(decodeFailedMessage, "error", err)
-		if got := out.Len() > 0; got != told {
-			t.Errorf("%v: logged %v, want %v", err, got, told)
+		if got := out.Len() > 0; got != wantLogged {
+			t.Errorf("%v: logged %v, want %v", err, got, wantLogged)
 		}
 	}
 }
 
 func TestOnlyTheLossOfALeaderIsAWarning(t *testing.T) {
 	t.Parallel()
-	for leader, told := range map[string]bool{"": false, "n1": true} {
+	for leader, wantLogged := range map[string]bool{"": false, "n1": true} {
 		var out bytes.Buffer
 		newRaftLogger(hclog.New(&hclog.LoggerOptions{Output: &out, Level: hclog.Info})).Warn("heartbeat timeout reached, starting election", "last-leader-addr", leader, "last-leader-id", leader)
-		if got := out.Len() > 0; got != told {
-			t.Errorf("after the leader %q: logged %v, want %v", leader, got, told)
+		if got := out.Len() > 0; got != wantLogged {
+			t.Errorf("last leader %q: logged %v, want %v", leader, got, wantLogged)
 		}
 	}
 }

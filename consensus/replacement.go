@@ -54,7 +54,7 @@ func (m *membership) isReplaced(ctx context.Context, old, by string, replies map
 		}
 	}
 	if st != nil {
-		m.h.cfg.Logger.Error("a node says that it gave up the id of another node, which answers: one of them runs on a copied data directory", "node", by, "id", old)
+		m.h.cfg.Logger.Error("a node reports that it retired an ID under which another node is still responding: one of them is running on a copied data directory", "node", by, "id", old)
 	}
 	return st == nil
 }

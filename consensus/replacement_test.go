@@ -30,8 +30,8 @@ func (c *testCluster) watchVoters(minimum int) (stop func()) {
 			nodes := slices.Clone(c.nodes)
 			c.mu.Unlock()
 			for _, n := range nodes {
-				if _, _, leads := n.host.Leader(); leads && len(n.host.voterIDs()) < minimum {
-					c.t.Errorf("%s leads %d voters", n.name, len(n.host.voterIDs()))
+				if _, _, isLeader := n.host.Leader(); isLeader && len(n.host.voterIDs()) < minimum {
+					c.t.Errorf("%s is the leader with only %d voters", n.name, len(n.host.voterIDs()))
 				}
 			}
 			select {
@@ -60,7 +60,7 @@ func (c *testCluster) isRemoved(id string) bool {
 
 // An abandoned ID is removed immediately, the new ID votes in its place, and the old one never
 // rejoins.
-func TestGivenUpVoterIsReplacedAndLeaves(t *testing.T) {
+func TestAbandonedVoterIsReplacedAndRemoved(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, voters(3))
@@ -69,13 +69,13 @@ func TestGivenUpVoterIsReplacedAndLeaves(t *testing.T) {
 		old := c.nodes[2]
 		old.kill()
 		c.replacement("n3", "n2")
-		eventually(t, "the replacement in its place", time.Minute, func() bool {
+		eventually(t, "the replacement has taken over", time.Minute, func() bool {
 			return slices.Equal(c.serverNames(), []string{"n0", "n1", "n3"}) && c.voterCount() == 3 && c.isRemoved("n2")
 		})
 		c.write("b")
 		// If the old node returns later anyway, it is refused.
 		old.start()
-		eventually(t, "the sentence", time.Minute, func() bool { return len(old.fatals()) == 1 })
+		eventually(t, "the fatal error", time.Minute, func() bool { return len(old.fatals()) == 1 })
 		if got := old.fatals()[0].Error(); !strings.Contains(got, "was removed") {
 			t.Fatal(got)
 		}
@@ -86,22 +86,22 @@ func TestGivenUpVoterIsReplacedAndLeaves(t *testing.T) {
 }
 
 // False claims of a former ID must be ignored.
-func TestFalseClaimsChangeNothing(t *testing.T) {
+func TestFalseClaimsAreIgnored(t *testing.T) {
 	t.Parallel()
 	for name, tc := range map[string]struct {
-		kill, strangers bool
-		former          func(c *testCluster) []string
+		kill, distinctNames bool
+		former              func(c *testCluster) []string
 	}{
-		"of all that live, the leader too": {former: func(*testCluster) []string { return []string{"n0", "n1", "n2"} }},
-		"of itself":                        {former: func(*testCluster) []string { return []string{"n3"} }},
-		"of a node of another name":        {kill: true, strangers: true, former: func(*testCluster) []string { return []string{"n2"} }},
+		"claims all live nodes, including the leader": {former: func(*testCluster) []string { return []string{"n0", "n1", "n2"} }},
+		"claims itself":                   {former: func(*testCluster) []string { return []string{"n3"} }},
+		"claims a node with another name": {kill: true, distinctNames: true, former: func(*testCluster) []string { return []string{"n2"} }},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				c := newCluster(t, 3, voters(3))
 				c.mu.Lock()
-				c.strangers = tc.strangers
+				c.distinctNames = tc.distinctNames
 				c.mu.Unlock()
 				if tc.kill {
 					c.nodes[2].kill()
@@ -123,7 +123,7 @@ func TestFalseClaimsChangeNothing(t *testing.T) {
 }
 
 // A node that is missing from gossip but responds counts as alive.
-func TestClaimOfANodeThatGossipLost(t *testing.T) {
+func TestClaimOnNodeMissingFromGossipIsIgnored(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, voters(3))
@@ -143,7 +143,7 @@ func TestClaimOfANodeThatGossipLost(t *testing.T) {
 // Nodes abandon their IDs one after another while leaders are killed at arbitrary times.
 // Acknowledged writes survive, there are always at least two voters, and only the replacements
 // remain in the end.
-func TestChurnOfIdentities(t *testing.T) {
+func TestIdentityChurn(t *testing.T) {
 	t.Parallel()
 	for seed := range seeds(2) {
 		t.Run(fmt.Sprint("seed", seed), func(t *testing.T) {
@@ -176,13 +176,13 @@ func churnIdentities(t *testing.T, rng *rand.Rand) {
 			l.start()
 		}
 		put()
-		eventually(t, "the replacement votes and the old id is gone", 2*time.Minute, func() bool {
+		eventually(t, "the replacement is a voter and the old ID is removed", 2*time.Minute, func() bool {
 			return c.voterCount() == 3 && len(c.serverNames()) == 3 && c.isRemoved(old.name)
 		})
 	}
 	put()
 	for _, n := range alive {
-		eventually(t, "all are level", time.Minute, func() bool { return n.machine.Index() == uint64(len(want)) })
+		eventually(t, "all nodes have caught up", time.Minute, func() bool { return n.machine.Index() == uint64(len(want)) })
 		if diff := cmp.Diff(want, n.machine.snapshot()); diff != "" {
 			t.Fatalf("node %s: %s", n.name, diff)
 		}

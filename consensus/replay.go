@@ -34,9 +34,9 @@ func (h *Host) claimLog() error {
 	switch {
 	case string(owner) == h.id, first && len(owner) == 0:
 	case len(owner) == 0:
-		return &logstore.DamageError{File: h.store.File(), Reason: "it was made anew and is not the log that this node had"}
+		return &logstore.DamageError{File: h.store.File(), Reason: "it was recreated and is not this node's original log"}
 	default:
-		return &logstore.DamageError{File: h.store.File(), Reason: fmt.Sprintf("it is the log of the node %s, not of %s", owner, h.id)}
+		return &logstore.DamageError{File: h.store.File(), Reason: fmt.Sprintf("it is the log of node %s, not %s", owner, h.id)}
 	}
 	if first {
 		// Write the owner first: once this boot is recorded outside the log, a log without an owner
@@ -49,7 +49,7 @@ func (h *Host) claimLog() error {
 			return fmt.Errorf("write to %s: %w", h.store.File(), err)
 		}
 	}
-	if h.found, err = h.stored(); err != nil {
+	if h.initialProgress, err = h.stored(); err != nil {
 		return err
 	}
 	return h.checkLog()
@@ -68,7 +68,7 @@ func (h *Host) stored() (p progress, err error) {
 	p.Boot = string(boot)
 	p.Term, err = h.store.GetUint64([]byte("CurrentTerm"))
 	if err != nil && (err.Error() != "not found" || last > 0) {
-		return p, &logstore.DamageError{File: h.store.File(), Reason: "it holds entries but no term", Err: err}
+		return p, &logstore.DamageError{File: h.store.File(), Reason: "it contains entries but no term", Err: err}
 	}
 	if last > 0 {
 		var l raft.Log
@@ -79,7 +79,7 @@ func (h *Host) stored() (p progress, err error) {
 	}
 	snaps, err := h.snaps.List()
 	if err != nil {
-		return p, fmt.Errorf("look for snapshots: %w", err)
+		return p, fmt.Errorf("list snapshots: %w", err)
 	}
 	if len(snaps) > 0 && snaps[0].Index > last {
 		p.logEnd = logEnd{LastIndex: snaps[0].Index, LastTerm: snaps[0].Term}
@@ -90,8 +90,8 @@ func (h *Host) stored() (p progress, err error) {
 // checkLog compares the log, as it was when opened, with the furthest progress ever observed for
 // this node.
 func (h *Host) checkLog() error {
-	if why := h.found.lacks(h.seen.of(h.id)); why != "" {
-		return &logstore.DamageError{File: h.store.File(), Reason: "it lacks what this node once had: " + why}
+	if reason := h.initialProgress.lacks(h.seen.of(h.id)); reason != "" {
+		return &logstore.DamageError{File: h.store.File(), Reason: "it is missing data that this node once had: " + reason}
 	}
 	return nil
 }
@@ -118,7 +118,7 @@ func (h *Host) becomeActive() {
 		return
 	}
 	if err := h.recordBoot(); err != nil {
-		h.halt(&logstore.HaltError{What: "it can not write down that it takes part", Err: err})
+		h.halt(&logstore.HaltError{What: "it cannot record its participation in the cluster", Err: err})
 		return
 	}
 	h.stream.Activate()
@@ -130,28 +130,28 @@ func (h *Host) becomeActive() {
 // together with this node. With fewer, its vote decides nothing, so waiting costs no availability,
 // and two of three nodes can start without the third.
 func (h *Host) passReplayCheck() bool {
-	replies := replyCount{self: h.id, voters: h.voterIDs(), at: h.found.logEnd, from: map[string]bool{}}
+	replies := replyCount{self: h.id, voters: h.voterIDs(), at: h.initialProgress.logEnd, from: map[string]bool{}}
 	var quorumSince time.Time // when enough voters for a quorum had answered
 	ticker := time.NewTicker(h.cfg.scaled(tick) / 10)
 	defer ticker.Stop()
 	for {
 		for id, a := range h.askAll(h.replayPeers(), question{Kind: askSeen}) {
-			if h.found.lacks(a.Seen) != "" {
+			if h.initialProgress.lacks(a.Seen) != "" {
 				h.rejectLog(id, a.Seen)
 				return false
 			}
 			replies.add(id, a)
 		}
-		some, others := replies.count()
-		if some > others/2 {
+		answered, others := replies.count()
+		if answered > others/2 {
 			return true
 		}
-		if quorum := (others+1)/2 + 1; some >= max(1, quorum-1) {
+		if quorum := (others+1)/2 + 1; answered >= max(1, quorum-1) {
 			if quorumSince.IsZero() {
 				quorumSince = time.Now()
 			}
 			if time.Since(quorumSince) >= h.cfg.scaled(replayGrace) {
-				h.cfg.Logger.Warn("takes part although not all voters have told what they saw of this node", "heard", some, "of", others)
+				h.cfg.Logger.Warn("participating although not all voters have reported the progress they observed for this node", "heard", answered, "of", others)
 				return true
 			}
 		}
@@ -167,9 +167,9 @@ func (h *Host) passReplayCheck() bool {
 // saves that progress as the node's own record, so the next start does not depend on which peers
 // answer.
 func (h *Host) rejectLog(peer string, seen progress) {
-	h.cfg.Logger.Error("another node has seen more of this node than its log holds: the log was put back from a copy, or its disk lost what it had stored", "node", peer)
+	h.cfg.Logger.Error("another node observed more progress than this node's log contains: the log was restored from a copy, or the disk lost data", "node", peer)
 	if err := h.seen.record(map[string]progress{h.id: seen}, true); err != nil {
-		h.cfg.Logger.Warn("that the log is too old was not written down", "error", err)
+		h.cfg.Logger.Warn("failed to record that the log is out of date", "error", err)
 	}
 	h.halt(h.checkLog())
 }
@@ -203,17 +203,17 @@ func (c *replyCount) add(id string, a answer) {
 }
 
 // count returns how many of the other voters have answered, and how many there are.
-func (c *replyCount) count() (some, others int) {
+func (c *replyCount) count() (answered, others int) {
 	for _, id := range c.voters {
 		if id == c.self {
 			continue
 		}
 		others++
 		if c.from[id] {
-			some++
+			answered++
 		}
 	}
-	return some, others
+	return answered, others
 }
 
 func (h *Host) otherVoters() []string {

@@ -26,13 +26,13 @@ func TestLacks(t *testing.T) {
 		want string // a substring; "" if nothing is missing
 	}{
 		{"nothing was seen", log, progress{}, ""},
-		{"just that", log, log, ""},
-		{"less", log, progress{Boot: "b1", Term: 4, logEnd: logEnd{LastTerm: 3, LastIndex: 200}}, ""},
+		{"just that progress", log, log, ""},
+		{"less progress", log, progress{Boot: "b1", Term: 4, logEnd: logEnd{LastTerm: 3, LastIndex: 200}}, ""},
 		{"a later start", log, progress{Boot: "b3"}, "started since"},
 		{"an empty log", progress{}, progress{Boot: "b1"}, "started since"},
-		{"a later term", log, progress{Boot: "b2", Term: 6}, "was in term 6, and this log says 5"},
+		{"a later term", log, progress{Boot: "b2", Term: 6}, "was in term 6, but this log is at term 5"},
 		{"more entries", log, progress{Boot: "b2", Term: 5, logEnd: logEnd{LastTerm: 4, LastIndex: 101}}, "reached entry 101 of term 4"},
-		{"an entry of a later term", log, progress{Boot: "b2", Term: 5, logEnd: logEnd{LastTerm: 5, LastIndex: 99}}, "reached entry 99 of term 5"},
+		{"an entry from a later term", log, progress{Boot: "b2", Term: 5, logEnd: logEnd{LastTerm: 5, LastIndex: 99}}, "reached entry 99 of term 5"},
 	} {
 		if got := c.log.lacks(c.seen); (c.want == "") != (got == "") || !strings.Contains(got, c.want) {
 			t.Errorf("%s: %q, want %q", c.what, got, c.want)
@@ -47,16 +47,16 @@ func TestProgressTable(t *testing.T) {
 		path := t.TempDir()
 		d := mustOpenDir(t, path)
 		table := newProgressTable(d)
-		step := func(saw, live, kept progress, force bool) {
+		step := func(observed, live, saved progress, force bool) {
 			t.Helper()
-			if err := table.record(map[string]progress{"x": saw}, force); err != nil {
+			if err := table.record(map[string]progress{"x": observed}, force); err != nil {
 				t.Fatal(err)
 			}
 			var l lineage
 			if err := logstore.ReadSealed(filepath.Join(path, "lineage"), &l); err != nil {
 				t.Fatal(err)
 			}
-			if diff := cmp.Diff([]progress{live, kept}, []progress{table.of("x"), l.Seen["x"]}, cmp.AllowUnexported(progress{})); diff != "" {
+			if diff := cmp.Diff([]progress{live, saved}, []progress{table.of("x"), l.Seen["x"]}, cmp.AllowUnexported(progress{})); diff != "" {
 				t.Fatal(diff)
 			}
 		}
@@ -92,7 +92,7 @@ func rolledBack(t *testing.T) (c *diskCluster, old string, halts chan error) {
 		t.Fatal(err)
 	}
 	boot := c.start("n2").dir.Identity().Boot
-	eventually(t, "n1 sees the new life of n2", time.Minute, func() bool {
+	eventually(t, "n1 records the new boot ID of n2", time.Minute, func() bool {
 		return c.nodes["n1"].dir.current().Seen[old].Boot == boot
 	})
 	c.kill("n1")
@@ -111,18 +111,18 @@ func awaitDamage(t *testing.T, halts chan error) *logstore.DamageError {
 	var damage *logstore.DamageError
 	select {
 	case err := <-halts:
-		if !errors.As(err, &damage) || !strings.Contains(err.Error(), "it lacks what this node once had") {
+		if !errors.As(err, &damage) || !strings.Contains(err.Error(), "it is missing data that this node once had") {
 			t.Fatal(err)
 		}
 	case <-time.After(20 * time.Second):
-		t.Fatal("a node that was put back from a copy takes part")
+		t.Fatal("a node that was restored from a copy did not halt")
 	}
 	return damage
 }
 
 // A rolled-back voter and a voter that was down must not elect a leader that lacks entries that a
 // majority had stored.
-func TestRolledBackVoterTakesNoPart(t *testing.T) {
+func TestRolledBackVoterDoesNotParticipate(t *testing.T) {
 	t.Parallel()
 	c, old, halts := rolledBack(t)
 	c.start("n1")
@@ -130,7 +130,7 @@ func TestRolledBackVoterTakesNoPart(t *testing.T) {
 	damage := awaitDamage(t, halts)
 	c.kill("n2")
 	if again := c.damaged("n2"); again.Reason != damage.Reason { // no peer is asked again
-		t.Fatalf("damage of the next start: %v", again)
+		t.Fatalf("damage reported at the next start: %v", again)
 	}
 	c.start("n0")
 	c.write(30, 40)
@@ -139,10 +139,10 @@ func TestRolledBackVoterTakesNoPart(t *testing.T) {
 	}
 	n := c.start("n2")
 	if n.host.ID() == old {
-		t.Fatal("the old id came back")
+		t.Fatal("the old ID was reused")
 	}
 	for _, n := range c.nodes {
-		eventually(t, "the history", time.Minute, func() bool { return n.machine.Index() == 40 })
+		eventually(t, "the full history is applied", time.Minute, func() bool { return n.machine.Index() == 40 })
 		if diff := cmp.Diff(entries(0, 40), n.machine.snapshot()); diff != "" {
 			t.Fatal(diff)
 		}
@@ -163,23 +163,23 @@ func TestTwoOfThreeBecomeActive(t *testing.T) {
 		n.start()
 		time.Sleep(10 * replayGrace)
 		if _, err := n.host.stream.Dial("n1", time.Second); err == nil || !strings.Contains(err.Error(), "takes no part") {
-			t.Fatalf("a passive voter calls another: %v", err)
+			t.Fatalf("a passive voter did not refuse to dial a peer: %v", err)
 		}
 		caller := testerTransport(c, n)
 		defer caller.Close()
-		heard := make(chan error, 1)
+		voteErr := make(chan error, 1)
 		go func() {
 			req := &raft.RequestVoteRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: 3, ID: []byte("n1"), Addr: []byte("n1")}}
-			heard <- caller.RequestVote("n0", "n0", req, &raft.RequestVoteResponse{})
+			voteErr <- caller.RequestVote("n0", "n0", req, &raft.RequestVoteResponse{})
 		}()
 		time.Sleep(10 * replayGrace)
 		select {
-		case err := <-heard:
-			t.Fatalf("a passive voter answers for a vote: %v", err)
+		case err := <-voteErr:
+			t.Fatalf("a passive voter answered a vote request: %v", err)
 		default:
 		}
 		c.nodes[1].start()
-		if err := <-heard; err != nil {
+		if err := <-voteErr; err != nil {
 			t.Fatal(err)
 		}
 		c.write("two")
@@ -187,24 +187,24 @@ func TestTwoOfThreeBecomeActive(t *testing.T) {
 }
 
 // A node that was down while all other voters known to it were replaced accepts the current voters.
-func TestBecomesActiveAmongStrangers(t *testing.T) {
+func TestBecomesActiveAmongUnknownVoters(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, voters(3))
 		c.write("one")
-		away := c.nodes[0]
+		offline := c.nodes[0]
 		for i, n := range c.nodes {
 			spare := c.add(fmt.Sprint("spare", i))
 			spare.start()
 			n.kill()
-			eventually(t, "a spare votes in the place of one that is gone", 10*time.Minute, func() bool {
+			eventually(t, "a spare replaces the dead voter", 10*time.Minute, func() bool {
 				ids := c.leader().host.voterIDs()
 				return len(ids) == 3 && !slices.Contains(ids, n.name)
 			})
 		}
 		c.write("two")
-		away.start()
-		eventually(t, "the node that was away knows all", time.Minute, func() bool { return away.machine.Index() == 2 })
+		offline.start()
+		eventually(t, "the node that was down has caught up", time.Minute, func() bool { return offline.machine.Index() == 2 })
 	})
 }
 
@@ -238,7 +238,7 @@ func TestPassiveVoterKeepsFewConnections(t *testing.T) {
 		n.start()
 		time.Sleep(2 * time.Minute)
 		if open := c.net.Open(); !n.host.stream.Passive() || open > 100 {
-			t.Errorf("it has %d connections; passive: %v", open, n.host.stream.Passive())
+			t.Errorf("%d open connections; passive: %v", open, n.host.stream.Passive())
 		}
 	})
 }

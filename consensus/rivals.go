@@ -2,20 +2,21 @@ package consensus
 
 import "slices"
 
-// Rival is a live node of an older cluster with the same secret.
-type Rival struct {
+// OlderCluster identifies an older cluster with the same secret, and one of its live nodes.
+type OlderCluster struct {
 	Cluster, Node string
 	Voters        int // number of voters in that cluster
 }
 
-// Rival returns a live node of an older cluster, if there is one. A node that has lost its data
-// directory and is started with its original command line creates a second cluster, and both would
-// accept runs (DESIGN.md 7). So this node checks for rivals while it is alone in a cluster that it
-// created. Cluster IDs sort by creation time, so only the younger of two clusters yields.
-func (h *Host) Rival() (Rival, bool) {
+// FindOlderCluster returns a live node of an older cluster, if there is one. A node that has lost
+// its data directory and is started with its original command line creates a second cluster, and
+// both would accept runs (DESIGN.md 7). So this node checks for an older cluster while it is alone
+// in a cluster that it created. Cluster IDs sort by creation time, so only the younger of two
+// clusters yields.
+func (h *Host) FindOlderCluster() (OlderCluster, bool) {
 	l := h.cfg.Dir.current()
 	if !l.Held || l.Promise != (promise{ClusterID: l.ClusterID, Owner: h.id}) || len(h.Servers()) != 1 {
-		return Rival{}, false
+		return OlderCluster{}, false
 	}
 	for _, m := range h.cfg.Members() {
 		if m.ID == h.id || !m.HasState || m.ClusterID == "" || m.ClusterID >= l.ClusterID {
@@ -23,10 +24,10 @@ func (h *Host) Rival() (Rival, bool) {
 		}
 		// Gossip may be stale, so query the node directly.
 		if a, err := h.askOnce(m.ID, question{Kind: askSeen, Cluster: l.ClusterID}); err == nil && a.Cluster == m.ClusterID {
-			return Rival{Cluster: a.Cluster, Node: m.ID, Voters: len(a.Voters)}, true
+			return OlderCluster{Cluster: a.Cluster, Node: m.ID, Voters: len(a.Voters)}, true
 		}
 	}
-	return Rival{}, false
+	return OlderCluster{}, false
 }
 
 // SeesState reports whether another live node already belongs to a cluster, in which case no

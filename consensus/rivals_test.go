@@ -21,24 +21,24 @@ func TestOlderCluster(t *testing.T) {
 		time.Sleep(time.Second)
 		lost.start()
 		if lost.host.SeesState() {
-			t.Error("it sees a node that gossip hides")
+			t.Error("the node sees a peer that is hidden from gossip")
 		}
 		if err := lost.host.Bootstrap(); err != nil {
 			t.Fatal(err)
 		}
-		if o, ok := lost.host.Rival(); ok {
-			t.Errorf("it sees %+v, which gossip hides", o)
+		if o, ok := lost.host.FindOlderCluster(); ok {
+			t.Errorf("the node sees %+v, which is hidden from gossip", o)
 		}
 		c.mu.Lock()
 		clear(c.hidden)
 		c.mu.Unlock()
-		o, ok := lost.host.Rival()
+		o, ok := lost.host.FindOlderCluster()
 		if !ok || o.Cluster != c.nodes[0].host.ClusterID() || o.Voters != 3 {
 			t.Errorf("found %v %+v", ok, o)
 		}
 		for _, n := range c.nodes[:3] {
-			if o, ok := n.host.Rival(); ok {
-				t.Errorf("%s of the older cluster would give way to %+v", n.name, o)
+			if o, ok := n.host.FindOlderCluster(); ok {
+				t.Errorf("%s of the older cluster would yield to %+v", n.name, o)
 			}
 		}
 	})

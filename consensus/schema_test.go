@@ -27,7 +27,7 @@ func (m *olderMachine) Restore(r io.Reader) error {
 
 // A snapshot that the build cannot read is not treated as damaged. Raft would silently fall back to
 // the previous snapshot.
-func TestOlderProgramStopsAndDamagesNothing(t *testing.T) {
+func TestOlderBuildStopsWithoutDamage(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "data")
 	small := func(c *Config) {
@@ -37,7 +37,7 @@ func TestOlderProgramStopsAndDamagesNothing(t *testing.T) {
 	if err := n.host.Bootstrap(); err != nil {
 		t.Fatal(err)
 	}
-	n.awaitLead(t)
+	n.awaitLeadership(t)
 	n.write(t, 0, 100)
 	eventually(t, "a snapshot", time.Minute, func() bool { return n.host.Stats().SnapshotIndex > 0 })
 	n.write(t, 100, 200)
@@ -51,12 +51,12 @@ func TestOlderProgramStopsAndDamagesNothing(t *testing.T) {
 	var old *state.TooOld
 	var damage *logstore.DamageError
 	if !errors.As(err, &old) || errors.As(err, &damage) {
-		t.Fatalf("started with %v", err)
+		t.Fatalf("start returned %v", err)
 	}
 	<-halted
 	n = mustOpenDisk(t, path, small)
 	defer n.stop()
-	n.awaitLead(t)
+	n.awaitLeadership(t)
 	if diff := cmp.Diff(entries(0, 200), n.machine.snapshot()); diff != "" {
 		t.Error(diff)
 	}

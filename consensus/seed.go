@@ -20,7 +20,7 @@ func Seed(path string, state io.WriterTo, logger hclog.Logger) (err error) {
 	}
 	defer func() { err = errors.Join(err, dir.Close()) }()
 	if dir.Held() || dir.current().Seen != nil {
-		return fmt.Errorf("the data directory %s has a state already", path)
+		return fmt.Errorf("the data directory %s already contains state", path)
 	}
 	h := &Host{cfg: Config{Dir: dir, Logger: logger}, id: dir.Identity().NodeID, seen: newProgressTable(dir), halted: make(chan struct{})}
 	if err := h.openStores(); err != nil {
@@ -33,10 +33,10 @@ func Seed(path string, state io.WriterTo, logger hclog.Logger) (err error) {
 	_, peers := raft.NewInmemTransport(raft.ServerAddress(h.id)) // only encodes addresses for other versions of raft
 	sink, err := h.snaps.Create(1, 1, 1, h.onlySelf(), 1, peers)
 	if err == nil {
-		err = (&fsmSnapshot{frozen: state, of: &fsm{}}).Persist(sink)
+		err = (&fsmSnapshot{frozen: state, owner: &fsm{}}).Persist(sink)
 	}
 	if err != nil {
-		return fmt.Errorf("write the state below %s: %w", filepath.Join(path, "raft"), err)
+		return fmt.Errorf("write the state to %s: %w", filepath.Join(path, "raft"), err)
 	}
 	cluster := newID()
 	return dir.update(func(l *lineage) { l.ClusterID, l.Held = cluster, true })

@@ -13,34 +13,34 @@ import (
 
 // A seeded directory starts as a single node with the seeded state, which joining nodes receive. A
 // restart changes nothing.
-func TestASeededClusterGoesOn(t *testing.T) {
+func TestSeededClusterKeepsState(t *testing.T) {
 	t.Parallel()
 	c := newDiskCluster(t, 0)
 	want := entries(0, 50)
 	if err := Seed(c.dir("n0"), frozenList(want), hclog.NewNullLogger()); err != nil {
 		t.Fatal(err)
 	}
-	if err := Seed(c.dir("n0"), frozenList(want), hclog.NewNullLogger()); err == nil || !strings.Contains(err.Error(), "has a state already") {
+	if err := Seed(c.dir("n0"), frozenList(want), hclog.NewNullLogger()); err == nil || !strings.Contains(err.Error(), "already contains state") {
 		t.Fatalf("seeded twice: %v", err)
 	}
 	for range 2 {
 		first := c.start("n0")
-		first.awaitLead(t)
+		first.awaitLeadership(t)
 		if diff := cmp.Diff(want, first.machine.snapshot()); diff != "" {
 			t.Fatal(diff)
 		}
 		if err := first.host.Bootstrap(); !errors.Is(err, ErrHeldState) {
-			t.Errorf("it creates another cluster: %v", err)
+			t.Errorf("Bootstrap did not refuse to create another cluster: %v", err)
 		}
 		c.kill("n0")
 	}
-	c.start("n0").awaitLead(t)
+	c.start("n0").awaitLeadership(t)
 	second := c.start("n1")
 	c.write(50, 60)
 	want = append(want, entries(50, 60)...)
-	eventually(t, "the new node has all", time.Minute, func() bool { return cmp.Equal(want, second.machine.snapshot()) })
+	eventually(t, "the new node has caught up", time.Minute, func() bool { return cmp.Equal(want, second.machine.snapshot()) })
 	if id := c.nodes["n0"].host.ClusterID(); id == "" || id != second.host.ClusterID() {
-		t.Errorf("they are of the clusters %q and %q", id, second.host.ClusterID())
+		t.Errorf("the nodes belong to clusters %q and %q", id, second.host.ClusterID())
 	}
 }
 
@@ -61,6 +61,6 @@ func TestSeedingWithoutAStateFails(t *testing.T) {
 	}
 	defer d.Close()
 	if d.Held() {
-		t.Error("the directory counts as one that held a state")
+		t.Error("the directory is marked as having had state")
 	}
 }

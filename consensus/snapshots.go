@@ -40,6 +40,6 @@ func (h *Host) lastSnapshot() {
 func (h *Host) snapshot() {
 	err := h.raft.Snapshot().Error()
 	if err != nil && !errors.Is(err, raft.ErrNothingNewToSnapshot) && !errors.Is(err, raft.ErrRaftShutdown) {
-		h.cfg.Logger.Warn("no snapshot of the state was written; it is tried again", "error", err)
+		h.cfg.Logger.Warn("failed to write a state snapshot; retrying", "error", err)
 	}
 }

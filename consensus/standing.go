@@ -9,79 +9,79 @@ import (
 	autopilot "github.com/hashicorp/raft-autopilot"
 )
 
-// Standing describes the health of the servers in the configuration, as seen by the leader.
-type Standing struct {
-	Servers []ServerStanding // sorted by ID
-	Target  int              // desired number of voters; odd
+// Health describes the health of the servers in the configuration, as seen by the leader.
+type Health struct {
+	Servers []ServerHealth // sorted by ID
+	Target  int            // desired number of voters; odd
 }
 
-// ServerStanding describes the health of one server.
-type ServerStanding struct {
+// ServerHealth describes the health of one server.
+type ServerHealth struct {
 	ID                     string
 	Voter, Leader, Leaving bool
 	Alive                  bool // gossip reports it, though it may be far behind
 	Healthy                bool
-	Heard                  bool          // it has answered this leader
+	Responded              bool          // it has responded to this leader
 	For                    time.Duration // how long it has been healthy or unhealthy
 	// Due is the time remaining until the leader may replace an unhealthy voter or promote a
 	// replica.
 	Due time.Duration
 }
 
-// Standing returns the health of the servers. The result is false if this node is not the leader or
+// Health returns the health of the servers. The result is false if this node is not the leader or
 // has not queried them yet.
-func (h *Host) Standing() (Standing, bool) {
-	if _, leads := h.leadingTerm(); !leads {
-		return Standing{}, false
+func (h *Host) Health() (Health, bool) {
+	if _, isLeader := h.leadingTerm(); !isLeader {
+		return Health{}, false
 	}
 	m := h.members
 	state := m.pilot.GetState()
 	if state == nil {
-		return Standing{}, false
+		return Health{}, false
 	}
-	out := m.promoter.standing((&pilotDelegate{h: h}).AutopilotConfig(), h.Servers(), state)
+	out := m.promoter.health((&pilotDelegate{h: h}).AutopilotConfig(), h.Servers(), state)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for i := range out.Servers {
-		out.Servers[i].Heard = m.heard[out.Servers[i].ID]
+		out.Servers[i].Responded = m.heard[out.Servers[i].ID]
 	}
 	return out, m.heard != nil
 }
 
-// standing combines the servers of the current configuration with autopilot's latest state for
-// them, using the promoter's rules.
-func (p *promoter) standing(c *autopilot.Config, servers []Server, s *autopilot.State) Standing {
-	out := Standing{Target: p.target()}
+// health combines the servers of the current configuration with autopilot's latest state for them,
+// using the promoter's rules.
+func (p *promoter) health(c *autopilot.Config, servers []Server, s *autopilot.State) Health {
+	out := Health{Target: p.target()}
 	now, stable := p.now(), p.stableFor(c, s)
 	for _, server := range servers {
-		one := ServerStanding{ID: server.ID, Voter: server.Voter, Leader: server.Leader, Leaving: p.leaving(server.ID), Alive: true}
-		if heard := s.Servers[raft.ServerID(server.ID)]; heard != nil {
-			one.Healthy, one.For = heard.Health.Healthy, now.Sub(heard.Health.StableSince)
-			one.Alive = heard.Server.NodeStatus == autopilot.NodeAlive
+		entry := ServerHealth{ID: server.ID, Voter: server.Voter, Leader: server.Leader, Leaving: p.leaving(server.ID), Alive: true}
+		if observed := s.Servers[raft.ServerID(server.ID)]; observed != nil {
+			entry.Healthy, entry.For = observed.Health.Healthy, now.Sub(observed.Health.StableSince)
+			entry.Alive = observed.Server.NodeStatus == autopilot.NodeAlive
 		}
 		switch {
-		case one.Voter && !one.Healthy && !one.Leaving:
-			one.Due = max(p.replaceAfter-one.For, 0)
-		case !one.Voter:
-			one.Due = max(stable-one.For, 0)
+		case entry.Voter && !entry.Healthy && !entry.Leaving:
+			entry.Due = max(p.replaceAfter-entry.For, 0)
+		case !entry.Voter:
+			entry.Due = max(stable-entry.For, 0)
 		}
-		out.Servers = append(out.Servers, one)
+		out.Servers = append(out.Servers, entry)
 	}
-	slices.SortFunc(out.Servers, func(a, b ServerStanding) int { return strings.Compare(a.ID, b.ID) })
+	slices.SortFunc(out.Servers, func(a, b ServerHealth) int { return strings.Compare(a.ID, b.ID) })
 	return out
 }
 
 // Voters returns the number of voters and how many of them are healthy.
-func (s Standing) Voters() (all, healthy int) {
+func (s Health) Voters() (total, healthy int) {
 	for _, srv := range s.Servers {
 		if srv.Voter {
-			all++
+			total++
 			if srv.Healthy {
 				healthy++
 			}
 		}
 	}
-	return all, healthy
+	return total, healthy
 }
 
 // RemovalStatus describes what, if anything, blocks the removal of a server.
@@ -96,13 +96,14 @@ const (
 	AwaitsMajority
 )
 
-// Without reports whether the server can be removed from the configuration, or what blocks that.
-func (s Standing) Without(id string) RemovalStatus {
-	i := slices.IndexFunc(s.Servers, func(srv ServerStanding) bool { return srv.ID == id })
+// RemovalStatus reports whether the server can be removed from the configuration, or what blocks
+// its removal.
+func (s Health) RemovalStatus(id string) RemovalStatus {
+	i := slices.IndexFunc(s.Servers, func(srv ServerHealth) bool { return srv.ID == id })
 	if i < 0 || !s.Servers[i].Voter {
 		return Removable
 	}
-	if slices.ContainsFunc(s.Servers, func(srv ServerStanding) bool { return !srv.Voter && !srv.Leaving && srv.Alive }) {
+	if slices.ContainsFunc(s.Servers, func(srv ServerHealth) bool { return !srv.Voter && !srv.Leaving && srv.Alive }) {
 		return AwaitsReplacement
 	}
 	voters, _ := s.Voters()
@@ -116,7 +117,7 @@ func (s Standing) Without(id string) RemovalStatus {
 }
 
 // majorityWithout reports whether a majority of the voters other than id is healthy.
-func (s Standing) majorityWithout(id string) bool {
+func (s Health) majorityWithout(id string) bool {
 	others, healthy := 0, 0
 	for _, srv := range s.Servers {
 		if srv.Voter && srv.ID != id {

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-func TestWhatARemovalWaitsFor(t *testing.T) {
+func TestRemovalStatus(t *testing.T) {
 	t.Parallel()
 	// Capitals are voters; * is the leader, ! is unresponsive, ~ is behind, - is being removed.
 	for servers, want := range map[string]RemovalStatus{
@@ -32,12 +32,12 @@ func TestWhatARemovalWaitsFor(t *testing.T) {
 		"A* B C! D! X-":  AwaitsMajority,
 		"A* B C! D! X-!": AwaitsMajority,
 	} {
-		var s Standing
+		var s Health
 		for _, word := range strings.Fields(servers) {
-			s.Servers = append(s.Servers, ServerStanding{ID: strings.ToLower(word[:1]), Voter: word[:1] != strings.ToLower(word[:1]),
+			s.Servers = append(s.Servers, ServerHealth{ID: strings.ToLower(word[:1]), Voter: word[:1] != strings.ToLower(word[:1]),
 				Leader: strings.Contains(word, "*"), Leaving: strings.Contains(word, "-"), Alive: !strings.Contains(word, "!"), Healthy: !strings.ContainsAny(word, "!~")})
 		}
-		if got := s.Without("x"); got != want {
+		if got := s.RemovalStatus("x"); got != want {
 			t.Errorf("%s: got %d, want %d", servers, got, want)
 		}
 	}
@@ -53,9 +53,9 @@ func (c *testCluster) leave(ids ...string) {
 
 // A voter that an operator has removed is replaced without waiting for a timeout, whether it is
 // dead or alive, leader or follower. The number of voters never drops.
-func TestLeavingVoterIsReplacedAtOnce(t *testing.T) {
+func TestLeavingVoterIsReplacedImmediately(t *testing.T) {
 	t.Parallel()
-	for name, which := range map[string]func(c *testCluster) (leaves *testNode, dead bool){
+	for name, pick := range map[string]func(c *testCluster) (leaving *testNode, dead bool){
 		"a healthy follower": func(c *testCluster) (*testNode, bool) { return c.follower(), false },
 		"a dead follower":    func(c *testCluster) (*testNode, bool) { return c.follower(), true },
 		"the leader":         func(c *testCluster) (*testNode, bool) { return c.leader(), false },
@@ -65,19 +65,19 @@ func TestLeavingVoterIsReplacedAtOnce(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := newCluster(t, 3, voters(3), withConfig(func(cfg *Config) { cfg.ReplaceAfter = time.Hour }))
 				c.write("a")
-				leaves, dead := which(c)
+				leaving, dead := pick(c)
 				c.add("n3").start()
 				eventually(t, "a replica", time.Minute, func() bool { return len(c.serverNames()) == 4 })
 				defer c.watchVoters(3)()
 				if dead {
-					leaves.kill()
+					leaving.kill()
 				}
-				c.leave(leaves.name)
+				c.leave(leaving.name)
 				eventually(t, "the replacement", time.Minute, func() bool {
-					return slices.Contains(c.voterNames(), "n3") && !slices.Contains(c.voterNames(), leaves.name)
+					return slices.Contains(c.voterNames(), "n3") && !slices.Contains(c.voterNames(), leaving.name)
 				})
-				if s, _ := c.leader().host.Standing(); s.Without(leaves.name) != Removable || c.voterCount() != 3 {
-					t.Fatalf("it may not go: %+v", s)
+				if s, _ := c.leader().host.Health(); s.RemovalStatus(leaving.name) != Removable || c.voterCount() != 3 {
+					t.Fatalf("the node is not removable: %+v", s)
 				}
 				c.write("b")
 			})
@@ -99,14 +99,14 @@ func TestOnlyVoterIsReplaced(t *testing.T) {
 		c.add("n1").start()
 		eventually(t, "a replica", time.Minute, func() bool { return len(c.serverNames()) == 2 })
 		c.leave("n0")
-		eventually(t, "the other one alone", time.Minute, func() bool { return slices.Equal(c.voterNames(), []string{"n1"}) })
+		eventually(t, "the other node is the only voter", time.Minute, func() bool { return slices.Equal(c.voterNames(), []string{"n1"}) })
 		c.write("b")
 	})
 }
 
 // Machines are replaced one after another as fast as they leave, and there is a quorum at all
 // times.
-func TestReplaceAllOneAfterTheOther(t *testing.T) {
+func TestRollingReplacementOfAllNodes(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, voters(3))
@@ -118,14 +118,14 @@ func TestReplaceAllOneAfterTheOther(t *testing.T) {
 				old.kill()
 			}
 			c.leave(old.name)
-			eventually(t, "it may go", time.Minute, func() bool {
-				s, ok := c.leader().host.Standing()
-				return ok && len(s.Servers) == 4 && s.Without(old.name) == Removable
+			eventually(t, "the node is removable", time.Minute, func() bool {
+				s, ok := c.leader().host.Health()
+				return ok && len(s.Servers) == 4 && s.RemovalStatus(old.name) == Removable
 			})
 			c.mu.Lock()
 			c.removed[old.name] = true
 			c.mu.Unlock()
-			eventually(t, "it is gone", time.Minute, func() bool { return !slices.Contains(c.serverNames(), old.name) })
+			eventually(t, "the node is removed", time.Minute, func() bool { return !slices.Contains(c.serverNames(), old.name) })
 			old.kill()
 		}
 		c.write("end")
@@ -137,18 +137,18 @@ func TestReplaceAllOneAfterTheOther(t *testing.T) {
 
 // A new leader reports which voters have responded to it. The dead previous leader is not among
 // them.
-func TestNewLeaderHasNotHeardTheDeadOne(t *testing.T) {
+func TestNewLeaderHasNotHeardFromDeadLeader(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, voters(3))
 		dead := c.leader()
 		dead.kill()
 		next := c.leader()
-		var s Standing
-		eventually(t, "an answer", time.Minute, func() (ok bool) { s, ok = next.host.Standing(); return ok })
+		var s Health
+		eventually(t, "an answer", time.Minute, func() (ok bool) { s, ok = next.host.Health(); return ok })
 		for _, srv := range s.Servers {
-			if srv.Heard != (srv.ID != dead.name) {
-				t.Errorf("%s: heard %v", srv.ID, srv.Heard)
+			if srv.Responded != (srv.ID != dead.name) {
+				t.Errorf("%s: heard %v", srv.ID, srv.Responded)
 			}
 		}
 	})

@@ -26,45 +26,45 @@ const successorDir = "successor"
 //
 // Writing the new lineage is the point of no return: after a later crash, the node's next start
 // completes the remaining steps.
-func (o *Offline) Succeed(state io.WriterTo) (kept string, err error) {
-	made := filepath.Join(o.path, successorDir)
-	if err := os.RemoveAll(made); err != nil {
-		return "", fmt.Errorf("make room for the successor's state: %w", err)
+func (o *Offline) Succeed(state io.WriterTo) (oldDir string, err error) {
+	staging := filepath.Join(o.path, successorDir)
+	if err := os.RemoveAll(staging); err != nil {
+		return "", fmt.Errorf("clear the directory for the successor's state: %w", err)
 	}
-	if err := Seed(made, state, o.logger); err != nil {
+	if err := Seed(staging, state, o.logger); err != nil {
 		return "", err
 	}
 	var next lineage
-	if err := logstore.ReadSealed(filepath.Join(made, "lineage"), &next); err != nil {
+	if err := logstore.ReadSealed(filepath.Join(staging, "lineage"), &next); err != nil {
 		return "", err
 	}
-	if kept, err = makeReplacedDir(o.path); err != nil {
+	if oldDir, err = makeReplacedDir(o.path); err != nil {
 		return "", err
 	}
-	next.Path, next.Replaced = o.path, filepath.Base(kept)
-	next.Former = append(slices.Clone(o.was.Former), o.was.NodeID)
-	next.Replaces = append(slices.Clone(o.was.Replaces), o.was.ClusterID)
+	next.Path, next.Replaced = o.path, filepath.Base(oldDir)
+	next.Former = append(slices.Clone(o.lineage.Former), o.lineage.NodeID)
+	next.Replaces = append(slices.Clone(o.lineage.Replaces), o.lineage.ClusterID)
 	if err := logstore.WriteSealed(filepath.Join(o.path, "lineage"), next); err != nil {
 		return "", err
 	}
-	return kept, installSuccessor(o.path, kept)
+	return oldDir, installSuccessor(o.path, oldDir)
 }
 
 // installSuccessor replaces the old raft/ with the successor's. It is idempotent.
-func installSuccessor(path, kept string) error {
-	made, place := filepath.Join(path, successorDir, "raft"), filepath.Join(path, "raft")
-	if _, err := os.Stat(made); missing(err) {
+func installSuccessor(path, oldDir string) error {
+	staged, target := filepath.Join(path, successorDir, "raft"), filepath.Join(path, "raft")
+	if _, err := os.Stat(staged); missing(err) {
 		return nil
 	}
-	err := os.Rename(place, filepath.Join(kept, "raft"))
+	err := os.Rename(target, filepath.Join(oldDir, "raft"))
 	if err == nil || missing(err) {
-		err = os.Rename(made, place)
+		err = os.Rename(staged, target)
 	}
 	if err == nil {
-		err = errors.Join(atomicfile.SyncDir(kept), atomicfile.SyncDir(path), os.RemoveAll(filepath.Join(path, successorDir)))
+		err = errors.Join(atomicfile.SyncDir(oldDir), atomicfile.SyncDir(path), os.RemoveAll(filepath.Join(path, successorDir)))
 	}
 	if err != nil {
-		return fmt.Errorf("put the successor's state in its place: %w", err)
+		return fmt.Errorf("install the successor's state: %w", err)
 	}
 	return nil
 }
@@ -82,20 +82,20 @@ func makeReplacedDir(path string) (string, error) {
 // GiveUp detaches a stopped node from its cluster, so that it can join that cluster's successor as
 // a new replica. The node never creates its own cluster afterwards. Its blobs and logs are kept,
 // and its raft/ is moved to the returned directory.
-func GiveUp(path string, logger hclog.Logger) (kept string, err error) {
+func GiveUp(path string, logger hclog.Logger) (oldDir string, err error) {
 	o, err := lockOffline(path, logger)
 	if err != nil {
 		return "", err
 	}
 	defer o.Close()
-	if kept, err = makeReplacedDir(path); err != nil {
-		return "", fmt.Errorf("make room for the old state: %w", err)
+	if oldDir, err = makeReplacedDir(path); err != nil {
+		return "", fmt.Errorf("create a directory for the old state: %w", err)
 	}
-	if err := os.Rename(filepath.Join(path, "raft"), filepath.Join(kept, "raft")); err != nil && !missing(err) {
+	if err := os.Rename(filepath.Join(path, "raft"), filepath.Join(oldDir, "raft")); err != nil && !missing(err) {
 		return "", fmt.Errorf("move the old state aside: %w", err)
 	}
-	next := lineage{Held: true, Former: append(slices.Clone(o.was.Former), o.was.NodeID)}
-	return kept, errors.Join(atomicfile.SyncDir(kept), logstore.WriteSealed(filepath.Join(path, "lineage"), next))
+	next := lineage{Held: true, Former: append(slices.Clone(o.lineage.Former), o.lineage.NodeID)}
+	return oldDir, errors.Join(atomicfile.SyncDir(oldDir), logstore.WriteSealed(filepath.Join(path, "lineage"), next))
 }
 
 // checkSuccessor searches the live nodes for a member of a successor of this node's cluster, and
@@ -117,7 +117,7 @@ func (h *Host) checkSuccessor() bool {
 			return false
 		}
 		if !h.successorLogged.Swap(true) {
-			h.cfg.Logger.Error("a successor of this mesh was begun with 'coflux-node recover' while this mesh goes on: stop one of them, or its work runs twice", "successor", m.ClusterID, "node", m.ID)
+			h.cfg.Logger.Error("a successor of this mesh was created with 'coflux-node recover' while this mesh is still running: stop one of them, or work will run twice", "successor", m.ClusterID, "node", m.ID)
 		}
 	}
 	return true

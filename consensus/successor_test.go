@@ -14,14 +14,14 @@ import (
 
 // Two of three nodes are permanently lost. The third continues alone with all its data, and a node
 // of the old cluster that returns later joins it as a new replica.
-func TestASurvivorGoesOnAsASuccessor(t *testing.T) {
+func TestSurvivorContinuesAsSuccessor(t *testing.T) {
 	t.Parallel()
 	c := newDiskCluster(t, 0)
 	want := entries(0, 50)
 	if err := Seed(c.dir("n0"), frozenList(want), hclog.NewNullLogger()); err != nil {
 		t.Fatal(err)
 	}
-	c.start("n0").awaitLead(t)
+	c.start("n0").awaitLeadership(t)
 	c.start("n1")
 	c.start("n2")
 	c.write(50, 70)
@@ -44,7 +44,7 @@ func TestASurvivorGoesOnAsASuccessor(t *testing.T) {
 		t.Fatal(diff)
 	}
 	if o.ClusterID != old || o.LastIndex == 0 || o.Damage != "" || len(o.Voters) == 0 {
-		t.Errorf("it says %+v", o)
+		t.Errorf("OpenOffline returned %+v", o)
 	}
 	kept, err := o.Succeed(machine.Freeze())
 	if err != nil {
@@ -56,9 +56,9 @@ func TestASurvivorGoesOnAsASuccessor(t *testing.T) {
 	o.Close()
 
 	successor := c.start(survivor)
-	successor.awaitLead(t)
+	successor.awaitLeadership(t)
 	if id := successor.host.ClusterID(); id == old {
-		t.Error("the successor has the old cluster's id")
+		t.Error("the successor has the old cluster's ID")
 	}
 	halted := make(chan error, 1)
 	c.tune = func(cfg *Config) { cfg.Fatal = func(err error) { halted <- err } }
@@ -74,15 +74,15 @@ func TestASurvivorGoesOnAsASuccessor(t *testing.T) {
 	}
 	joined := c.start(later)
 	if err := joined.host.Bootstrap(); err == nil {
-		t.Error("a node that gave its state up created a cluster")
+		t.Error("a node that discarded its state created a cluster")
 	}
 	c.write(70, 80)
 	want = append(want, entries(70, 80)...)
-	eventually(t, "the old node has all", time.Minute, func() bool { return cmp.Equal(want, joined.machine.snapshot()) })
+	eventually(t, "the old node has caught up", time.Minute, func() bool { return cmp.Equal(want, joined.machine.snapshot()) })
 }
 
 // If the process dies after the point of no return, the next start completes the succession.
-func TestAnInterruptedSuccessionIsFinishedAtTheNextStart(t *testing.T) {
+func TestInterruptedSuccessionCompletesAtNextStart(t *testing.T) {
 	t.Parallel()
 	c := newDiskCluster(t, 0)
 	for _, where := range []string{"before the old log was moved", "before the new one was"} {
@@ -113,7 +113,7 @@ func TestAnInterruptedSuccessionIsFinishedAtTheNextStart(t *testing.T) {
 			}
 		}
 		n := c.start(where)
-		n.awaitLead(t)
+		n.awaitLeadership(t)
 		if diff := cmp.Diff(entries(0, 5), n.machine.snapshot()); diff != "" {
 			t.Errorf("%s: %s", where, diff)
 		}
@@ -123,7 +123,7 @@ func TestAnInterruptedSuccessionIsFinishedAtTheNextStart(t *testing.T) {
 
 // A second recovery that did not finish, because of a crash or a full disk, leaves the node
 // unchanged.
-func TestAnAbandonedSuccessionChangesNothing(t *testing.T) {
+func TestAbandonedSuccessionChangesNothing(t *testing.T) {
 	t.Parallel()
 	c := newDiskCluster(t, 0)
 	dir := c.dir("n0")
@@ -139,13 +139,13 @@ func TestAnAbandonedSuccessionChangesNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	o.Close()
-	c.start("n0").awaitLead(t)
+	c.start("n0").awaitLeadership(t)
 	c.kill("n0")
 	if err := Seed(filepath.Join(dir, successorDir), frozenList(nil), hclog.NewNullLogger()); err != nil {
 		t.Fatal(err)
 	}
 	n := c.start("n0")
-	n.awaitLead(t)
+	n.awaitLeadership(t)
 	if diff := cmp.Diff(entries(0, 5), n.machine.snapshot()); diff != "" {
 		t.Error(diff)
 	}

@@ -24,13 +24,13 @@ type termGuard struct {
 var _ raft.WithPreVote = (*termGuard)(nil)
 
 // newTermGuard returns a termGuard that filters incoming RPCs until ctx is done.
-func newTermGuard(ctx context.Context, under *raft.NetworkTransport, term uint64) *termGuard {
-	g := &termGuard{NetworkTransport: under, calls: make(chan raft.RPC)}
+func newTermGuard(ctx context.Context, base *raft.NetworkTransport, term uint64) *termGuard {
+	g := &termGuard{NetworkTransport: base, calls: make(chan raft.RPC)}
 	g.term.Store(term)
 	go func() {
 		for {
 			select {
-			case rpc := <-under.Consumer():
+			case rpc := <-base.Consumer():
 				if !g.refuses(rpc) {
 					select {
 					case g.calls <- rpc:
@@ -73,11 +73,11 @@ func (g *termGuard) refuses(rpc raft.RPC) bool {
 	}
 	last := g.term.Load()
 	if term > last && term-last > maxTermJump {
-		rpc.Respond(nil, errors.New("the term of this call is far ahead of any that there can be"))
+		rpc.Respond(nil, errors.New("the term of this RPC is implausibly far ahead"))
 		return true
 	}
 	g.term.CompareAndSwap(last, max(last, term))
-	if _, leads := rpc.Command.(*raft.AppendEntriesRequest); leads {
+	if _, fromLeader := rpc.Command.(*raft.AppendEntriesRequest); fromLeader {
 		for led := g.led.Load(); led < term && !g.led.CompareAndSwap(led, term); led = g.led.Load() {
 		}
 	}

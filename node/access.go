@@ -27,16 +27,16 @@ func (c Config) insecure() bool { return c.Insecure && !Loopback(c.BindAddress()
 func (c Config) checkAccess() error {
 	for _, p := range c.BehindProxy {
 		if _, err := netip.ParseAddr(p); err != nil {
-			return fmt.Errorf("--behind-proxy %q is no address: give the one from which the proxy connects to this node, for example 10.0.0.5", p)
+			return fmt.Errorf("--behind-proxy %q is not a valid IP address: use the address that the proxy connects to this node from, for example 10.0.0.5", p)
 		}
 	}
 	switch {
 	case (c.TLSCert == "") != (c.TLSKey == ""):
-		return errors.New("--tls-cert and --tls-key belong together: give both files, or none to use the certificate of the mesh")
+		return errors.New("--tls-cert and --tls-key must be used together: pass both files, or neither to use the mesh's certificate")
 	case c.TLSCert != "" && !c.secured():
-		return errors.New("--tls-cert is of no use here: on loopback, and with --insecure, clients speak plain HTTP")
+		return errors.New("--tls-cert has no effect here: on loopback, and with --insecure, clients use plain HTTP")
 	case len(c.BehindProxy) > 0 && c.Insecure:
-		return errors.New("--behind-proxy and --insecure exclude each other: with the first, clients need tokens, and with the second they do not")
+		return errors.New("--behind-proxy and --insecure are mutually exclusive: the first requires clients to use tokens, and the second does not")
 	}
 	return nil
 }
@@ -60,18 +60,18 @@ func (n *Node) firstTokenRequests() []scheduler.Request {
 	if invites := n.store.Index() == 0 && !Loopback(n.cfg.BindAddress()); !invites && n.cfg.Secured != nil {
 		n.cfg.Secured(n.URL(), token.Text())
 	}
-	return []scheduler.Request{keys.CreateFirst(token)}
+	return []scheduler.Request{keys.FirstTokenRequest(token)}
 }
 
 // refuseInsecure warns that clients beyond loopback need no token. It stops the node if the mesh
 // requires tokens, which is the case once the mesh has its first token.
 func (n *Node) refuseInsecure(ctx context.Context) {
-	n.log.Warn("every machine that reaches the HTTP port can run any command as the user of this node, because of --insecure; to ask for tokens, stop all nodes and start them without it", "http", n.URL())
-	for asked := false; !asked && clock.Pause(ctx, 100*time.Millisecond); {
+	n.log.Warn("because of --insecure, any machine that can reach the HTTP port can run any command as this node's user; to require tokens, stop all nodes and restart them without --insecure", "http", n.URL())
+	for synced := false; !synced && clock.Pause(ctx, 100*time.Millisecond); {
 		_, err := n.router.Linear(ctx) // brings the state up to date, even on a node that just joined
-		asked = err == nil
+		synced = err == nil
 		if token, err := keys.FirstToken(n.keys.Current()); err == nil && n.store.View().TokenByHash(token.Hash()) != nil {
-			n.halt(errors.New("clients of this mesh need tokens, and --insecure would let every machine in without one: start the node without it"))
+			n.halt(errors.New("this mesh requires tokens, and --insecure would let any machine in without one: start the node without --insecure"))
 			return
 		}
 	}
@@ -100,9 +100,9 @@ func (n *Node) clientListener() (net.Listener, error) {
 	return n.keys.ForClients(n.httpLn, n.cfg.BehindProxy, n.cfg.TLSCert, n.cfg.TLSKey, n.log)
 }
 
-// warnOfLockedSecrets logs which secrets cannot be read, because the mesh was restored without the
-// secret of the old one.
-func (n *Node) warnOfLockedSecrets() {
+// warnUndecryptableSecrets logs which secrets cannot be decrypted, because the mesh was restored
+// without the old mesh's secret.
+func (n *Node) warnUndecryptableSecrets() {
 	var locked []string
 	view := n.store.View()
 	for s := range view.AllSecrets() {
@@ -111,7 +111,7 @@ func (n *Node) warnOfLockedSecrets() {
 		}
 	}
 	if len(locked) > 0 {
-		n.log.Warn("secrets cannot be read, because they were encrypted with the secret of another mesh: set them anew, or restore the backup again and start all nodes with that secret",
+		n.log.Warn("secrets cannot be decrypted because they were encrypted with another mesh's secret: set them again, or restore the backup again and start all nodes with that secret",
 			"secrets", locked)
 	}
 }

@@ -2,7 +2,7 @@ package node
 
 import "testing"
 
-func TestWhoNeedsAToken(t *testing.T) {
+func TestConfigSecured(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {
 		config Config

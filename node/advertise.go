@@ -31,7 +31,7 @@ func (c Config) advertised() (string, error) {
 	if ip := likeliestIP(localAddrs(), dualStack); ip != nil {
 		return ip.String(), nil
 	}
-	return "", errors.New("this machine has no address at which others could reach it, so --bind " + c.BindAddress() + " is not enough: name the address with --advertise, or start the node again when the network is up")
+	return "", errors.New("this machine has no address that other machines can reach, so --bind " + c.BindAddress() + " is not enough: specify the address with --advertise, or restart the node when the network is up")
 }
 
 // localAddrs returns this machine's global unicast addresses on interfaces that are up.
@@ -64,8 +64,8 @@ func sourceIP(to string) (net.IP, error) {
 
 // sourceIPForPeers returns this machine's source address toward the first peer on another machine,
 // or nil if all peers are on this one.
-func sourceIPForPeers(peers []string, source func(to string) (net.IP, error), addrs func() []localAddr) (_ net.IP, failed error) {
-	itself := false
+func sourceIPForPeers(peers []string, source func(to string) (net.IP, error), addrs func() []localAddr) (_ net.IP, lastErr error) {
+	includesSelf := false
 	for _, peer := range peers {
 		host, _, err := net.SplitHostPort(peer)
 		if err != nil || Loopback(host) {
@@ -74,20 +74,20 @@ func sourceIPForPeers(peers []string, source func(to string) (net.IP, error), ad
 		ip, err := source(peer)
 		switch {
 		case err != nil:
-			failed = err
+			lastErr = err
 		case ip.IsLoopback(): // Debian maps a machine's own name to 127.0.1.1
-			itself = true
+			includesSelf = true
 		default:
 			return ip, nil
 		}
 	}
-	if !itself {
-		return nil, failed
+	if !includesSelf {
+		return nil, lastErr
 	}
 	if ip := likeliestIP(addrs(), false); ip != nil {
 		return ip, nil
 	}
-	return nil, cmp.Or(failed, errors.New("this machine has no address but loopback"))
+	return nil, cmp.Or(lastErr, errors.New("this machine has only a loopback address"))
 }
 
 // likeliestIP returns the address at which the other machines of a mesh most probably reach this

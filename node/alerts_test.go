@@ -18,7 +18,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-func TestAlertsOfAllWorkspacesFindTheirWorkflow(t *testing.T) {
+func TestProjectWideAlertsFindTheirWorkflow(t *testing.T) {
 	t.Parallel()
 	store, _ := testkit.Store(t, &state.Workspace{ID: "W1", Project: "p", Name: "c"}, &state.Workspace{ID: "W2", Project: "p", Name: "b"},
 		&state.Workspace{ID: "W3", Project: "p", Name: "a"}, &state.Workspace{ID: "W4", Project: "other", Name: "a"},
@@ -36,12 +36,12 @@ func TestAlertsOfAllWorkspacesFindTheirWorkflow(t *testing.T) {
 }
 
 // A receiver that refuses notifications gets them again from the next leader, with the same ID.
-func TestTheNextLeaderDeliversNotices(t *testing.T) {
+func TestNextLeaderDeliversNotifications(t *testing.T) {
 	t.Parallel()
-	refused, taken := make(chan string, 100), make(chan string, 100)
+	refused, accepted := make(chan string, 100), make(chan string, 100)
 	var open atomic.Bool
 	receiver := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		to := taken
+		to := accepted
 		if !open.Load() {
 			w.WriteHeader(http.StatusServiceUnavailable)
 			to = refused
@@ -66,33 +66,33 @@ func TestTheNextLeaderDeliversNotices(t *testing.T) {
 		select {
 		case id = <-from:
 		case <-ctx.Done():
-			t.Fatal("no notice came")
+			t.Fatal("no notification arrived")
 		}
 		return id
 	}
 	id := wait(refused)
-	testkit.Eventually(t, time.Minute, "the mesh survives the loss of a node", func() bool { return nodes[0].standings.Now(ctx).Survives == 1 })
+	testkit.Eventually(t, time.Minute, "the mesh can tolerate the loss of a node", func() bool { return nodes[0].health.Current(ctx).Survives == 1 })
 	for _, n := range nodes {
-		if _, _, leads := n.host.Leader(); leads {
+		if _, _, isLeader := n.host.Leader(); isLeader {
 			_ = n.Stop(ctx)
 			break
 		}
 	}
 	open.Store(true)
-	if again := wait(taken); id == "" || again != id {
+	if again := wait(accepted); id == "" || again != id {
 		t.Errorf("the first leader sent %q, the next one %q", id, again)
 	}
 }
 
 // A notification contains the call that raised the error, its last output, and a link to the run in
 // the web UI.
-func TestNoticesExplainFailures(t *testing.T) {
+func TestNotificationsExplainFailures(t *testing.T) {
 	t.Parallel()
-	came := make(chan scheduler.NotificationContent, 1)
+	received := make(chan scheduler.NotificationContent, 1)
 	receiver := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
-		var notice scheduler.NotificationContent
-		_ = json.NewDecoder(r.Body).Decode(&notice)
-		came <- notice
+		var notification scheduler.NotificationContent
+		_ = json.NewDecoder(r.Body).Decode(&notification)
+		received <- notification
 	}))
 	defer receiver.Close()
 	n := startMesh(t, 1, module(t, "nightly", `
@@ -116,8 +116,8 @@ def report():
 	}
 	submit(t, n, "nightly", "report")
 	select {
-	case notice := <-came:
-		e := notice.Events[0]
+	case notification := <-received:
+		e := notification.Events[0]
 		if want := fmt.Sprintf(`read("b.csv", …), step %s:2`, e.Run); e.Call != want {
 			t.Errorf("the call is %s, want %s", e.Call, want)
 		}
@@ -128,6 +128,6 @@ def report():
 			t.Errorf("the link is %s, want %s", e.Link, want)
 		}
 	case <-ctx.Done():
-		t.Fatal("no notice came")
+		t.Fatal("no notification arrived")
 	}
 }

@@ -27,28 +27,28 @@ func (n nodes) AuditLog(ctx context.Context, q audit.Query) (entries []audit.Ent
 	defer cancel()
 	entries, err := n.localAudit(q)
 	if err != nil {
-		n.log.Error("the audit log cannot be read", "error", err)
+		n.log.Error("cannot read the audit log", "error", err)
 		missing = append(missing, n.cfg.Name)
 	}
 	var mu sync.Mutex // guards both results
-	var asked sync.WaitGroup
+	var wg sync.WaitGroup
 	for _, m := range n.gossip.Members() {
 		if m.Self || n.members.Removed(m.ID) {
 			continue
 		}
-		asked.Go(func() {
+		wg.Go(func() {
 			var theirs []audit.Entry
-			err := n.peers.Ask(ctx, m.ID, pathAudit, q, &theirs)
+			err := n.peers.PostJSON(ctx, m.ID, pathAudit, q, &theirs)
 			mu.Lock()
 			defer mu.Unlock()
 			if err != nil {
-				n.log.Warn("a node does not give its audit log", "node", m.Name, "error", err)
+				n.log.Warn("failed to fetch a node's audit log", "node", m.Name, "error", err)
 				missing = append(missing, m.Name)
 			}
 			entries = append(entries, theirs...)
 		})
 	}
-	asked.Wait()
+	wg.Wait()
 	slices.Sort(missing)
 	return audit.Newest(entries, q.Limit), missing
 }

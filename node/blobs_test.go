@@ -26,11 +26,11 @@ import (
 
 // When a node leaves permanently and another joins, the first node's blobs regain their number of
 // copies.
-func TestCopiesFollowTheMembers(t *testing.T) {
+func TestBlobCopiesFollowMembership(t *testing.T) {
 	t.Parallel()
-	alone := func(c *Config) { c.repairGrace = 100 * time.Millisecond }
-	first := startNode(t, "a", alone)
-	joins := func(c *Config) { alone(c); c.Join = []string{first.GossipAddress()} }
+	shortGrace := func(c *Config) { c.repairGrace = 100 * time.Millisecond }
+	first := startNode(t, "a", shortGrace)
+	joins := func(c *Config) { shortGrace(c); c.Join = []string{first.GossipAddress()} }
 	nodes := []*Node{first, startNode(t, "b", joins), startNode(t, "c", joins)}
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
@@ -55,7 +55,7 @@ func TestCopiesFollowTheMembers(t *testing.T) {
 		t.Fatal(err)
 	}
 	late := startNode(t, "d", joins)
-	until("the late node holds all", func() bool {
+	until("the late node has all blobs", func() bool {
 		for _, key := range keys {
 			if has, err := late.local.Has(ctx, key); err != nil || !has {
 				return false
@@ -66,7 +66,7 @@ func TestCopiesFollowTheMembers(t *testing.T) {
 }
 
 // Blobs on two real nodes are listed and removed over the network.
-func TestNodesCollectOverTheWire(t *testing.T) {
+func TestBlobCollectionOverNetwork(t *testing.T) {
 	t.Parallel()
 	first := startNode(t, "a", func(*Config) {})
 	second := startNode(t, "b", func(c *Config) { c.Join = []string{first.GossipAddress()} })
@@ -95,13 +95,13 @@ func TestNodesCollectOverTheWire(t *testing.T) {
 	}
 	for _, n := range []*Node{first, second} {
 		if has, err := n.local.Has(ctx, key); has || err != nil {
-			t.Errorf("%s still has it: %v", n.cfg.Name, err)
+			t.Errorf("%s still has the blob: %v", n.cfg.Name, err)
 		}
 	}
 }
 
 // A node that has lost a value reads it from the archive and stores it again.
-func TestWhatNoNodeHasIsInTheArchive(t *testing.T) {
+func TestLostBlobIsReadFromArchive(t *testing.T) {
 	s3test.New(t)
 	n := startNode(t, "one", func(c *Config) { c.BlobArchive, c.syncInterval = "s3://bucket", 20*time.Millisecond })
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -134,11 +134,11 @@ func TestWhatNoNodeHasIsInTheArchive(t *testing.T) {
 		t.Errorf("%d bytes, %v", len(got), err)
 	}
 	if _, err := os.Stat(file); err != nil {
-		t.Errorf("it is not here again: %v", err)
+		t.Errorf("the blob was not stored locally again: %v", err)
 	}
 }
 
-func TestPlacesOfBlobsAreChecked(t *testing.T) {
+func TestBlobLocationsAreValidated(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		stores  []string
@@ -146,10 +146,10 @@ func TestPlacesOfBlobsAreChecked(t *testing.T) {
 		want    string
 	}{
 		{[]string{"s3://a", "s3://b/c"}, "s3://d", ""},
-		{[]string{"/tmp/x"}, "", "--blob-store: /tmp/x names no bucket"},
-		{[]string{"s3://a", "s3://a/"}, "", "--blob-store names s3://a, which was named before"},
-		{[]string{"s3://a"}, "s3://a", "--blob-archive names s3://a, which was named before"},
-		{nil, "s3://", "--blob-archive: s3:// names no bucket"},
+		{[]string{"/tmp/x"}, "", "--blob-store: /tmp/x does not name a bucket"},
+		{[]string{"s3://a", "s3://a/"}, "", "--blob-store repeats s3://a"},
+		{[]string{"s3://a"}, "s3://a", "--blob-archive repeats s3://a"},
+		{nil, "s3://", "--blob-archive: s3:// does not name a bucket"},
 	} {
 		cfg := Default()
 		cfg.BlobStores, cfg.BlobArchive = c.stores, c.archive
@@ -169,7 +169,7 @@ func blobArgument(t *testing.T, n *Node, text []byte) state.Value {
 		t.Fatal(err)
 	}
 	workspace := ""
-	testkit.Eventually(t, 30*time.Second, "there is a workspace", func() bool {
+	testkit.Eventually(t, 30*time.Second, "the workspace exists", func() bool {
 		if w := n.store.View().WorkspaceByName("default", "default"); w != nil {
 			workspace = w.ID
 		}
@@ -203,10 +203,10 @@ func TestValuesLiveInTheStore(t *testing.T) {
 			}
 		}))
 	}
-	testkit.Eventually(t, 30*time.Second, "all vote", func() bool { return len(nodes[2].host.Servers()) == 3 && len(nodes[0].members.Others()) == 2 })
+	testkit.Eventually(t, 30*time.Second, "all nodes are voters", func() bool { return len(nodes[2].host.Servers()) == 3 && len(nodes[0].members.Others()) == 2 })
 	text := []byte(`"` + strings.Repeat("v", 10_000) + `"`)
 	key := blobArgument(t, nodes[0], text).BlobKey
-	on := func() (count int) {
+	copies := func() (count int) {
 		for _, n := range nodes {
 			if has, err := n.local.Has(t.Context(), key); err != nil {
 				t.Fatal(err)
@@ -216,12 +216,12 @@ func TestValuesLiveInTheStore(t *testing.T) {
 		}
 		return count
 	}
-	if on() < 2 {
-		t.Errorf("on %d nodes", on())
+	if copies() < 2 {
+		t.Errorf("the blob is on %d nodes", copies())
 	}
-	testkit.Eventually(t, 30*time.Second, "the store has it", func() bool { return len(s3test.Objects(t, store)) == 1 })
-	if on() < 2 {
-		t.Errorf("it is leased, and on %d nodes", on())
+	testkit.Eventually(t, 30*time.Second, "the store has the blob", func() bool { return len(s3test.Objects(t, store)) == 1 })
+	if copies() < 2 {
+		t.Errorf("the leased blob is on %d nodes", copies())
 	}
 	age := func() {
 		for _, n := range nodes {
@@ -229,12 +229,12 @@ func TestValuesLiveInTheStore(t *testing.T) {
 		}
 	}
 	age()
-	testkit.Eventually(t, 30*time.Second, "the nodes dropped it", func() bool { return on() == 0 })
+	testkit.Eventually(t, 30*time.Second, "the nodes dropped the blob", func() bool { return copies() == 0 })
 	if _, err := nodes[1].blobs.Path(t.Context(), key); err != nil {
 		t.Fatal(err)
 	}
-	if on() != 1 {
-		t.Errorf("read by one node, it is on %d", on())
+	if copies() != 1 {
+		t.Errorf("after one node read the blob, it is on %d nodes", copies())
 	}
 	for _, n := range nodes {
 		if got, err := readBlob(t, n, key); err != nil || !bytes.Equal(got, text) {
@@ -242,12 +242,12 @@ func TestValuesLiveInTheStore(t *testing.T) {
 		}
 	}
 	age()
-	testkit.Eventually(t, 30*time.Second, "they dropped it again", func() bool { return on() == 0 })
+	testkit.Eventually(t, 30*time.Second, "the nodes dropped the blob again", func() bool { return copies() == 0 })
 	if err := nodes[0].blobs.Hold(t.Context(), []string{key}); err != nil {
 		t.Fatal(err)
 	}
-	if on() < 2 {
-		t.Errorf("held, it is on %d nodes", on())
+	if copies() < 2 {
+		t.Errorf("after Hold, the blob is on %d nodes", copies())
 	}
 	if err := nodes[0].blobs.Hold(t.Context(), []string{blob.KeyOf([]byte("none"))}); !errors.Is(err, blob.ErrNotFound) {
 		t.Error(err)
@@ -256,24 +256,24 @@ func TestValuesLiveInTheStore(t *testing.T) {
 
 // While any node of the mesh has no store or a different one, nothing is dropped, because that node
 // could not read it.
-func TestNothingIsDroppedThatANodeCouldNotRead(t *testing.T) {
+func TestNoBlobsAreDroppedWhileStoresDiffer(t *testing.T) {
 	s3test.New(t)
 	n := startNode(t, "one", func(c *Config) { c.BlobStores, c.syncInterval = []string{"s3://bucket"}, time.Hour })
-	testkit.Eventually(t, 30*time.Second, "it leads", func() bool { return n.coord.Leader() != nil })
+	testkit.Eventually(t, 30*time.Second, "the node is the leader", func() bool { return n.coord.Leader() != nil })
 	other := startNode(t, "two", func(c *Config) {
 		c.BlobStores, c.syncInterval, c.Join = []string{"s3://bucket/else"}, time.Hour, []string{n.GossipAddress()}
 	})
-	testkit.Eventually(t, 30*time.Second, "both are there", func() bool { return len(n.members.Others()) == 1 && len(other.host.Servers()) == 2 })
+	testkit.Eventually(t, 30*time.Second, "both nodes have joined", func() bool { return len(n.members.Others()) == 1 && len(other.host.Servers()) == 2 })
 	if _, err := n.blobJobs.Droppable(t.Context(), "s3://bucket"); err == nil || !strings.Contains(err.Error(), "was not started with --blob-store s3://bucket as its first") {
 		t.Error(err)
 	}
 	if _, err := other.blobJobs.Droppable(t.Context(), "s3://bucket/else"); err == nil {
-		t.Error("nothing said")
+		t.Error("Droppable succeeded, want an error")
 	}
 }
 
 // An unavailable store blocks no writer, and blobs on the nodes remain readable.
-func TestAStoreThatIsAwayStopsNobody(t *testing.T) {
+func TestUnavailableStoreBlocksNothing(t *testing.T) {
 	store := s3mem.New() // without the bucket
 	srv := s3test.Serve(t, store)
 	n := startNode(t, "one", func(c *Config) { c.BlobStores, c.syncInterval = []string{"s3://bucket"}, 20*time.Millisecond })
@@ -286,9 +286,9 @@ func TestAStoreThatIsAwayStopsNobody(t *testing.T) {
 	if err := store.CreateBucket("bucket"); err != nil {
 		t.Fatal(err)
 	}
-	testkit.Eventually(t, 30*time.Second, "the store has it", func() bool { return len(s3test.Objects(t, store)) == 1 })
+	testkit.Eventually(t, 30*time.Second, "the store has the blob", func() bool { return len(s3test.Objects(t, store)) == 1 })
 	n.local.Age(blob.Lease)
-	testkit.Eventually(t, 30*time.Second, "it was dropped", func() bool {
+	testkit.Eventually(t, 30*time.Second, "the blob was dropped", func() bool {
 		has, err := n.local.Has(t.Context(), value.BlobKey)
 		return !has && err == nil
 	})
@@ -296,6 +296,6 @@ func TestAStoreThatIsAwayStopsNobody(t *testing.T) {
 	limit, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 	defer cancel()
 	if _, _, err := n.blobs.Open(limit, value.BlobKey); !errors.Is(err, blob.ErrUnavailable) || errors.Is(err, blob.ErrNotFound) {
-		t.Errorf("what cannot be reached is said to be gone: %v", err)
+		t.Errorf("an unreachable blob is reported as missing: %v", err)
 	}
 }

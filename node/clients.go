@@ -21,15 +21,15 @@ import (
 // newAPI creates the HTTP API server and connects it to the node's components.
 func newAPI(n *Node) *api.Server {
 	backup := recovery.Saver{
-		Store:   n.store,
-		Router:  n.router,
-		Blobs:   n.blobs,
-		Named:   n.blobJobs.Referenced,
-		Archive: n.archive,
-		Cluster: n.host.ClusterID,
-		Version: n.cfg.Version,
-		Scratch: n.dir.Path(),
-		Log:     n.log,
+		Store:      n.store,
+		Router:     n.router,
+		Blobs:      n.blobs,
+		Referenced: n.blobJobs.Referenced,
+		Archive:    n.archive,
+		Cluster:    n.host.ClusterID,
+		Version:    n.cfg.Version,
+		Scratch:    n.dir.Path(),
+		Log:        n.log,
 	}
 	return api.New(api.Config{
 		State:          replica{n},
@@ -43,12 +43,12 @@ func newAPI(n *Node) *api.Server {
 		Project:        n.cfg.Project,
 		HashSeed:       n.hashSeed,
 		StoreValue:     agent.Values{Blobs: n.blobs}.Text,
-		ReadsStream:    n.readsStream,
+		ReadsStream:    n.notifyStreamRead,
 		Looks:          n.poller,
 		AttachWorker:   n.attachWorker,
 		Trace:          n.trace.Events,
 		Backup:         backup.Save,
-		ReplaceSecret:  n.replacer.Replace,
+		ReplaceSecret:  n.replacer.Rotate,
 		Logger:         n.log.Named("http"),
 		Version:        n.cfg.Version,
 		Audit:          n.audit,
@@ -94,9 +94,9 @@ func (r replica) Read(ctx context.Context, stale bool) (api.Reading, error) {
 	return api.Reading{View: view}, err
 }
 
-// readsStream notifies a stream's writer that a client of this node is waiting for an item. This
-// node must be the leader.
-func (n *Node) readsStream(stream string, item int64) (done func(), err error) {
+// notifyStreamRead notifies a stream's writer that a client of this node is waiting for an item.
+// This node must be the leader.
+func (n *Node) notifyStreamRead(stream string, item int64) (done func(), err error) {
 	l := n.coord.Leader()
 	if l == nil {
 		return nil, n.lag()
@@ -117,7 +117,7 @@ func (n *Node) poller() (api.Poller, error) {
 // attachWorker serves the connection of an agent-only process until it ends.
 func (n *Node) attachWorker(ctx context.Context, project string, conn *websocket.Conn) {
 	if err := worker.Relay(ctx, project, api.PrincipalOf(ctx), wire.NewSocketConn(conn), n.router.Open, n.streams()); err != nil {
-		n.log.Debug("stream of a worker ended", "error", err)
+		n.log.Debug("worker stream ended", "error", err)
 	}
 }
 

@@ -138,37 +138,37 @@ func (c Config) Validate() error {
 	}
 	for _, o := range c.AllowOrigins {
 		if !api.ValidOrigin(o) {
-			return fmt.Errorf("--allow-origin %q is no origin of web pages: write scheme, host and port, for example https://flows.example.com or http://localhost:*", o)
+			return fmt.Errorf("--allow-origin %q is not a valid origin: specify scheme, host and port, for example https://flows.example.com or http://localhost:*", o)
 		}
 	}
 	if c.SuperTokenHash != "" && !api.ValidTokenHash(c.SuperTokenHash) {
-		return errors.New("--super-token-hash is no SHA-256 in hex, 64 digits: make one with 'printf %s TOKEN | sha256sum'")
+		return errors.New("--super-token-hash is not a SHA-256 hash of 64 hex digits: generate one with 'printf %s TOKEN | sha256sum'")
 	}
 	if err := c.checkBuckets(); err != nil {
 		return err
 	}
 	if reserve, err := bytesize.ParseSI(c.DiskReserve); err != nil || reserve > 1<<50 {
-		return fmt.Errorf("--disk-reserve %q is no size: write it like 256MiB or 1GB; 0 keeps nothing", c.DiskReserve)
+		return fmt.Errorf("--disk-reserve %q is not a valid size: use a format like 256MiB or 1GB; 0 reserves nothing", c.DiskReserve)
 	}
 	switch {
 	case c.DataDir == "":
-		return errors.New("--data-dir is empty: name a directory for the node's state")
+		return errors.New("--data-dir is empty: specify a directory for the node's state")
 	case c.ArchiveAfter < time.Second || c.ArchiveAfter > 365*24*time.Hour:
-		return fmt.Errorf("--archive-after %v is not possible: give a second to a year", c.ArchiveAfter)
+		return fmt.Errorf("--archive-after %v is out of range: use a duration from one second to one year", c.ArchiveAfter)
 	case c.Voters < 1 || c.Voters > 9 || c.Voters%2 == 0:
-		return fmt.Errorf("--voters %d is not possible: give 1, 3, 5, 7 or 9", c.Voters)
+		return fmt.Errorf("--voters %d is invalid: use 1, 3, 5, 7 or 9", c.Voters)
 	case c.BootstrapExpect == 1:
-		return errors.New("--bootstrap-expect is for several nodes that create a mesh together: give 2 to 9; one node alone does it with --new-mesh")
+		return errors.New("--bootstrap-expect is for several nodes that create a mesh together: use 2 to 9; for a single node, use --new-mesh")
 	case c.BootstrapExpect < 0 || c.BootstrapExpect > 9:
-		return fmt.Errorf("--bootstrap-expect %d is not possible: give 2 to 9, or 0 to leave it out", c.BootstrapExpect)
+		return fmt.Errorf("--bootstrap-expect %d is out of range: use 2 to 9, or 0 to disable it", c.BootstrapExpect)
 	case c.BootstrapExpect > 0 && len(c.Join) == 0:
-		return errors.New("--bootstrap-expect needs --join, to find the others")
+		return errors.New("--bootstrap-expect requires --join to find the other nodes")
 	case c.BootstrapExpect > 0 && c.NewMesh:
-		return errors.New("--bootstrap-expect and --new-mesh exclude each other: the first creates a mesh together with other nodes, the second alone")
+		return errors.New("--bootstrap-expect and --new-mesh are mutually exclusive: the first creates a mesh together with other nodes, the second creates it alone")
 	case c.NewMesh && (c.JoinToken != "" || c.JoinTokenFile != ""):
-		return errors.New("--new-mesh and a join token exclude each other: leave --new-mesh out to join the mesh that the token is for")
+		return errors.New("--new-mesh and a join token are mutually exclusive: omit --new-mesh to join the mesh that the token is for")
 	case c.DrainTimeout < 0:
-		return fmt.Errorf("--drain-timeout %s is negative: give 0 for no limit, or a duration such as 30s", c.DrainTimeout)
+		return fmt.Errorf("--drain-timeout %s is negative: use 0 for no limit, or a duration such as 30s", c.DrainTimeout)
 	}
 	return c.checkAccess()
 }
@@ -179,13 +179,13 @@ func (c Config) checkPorts() error {
 		port int
 	}{{"--gossip-port", c.GossipPort}, {"--peer-port", c.PeerPort}, {"--http-port", c.HTTPPort}} {
 		if p.port < 0 || p.port > 65535 {
-			return fmt.Errorf("%s %d is no port: give a number from 1 to 65535, or 0 for any free one", p.flag, p.port)
+			return fmt.Errorf("%s %d is not a valid port: use a number from 1 to 65535, or 0 for any free port", p.flag, p.port)
 		}
 	}
 	ports := []int{c.GossipPort, c.PeerPort, c.HTTPPort}
 	for i, p := range ports {
 		if p != 0 && slices.Contains(ports[i+1:], p) {
-			return fmt.Errorf("port %d is given twice: --gossip-port, --peer-port and --http-port must differ", p)
+			return fmt.Errorf("port %d is used twice: --gossip-port, --peer-port and --http-port must differ", p)
 		}
 	}
 	return nil
@@ -222,10 +222,10 @@ func (c Config) route() (string, error) {
 
 // peerSourceIP returns this machine's source address toward a peer on another machine, or nil if
 // there is none. The peers are those in Join, or else the members known from an earlier start.
-func (c Config) peerSourceIP() (ip net.IP, failed error) {
+func (c Config) peerSourceIP() (ip net.IP, err error) {
 	peers := c.Join
 	if len(peers) == 0 {
-		peers = members.Known(c.DataDir)
+		peers = members.KnownAddresses(c.DataDir)
 	}
 	return sourceIPForPeers(peers, sourceIP, localAddrs)
 }
@@ -243,7 +243,7 @@ func (c Config) complete() (_ Config, err error) {
 // nodes would then try to reach this one on their own loopback.
 func (c Config) checkRoute() error {
 	if _, err := c.route(); err != nil {
-		return fmt.Errorf("no network leads to the other nodes of the mesh, so this node does not know on which address to listen: start it again when the network is up, or name the address with --bind: %w", err)
+		return fmt.Errorf("no route to the other nodes of the mesh, so this node cannot determine which address to listen on: restart it when the network is up, or specify the address with --bind: %w", err)
 	}
 	return nil
 }
@@ -263,7 +263,7 @@ func (c Config) checkBuckets() error {
 			return fmt.Errorf("%s: %w", flag, err)
 		}
 		if location = strings.TrimRight(location, "/"); seen[location] {
-			return fmt.Errorf("%s names %s, which was named before: name each place once", flag, location)
+			return fmt.Errorf("%s repeats %s: specify each location only once", flag, location)
 		}
 		seen[location] = true
 		return nil

@@ -11,43 +11,43 @@ import (
 	"github.com/coflux-mesh/coflux/node/mesh/members"
 )
 
-func TestConfigSaysWhatIsWrong(t *testing.T) {
+func TestConfigValidationErrors(t *testing.T) {
 	t.Parallel()
 	if err := Default().Validate(); err != nil {
 		t.Fatalf("the default is refused: %v", err)
 	}
 	for want, change := range map[string]func(*Config){
-		"--http-port 70000":        func(c *Config) { c.HTTPPort = 70000 },
-		"port 7946 is given twice": func(c *Config) { c.PeerPort = 7946 },
-		`--join "nowhere"`:         func(c *Config) { c.Join = []string{"nowhere"} },
-		`--allow-origin "*"`:       func(c *Config) { c.AllowOrigins = []string{"*"} },
-		"--super-token-hash is no": func(c *Config) { c.SuperTokenHash = "secret" },
-		`--repo "flows.py/x"`:      func(c *Config) { c.Repos = []string{"flows.py/x"} },
-		`--name "a b"`:             func(c *Config) { c.Name = "a b" },
-		"--concurrency 0":          func(c *Config) { c.Concurrency = 0 },
-		"--linger 1s":              func(c *Config) { c.Linger = time.Second },
-		"--run-as":                 func(c *Config) { c.RunAs = "no-such-user" },
-		"--kill-grace -1s":         func(c *Config) { c.KillGrace = -time.Second },
-		`--limit: "memory=lots" cannot be a limit: "lots" is not a size`: func(c *Config) { c.Limits = []string{"memory=lots"} },
-		`--repo "m@" names no environment`:                               func(c *Config) { c.Repos = []string{"m@"} },
-		`--repo "m@env" has an environment of its own`:                   func(c *Config) { c.Repos, c.Adapter = []string{"m@env"}, []string{"x"} },
-		`the module m is given twice`:                                    func(c *Config) { c.Repos = []string{"m", "m@env"} },
-		"--voters 4":                                                     func(c *Config) { c.Voters = 4 },
-		"needs --join":                                                   func(c *Config) { c.BootstrapExpect = 3 },
-		"one node alone does it with --new-mesh":                         func(c *Config) { c.BootstrapExpect = 1 },
-		"--new-mesh and a join token exclude":                            func(c *Config) { c.NewMesh, c.JoinToken = true, "cflj_x" },
-		`--workspace "a b"`:                                              func(c *Config) { c.Workspace = "a b" },
-		"--tls-cert and --tls-key belong together":                       func(c *Config) { c.TLSCert = "cert.pem" },
-		"--tls-cert is of no use here":                                   func(c *Config) { c.TLSCert, c.TLSKey = "cert.pem", "key.pem" },
-		`--behind-proxy "nginx" is no address`:                           func(c *Config) { c.BehindProxy = []string{"nginx"} },
-		"--behind-proxy and --insecure exclude each other":               func(c *Config) { c.BehindProxy, c.Insecure = []string{"10.0.0.5"}, true },
-		`--provides: "" cannot be a value of the tag gpu`:                func(c *Config) { c.Provides = []string{"gpu:"} },
-		`--accepts: "g p" cannot name a tag`:                             func(c *Config) { c.Accepts = []string{"g p"} },
+		"--http-port 70000":           func(c *Config) { c.HTTPPort = 70000 },
+		"port 7946 is used twice":     func(c *Config) { c.PeerPort = 7946 },
+		`--join "nowhere"`:            func(c *Config) { c.Join = []string{"nowhere"} },
+		`--allow-origin "*"`:          func(c *Config) { c.AllowOrigins = []string{"*"} },
+		"--super-token-hash is not a": func(c *Config) { c.SuperTokenHash = "secret" },
+		`--repo "flows.py/x"`:         func(c *Config) { c.Repos = []string{"flows.py/x"} },
+		`--name "a b"`:                func(c *Config) { c.Name = "a b" },
+		"--concurrency 0":             func(c *Config) { c.Concurrency = 0 },
+		"--linger 1s":                 func(c *Config) { c.Linger = time.Second },
+		"--run-as":                    func(c *Config) { c.RunAs = "no-such-user" },
+		"--kill-grace -1s":            func(c *Config) { c.KillGrace = -time.Second },
+		`--limit: "memory=lots": "lots" is not a size`:         func(c *Config) { c.Limits = []string{"memory=lots"} },
+		`--repo "m@" has no environment`:                       func(c *Config) { c.Repos = []string{"m@"} },
+		`--repo "m@env" has its own`:                           func(c *Config) { c.Repos, c.Adapter = []string{"m@env"}, []string{"x"} },
+		`module m is specified twice`:                          func(c *Config) { c.Repos = []string{"m", "m@env"} },
+		"--voters 4":                                           func(c *Config) { c.Voters = 4 },
+		"requires --join":                                      func(c *Config) { c.BootstrapExpect = 3 },
+		"for a single node, use --new-mesh":                    func(c *Config) { c.BootstrapExpect = 1 },
+		"--new-mesh and a join token are mutually exclusive":   func(c *Config) { c.NewMesh, c.JoinToken = true, "cflj_x" },
+		`--workspace "a b"`:                                    func(c *Config) { c.Workspace = "a b" },
+		"--tls-cert and --tls-key must be used together":       func(c *Config) { c.TLSCert = "cert.pem" },
+		"--tls-cert has no effect here":                        func(c *Config) { c.TLSCert, c.TLSKey = "cert.pem", "key.pem" },
+		`--behind-proxy "nginx" is not a valid IP address`:     func(c *Config) { c.BehindProxy = []string{"nginx"} },
+		"--behind-proxy and --insecure are mutually exclusive": func(c *Config) { c.BehindProxy, c.Insecure = []string{"10.0.0.5"}, true },
+		`--provides: "" is not a valid value for tag gpu`:      func(c *Config) { c.Provides = []string{"gpu:"} },
+		`--accepts: "g p" is not a valid tag name`:             func(c *Config) { c.Accepts = []string{"g p"} },
 	} {
 		c := Default()
 		change(&c)
 		if err := c.Validate(); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "\n") {
-			t.Errorf("want a sentence with %q, got %v", want, err)
+			t.Errorf("want a one-line error with %q, got %v", want, err)
 		}
 	}
 }

@@ -35,12 +35,12 @@ func (n *Node) createMesh(ctx context.Context) error {
 	}
 	n.wg.Go(func() {
 		if !n.host.HasState() {
-			n.log.Info("looking for an existing mesh before a new one is created", "for", discoveryPeriod)
+			n.log.Info("looking for an existing mesh before creating a new one", "for", discoveryPeriod)
 			if !n.alone(ctx, discoveryPeriod) {
 				return
 			}
 			if n.gossip.Foreign() {
-				n.halt(errors.New("nodes of a mesh with another secret call this machine by its address, so it was probably a member whose disk was replaced, and no new mesh was created: join them with --join and a join token ('coflux join-token' there makes one), or choose another --gossip-port for a new mesh"))
+				n.halt(errors.New("nodes of a mesh with a different secret are contacting this machine's address, so it is probably a former member whose disk was replaced, and no new mesh was created: join them with --join and a join token (create one there with 'coflux join-token'), or choose another --gossip-port for a new mesh"))
 				return
 			}
 			if err := n.createNow(); err != nil {
@@ -57,7 +57,7 @@ func (n *Node) createMesh(ctx context.Context) error {
 func (n *Node) alone(ctx context.Context, within time.Duration) bool {
 	for end := time.Now().Add(within); time.Now().Before(end); {
 		if n.host.SeesState() {
-			n.log.Warn("nodes of an existing mesh are here: this node joins them and creates no new mesh")
+			n.log.Warn("found nodes of an existing mesh: joining them instead of creating a new mesh")
 			return false
 		}
 		if !clock.Pause(ctx, 100*time.Millisecond) {
@@ -117,7 +117,7 @@ func (n *Node) invite(ctx context.Context) {
 func (n *Node) yieldToOlderMesh(ctx context.Context) {
 	logged := false
 	for clock.Pause(ctx, time.Second) {
-		older, found := n.host.Rival()
+		older, found := n.host.FindOlderCluster()
 		if !found {
 			continue
 		}
@@ -127,7 +127,7 @@ func (n *Node) yieldToOlderMesh(ctx context.Context) {
 			return
 		}
 		if !logged {
-			n.log.Error("there are two meshes with one secret, and this one holds runs; stop one of them", "cluster", n.host.ClusterID(), "other", older.Cluster)
+			n.log.Error("two meshes share the same secret, and this one has runs; stop one of them", "cluster", n.host.ClusterID(), "other", older.Cluster)
 		}
 		logged = true
 	}
@@ -138,15 +138,15 @@ func (n *Node) yieldToOlderMesh(ctx context.Context) {
 // with a wrong clock.
 func yields(runs bool, voters int) bool { return !runs || voters > 1 }
 
-func (n *Node) secondMeshError(older consensus.Rival, runs bool) error {
+func (n *Node) secondMeshError(older consensus.OlderCluster, runs bool) error {
 	join := "HOST:PORT"
 	if m, ok := n.gossip.Lookup(older.Node); ok {
 		join = m.GossipAddr
 	}
-	kept := "it holds no runs"
+	kept := "it contains no runs"
 	if runs {
-		kept = "the runs that were submitted to it stay in that directory"
+		kept = "the runs that were submitted to it remain in that directory"
 	}
-	return fmt.Errorf("this node created the mesh %s, but there is an older one with the same secret, %s; move the data directory %s away and start the node again with --join %s; %s",
+	return fmt.Errorf("this node created mesh %s, but there is an older mesh with the same secret, %s; move the data directory %s aside and restart the node with --join %s; %s",
 		n.host.ClusterID(), older.Cluster, n.dir.Path(), join, kept)
 }

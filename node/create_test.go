@@ -12,7 +12,7 @@ import (
 
 // The first machine loses its data directory and restarts with its old command line: it rejoins its
 // mesh. If it has already created a second mesh, it stops with an explanation.
-func TestOneMeshAfterTheFirstMachineLostItsDisk(t *testing.T) {
+func TestSingleMeshAfterFirstMachineLosesDisk(t *testing.T) {
 	t.Parallel()
 	secret := transport.NewSecret()
 	old := startNode(t, "old", func(c *Config) { c.Secret = secret.Text() })
@@ -23,13 +23,13 @@ func TestOneMeshAfterTheFirstMachineLostItsDisk(t *testing.T) {
 	for back.host.ClusterID() == "" && clock.Pause(t.Context(), 10*time.Millisecond) {
 	}
 	if got, want := back.host.ClusterID(), old.host.ClusterID(); got != want {
-		t.Errorf("it belongs to the mesh %s, not to %s", got, want)
+		t.Errorf("the node belongs to mesh %s, want %s", got, want)
 	}
 
 	dir := filepath.Join(t.TempDir(), "second")
 	second := startNode(t, "second", func(c *Config) { c.Secret, c.DataDir = secret.Text(), dir })
 	if second.host.ClusterID() == "" {
-		t.Fatal("a node on loopback that joins nobody did not create its mesh at once")
+		t.Fatal("a node on loopback without --join did not create its mesh immediately")
 	}
 	if err := second.Stop(t.Context()); err != nil {
 		t.Fatal(err)
@@ -37,7 +37,7 @@ func TestOneMeshAfterTheFirstMachineLostItsDisk(t *testing.T) {
 	again := startNode(t, "second", func(c *Config) { first(c); c.DataDir = dir })
 	err := again.Wait()
 	if err == nil || !strings.Contains(err.Error(), "--join "+old.GossipAddress()) || !strings.Contains(err.Error(), dir) {
-		t.Errorf("it stopped with %v", err)
+		t.Errorf("the node stopped with %v", err)
 	}
 }
 

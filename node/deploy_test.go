@@ -17,21 +17,21 @@ import (
 )
 
 // rawBundle builds a bundle from the headers without validating them.
-func rawBundle(t *testing.T, heads ...tar.Header) []byte {
+func rawBundle(t *testing.T, headers ...tar.Header) []byte {
 	t.Helper()
 	var out bytes.Buffer
 	to := tar.NewWriter(&out)
-	for _, head := range heads {
-		content := []byte(head.Linkname)
-		if head.Typeflag = tar.TypeReg; strings.HasSuffix(head.Name, "link") {
-			head.Typeflag = tar.TypeSymlink
+	for _, header := range headers {
+		content := []byte(header.Linkname)
+		if header.Typeflag = tar.TypeReg; strings.HasSuffix(header.Name, "link") {
+			header.Typeflag = tar.TypeSymlink
 		} else {
-			head.Linkname, head.Size = "", int64(len(content))
+			header.Linkname, header.Size = "", int64(len(content))
 		}
-		if err := to.WriteHeader(&head); err != nil {
+		if err := to.WriteHeader(&header); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := to.Write(content); head.Typeflag == tar.TypeReg && err != nil {
+		if _, err := to.Write(content); header.Typeflag == tar.TypeReg && err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -46,28 +46,28 @@ func rawBundle(t *testing.T, heads ...tar.Header) []byte {
 }
 
 // Every problem that a client can fix is reported with an explanatory message.
-func TestWhatIsWrongWithADeployment(t *testing.T) {
+func TestDeploymentErrors(t *testing.T) {
 	t.Parallel()
 	n := startNode(t, "one", func(c *Config) {})
-	testkit.Eventually(t, 30*time.Second, "it has a workspace", func() bool { return n.modules.ServedWorkspace(n.store.View()) != "" })
+	testkit.Eventually(t, 30*time.Second, "the node has a workspace", func() bool { return n.modules.ServedWorkspace(n.store.View()) != "" })
 	code := func(text string) []byte { return rawBundle(t, tar.Header{Name: "shop.py", Linkname: text}) }
 	good := code("from coflux import task\n\n@task()\ndef pay(): ...\n")
 	for name, tt := range map[string]struct {
 		bundle      []byte
 		environment string
-		says        string
+		want        string
 	}{
-		"a path that leads out": {rawBundle(t, tar.Header{Name: "../evil.py"}), "null", `the path \"../evil.py\", which leads out`},
-		"a link that leads out": {rawBundle(t, tar.Header{Name: "link", Linkname: "/etc"}), "null", `the link \"link\" in the bundle leads out`},
-		"half of it":            {good[:len(good)/2], "null", "damaged"},
-		"no bundle":             {[]byte("import coflux"), "null", "damaged"},
-		"without the module":    {rawBundle(t, tar.Header{Name: "other.py"}), "null", "shop"},
-		"a fault in the code":   {code("def pay(:"), "null", "shop.py"},
-		"it ends the process":   {code("import os; os._exit(3)"), "null", "shop"},
-		"it exits":              {code("raise SystemExit(3)"), "null", "shop"},
-		"no environment":        {good, "5", "environment"},
-		"an empty environment":  {good, "{}", "no packages for Python"},
-		"no wheel":              {good, `{"targets":[{"python":"PYTHON","platform":"PLATFORM","tool":0}],"blobs":["x"],"names":["x"]}`, "not the name of a wheel"},
+		"a path that leads out":        {rawBundle(t, tar.Header{Name: "../evil.py"}), "null", `the path \"../evil.py\", which points outside`},
+		"a link that leads out":        {rawBundle(t, tar.Header{Name: "link", Linkname: "/etc"}), "null", `the link \"link\" in the bundle points outside`},
+		"half a bundle":                {good[:len(good)/2], "null", "damaged"},
+		"not a bundle":                 {[]byte("import coflux"), "null", "damaged"},
+		"without the module":           {rawBundle(t, tar.Header{Name: "other.py"}), "null", "shop"},
+		"a syntax error in the code":   {code("def pay(:"), "null", "shop.py"},
+		"the import kills the process": {code("import os; os._exit(3)"), "null", "shop"},
+		"the import exits":             {code("raise SystemExit(3)"), "null", "shop"},
+		"no environment":               {good, "5", "environment"},
+		"an empty environment":         {good, "{}", "no packages for Python"},
+		"no wheel":                     {good, `{"targets":[{"python":"PYTHON","platform":"PLATFORM","tool":0}],"blobs":["x"],"names":["x"]}`, "not the name of a wheel"},
 	} {
 		key := blob.KeyOf(tt.bundle)
 		send := func(method, path, body string) (int, string) {
@@ -89,9 +89,9 @@ func TestWhatIsWrongWithADeployment(t *testing.T) {
 		}
 		python := n.pool.Interpreter()
 		environment := strings.NewReplacer("PYTHON", python.Release(), "PLATFORM", python.Platform).Replace(tt.environment)
-		ask, _ := json.Marshal(map[string]any{"workspaceId": n.modules.ServedWorkspace(n.store.View()), "name": "shop", "bundle": key, "modules": []string{"shop"}, "environment": json.RawMessage(environment)})
-		status, text := send("POST", "/api/deploy", string(ask))
-		if status < 400 || status >= 500 || !strings.Contains(text, tt.says) {
+		request, _ := json.Marshal(map[string]any{"workspaceId": n.modules.ServedWorkspace(n.store.View()), "name": "shop", "bundle": key, "modules": []string{"shop"}, "environment": json.RawMessage(environment)})
+		status, text := send("POST", "/api/deploy", string(request))
+		if status < 400 || status >= 500 || !strings.Contains(text, tt.want) {
 			t.Errorf("%s: %d %s", name, status, text)
 		}
 	}

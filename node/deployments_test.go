@@ -77,7 +77,7 @@ func TestDeployedCodeReachesAllNodes(t *testing.T) {
 	for _, name := range []string{"a", "b", "c"} {
 		join(name)
 	}
-	is := func(n *Node, want string) {
+	checkResult := func(n *Node, want string) {
 		t.Helper()
 		if r := submit(t, n, "shop", "flow", "0"); r.Type != state.ResultValue || string(r.Value.Data) != want {
 			t.Errorf("%v %+v %+v, want %s", r.Type, r.Error, r.Value, want)
@@ -99,20 +99,20 @@ func TestDeployedCodeReachesAllNodes(t *testing.T) {
 	if _, err := deployVersion(t, nodes[1], "1", ""); err != nil {
 		t.Fatal(err)
 	}
-	is(nodes[0], "[1,1,1]")
+	checkResult(nodes[0], "[1,1,1]")
 
 	slow := make(chan *state.Result, 1)
 	go func() { slow <- submit(t, nodes[0], "shop", "flow", "5") }()
-	testkit.Eventually(t, 30*time.Second, "the slow run has begun", func() bool {
+	testkit.Eventually(t, 30*time.Second, "the slow run has started", func() bool {
 		return len(nodes[0].store.View().CodeInUse(workspaceOf(t, nodes[0]))) > 0
 	})
 	c, err := deployVersion(t, nodes[2], "2", "1")
 	if err != nil {
 		t.Fatal(err)
 	}
-	is(nodes[0], "[2,2,2]")
+	checkResult(nodes[0], "[2,2,2]")
 	if _, err := deployVersion(t, nodes[0], "3", "1"); !client.IsCode(err, client.CodeDeployedMeanwhile) {
-		t.Errorf("the second deployer was told %v", err)
+		t.Errorf("the second deployer got %v", err)
 	}
 	if _, err := deployVersion(t, nodes[0], "nothing", "12"); !client.IsCode(err, client.CodeImportFailed) || !strings.Contains(err.Error(), "nothing") {
 		t.Errorf("broken code: %v", err)
@@ -120,21 +120,21 @@ func TestDeployedCodeReachesAllNodes(t *testing.T) {
 	join("d")
 	served(c)
 	if r := <-slow; r.Type != state.ResultValue || string(r.Value.Data) != "[1,1,1]" {
-		t.Errorf("the run that began with version 1 gave %v %+v %+v", r.Type, r.Error, r.Value)
+		t.Errorf("the run that started with version 1 returned %v %+v %+v", r.Type, r.Error, r.Value)
 	}
 	if err := nodes[2].Stop(context.Background()); err != nil { // the node that version 2 was deployed through
 		t.Fatal(err)
 	}
-	is(nodes[3], "[2,2,2]")
+	checkResult(nodes[3], "[2,2,2]")
 }
 
 // A node that serves another workspace delegates the trial import to a node that serves this one.
 // Without such a node, the code is not run.
-func TestCodeIsTriedWhereItIsServed(t *testing.T) {
+func TestTrialImportRunsOnServingNode(t *testing.T) {
 	t.Parallel()
 	a := startNode(t, "a", func(*Config) {})
 	b := startNode(t, "b", func(c *Config) { c.Workspace, c.Join = "other", []string{a.GossipAddress()} })
-	testkit.Eventually(t, 30*time.Second, "b knows what a serves", func() bool {
+	testkit.Eventually(t, 30*time.Second, "b sees what a serves", func() bool {
 		for _, n := range (nodes{b}).List(t.Context()).Nodes {
 			if n.Name == "a" && n.Python != "" {
 				return true
@@ -150,14 +150,14 @@ func TestCodeIsTriedWhereItIsServed(t *testing.T) {
 		t.Errorf("%v; tried by a: %v, by b: %v", err, tried(a), tried(b))
 	}
 	var refused *apitype.Error
-	if _, _, _, err := b.modules.TryCode(t.Context(), &state.Workspace{Project: "default", Name: "nobodys"}, apitype.DeploymentCode{}); !errors.As(err, &refused) || refused.Ask != "" {
+	if _, _, _, err := b.modules.TryCode(t.Context(), &state.Workspace{Project: "default", Name: "nobodys"}, apitype.DeploymentCode{}); !errors.As(err, &refused) || refused.ForwardTo != "" {
 		t.Errorf("a workspace without nodes: %v", err)
 	}
 }
 
 // If the client of a deployment disconnects, the import that it waits for is cancelled. The same
 // code can be deployed again.
-func TestAnImportEndsWithItsRequest(t *testing.T) {
+func TestImportIsCanceledWithItsRequest(t *testing.T) {
 	t.Parallel()
 	n := startNode(t, "a", func(*Config) {})
 	testkit.Eventually(t, 30*time.Second, "the workspace exists", func() bool { return n.modules.ServedWorkspace(n.store.View()) != "" })
@@ -189,18 +189,18 @@ def flow(): pass
 		_, err := c.Deploy(ctx, workspace, client.Deploy{Name: "slow", Bundle: packed.Key, Modules: []string{"slow"}})
 		return err
 	}
-	ctx, leave := context.WithCancel(t.Context())
+	ctx, disconnect := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
 	go func() { ended <- deploy(ctx) }()
 	var process int
-	testkit.Eventually(t, 30*time.Second, "the import has begun", func() bool {
+	testkit.Eventually(t, 30*time.Second, "the import has started", func() bool {
 		text, err := os.ReadFile(pid)
 		process, _ = strconv.Atoi(string(text))
 		return err == nil && process > 0
 	})
-	leave()
+	disconnect()
 	if err := <-ended; err == nil {
-		t.Error("the module is deployed")
+		t.Error("the module was deployed despite the cancellation")
 	}
 	testkit.Eventually(t, 30*time.Second, "the import has ended", func() bool { return errors.Is(syscall.Kill(process, 0), syscall.ESRCH) })
 	if err := os.WriteFile(open, nil, 0o600); err != nil {
@@ -212,18 +212,18 @@ def flow(): pass
 }
 
 // Python environments left over from a crash are removed after the node starts.
-func TestEnvironmentsOfACrashAreRemoved(t *testing.T) {
+func TestLeftoverEnvironmentsAreRemoved(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "a")
-	in := func(c *Config) { c.DataDir = dir }
-	if err := startNode(t, "a", in).Stop(context.Background()); err != nil {
+	withDataDir := func(c *Config) { c.DataDir = dir }
+	if err := startNode(t, "a", withDataDir).Stop(context.Background()); err != nil {
 		t.Fatal(err)
 	}
 	left := filepath.Join(dir, "scratch", "environments", ".wheels.1")
 	if err := os.MkdirAll(left, 0o755); err != nil {
 		t.Fatal(err)
 	}
-	startNode(t, "a", in)
+	startNode(t, "a", withDataDir)
 	testkit.Eventually(t, 30*time.Second, "the wheels are gone", func() bool {
 		_, err := os.Stat(left)
 		return errors.Is(err, os.ErrNotExist)

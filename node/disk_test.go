@@ -10,7 +10,7 @@ import (
 )
 
 // While too few voters have disk space, the leader refuses new work but decides other requests.
-func TestNothingNewIsBegunWithoutRoom(t *testing.T) {
+func TestNewWorkIsRefusedWhenDiskIsFull(t *testing.T) {
 	t.Parallel()
 	n := startNode(t, "a", func(c *Config) { c.DiskReserve = "1PiB" })
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -30,7 +30,7 @@ func TestNothingNewIsBegunWithoutRoom(t *testing.T) {
 	for _, r := range []scheduler.Request{&scheduler.SubmitRun{}, &scheduler.RerunStep{}, &scheduler.Asked{Request: &scheduler.SubmitRun{}}} {
 		for err := do(r); err == nil || err.Code != scheduler.CodeDiskFull; err = do(r) { // until the leader has checked the disks
 			if !clock.Pause(ctx, 20*time.Millisecond) {
-				t.Fatalf("something new may begin: %v", err)
+				t.Fatalf("new work is not refused: %v", err)
 			}
 		}
 	}

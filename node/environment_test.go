@@ -15,7 +15,7 @@ import (
 )
 
 // The package installer comes with a deployment, so it gets no more privileges than tasks have.
-func TestTheUserOfTasksInstallsPackages(t *testing.T) {
+func TestPackagesAreInstalledAsTaskUser(t *testing.T) {
 	user, err := confine.FindUser("nobody")
 	if err != nil {
 		t.Skip(err)
@@ -54,7 +54,7 @@ func TestTheUserOfTasksInstallsPackages(t *testing.T) {
 	}
 	who, err := os.ReadFile(filepath.Join(filepath.Dir(filepath.Dir(python)), "who"))
 	if err != nil || string(who) != strconv.Itoa(user.UID)+"\n" {
-		t.Errorf("the program was run with the user and the secret %q %v", who, err)
+		t.Errorf("the installer ran with user and secret %q %v", who, err)
 	}
 	if err := environment.Sweep(base, user, nil, dir); err != nil {
 		t.Error(err)

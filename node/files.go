@@ -44,7 +44,7 @@ func (n *Node) killLeftoverProcesses() error {
 			return err
 		}
 		if killed > 0 {
-			n.log.Warn("processes of an earlier start were still alive and have been killed", "count", killed)
+			n.log.Warn("killed leftover processes from an earlier start", "count", killed)
 		}
 	}
 	return nil
@@ -58,8 +58,8 @@ func (n *Node) openFiles() error {
 	}
 	n.machine = machine.New(n.dir.Path())
 	n.disk = disk.New(n.cfg.Name, n.dir.Path(), int64(reserve))
-	if why := disk.Unsafe(n.dir.Path(), pyexec.RemoteDisk(n.dir.Path())); why != "" {
-		n.log.Warn(why)
+	if warning := disk.Unsafe(n.dir.Path(), pyexec.RemoteDisk(n.dir.Path())); warning != "" {
+		n.log.Warn(warning)
 	}
 	if err := n.openJournals(); err != nil {
 		return err
@@ -75,7 +75,7 @@ func (n *Node) openFiles() error {
 		Leaving: n.members.Leaving,
 	}
 	if n.buckets = maintenance.NewBuckets(n.cfg.BlobStores, n.cfg.BlobArchive, n.host.ClusterID); n.buckets != nil {
-		cfg.Beyond = n.buckets
+		cfg.External = n.buckets
 	}
 	n.blobs.Mesh = blob.NewMesh(cfg)
 	n.archive = archive.NewReader(n.blobs.Mesh, filepath.Join(n.dir.Path(), "index"))
@@ -97,18 +97,18 @@ func (n *Node) openJournals() (err error) {
 		return err
 	}
 	cfg := logs.Config{
-		Node:      n.dir.Identity().NodeID,
-		Journal:   n.journal,
-		QueryPath: peers.PathLogs,
-		KeepPath:  peers.PathKeepLogs,
-		Gather:    logs.GatherLines,
-		Post:      n.peers.Post,
-		Others:    n.members.Others,
-		Room:      n.disk.CheckSpace,
-		Logger:    n.log,
+		Node:       n.dir.Identity().NodeID,
+		Journal:    n.journal,
+		QueryPath:  peers.PathLogs,
+		StorePath:  peers.PathKeepLogs,
+		BatchDelay: logs.LineBatchDelay,
+		Post:       n.peers.Post,
+		Others:     n.members.Others,
+		CheckSpace: n.disk.CheckSpace,
+		Logger:     n.log,
 	}
 	n.logs = logs.New(cfg)
-	cfg.Journal, cfg.QueryPath, cfg.KeepPath, cfg.Gather = n.points, peers.PathMetrics, peers.PathKeepMetrics, logs.GatherMetrics
+	cfg.Journal, cfg.QueryPath, cfg.StorePath, cfg.BatchDelay = n.points, peers.PathMetrics, peers.PathKeepMetrics, logs.MetricBatchDelay
 	n.metrics = logs.New(cfg)
 	return nil
 }
@@ -116,12 +116,12 @@ func (n *Node) openJournals() (err error) {
 // meshBlobs is this node's view of the mesh's blobs.
 type meshBlobs struct {
 	*blob.Mesh
-	ask blob.Missing
+	findMissing blob.MissingFunc
 }
 
 // Hold implements agent.BlobStore.
 func (b meshBlobs) Hold(ctx context.Context, keys []string) error {
-	return b.Mesh.Hold(ctx, b.ask, keys)
+	return b.Mesh.Hold(ctx, b.findMissing, keys)
 }
 
 // openBlobJobs creates the blob maintenance jobs.
@@ -146,7 +146,7 @@ func (n *Node) openBlobJobs() {
 		RepairGrace: n.cfg.repairGrace,
 		SyncEvery:   n.cfg.syncInterval,
 	})
-	n.blobs.ask = n.blobJobs.Hold
+	n.blobs.findMissing = n.blobJobs.Hold
 }
 
 // forgetAssets submits a request to the leader, which is this node.

@@ -19,8 +19,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// BenchmarkMillionRuns starts a node whose history has a million finished runs of two steps, and
-// measures what they cost it.
+// BenchmarkMillionRuns starts a node whose history has a million finished two-step runs, and
+// measures the resulting resource usage and latency.
 //
 //	go test ./node -run xxx -bench MillionRuns -benchtime 1x
 func BenchmarkMillionRuns(b *testing.B) {
@@ -31,7 +31,7 @@ func BenchmarkMillionRuns(b *testing.B) {
 	for range b.N {
 		cfg := Default()
 		cfg.Name, cfg.DataDir, cfg.GossipPort, cfg.PeerPort, cfg.HTTPPort = "n", dir, 0, 0, 0
-		began := time.Now()
+		start := time.Now()
 		n, err := New(cfg, hclog.NewNullLogger())
 		if err != nil {
 			b.Fatal(err)
@@ -44,7 +44,7 @@ func BenchmarkMillionRuns(b *testing.B) {
 				break
 			}
 		}
-		b.ReportMetric(time.Since(began).Seconds(), "s/start")
+		b.ReportMetric(time.Since(start).Seconds(), "s/start")
 		var m runtime.MemStats
 		runtime.GC()
 		runtime.ReadMemStats(&m)
@@ -64,8 +64,8 @@ func BenchmarkMillionRuns(b *testing.B) {
 	}
 }
 
-// BenchmarkRunLists asks a node with 100,000 archived and 10,000 other runs for the lists that the
-// page shows: first when it has read nothing yet, and then again.
+// BenchmarkRunLists queries a node with 100,000 archived and 10,000 other runs for the lists that
+// the web UI shows: first cold, and then warm.
 //
 //	go test ./node -run xxx -bench RunLists -benchtime 1x
 func BenchmarkRunLists(b *testing.B) {
@@ -105,7 +105,7 @@ func BenchmarkRunLists(b *testing.B) {
 // responseMillis returns the latency in milliseconds of a request that was not made before.
 func responseMillis(b *testing.B, url string) float64 {
 	b.Helper()
-	began := time.Now()
+	start := time.Now()
 	res, err := http.Get(url)
 	if err != nil {
 		b.Fatal(err)
@@ -115,7 +115,7 @@ func responseMillis(b *testing.B, url string) float64 {
 	if err != nil || res.StatusCode != http.StatusOK {
 		b.Fatalf("%s: %s %v %s", url, res.Status, err, body)
 	}
-	return float64(time.Since(began).Microseconds()) / 1000
+	return float64(time.Since(start).Microseconds()) / 1000
 }
 
 func benchRun(i int) string { return fmt.Sprintf("R%07d", i) }
@@ -159,9 +159,9 @@ func manyRuns(b *testing.B, dir string, runs, live int) (workspace string) {
 			}
 			for row := range view.RunRows(benchRun(runs + i)) {
 				if e, ok := row.(*state.Execution); ok && e.Step == 1 {
-					waits := *e
-					waits.Result, waits.CompletedAt, waits.Session, waits.Node = nil, 0, "", ""
-					row = &waits
+					waiting := *e
+					waiting.Result, waiting.CompletedAt, waiting.Session, waiting.Node = nil, 0, "", ""
+					row = &waiting
 				}
 				commit(b, store, row)
 			}

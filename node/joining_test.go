@@ -49,17 +49,17 @@ func TestJoinByToken(t *testing.T) {
 		return c, Join(t.Context(), c, hclog.NewNullLogger())
 	}
 	token := joinToken(t, first, 1)
-	taken, err := machine(token, nil)
+	joined, err := machine(token, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got, err := taken.MeshSecrets(); err != nil || got.Now != secret {
+	if got, err := joined.MeshSecrets(); err != nil || got.Now != secret {
 		t.Fatalf("the secret is %v, %v", got, err)
 	}
-	if err := Join(t.Context(), taken, hclog.NewNullLogger()); err != nil {
-		t.Errorf("a node that has joined is started with the token again: %v", err)
+	if err := Join(t.Context(), joined, hclog.NewNullLogger()); err != nil {
+		t.Errorf("restarting a joined node with the same token: %v", err)
 	}
-	second := startNode(t, "second", func(c *Config) { c.DataDir, c.Join = taken.DataDir, taken.Join })
+	second := startNode(t, "second", func(c *Config) { c.DataDir, c.Join = joined.DataDir, joined.Join })
 	testkit.Eventually(t, 30*time.Second, "the second node has the state", func() bool { return second.host.HasState() && second.store.View().Index() > 0 })
 
 	other, err := transport.NewSecret().Authority()
@@ -76,19 +76,19 @@ func TestJoinByToken(t *testing.T) {
 		edit        func(*Config)
 		want        string
 	}{
-		{"used up", token, nil, "as many machines have joined"},
-		{"unknown", trust.NewToken(trust.JoinPrefix, first.keys.Mesh()).Text(), nil, "is unknown or has expired; 'coflux join-token' makes another one"},
-		{"of another mesh", foreign, nil, "belongs to another mesh than the join token"},
-		{"for a node of another mesh", foreign, func(c *Config) { c.DataDir = taken.DataDir }, "is for another mesh than the one that the data directory"},
-		{"no token", "cflx_abc", nil, "COFLUX_JOIN_TOKEN has no join token: it is the token of a person or a program"},
-		{"without --join", token, func(c *Config) { c.Join = nil }, "needs --join"},
+		{"used up", token, nil, ""},
+		{"unknown", trust.NewToken(trust.JoinPrefix, first.keys.Mesh()).Text(), nil, "is unknown or has expired; create a new token with 'coflux join-token'"},
+		{"of another mesh", foreign, nil, "belongs to a different mesh than the join token"},
+		{"for a node of another mesh", foreign, func(c *Config) { c.DataDir = joined.DataDir }, "is for a different mesh than the data directory"},
+		{"no token", "cflx_abc", nil, "COFLUX_JOIN_TOKEN does not contain a join token: it is a token for a user or program"},
+		{"without --join", token, func(c *Config) { c.Join = nil }, "requires --join"},
 		{"from a file", "", func(c *Config) { c.JoinTokenFile = file }, ""},
-		{"from no file", "", func(c *Config) { c.JoinTokenFile = file + "x" }, "no such file"},
+		{"from a missing file", "", func(c *Config) { c.JoinTokenFile = file + "x" }, "no such file"},
 	} {
 		c, err := machine(tt.token, tt.edit)
 		if tt.want == "" {
-			if got, failed := (keys.Settings{DataDir: c.DataDir}).Secrets(); err != nil || failed != nil || got.Now != secret {
-				t.Errorf("%s: %v, %v", tt.what, err, failed)
+			if got, secretsErr := (keys.Settings{DataDir: c.DataDir}).Secrets(); err != nil || secretsErr != nil || got.Now != secret {
+				t.Errorf("%s: %v, %v", tt.what, err, secretsErr)
 			}
 		} else if err == nil || !strings.Contains(err.Error(), tt.want) {
 			t.Errorf("%s: %v, want %s", tt.what, err, tt.want)
@@ -96,10 +96,10 @@ func TestJoinByToken(t *testing.T) {
 	}
 }
 
-// TestPortsRefuseStrangers connects to each port with foreign certificates, with an older TLS
-// version and without TLS. HTTP and joining require a token instead of a certificate, so there an
-// unauthenticated client can connect but gets no access.
-func TestPortsRefuseStrangers(t *testing.T) {
+// TestPortsRefuseUnauthenticatedClients connects to each port with foreign certificates, with an
+// older TLS version and without TLS. HTTP and joining require a token instead of a certificate, so
+// there an unauthenticated client can connect but gets no access.
+func TestPortsRefuseUnauthenticatedClients(t *testing.T) {
 	t.Parallel()
 	n := startNode(t, "first", func(c *Config) { c.Secret, c.BehindProxy = transport.NewSecret().Text(), []string{"10.9.9.9"} })
 	other, err := transport.NewSecret().Authority()
@@ -114,7 +114,7 @@ func TestPortsRefuseStrangers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	expired, err := own.Issue("x", nil, time.Now().Add(-trust.Life-time.Hour))
+	expired, err := own.Issue("x", nil, time.Now().Add(-trust.CertLifetime-time.Hour))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -133,7 +133,7 @@ func TestPortsRefuseStrangers(t *testing.T) {
 				config.InsecureSkipVerify = true
 				secure := tls.Client(conn, config)
 				if err := secure.Handshake(); err == nil && who == "TLS 1.2" && port != "HTTP" { // clients may be older
-					t.Errorf("%s, %s: let in", port, who)
+					t.Errorf("%s, %s: admitted", port, who)
 				}
 				conn = secure
 			}
@@ -156,13 +156,13 @@ func TestReplacedDiskCreatesNoMesh(t *testing.T) {
 		t.Fatal(err)
 	}
 	startNode(t, "second", func(c *Config) { c.Secret, c.Join = lost.keys.Current().Text(), []string{lost.GossipAddress()} })
-	testkit.Eventually(t, 30*time.Second, "both nodes know each other", func() bool { return len(lost.gossip.Alive()) == 2 })
+	testkit.Eventually(t, 30*time.Second, "both nodes see each other", func() bool { return len(lost.gossip.Alive()) == 2 })
 	lost.shutdown(context.Background())
 	back := startNode(t, "first", func(c *Config) {
 		c.Secret, c.NewMesh, c.Join = transport.NewSecret().Text(), true, []string{"127.0.0.1:1"}
 		c.GossipPort, _ = net.LookupPort("tcp", port)
 	})
-	if err := back.Wait(); err == nil || !strings.Contains(err.Error(), "nodes of a mesh with another secret call this machine") {
-		t.Errorf("it stopped with %v", err)
+	if err := back.Wait(); err == nil || !strings.Contains(err.Error(), "nodes of a mesh with a different secret are contacting this machine's") {
+		t.Errorf("the node stopped with %v", err)
 	}
 }

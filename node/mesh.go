@@ -39,10 +39,10 @@ type mesh struct {
 	router      *peers.Router
 	members     *members.Table
 	removal     *members.Removal
-	standings   *members.Standings
+	health      *members.FaultTolerance
 	faults      *members.Faults
-	door        *keys.Door
-	replacer    *keys.Replacer
+	joinServer  *keys.JoinServer
+	replacer    *keys.Rotator
 	unconfirmed unconfirmed
 }
 
@@ -65,13 +65,13 @@ func (n *Node) openMesh() (err error) {
 		HTTPPort:        port(n.httpLn),
 		Join:            n.cfg.Join,
 		BootstrapExpect: n.cfg.BootstrapExpect,
-		Known:           members.Known(n.dir.Path()),
+		Known:           members.KnownAddresses(n.dir.Path()),
 		HasState:        n.dir.Held(),
 		ClusterID:       id.ClusterID,
 		Logger:          n.log,
 		OnConflict:      n.onConflict,
 		OnRefused:       n.onRefused,
-		OnJoining:       func(c net.Conn) { n.door.Welcome(n.life, c) },
+		OnJoining:       func(c net.Conn) { n.joinServer.ServeConn(n.life, c) },
 		Fetch:           n.fetchManifest,
 	})
 	if err != nil {
@@ -108,22 +108,22 @@ func (n *Node) openMesh() (err error) {
 func (n *Node) openLeader() {
 	id := n.dir.Identity()
 	n.coord = leader.New(leader.Config{
-		Host:       n.host,
-		Store:      n.store,
-		Log:        n.log.Named("leader"),
-		Clock:      clock.Boot,
-		Awake:      clock.Awake,
-		Trace:      n.trace,
-		Self:       id.NodeID,
-		Settle:     n.initialRequests,
-		Archive:    n.archive,
-		Fence:      n.fenceFrom,
-		Disks:      n.voterDisks,
-		Tell:       n.deliverNotification,
-		HandOver:   n.host.TransferLeadershipTo,
-		Vault:      n.keys.Vault,
-		ValuesKeys: func() []byte { return bytes.Join(n.keys.Secrets().Keys("values"), nil) },
-		HashSeed:   n.hashSeed,
+		Host:               n.host,
+		Store:              n.store,
+		Log:                n.log.Named("leader"),
+		Clock:              clock.Boot,
+		Awake:              clock.Awake,
+		Trace:              n.trace,
+		Self:               id.NodeID,
+		InitialRequests:    n.initialRequests,
+		Archive:            n.archive,
+		Fence:              n.fenceFrom,
+		Disks:              n.voterDisks,
+		Notify:             n.deliverNotification,
+		TransferLeadership: n.host.TransferLeadershipTo,
+		Vault:              n.keys.Vault,
+		ValuesKeys:         func() []byte { return bytes.Join(n.keys.Secrets().Keys("values"), nil) },
+		HashSeed:           n.hashSeed,
 		Jobs: func() []func(context.Context) {
 			return []func(context.Context){n.removal.Run, n.blobJobs.Collect, n.blobJobs.Sync}
 		},
@@ -131,8 +131,8 @@ func (n *Node) openLeader() {
 	n.members.Coord = n.coord
 	n.router = &peers.Router{Host: n.host, Local: n.coord, Client: n.peers, Store: n.store, Log: n.log, Lag: n.lag}
 	n.openBlobJobs()
-	n.door = keys.NewDoor(n.keys, n.router.Decide, n.log)
-	n.replacer = &keys.Replacer{
+	n.joinServer = keys.NewJoinServer(n.keys, n.router.Decide, n.log)
+	n.replacer = &keys.Rotator{
 		Ring:     n.keys,
 		Self:     id.NodeID,
 		Peers:    n.peers,
@@ -143,25 +143,25 @@ func (n *Node) openLeader() {
 		Log:      n.log,
 	}
 	n.removal = &members.Removal{
-		Table:     n.members,
-		Router:    n.router,
-		Peers:     n.peers,
-		Local:     n.local,
-		Blobs:     n.blobs.Mesh,
-		Jobs:      n.blobJobs,
-		Agent:     func() *agent.Agent { return n.agent },
-		DrainTime: n.drainContext,
-		Halt:      n.halt,
-		HandOver: func(ctx context.Context) error {
+		Table:        n.members,
+		Router:       n.router,
+		Peers:        n.peers,
+		Local:        n.local,
+		Blobs:        n.blobs.Mesh,
+		Jobs:         n.blobJobs,
+		Agent:        func() *agent.Agent { return n.agent },
+		DrainContext: n.drainContext,
+		Halt:         n.halt,
+		CopyLogs: func(ctx context.Context) error {
 			return errors.Join(n.logs.HandOver(ctx, n.members.Leaving), n.metrics.HandOver(ctx, n.members.Leaving))
 		},
 	}
 	n.faults = &members.Faults{Table: n.members, Peers: n.peers}
-	n.standings = &members.Standings{Table: n.members, Peers: n.peers, Load: n.load, Waiting: n.removal.Waiting}
+	n.health = &members.FaultTolerance{Table: n.members, Peers: n.peers, Load: n.load, Waiting: n.removal.Waiting}
 }
 
-// gossipLabel keeps out other programs that use memberlist. Other meshes differ by their cluster
-// id.
+// gossipLabel keeps out other programs that use memberlist. Other meshes are distinguished by their
+// cluster ID.
 const gossipLabel = "coflux"
 
 // onConflict stops the later of two starts that use the same node ID. The earlier one, which must
@@ -169,7 +169,7 @@ const gossipLabel = "coflux"
 func (n *Node) onConflict(err error) {
 	var c *gossip.ConflictError
 	if errors.As(err, &c) && !(c.Self && c.OtherBoot != "" && c.Boot > c.OtherBoot) {
-		n.log.Error("two nodes use one id", "error", err)
+		n.log.Error("two nodes are using the same ID", "error", err)
 		return
 	}
 	n.halt(err)
@@ -179,11 +179,11 @@ func (n *Node) onConflict(err error) {
 // mesh keeps running.
 func (n *Node) onRefused(err error) {
 	if n.dir.Held() {
-		n.log.Error("this node has another secret than the nodes that it was told to join; if it belongs to their mesh, write theirs to a file with 'coflux-node init --data-dir THEIRS --out keys' "+
-			"and give it to this node, while it is stopped, with 'coflux-node init --data-dir "+n.dir.Path()+" --secret-file FILE'", "error", err)
+		n.log.Error("this node's secret differs from that of the nodes it is configured to join; if it belongs to their mesh, write their secret to a file with 'coflux-node init --data-dir THEIRS --out keys' "+
+			"and install it on this node, while it is stopped, with 'coflux-node init --data-dir "+n.dir.Path()+" --secret-file FILE'", "error", err)
 		return
 	}
-	err = fmt.Errorf("%w; run 'coflux join-token' on a machine of that mesh, and start this node with the variable %s", err, keys.JoinVariable)
+	err = fmt.Errorf("%w; run 'coflux join-token' on a machine in that mesh, and start this node with the environment variable %s", err, keys.JoinEnvVar)
 	os.Remove(filepath.Join(n.dir.Path(), keys.SecretFile)) // so that the next start fetches a new secret
 	n.halt(err)
 }
@@ -194,7 +194,7 @@ func (n *Node) voters() int {
 
 // initialRequests returns the requests that each new leader submits first.
 func (n *Node) initialRequests() []scheduler.Request {
-	n.warnOfLockedSecrets()
+	n.warnUndecryptableSecrets()
 	return slices.Concat(n.members.PendingUpdates(), n.firstTokenRequests(), modules.AddOptions(n.store.View()), []scheduler.Request{
 		&scheduler.EraseLeftovers{},
 		&scheduler.CreateWorkspace{Project: n.cfg.Project, Name: n.cfg.Workspace, Ensure: true, Seed: true},
@@ -211,8 +211,8 @@ const (
 	initialAnnounceInterval = 200 * time.Millisecond
 )
 
-// announce keeps three things up to date: the cluster id in gossip, the nodes that the supervisor
-// informs when this node has died, and, on the leader, the member table.
+// announce keeps three things up to date: the cluster ID in gossip, the nodes that the supervisor
+// notifies when this node dies, and, on the leader, the member table.
 func (n *Node) announce(ctx context.Context) {
 	changed, cancel := n.gossip.Subscribe()
 	defer cancel()
@@ -222,7 +222,7 @@ func (n *Node) announce(ctx context.Context) {
 	for {
 		cluster := n.host.ClusterID()
 		if err := n.gossip.SetMeta(cluster, n.host.HasState()); err != nil {
-			n.log.Warn("gossip does not carry the cluster id", "error", err)
+			n.log.Warn("failed to publish the cluster ID via gossip", "error", err)
 		}
 		n.members.Reconcile(since)
 		select {
@@ -263,7 +263,7 @@ func (n *Node) updateSupervisorPeers() {
 	for _, m := range n.gossip.Members() {
 		if m.State == gossip.Alive && !m.Self {
 			statements = append(statements, supervisor.Statement{Network: "tcp", Address: m.PeerAddr,
-				Data: n.keys.Current().Notice(m.ID, peers.GoneRequest(m.ID, n.agent.Session(), n.cfg.Name)), Want: peers.GoneResponsePrefix})
+				Data: n.keys.Current().Presign(m.ID, peers.GoneRequest(m.ID, n.agent.Session(), n.cfg.Name)), Want: peers.GoneResponsePrefix})
 		}
 	}
 	n.pool.SetPeers(statements)
@@ -290,10 +290,10 @@ func (n *Node) load() (l wire.Load) {
 	if n.agent != nil {
 		l.Used, l.Slots = n.agent.Used()
 	}
-	l.Full, l.Divided, l.Copying = n.disk.CheckSpace(false) != nil, n.host.Divided(), n.blobJobs.CopiesDue()
+	l.Full, l.Divided, l.Copying = n.disk.CheckSpace(false) != nil, n.host.Diverged(), n.blobJobs.CopiesDue()
 	l.Append, _ = n.host.AppendTime()
 	l.Stopping = n.stopping.Load()
-	l.Machine = n.machine.Use()
+	l.Machine = n.machine.Usage()
 	l.TimeZones = timezones.Version()
 	l.Wall, l.Faults = time.Now().UnixMilli(), n.faults.List()
 	return l

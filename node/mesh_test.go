@@ -38,16 +38,16 @@ func startMesh(t *testing.T, n int, dir string, modules ...string) []*Node {
 	return nodes
 }
 
-func TestThreeNodesTriggeredThroughEach(t *testing.T) {
+func TestSubmitThroughEachOfThreeNodes(t *testing.T) {
 	t.Parallel()
 	dir := module(t, "greetings", greetings)
 	nodes := startMesh(t, 3, dir, "greetings")
 	for _, n := range nodes {
-		began := time.Now()
+		start := time.Now()
 		if r := submit(t, n, "greetings", "my_workflow", `"Joe"`); r.Type != state.ResultValue {
 			t.Errorf("%v %+v", r.Type, r.Error)
 		}
-		t.Log(time.Since(began))
+		t.Log(time.Since(start))
 	}
 	index, digest := nodes[0].store.Digest()
 	for _, n := range nodes[1:] {

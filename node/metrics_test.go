@@ -80,7 +80,7 @@ func checkDocument(t *testing.T, families map[string]*dto.MetricFamily) {
 }
 
 // Mesh-wide metrics are the same on every node, per-node metrics add up, and all of them change.
-func TestFigures(t *testing.T) {
+func TestPrometheusMetrics(t *testing.T) {
 	t.Parallel()
 	nodes := startMesh(t, 3, module(t, "greetings", greetings), "greetings")
 	submit(t, nodes[0], "greetings", "my_workflow", `"Joe"`)
@@ -93,11 +93,11 @@ func TestFigures(t *testing.T) {
 		families, got := scrape(t, n), map[string]float64{}
 		for name, f := range families {
 			sums[name] += total(f)
-			if _, ofMesh := want[name]; ofMesh {
+			if _, meshWide := want[name]; meshWide {
 				got[name] = total(f)
 			}
-			if ofMesh := strings.Contains(f.GetHelp(), "whole mesh"); strings.HasPrefix(name, "coflux_") && ofMesh == strings.HasPrefix(name, "coflux_node_") {
-				t.Errorf("%s: either the name begins with coflux_node_ or the help speaks of the whole mesh: %q", name, f.GetHelp())
+			if meshWide := strings.Contains(f.GetHelp(), "whole mesh"); strings.HasPrefix(name, "coflux_") && meshWide == strings.HasPrefix(name, "coflux_node_") {
+				t.Errorf("%s: either the name must start with coflux_node_ or the help must mention the whole mesh: %q", name, f.GetHelp())
 			}
 		}
 		if diff := cmp.Diff(want, got); diff != "" {
@@ -109,7 +109,7 @@ func TestFigures(t *testing.T) {
 		}
 	}
 	if sums["coflux_node_leader"] != 1 || sums["coflux_node_slots"] != 12 {
-		t.Errorf("%v nodes lead, %v slots", sums["coflux_node_leader"], sums["coflux_node_slots"])
+		t.Errorf("%v leaders, %v slots", sums["coflux_node_leader"], sums["coflux_node_slots"])
 	}
 	for _, name := range []string{"coflux_node_commit_seconds", "coflux_node_python_processes", "coflux_node_disk_free_bytes", "coflux_node_raft_log_bytes",
 		"coflux_node_raft_applied_index", "coflux_node_raft_apply_seconds", "coflux_node_gossip_probe_seconds", "coflux_node_gossip_members",
@@ -119,7 +119,7 @@ func TestFigures(t *testing.T) {
 		}
 	}
 	checkDocument(t, scrape(t, nodes[0]))
-	testkit.Eventually(t, 30*time.Second, "every node says that the mesh survives a loss", func() bool {
+	testkit.Eventually(t, 30*time.Second, "every node reports that the mesh can tolerate the loss of a node", func() bool {
 		return !slices.ContainsFunc(nodes, func(n *Node) bool { return total(scrape(t, n)["coflux_survivable_losses"]) != 1 })
 	})
 }

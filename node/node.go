@@ -23,7 +23,7 @@ import (
 //	clients ── HTTP port ── api ─┐                     ┌─ agent ── pyexec ── supervisor ── Python
 //	                             ├─ router ── leader ──┤  (frames, also from other nodes)
 //	nodes ──── peer port ── rpc ─┘             │       └─ modules: the code that is served
-//	           (mux)  └───────── consensus ────┴── state     blobs, journals: files beside Raft
+//	           (mux)  └───────── consensus ────┴── state     blobs, journals: files outside Raft
 //	nodes ──── gossip port ───── gossip: members, addresses, manifests
 type Node struct {
 	cfg   Config
@@ -119,7 +119,7 @@ func (n *Node) Start(ctx context.Context) error {
 		n.announce, n.faults.Run, n.removal.Follow, n.blobJobs.Repair,
 		func(ctx context.Context) {
 			if err := n.archive.Index(ctx, n.router.Linear); err != nil {
-				n.log.Warn("searches read archive files again and again", "reason", err)
+				n.log.Warn("searches will repeatedly reread archive files", "reason", err)
 			}
 		},
 		n.machine.Watch,
@@ -190,7 +190,7 @@ func (n *Node) Stop(ctx context.Context) error {
 	if _, _, self := n.host.Leader(); self {
 		short, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
 		if err := n.host.TransferLeadership(short); err != nil {
-			n.log.Debug("the leadership was not handed over", "error", err)
+			n.log.Debug("failed to transfer leadership", "error", err)
 		}
 		cancel()
 	}
@@ -208,7 +208,7 @@ func (n *Node) shutdown(ctx context.Context) {
 		}
 		if n.agent != nil {
 			if err := n.modules.Stop(ctx); err != nil {
-				n.log.Warn("Python processes did not end", "error", err)
+				n.log.Warn("Python processes did not exit", "error", err)
 			}
 		}
 		n.logs.Stop()

@@ -82,8 +82,8 @@ func retryUntilLeader[T any](ctx context.Context, ask func(context.Context) (T, 
 	for {
 		answer, err := ask(ctx)
 		var refused *apitype.Error
-		passes := errors.As(err, &refused) && (refused.Code == apitype.CodeNoQuorum || refused.Code == apitype.CodeBehind)
-		if !passes || !clock.Pause(ctx, 20*time.Millisecond) {
+		transient := errors.As(err, &refused) && (refused.Code == apitype.CodeNoQuorum || refused.Code == apitype.CodeBehind)
+		if !transient || !clock.Pause(ctx, 20*time.Millisecond) {
 			return answer, err
 		}
 	}
@@ -154,24 +154,24 @@ def fails():
     raise ValueError("no")
 `
 
-func TestOneNodeRunsTheMainJob(t *testing.T) {
+func TestSingleNodeRunsWorkflow(t *testing.T) {
 	t.Parallel()
 	dir := module(t, "greetings", greetings)
 	n := startNode(t, "one", func(c *Config) { c.Repos, c.Path = []string{"greetings"}, []string{dir} })
 	for range 3 {
-		began := time.Now()
+		start := time.Now()
 		r := submit(t, n, "greetings", "my_workflow", `"Joe"`)
 		if r.Type != state.ResultValue || string(r.Value.Data) != `"done"` {
 			t.Fatalf("%v %+v", r.Type, r.Error)
 		}
-		t.Log(time.Since(began))
+		t.Log(time.Since(start))
 	}
 	if r := submit(t, n, "greetings", "fails"); r.Type != state.ResultError || r.Error.Message != "no" {
 		t.Errorf("%v %+v", r.Type, r.Error)
 	}
 }
 
-func TestOneSlotRunsAnyDepthOfCalls(t *testing.T) {
+func TestOneSlotRunsDeeplyNestedCalls(t *testing.T) {
 	t.Parallel()
 	dir := module(t, "greetings", greetings)
 	n := startNode(t, "one", func(c *Config) { c.Repos, c.Path, c.Concurrency = []string{"greetings"}, []string{dir}, 1 })

@@ -75,33 +75,33 @@ func (n nodes) List(ctx context.Context) apitype.Nodes {
 		out.Nodes = append(out.Nodes, gone)
 	}
 	for i := range out.Nodes {
-		out.Nodes[i].Past = isPast(view.Member(out.Nodes[i].ID), out.Nodes[i], time.Now())
+		out.Nodes[i].Past = isDeparted(view.Member(out.Nodes[i].ID), out.Nodes[i], time.Now())
 	}
 	out.Drains = api.Drains(n.store.View())
-	out.Nodes = withResources(view, withSilence(view, out.Nodes))
+	out.Nodes = withResources(view, markOutOfContact(view, out.Nodes))
 	slices.SortFunc(out.Nodes, func(x, y apitype.Node) int {
 		return cmp.Or(strings.Compare(x.Name, y.Name), strings.Compare(x.ID, y.ID))
 	})
-	now := n.standings.Now(ctx)
-	out.Survives, out.Standing = now.Survives, now.Text
+	health := n.health.Current(ctx)
+	out.Survives, out.Standing = health.Survives, health.Text
 	for i := range out.Nodes {
-		out.Nodes[i].Leaving = now.Leaving[out.Nodes[i].ID]
+		out.Nodes[i].Leaving = health.Leaving[out.Nodes[i].ID]
 	}
 	out.Faults = n.queryLoad(ctx, out.Nodes)
 	return out
 }
 
-// pastAfter is how long a non-voting node may be away before lists omit it.
-const pastAfter = 24 * time.Hour
+// departedAfter is how long a non-voting node may be absent before lists omit it.
+const departedAfter = 24 * time.Hour
 
-// isPast reports whether a node was probably a container or machine that will not return.
-func isPast(row *state.Member, n apitype.Node, now time.Time) bool {
-	return row != nil && row.AwaySince > 0 && n.State == "gone" && (n.Role == "replica" || n.Role == "none") && now.Sub(time.UnixMilli(row.AwaySince)) > pastAfter
+// isDeparted reports whether a node was probably a container or machine that will not return.
+func isDeparted(row *state.Member, n apitype.Node, now time.Time) bool {
+	return row != nil && row.AwaySince > 0 && n.State == "gone" && (n.Role == "replica" || n.Role == "none") && now.Sub(time.UnixMilli(row.AwaySince)) > departedAfter
 }
 
-// withSilence marks the nodes that are out of contact while running executions. It also adds those
-// that gossip no longer lists.
-func withSilence(view *state.View, nodes []apitype.Node) []apitype.Node {
+// markOutOfContact marks the nodes that are out of contact while running executions. It also adds
+// any such nodes that gossip no longer lists.
+func markOutOfContact(view *state.View, nodes []apitype.Node) []apitype.Node {
 	for s := range view.Sessions() {
 		if s.SilentSince == 0 || s.State == state.SessionLost {
 			continue
@@ -119,11 +119,11 @@ func withSilence(view *state.View, nodes []apitype.Node) []apitype.Node {
 // withResources adds information from the nodes' sessions: resources and their usage, tags, and
 // drain status.
 func withResources(view *state.View, nodes []apitype.Node) []apitype.Node {
-	stock := scheduler.NewAllocations(view)
+	allocations := scheduler.NewAllocations(view)
 	for i := range nodes {
 		for s := range view.SessionsByNode(nodes[i].ID) {
 			if s.State != state.SessionLost {
-				nodes[i].Resources, nodes[i].Provides, nodes[i].Draining = api.ResourcesOf(s, stock), s.Provides, s.State == state.SessionDraining && !s.Drained
+				nodes[i].Resources, nodes[i].Provides, nodes[i].Draining = api.ResourcesOf(s, allocations), s.Provides, s.State == state.SessionDraining && !s.Drained
 			}
 		}
 	}
@@ -160,23 +160,23 @@ func (n nodes) queryLoad(ctx context.Context, list []apitype.Node) []apitype.Fau
 	var mu sync.Mutex // guards faults
 	faults := map[string][]wire.Fault{}
 	for i := range list {
-		shown := &list[i]
-		if shown.State == "gone" {
+		info := &list[i]
+		if info.State == "gone" {
 			continue
 		}
 		wg.Go(func() {
 			l := n.load()
-			if !shown.Self {
+			if !info.Self {
 				var err error
-				if l, err = members.LoadOf(ctx, n.peers, shown.ID); err != nil {
+				if l, err = members.LoadOf(ctx, n.peers, info.ID); err != nil {
 					return
 				}
 			}
-			shown.Used, shown.Slots, shown.DiskFull, shown.Divided = &l.Used, &l.Slots, l.Full, l.Divided
-			shown.Machine = l.Machine
+			info.Used, info.Slots, info.DiskFull, info.Divided = &l.Used, &l.Slots, l.Full, l.Divided
+			info.Machine = l.Machine
 			mu.Lock()
 			defer mu.Unlock()
-			faults[shown.ID] = l.Faults
+			faults[info.ID] = l.Faults
 		})
 	}
 	wg.Wait()
@@ -188,11 +188,11 @@ func (n nodes) queryLoad(ctx context.Context, list []apitype.Node) []apitype.Fau
 }
 
 // Standing reports how many more nodes the mesh can lose.
-func (n nodes) Standing(ctx context.Context) apitype.Standing { return n.standings.Now(ctx) }
+func (n nodes) Standing(ctx context.Context) apitype.Standing { return n.health.Current(ctx) }
 
-// PassOn forwards a client's request to another node's peer port, because its HTTP port may be
+// Forward forwards a client's request to another node's peer port, because its HTTP port may be
 // reachable only by clients.
-func (n nodes) PassOn(w http.ResponseWriter, r *http.Request, id string) error {
+func (n nodes) Forward(w http.ResponseWriter, r *http.Request, id string) error {
 	if id == "" {
 		leader, _, self := n.host.Leader()
 		if leader == "" || self {
@@ -200,7 +200,7 @@ func (n nodes) PassOn(w http.ResponseWriter, r *http.Request, id string) error {
 		}
 		id = leader
 	}
-	return api.ProxyTo(id, n.peers.Patient, w, r)
+	return api.ProxyTo(id, n.peers.LongRunning, w, r)
 }
 
 // readyTimeout bounds a readiness check.
@@ -214,7 +214,7 @@ func (n nodes) Ready(ctx context.Context) (bool, string) {
 	case id == "":
 		return false, "no leader is known"
 	case self && n.coord.Leader() == nil:
-		return false, "this node is about to lead"
+		return false, "this node is becoming the leader"
 	}
 	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
 	defer cancel()
@@ -226,5 +226,5 @@ func (n nodes) Ready(ctx context.Context) (bool, string) {
 	if err == nil && view.Index() == 0 {
 		return false, "the mesh is being created"
 	}
-	return err == nil, "this node does not answer reads in time"
+	return err == nil, "this node is not serving reads in time"
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 )
 
-func TestNodesOfThePast(t *testing.T) {
+func TestIsPast(t *testing.T) {
 	t.Parallel()
 	now := time.UnixMilli(1_800_000_000_000)
 	away := func(d time.Duration) *state.Member { return &state.Member{AwaySince: now.Add(-d).UnixMilli()} }
@@ -17,14 +17,14 @@ func TestNodesOfThePast(t *testing.T) {
 		node apitype.Node
 		want bool
 	}{
-		"a replica that is gone": {away(25 * time.Hour), apitype.Node{Role: "replica", State: "gone"}, true},
-		"since this morning":     {away(4 * time.Hour), apitype.Node{Role: "replica", State: "gone"}, false},
-		"it votes":               {away(25 * time.Hour), apitype.Node{Role: "voter", State: "gone"}, false},
-		"it is back":             {away(25 * time.Hour), apitype.Node{Role: "replica", State: "alive"}, false},
-		"never away":             {&state.Member{}, apitype.Node{Role: "replica", State: "gone"}, false},
-		"unknown":                {nil, apitype.Node{Role: "none", State: "gone"}, false},
+		"a replica that has been gone for a day": {away(25 * time.Hour), apitype.Node{Role: "replica", State: "gone"}, true},
+		"gone since this morning":                {away(4 * time.Hour), apitype.Node{Role: "replica", State: "gone"}, false},
+		"it is a voter":                          {away(25 * time.Hour), apitype.Node{Role: "voter", State: "gone"}, false},
+		"it is back":                             {away(25 * time.Hour), apitype.Node{Role: "replica", State: "alive"}, false},
+		"never away":                             {&state.Member{}, apitype.Node{Role: "replica", State: "gone"}, false},
+		"unknown":                                {nil, apitype.Node{Role: "none", State: "gone"}, false},
 	} {
-		if got := isPast(tt.row, tt.node, now); got != tt.want {
+		if got := isDeparted(tt.row, tt.node, now); got != tt.want {
 			t.Errorf("%s: %v", name, got)
 		}
 	}

@@ -88,7 +88,7 @@ func formatCall(v *state.View, e *state.Execution) string {
 func (n *Node) lastOutput(ctx context.Context, e *state.Execution) (lines []string) {
 	page, err := n.logs.Query(ctx, journal.Query{RunID: e.Run, ExecutionID: e.ID().String(), Last: maxOutputLines})
 	if err != nil {
-		n.log.Warn("a notice goes without the last lines of its run", "run", e.Run, "error", err)
+		n.log.Warn("sending a notification without its run's last output lines", "run", e.Run, "error", err)
 		return nil
 	}
 	for _, entry := range page.Entries[max(0, len(page.Entries)-maxOutputLines):] {

@@ -37,7 +37,7 @@ func (n *Node) deliverNotification(ctx context.Context, notification *state.Noti
 	}
 	text, err := n.keys.Vault.Open(a.Workspace, api.AlertSecret(a.Name), a.To)
 	if err != nil {
-		return fmt.Errorf("the address of the alert cannot be read: %w", err)
+		return fmt.Errorf("cannot read the alert's destination: %w", err)
 	}
 	address, err := notify.Parse(text)
 	if err != nil {

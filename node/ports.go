@@ -28,10 +28,10 @@ func (n *Node) listen() (err error) {
 	bind := n.cfg.BindAddress()
 	at := func(port int) string { return net.JoinHostPort(bind, strconv.Itoa(port)) }
 	if n.peerLn, err = transport.TCP().Listen(at(n.cfg.PeerPort)); err != nil {
-		return fmt.Errorf("the peer port cannot be opened: %w; %s", err, remedyFor(err, "--peer-port"))
+		return fmt.Errorf("cannot open the peer port: %w; %s", err, remedyFor(err, "--peer-port"))
 	}
 	if n.httpLn, err = net.Listen("tcp", at(n.cfg.HTTPPort)); err != nil {
-		return fmt.Errorf("the HTTP port cannot be opened: %w; %s", err, remedyFor(err, "--http-port"))
+		return fmt.Errorf("cannot open the HTTP port: %w; %s", err, remedyFor(err, "--http-port"))
 	}
 	n.mux = transport.NewMux(n.peerLn, n.keys.Credentials, n.log)
 	return nil
@@ -40,9 +40,9 @@ func (n *Node) listen() (err error) {
 // remedyFor returns advice for a port that cannot be opened.
 func remedyFor(err error, flag string) string {
 	if errors.Is(err, syscall.EADDRINUSE) || errors.Is(err, syscall.EACCES) {
-		return "choose another with " + flag
+		return "choose another port with " + flag
 	}
-	return "give an address of this machine with --bind"
+	return "use --bind with an address of this machine"
 }
 
 func port(ln net.Listener) int { return ln.Addr().(*net.TCPAddr).Port }
@@ -58,7 +58,7 @@ func (n *Node) HTTPAddress() string { return n.httpLn.Addr().String() }
 func (n *Node) serve(s *http.Server, ln net.Listener) {
 	n.wg.Go(func() {
 		if err := s.Serve(ln); !errors.Is(err, http.ErrServerClosed) && !errors.Is(err, net.ErrClosed) {
-			n.halt(fmt.Errorf("the port %s failed: %w", ln.Addr(), err))
+			n.halt(fmt.Errorf("serving on %s failed: %w", ln.Addr(), err))
 		}
 	})
 }
@@ -68,5 +68,5 @@ func (n *Node) openServers() {
 	n.api = newAPI(n)
 	log := n.log.Named("rpc")
 	n.rpc = peers.NewServer(n.members.Self, log, peers.LeaderRoutes(n.coord, n.router, log), peers.ServeBlobs(n.local, n.blobJobs),
-		peers.ServeLogs(n.logs, peers.PathLogs, peers.PathKeepLogs), peers.ServeLogs(n.metrics, peers.PathMetrics, peers.PathKeepMetrics), n.replacer.Routes(), n.removal.Routes(), n.standings.Routes(), members.ServeLoad(n.load), n.routes())
+		peers.ServeLogs(n.logs, peers.PathLogs, peers.PathKeepLogs), peers.ServeLogs(n.metrics, peers.PathMetrics, peers.PathKeepMetrics), n.replacer.Routes(), n.removal.Routes(), n.health.Routes(), members.ServeLoad(n.load), n.routes())
 }

@@ -57,7 +57,7 @@ func (n *Node) openAgent() (err error) {
 		if n.cfg.Python != "" || n.cfg.RunAs != "" || len(n.cfg.Adapter) > 0 { // these settings imply Python
 			level = hclog.Warn
 		}
-		n.log.Log(level, "this node runs nothing that is deployed", "reason", err)
+		n.log.Log(level, "this node will not run deployed code", "reason", err)
 		return nil
 	}
 	if err != nil {
@@ -70,28 +70,28 @@ func (n *Node) openAgent() (err error) {
 		return err
 	}
 	session.Schema = n.store.Formats().Supports()
-	kept, err := agent.OpenResults(filepath.Join(n.dir.Path(), "results"), n.log)
+	results, err := agent.OpenResults(filepath.Join(n.dir.Path(), "results"), n.log)
 	if err != nil {
 		return err
 	}
 	n.agent = agent.New(agent.Config{
-		Open:           session,
-		Runner:         n.pool,
-		UseHashSeed:    func(seed uint32) { n.pool.SetHashSeed(cmp.Or(seed, n.hashSeed())) },
-		GPUs:           gpus,
-		Values:         agent.Values{Blobs: n.blobs, Inline: n.cfg.Threshold(), User: n.pool.User()},
-		Lines:          n.logs,
-		Points:         n.metrics,
-		Log:            n.log.Named("agent"),
-		Clock:          clock.Boot,
-		Trace:          n.trace,
-		Dial:           n.router.Open,
-		Streams:        n.streams(),
-		Announce:       n.updateSupervisorPeers,
-		Results:        kept,
-		PauseSchedules: n.cfg.PauseSchedules,
-		Deserted:       func() bool { return len(n.members.Others()) == 0 && !n.host.Alone() },
-		Before:         func(ctx context.Context) { kept.Deliver(ctx, n.blobs, n.report) },
+		Open:               session,
+		Runner:             n.pool,
+		UseHashSeed:        func(seed uint32) { n.pool.SetHashSeed(cmp.Or(seed, n.hashSeed())) },
+		GPUs:               gpus,
+		Values:             agent.Values{Blobs: n.blobs, Inline: n.cfg.Threshold(), User: n.pool.User()},
+		Lines:              n.logs,
+		Points:             n.metrics,
+		Log:                n.log.Named("agent"),
+		Clock:              clock.Boot,
+		Trace:              n.trace,
+		Dial:               n.router.Open,
+		Streams:            n.streams(),
+		Announce:           n.updateSupervisorPeers,
+		Results:            results,
+		PauseSchedules:     n.cfg.PauseSchedules,
+		NoLeaderPossible:   func() bool { return len(n.members.Others()) == 0 && !n.host.Alone() },
+		BeforeFirstSession: func(ctx context.Context) { results.Deliver(ctx, n.blobs, n.report) },
 	})
 	return nil
 }

@@ -66,7 +66,7 @@ func TestRemoveTheOnlyVoter(t *testing.T) {
 	awaitRemoved(t, second, id)
 	var removed *consensus.RemovedError
 	if err := first.Wait(); !errors.As(err, &removed) {
-		t.Errorf("the removed node ended with %v", err)
+		t.Errorf("the removed node stopped with %v", err)
 	}
 	for _, key := range keys {
 		if has, err := second.local.Has(t.Context(), key); err != nil || !has {
@@ -75,9 +75,9 @@ func TestRemoveTheOnlyVoter(t *testing.T) {
 	}
 	page, err := second.logs.Local(t.Context(), journal.Query{RunID: "R1"})
 	if err != nil || len(page.Entries) != 1 || *page.Entries[0].Template != text {
-		t.Errorf("of its log lines there are %+v %v", page.Entries, err)
+		t.Errorf("log lines of the removed node: %+v %v", page.Entries, err)
 	}
-	testkit.Eventually(t, time.Minute, "the other one decides", func() bool {
+	testkit.Eventually(t, time.Minute, "the remaining node serves linearizable reads", func() bool {
 		_, err := second.router.Linear(t.Context())
 		return err == nil
 	})
@@ -93,7 +93,7 @@ func TestRemoveADeadNodeWithTheOnlyCopy(t *testing.T) {
 	second := startNode(t, "b", joins)
 	last := startNode(t, "c", joins)
 	id := last.dir.Identity().NodeID
-	testkit.Eventually(t, time.Minute, "three voters", func() bool { return first.standings.Now(t.Context()).Survives == 1 })
+	testkit.Eventually(t, time.Minute, "three voters", func() bool { return first.health.Current(t.Context()).Survives == 1 })
 	key, size, err := last.local.Put(t.Context(), strings.NewReader("nobody else has this"))
 	if err != nil {
 		t.Fatal(err)
@@ -102,14 +102,14 @@ func TestRemoveADeadNodeWithTheOnlyCopy(t *testing.T) {
 	mustDecide(t, first, &scheduler.SubmitRun{RequestID: ulid.Make().String(), Workspace: ws, Module: "m", Target: "t",
 		Arguments: []state.Value{{BlobKey: key, Size: size}}})
 	last.shutdown(context.Background())
-	testkit.Eventually(t, time.Minute, "it is gone", func() bool { return len(first.members.Others()) == 1 })
+	testkit.Eventually(t, time.Minute, "the node is gone", func() bool { return len(first.members.Others()) == 1 })
 	mustDecide(t, first, &scheduler.RetireMember{ID: id, Off: true})
-	waits := func() string { return first.removal.Waiting()[id] + second.removal.Waiting()[id] } // either node may be the leader
-	testkit.Eventually(t, 3*time.Minute, "the only copy is missed", func() bool {
-		return strings.Contains(waits(), "no live node has a copy of 1 value") && strings.Contains(waits(), "--destroyed")
+	blockers := func() string { return first.removal.Waiting()[id] + second.removal.Waiting()[id] } // either node may be the leader
+	testkit.Eventually(t, 3*time.Minute, "the removal waits for the only copy", func() bool {
+		return strings.Contains(blockers(), "no live node has a copy of 1 value") && strings.Contains(blockers(), "--destroyed")
 	})
 	if first.store.View().Member(id).Removed {
-		t.Fatal("it was removed with the only copy")
+		t.Fatal("the node was removed although it has the only copy")
 	}
 	mustDecide(t, first, &scheduler.RetireMember{ID: id, Destroyed: true})
 	awaitRemoved(t, first, id)
@@ -121,13 +121,13 @@ func TestRemovalIsCancelled(t *testing.T) {
 	t.Parallel()
 	n := startNode(t, "a", func(*Config) {})
 	id := n.dir.Identity().NodeID
-	testkit.Eventually(t, time.Minute, "it is a member", func() bool { return n.store.View().Member(id) != nil })
+	testkit.Eventually(t, time.Minute, "the node is a member", func() bool { return n.store.View().Member(id) != nil })
 	for range 2 {
 		mustDecide(t, n, &scheduler.RetireMember{ID: id}) // the only voter can never be removed
-		testkit.Eventually(t, time.Minute, "it is ready to leave", func() bool {
+		testkit.Eventually(t, time.Minute, "the node is ready to leave", func() bool {
 			return n.removal.Ready() && n.removal.Waiting()[id] != ""
 		})
 		mustDecide(t, n, &scheduler.KeepMember{ID: id})
-		testkit.Eventually(t, time.Minute, "it stays", func() bool { return !n.removal.Ready() && n.removal.Waiting()[id] == "" })
+		testkit.Eventually(t, time.Minute, "the progress of its removal canceled", func() bool { return !n.removal.Ready() && n.removal.Waiting()[id] == "" })
 	}
 }

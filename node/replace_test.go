@@ -18,10 +18,10 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// TestReplaceSecret rotates the secret of three nodes while a client with an older token keeps
+// TestRotateSecret rotates the secret of three nodes while a client with an older token keeps
 // sending requests. Afterwards the old secret and everything derived from it are invalid, even on a
 // node that was stopped in the meantime.
-func TestReplaceSecret(t *testing.T) {
+func TestRotateSecret(t *testing.T) {
 	t.Parallel()
 	old := transport.NewSecret()
 	secured := func(c *Config) { c.Secret, c.BehindProxy = old.Text(), []string{"10.9.9.9"} }
@@ -40,49 +40,49 @@ func TestReplaceSecret(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	lasting := trust.NewToken(trust.APIPrefix, first.Mesh)
-	if reply, err := decideWithRetry(t.Context(), nodes[0], &scheduler.CreateToken{Name: "load", Hash: lasting.Hash(), Role: scheduler.RoleAdmin, Workspaces: []string{"*"}}); err != nil || reply.Err != nil {
+	durableToken := trust.NewToken(trust.APIPrefix, first.Mesh)
+	if reply, err := decideWithRetry(t.Context(), nodes[0], &scheduler.CreateToken{Name: "load", Hash: durableToken.Hash(), Role: scheduler.RoleAdmin, Workspaces: []string{"*"}}); err != nil || reply.Err != nil {
 		t.Fatal(err, reply.Err)
 	}
-	of := func(n *Node, token string) *client.Client {
+	clientFor := func(n *Node, token string) *client.Client {
 		transport := client.TransportFor(token)
 		transport.DisableKeepAlives = true
 		return &client.Client{Base: "https://" + n.HTTPAddress(), Token: token, HTTPClient: &http.Client{Transport: transport}}
 	}
 	join := joinToken(t, nodes[0], 5)
 
-	asking, stop := context.WithCancel(t.Context())
+	loadCtx, stop := context.WithCancel(t.Context())
 	var load sync.WaitGroup
-	asked := make([]int, len(nodes))
+	requests := make([]int, len(nodes))
 	for i, n := range nodes {
 		load.Go(func() {
-			for asking.Err() == nil {
-				if _, _, err := of(n, lasting.Text()).CreateToken(t.Context(), client.NewToken{Name: "x"}); err != nil {
-					t.Errorf("a request failed while the secret was replaced: %v", err)
+			for loadCtx.Err() == nil {
+				if _, _, err := clientFor(n, durableToken.Text()).CreateToken(t.Context(), client.NewToken{Name: "x"}); err != nil {
+					t.Errorf("a request failed during the secret rotation: %v", err)
 					return
 				}
-				asked[i]++
+				requests[i]++
 				time.Sleep(20 * time.Millisecond) // each request has its own TLS handshake
 			}
 		})
 	}
-	admin, err := of(nodes[1], lasting.Text()).RotateSecret(t.Context())
+	admin, err := clientFor(nodes[1], durableToken.Text()).RotateSecret(t.Context())
 	time.Sleep(4 * time.Second) // connections that use the old secret are closed
 	stop()
 	load.Wait()
-	if err != nil || asked[0] < 10 || asked[1] < 10 || asked[2] < 10 {
-		t.Fatalf("%v; %v requests were made meanwhile", err, asked)
+	if err != nil || requests[0] < 10 || requests[1] < 10 || requests[2] < 10 {
+		t.Fatalf("%v; %v requests were made during the rotation", err, requests)
 	}
-	present := nodes[0].keys.Current()
+	current := nodes[0].keys.Current()
 	for _, n := range nodes {
-		if s := n.keys.Secrets(); s.Now != present || s.Now == old || len(s.Accepted()) != 1 {
-			t.Errorf("%s has another secret, or still accepts the old one", n.cfg.Name)
+		if s := n.keys.Secrets(); s.Now != current || s.Now == old || len(s.Accepted()) != 1 {
+			t.Errorf("%s has a different secret, or still accepts the old one", n.cfg.Name)
 		}
-		if _, err := of(n, first.Text()).Discover(t.Context()); !client.IsCode(err, client.CodeUnauthorized) {
-			t.Errorf("the first token still opens %s: %v", n.cfg.Name, err)
+		if _, err := clientFor(n, first.Text()).Discover(t.Context()); !client.IsCode(err, client.CodeUnauthorized) {
+			t.Errorf("the first token is still accepted by %s: %v", n.cfg.Name, err)
 		}
-		if _, err := of(n, admin).Discover(t.Context()); err != nil {
-			t.Errorf("the new first token does not open %s: %v", n.cfg.Name, err)
+		if _, err := clientFor(n, admin).Discover(t.Context()); err != nil {
+			t.Errorf("the new first token is not accepted by %s: %v", n.cfg.Name, err)
 		}
 	}
 	thief, err := transport.Only(old).Dialer(transport.TCP())
@@ -90,11 +90,11 @@ func TestReplaceSecret(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := thief.HTTP(t.Context(), nodes[0].dir.Identity().NodeID, nodes[0].peerLn.Addr().String()); err == nil {
-		t.Error("the old secret recognises a node")
+		t.Error("a dialer with the old secret accepts a node")
 	}
 	late := Config{DataDir: t.TempDir(), Join: []string{nodes[0].GossipAddress()}, JoinToken: join}
-	if err := Join(t.Context(), late, hclog.NewNullLogger()); err == nil || !strings.Contains(err.Error(), "a new secret since") {
-		t.Errorf("a join token from before is answered: %v", err)
+	if err := Join(t.Context(), late, hclog.NewNullLogger()); err == nil || !strings.Contains(err.Error(), "been rotated since") {
+		t.Errorf("joining with a token from before the rotation: %v", err)
 	}
 
 	nodes[2].shutdown(context.Background())
@@ -102,19 +102,19 @@ func TestReplaceSecret(t *testing.T) {
 		secured(c)
 		c.DataDir, c.Join = nodes[2].dir.Path(), []string{nodes[0].GossipAddress()}
 	})
-	if back.keys.Current() != present {
-		t.Error("a restarted node uses the secret of its settings instead of the present one")
+	if back.keys.Current() != current {
+		t.Error("a restarted node uses the secret from its settings instead of the current one")
 	}
 	back.shutdown(context.Background())
-	testkit.Eventually(t, 30*time.Second, "the others miss it", func() bool { return len(nodes[0].members.Others()) == 1 })
-	if _, err := nodes[0].replacer.Replace(t.Context()); err == nil || !strings.Contains(err.Error(), "these are away: c") {
-		t.Errorf("a node that is away would be locked out: %v", err)
+	testkit.Eventually(t, 30*time.Second, "the other nodes see that the node is down", func() bool { return len(nodes[0].members.Others()) == 1 })
+	if _, err := nodes[0].replacer.Rotate(t.Context()); err == nil || !strings.Contains(err.Error(), "these nodes are offline: c") {
+		t.Errorf("a node that is down would be locked out: %v", err)
 	}
 }
 
-// TestInterruptedReplacement retries a secret rotation, on the same node and on another, after the
+// TestInterruptedRotation retries a secret rotation, on the same node and on another, after the
 // rotating node has died between two steps.
-func TestInterruptedReplacement(t *testing.T) {
+func TestInterruptedRotation(t *testing.T) {
 	t.Parallel()
 	secret := transport.NewSecret()
 	a := startNode(t, "a", func(c *Config) { c.Secret = secret.Text() })
@@ -124,8 +124,8 @@ func TestInterruptedReplacement(t *testing.T) {
 	})
 	for i, by := range []*Node{a, b, b, a} {
 		have := a.keys.Secrets()
-		next := have.With(transport.NewSecret())
-		steps := []transport.Secrets{next, next.Using(), next.Using().Done()}
+		next := have.BeginRotation(transport.NewSecret())
+		steps := []transport.Secrets{next, next.Promote(), next.Promote().FinishRotation()}
 		if err := errors.Join(a.keys.ApplyStep(steps[0]), b.keys.ApplyStep(steps[0])); err != nil {
 			t.Fatal(err)
 		}
@@ -137,7 +137,7 @@ func TestInterruptedReplacement(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if _, err := by.replacer.Replace(t.Context()); err != nil {
+		if _, err := by.replacer.Rotate(t.Context()); err != nil {
 			t.Fatalf("round %d: %v", i, err)
 		}
 		if x, y := a.keys.Secrets(), b.keys.Secrets(); x.Text() != y.Text() || len(x.Accepted()) != 1 || x.Now == have.Now {

@@ -54,7 +54,7 @@ func cpuTime(b *testing.B) float64 {
 func restart(b *testing.B, dir string) (seconds float64) {
 	cfg := Default()
 	cfg.Name, cfg.DataDir, cfg.GossipPort, cfg.PeerPort, cfg.HTTPPort, cfg.ArchiveAfter = "n", dir, 0, 0, 0, 24*time.Hour
-	began := time.Now()
+	start := time.Now()
 	n, err := New(cfg, hclog.NewNullLogger())
 	if err == nil {
 		err = n.Start(b.Context())
@@ -67,7 +67,7 @@ func restart(b *testing.B, dir string) (seconds float64) {
 			break
 		}
 	}
-	seconds = time.Since(began).Seconds()
+	seconds = time.Since(start).Seconds()
 	if err := n.Stop(context.Background()); err != nil {
 		b.Fatal(err)
 	}
@@ -110,9 +110,9 @@ func generate(b *testing.B, path string, runs int) {
 		time.Sleep(time.Millisecond)
 	}
 	w := &writer{B: b, host: host, store: store, ids: rand.New(rand.NewPCG(1, 1)), now: time.Now().UnixMilli()}
-	began := time.Now()
+	start := time.Now()
 	w.write(runs)
-	b.Logf("%d runs written in %s", runs, time.Since(began).Round(time.Second))
+	b.Logf("%d runs written in %s", runs, time.Since(start).Round(time.Second))
 	killed := path + ".killed" // the directory as a kill would leave it now
 	if err := os.CopyFS(killed, os.DirFS(path)); err != nil {
 		b.Fatal(err)
@@ -164,13 +164,13 @@ func (w *writer) write(runs int) {
 		{Workspace: workspace, Module: "m", Target: "flow", Type: state.TypeWorkflow}: true}}}}
 	value := state.Value{Data: []byte(`"Hello, Joe!"`)}
 	for i := 0; i < runs; i += batch {
-		var begin, end []scheduler.Request
+		var submits, results []scheduler.Request
 		for range batch {
-			begin = append(begin, &scheduler.SubmitRun{RequestID: ulid.MustNew(uint64(w.now), crand.Reader).String(), Workspace: workspace, Module: "m", Target: "flow", Arguments: []state.Value{value}})
+			submits = append(submits, &scheduler.SubmitRun{RequestID: ulid.MustNew(uint64(w.now), crand.Reader).String(), Workspace: workspace, Module: "m", Target: "flow", Arguments: []state.Value{value}})
 		}
-		for _, r := range w.step(begin...) {
-			end = append(end, &scheduler.ReportResult{Session: "S1", Execution: r.Answer.ExecutionID, Result: state.Result{Type: state.ResultValue, Value: &value}})
+		for _, r := range w.step(submits...) {
+			results = append(results, &scheduler.ReportResult{Session: "S1", Execution: r.Answer.ExecutionID, Result: state.Result{Type: state.ResultValue, Value: &value}})
 		}
-		w.step(end...)
+		w.step(results...)
 	}
 }

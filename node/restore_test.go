@@ -14,11 +14,11 @@ import (
 )
 
 // A request that needs an archived run is decided once the leader has restored it.
-func TestARequestRestoresARun(t *testing.T) {
+func TestRequestRestoresArchivedRun(t *testing.T) {
 	t.Parallel()
 	n := startNode(t, "one", func(c *Config) { c.ArchiveAfter = time.Hour })
 	var workspace string
-	testkit.Eventually(t, time.Minute, "there is a workspace", func() bool {
+	testkit.Eventually(t, time.Minute, "the workspace exists", func() bool {
 		if w := n.store.View().WorkspaceByName("default", "default"); w != nil {
 			workspace = w.ID
 		}

@@ -26,7 +26,7 @@ func (n *Node) routes() peers.Routes {
 			}
 			_, _ = w.Write(content)
 		},
-		"POST " + pathAudit: peers.Answer(func(_ context.Context, q audit.Query) (any, error) { return n.localAudit(q) }),
+		"POST " + pathAudit: peers.PostJSONHandler(func(_ context.Context, q audit.Query) (any, error) { return n.localAudit(q) }),
 		// Client requests forwarded by another node, which has already checked their Host header.
 		"/": func(w http.ResponseWriter, r *http.Request) {
 			if !api.HasForwardedHeader(r) {

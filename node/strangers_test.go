@@ -16,15 +16,16 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/trust"
 )
 
-// TestIdleStrangers opens many connections to each port that send nothing or never finish their
-// first message. The node serves clients in the meantime, and closes the idle connections.
-func TestIdleStrangers(t *testing.T) {
+// TestIdleConnectionsAreClosed opens many connections to each port that send nothing or never
+// finish their first message. The node serves clients in the meantime, and closes the idle
+// connections.
+func TestIdleConnectionsAreClosed(t *testing.T) {
 	t.Parallel()
 	n := startNode(t, "n", func(c *Config) { c.Secret, c.BehindProxy = transport.NewSecret().Text(), []string{"10.9.9.9"} })
 	ports := map[string]string{"HTTP": n.HTTPAddress(), "peer": n.peerLn.Addr().String(), "gossip": n.GossipAddress()}
 	hello := []byte{0x16, 3, 1, 2, 0, 1, 0, 1, 0xfc, 3, 3} // the start of a 512-byte TLS handshake
 	var open sync.WaitGroup
-	began := time.Now()
+	start := time.Now()
 	for port, addr := range ports {
 		for i := range 200 {
 			conn, err := net.Dial("tcp", addr)
@@ -36,9 +37,9 @@ func TestIdleStrangers(t *testing.T) {
 			}
 			open.Go(func() {
 				defer conn.Close()
-				_ = conn.SetReadDeadline(began.Add(30 * time.Second))
+				_ = conn.SetReadDeadline(start.Add(30 * time.Second))
 				if _, err := io.Copy(io.Discard, conn); err != nil && strings.Contains(err.Error(), "timeout") {
-					t.Errorf("%s port: a connection that says nothing is still open after %s", port, time.Since(began))
+					t.Errorf("%s port: an idle connection is still open after %s", port, time.Since(start))
 				}
 			})
 		}
@@ -75,7 +76,7 @@ func TestForgedWebSocket(t *testing.T) {
 		_, _ = conn.Write(append(append([]byte{0x82, 0xff}, length...), "maskand some bytes"...))
 		closed.Go(func() {
 			if _, err := io.Copy(io.Discard, answer); err != nil && strings.Contains(err.Error(), "timeout") {
-				t.Errorf("%x: the connection stays open", length)
+				t.Errorf("%x: the connection is still open", length)
 			}
 		})
 	}

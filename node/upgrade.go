@@ -18,9 +18,9 @@ import (
 
 // Upgrade describes what happens when this version of the program opens a node's data.
 type Upgrade struct {
-	// Former reports that the data is in the first format, whose nodes do not encrypt their traffic
-	// and cannot run alongside newer ones.
-	Former bool
+	// LegacyFormat reports that the data is in the first format, whose nodes do not encrypt their
+	// traffic and cannot run alongside newer ones.
+	LegacyFormat bool
 	// Nodes is the number of nodes in the mesh.
 	Nodes int
 	// Converts reports that workflows will receive options that are so far only in their
@@ -33,7 +33,7 @@ type Upgrade struct {
 // CheckUpgrade inspects the data directory of a node, which may be running, without modifying it.
 func CheckUpgrade(cfg Config) (u Upgrade, err error) {
 	if _, err := os.Stat(filepath.Join(cfg.DataDir, "lineage")); err != nil {
-		return u, fmt.Errorf("%s is not the data directory of a node: check --data-dir", cfg.DataDir)
+		return u, fmt.Errorf("%s is not a node's data directory: check --data-dir", cfg.DataDir)
 	}
 	for range 3 { // a running node may write while its files are copied
 		if u, err = cfg.checkCopy(); err == nil {
@@ -68,12 +68,12 @@ func (c Config) checkCopy() (u Upgrade, err error) {
 	}
 	data.Close()
 	if data.Damage != "" {
-		return u, errors.New("the log cannot be read to its end: " + data.Damage)
+		return u, errors.New("the log cannot be read completely: " + data.Damage)
 	}
 	view := tables.View()
 	live := slices.DeleteFunc(slices.Collect(view.Members()), func(m *state.Member) bool { return m.Removed })
 	u.Nodes, u.Converts = len(live), len(modules.AddOptions(view)) > 0
-	u.Former = !slices.ContainsFunc(live, func(m *state.Member) bool { return m.Version != "" })
+	u.LegacyFormat = !slices.ContainsFunc(live, func(m *state.Member) bool { return m.Version != "" })
 	if c.DataDir = tmpDir; !Loopback(c.BindAddress()) {
 		_, u.Needs = c.MeshSecrets()
 	}

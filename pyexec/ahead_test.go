@@ -60,7 +60,7 @@ def t():
 		values[text] = true
 	}
 	if len(values) != 6 {
-		t.Errorf("random numbers are drawn again: %v", values)
+		t.Errorf("random numbers are repeated: %v", values)
 	}
 	if n := imports(); n != before {
 		t.Errorf("%d imports by 6 executions", n-before)
@@ -69,7 +69,7 @@ def t():
 
 // The fork handler of the threading module is skipped only for the fork that creates an executor.
 // Inside an executor it works as usual, including when user code forks.
-func TestThreadsOfExecutors(t *testing.T) {
+func TestExecutorThreads(t *testing.T) {
 	t.Parallel()
 	dir := source(t, map[string]string{"m.py": `
 import concurrent.futures, os, threading
@@ -94,17 +94,17 @@ def t():
     other.join()
     return [spared, squares, names, child]
 `})
-	for _, way := range executorModes {
-		e := newEngine(t, func(c *Config) { c.Executor, c.Path, c.Modules = way, []string{dir}, []string{"m"} })
+	for _, mode := range executorModes {
+		e := newEngine(t, func(c *Config) { c.Executor, c.Path, c.Modules = mode, []string{dir}, []string{"m"} })
 		if h := e.start(Job{Module: "m", Target: "t"}).wait(t); string(h.value) != "[true,[0,1,4],[true,false],5]" {
-			t.Errorf("%s: %v %s", way, h.summary(), h.logs)
+			t.Errorf("%s: %v %s", mode, h.summary(), h.logs)
 		}
 	}
 }
 
 // A module that is not fork-safe is reported in one sentence and still works. Other modules are
 // unaffected.
-func TestUnfitModules(t *testing.T) {
+func TestForkUnsafeModules(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct{ code, want string }{
 		"thread": {
@@ -156,7 +156,7 @@ func TestUnfitModules(t *testing.T) {
 		"names": { // these check the process id themselves, and SystemRandom has no state
 			"import random, tempfile\nr = random.SystemRandom()\nwith tempfile.TemporaryFile(): pass\n", "",
 		},
-		"hang":  {detectForkServer + "import time\nwhile ahead: time.sleep(1)\n", "it is not imported within 10s"},
+		"hang":  {detectForkServer + "import time\nwhile ahead: time.sleep(1)\n", "it was not imported within 10s"},
 		"exit":  {detectForkServer + "if ahead: os._exit(7)\n", "it has ended (exit status 7)"},
 		"crash": {detectForkServer + "import ctypes\nif ahead: ctypes.string_at(0)\n", "segmentation fault"},
 		"raise": {detectForkServer + "if ahead: 1/0\n", "ZeroDivisionError: division by zero"},
@@ -195,14 +195,14 @@ func TestUnfitModules(t *testing.T) {
 			}
 			got := logged.get()
 			if c.want == "" && len(got) > 0 || c.want != "" && (len(got) == 0 || !strings.Contains(got[0], c.want) || !strings.Contains(got[0], "module=bad")) {
-				t.Errorf("said %q, want %q", got, c.want)
+				t.Errorf("logged %q, want %q", got, c.want)
 			}
 		})
 	}
 }
 
-// After a fork, GNU's OpenMP library waits forever for the threads that it had before. It has as
-// many threads as a task needs CPUs.
+// After a fork, GNU's OpenMP library waits forever for the threads that it had before. Its thread
+// count is the number of CPUs that the task needs.
 func TestOpenMPBeforeAFork(t *testing.T) {
 	t.Parallel()
 	b, err := base()
@@ -239,14 +239,14 @@ def bounded():
 			t.Error(h.summary())
 		}
 		if h := e.start(Job{Module: "m", Target: "bounded"}).wait(t); os.Getenv("OMP_NUM_THREADS") == "" && h.summary() != "terminated [2,2]" {
-			t.Errorf("a task that needs 1.5 processors: %s", h.summary())
+			t.Errorf("a task that needs 1.5 CPUs: %s", h.summary())
 		}
 	}
 }
 
 // A node imports modules for discovery. That must not truncate the files that they open, and the
 // log of a run reports that its steps do.
-func TestFilesThatImportsOpen(t *testing.T) {
+func TestFilesOpenedAtImport(t *testing.T) {
 	t.Parallel()
 	dir := source(t, map[string]string{"result.csv": "yesterday", "m.py": "import os\nout = open(os.path.join(os.path.dirname(__file__), 'result.csv'), 'w')\n" + someTask})
 	e := newEngine(t, func(c *Config) { c.Executor, c.Path, c.Modules, c.Warm = "fork", []string{dir}, []string{"m"}, 1 })
@@ -260,22 +260,22 @@ func TestFilesThatImportsOpen(t *testing.T) {
 	}
 	file := filepath.Join(dir, "result.csv")
 	if content, err := os.ReadFile(file); string(content) != "yesterday" {
-		t.Errorf("the file has %q, %v", content, err)
+		t.Errorf("the file contains %q, %v", content, err)
 	}
 	h := e.start(Job{Module: "m", Target: "t"}).wait(t)
-	want := "4 each step imports the module m itself, because its import opens " + file + " for writing, which truncates it each time; open it inside the function"
+	want := "4 each step imports module m separately, because its import opens " + file + " for writing, which truncates it each time; open it inside the function"
 	if diff := cmp.Diff([]string{want}, h.logs); diff != "" || h.summary() != "terminated 7" {
 		t.Error(h.summary(), diff)
 	}
 	if content, err := os.ReadFile(file); len(content) > 0 || err != nil {
-		t.Errorf("after an execution, the file has %q, %v", content, err)
+		t.Errorf("after an execution, the file contains %q, %v", content, err)
 	}
 }
 
-func TestForkServerOfAModuleDies(t *testing.T) {
+func TestModuleForkServerDies(t *testing.T) {
 	t.Parallel()
-	said := &logRecorder{}
-	e := newEngine(t, func(c *Config) { c.Executor, c.Logger = ahead, hclog.New(&hclog.LoggerOptions{Output: said}) })
+	logged := &logRecorder{}
+	e := newEngine(t, func(c *Config) { c.Executor, c.Logger = ahead, hclog.New(&hclog.LoggerOptions{Output: logged}) })
 	old := waitForkServers(t, 2, e.pids) // the plain one and one for the module; freshly forked children look the same
 	var busy []*testHost
 	for range 12 {
@@ -296,14 +296,14 @@ func TestForkServerOfAModuleDies(t *testing.T) {
 	if h := e.run("echo", 1); h.summary() != "terminated 1" {
 		t.Error(h.summary())
 	}
-	if got := said.get(); len(got) != 2 || !strings.Contains(strings.Join(got, ""), "killed by signal 9") {
-		t.Errorf("said %q", got)
+	if got := logged.get(); len(got) != 2 || !strings.Contains(strings.Join(got, ""), "killed by signal 9") {
+		t.Errorf("logged %q", got)
 	}
 }
 
 // New code gets a new fork server. An unchanged module keeps its fork server, and so does a broken
 // one.
-func TestReloadOfForkServers(t *testing.T) {
+func TestReloadReplacesForkServers(t *testing.T) {
 	t.Parallel()
 	if os.Getenv(executorTestEnv) == "spawn" {
 		t.Skip("executors are spawned: there are no fork servers")
@@ -335,7 +335,7 @@ func TestReloadOfForkServers(t *testing.T) {
 	r.until("broken code", func(d Discovery) bool { return d.Modules[0].Error != "" })
 	r.wantResult("a", "answer", "2")
 	if _, a3 := server("a"); a3 != a2 {
-		t.Error("broken code took the fork server of the good code away")
+		t.Error("broken code replaced the fork server of the good code")
 	}
 	for end := time.Now().Add(10 * time.Second); len(r.pids()) != 3; time.Sleep(2 * time.Millisecond) {
 		if time.Now().After(end) {
@@ -378,7 +378,7 @@ func TestManyModules(t *testing.T) {
 func TestImportsSeeOneDirectory(t *testing.T) {
 	t.Parallel()
 	kinds := []struct {
-		begin     string
+		prelude   string
 		different int
 	}{
 		{"DRAWN = 0", 6},
@@ -390,7 +390,7 @@ func TestImportsSeeOneDirectory(t *testing.T) {
 	for i, kind := range kinds {
 		module := fmt.Sprint("where", i)
 		modules, seen[module] = append(modules, module), map[string]bool{}
-		files[module+".py"] = kind.begin + `
+		files[module+".py"] = kind.prelude + `
 import os, random
 from coflux import task
 HERE = os.getcwd()
@@ -400,8 +400,8 @@ def look():
 `
 	}
 	dir := source(t, files)
-	for _, way := range []string{"spawn", "fork", ahead} {
-		e := newEngine(t, func(c *Config) { c.Path, c.Modules, c.Executor = []string{dir}, modules, way })
+	for _, mode := range []string{"spawn", "fork", ahead} {
+		e := newEngine(t, func(c *Config) { c.Path, c.Modules, c.Executor = []string{dir}, modules, mode })
 		for _, module := range modules {
 			for range 2 {
 				h := e.start(Job{Module: module, Target: "look"}).wait(t)
@@ -410,7 +410,7 @@ def look():
 					t.Fatal(h.summary())
 				}
 				if here, err := os.Getwd(); err != nil || got[0] != here || got[1] != true {
-					t.Errorf("%s: imported in %v, not %s; elsewhere when it runs: %v", way, got[0], here, got[1])
+					t.Errorf("%s: imported in %v, want %s; runs in a different directory: %v", mode, got[0], here, got[1])
 				}
 				seen[module][fmt.Sprint(got[2:]...)] = true
 			}
@@ -418,7 +418,7 @@ def look():
 	}
 	for i, kind := range kinds {
 		if n := len(seen[modules[i]]); n != kind.different {
-			t.Errorf("%s: %d different numbers, want %d", kind.begin, n, kind.different)
+			t.Errorf("%s: %d different numbers, want %d", kind.prelude, n, kind.different)
 		}
 	}
 }
@@ -445,21 +445,21 @@ def look():
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, way := range executorModes {
+	for _, mode := range executorModes {
 		e := newEngine(t, func(c *Config) {
-			c.Executor, c.Path, c.Modules, c.Keep = way, []string{dir}, []string{"stays", "goes", "names"}, 1
+			c.Executor, c.Path, c.Modules, c.Keep = mode, []string{dir}, []string{"stays", "goes", "names"}, 1
 		})
 		for module, end := range map[string]string{"stays": " in " + e.pool.cfg.Scratch + "/", "goes": " more in " + dir + `"`, "names": " in " + here + `"`} {
 			file := filepath.Join(dir, module+".py")
 			want := file + " " + file + end
 			for range 2 {
 				if h := e.start(Job{Module: module, Target: "look"}).wait(t); !strings.Contains(string(h.value), want) {
-					t.Errorf("%s: %s, want %s", way, h.summary(), want)
+					t.Errorf("%s: %s, want %s", mode, h.summary(), want)
 				}
 			}
 			h := e.start(Job{Module: module, Target: "look", Items: 2, Arguments: values(t, []any{[]any{}, []any{}}, map[string]any{})}).wait(t)
 			if strings.Count(string(h.value), want) != 2 {
-				t.Errorf("%s, two calls: %s, want %s", way, h.summary(), want)
+				t.Errorf("%s, two calls: %s, want %s", mode, h.summary(), want)
 			}
 		}
 	}
@@ -467,18 +467,18 @@ def look():
 
 // Libraries read some environment variables at import time, so an execution with its own variables
 // imports its module itself.
-func TestAnEnvironmentIsThereBeforeTheImport(t *testing.T) {
+func TestEnvironmentIsSetBeforeImport(t *testing.T) {
 	t.Parallel()
 	dir := source(t, map[string]string{"m.py": "import os\nfrom coflux import task\nearly = os.environ.get('GPUS')\n" +
 		"@task()\ndef seen(): return [early, os.environ.get('GPUS')]\n"})
-	for _, way := range []string{"spawn", "fork", ahead} {
-		e := newEngine(t, func(c *Config) { c.Executor, c.Path, c.Modules = way, []string{dir}, []string{"m"} })
+	for _, mode := range []string{"spawn", "fork", ahead} {
+		e := newEngine(t, func(c *Config) { c.Executor, c.Path, c.Modules = mode, []string{dir}, []string{"m"} })
 		for _, c := range []struct {
 			environment map[string]string
 			want        string
 		}{{map[string]string{"GPUS": "1"}, `["1","1"]`}, {nil, `[null,null]`}} {
 			if got := string(e.start(Job{Module: "m", Target: "seen", Environment: c.environment}).wait(t).value); strings.ReplaceAll(got, " ", "") != c.want {
-				t.Errorf("%s: %s, want %s", way, got, c.want)
+				t.Errorf("%s: %s, want %s", mode, got, c.want)
 			}
 		}
 	}

@@ -12,11 +12,11 @@ import (
 )
 
 // Background processes of a shell command keep running, as with cron, until the node exits. If the
-// execution is cancelled, they all end immediately.
-func TestBackground(t *testing.T) { eachWay(t, background) }
+// execution is canceled, they are all killed immediately.
+func TestBackground(t *testing.T) { forEachMode(t, background) }
 
-func background(t *testing.T, way func(*Config)) {
-	e := newEngine(t, func(c *Config) { way(c); c.Modules = append(c.Modules, "coflux.shell") })
+func background(t *testing.T, setMode func(*Config)) {
+	e := newEngine(t, func(c *Config) { setMode(c); c.Modules = append(c.Modules, "coflux.shell") })
 	start := func(then string) (*testHost, []int) {
 		// One process keeps the command's output open, and the other leaves its process group.
 		const command = `sleep 600 & echo $! > $FILE.new; setsid -f sh -c 'echo $$ >> $FILE.new; mv $FILE.new $FILE; exec sleep 600' > /dev/null 2>&1; `
@@ -24,28 +24,28 @@ func background(t *testing.T, way func(*Config)) {
 		return e.start(Job{Module: "coflux.shell", Target: "run", Arguments: values(t, command+then, map[string]string{"FILE": file})}), waitPids(t, file)
 	}
 	h, left := start("true")
-	cancelled, killed := start("wait")
-	e.pool.Kill(cancelled.id)
-	cancelled.wait(t)
+	canceled, killed := start("wait")
+	e.pool.Kill(canceled.id)
+	canceled.wait(t)
 	h.wait(t)
 	if h.res == nil || h.res.Error != nil || len(left) != 2 || !running(left[0]) || !running(left[1]) {
-		t.Errorf("processes %v have ended with their execution: %+v, logs %q", left, h.res, h.logs)
+		t.Errorf("processes %v exited with their execution: %+v, logs %q", left, h.res, h.logs)
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 	defer cancel()
 	if running(killed[0]) || running(killed[1]) {
-		t.Errorf("processes %v are alive after their execution was cancelled", killed)
+		t.Errorf("processes %v are alive after their execution was canceled", killed)
 	}
 	if err := e.pool.Stop(ctx); err != nil {
 		t.Error(err)
 	}
 	if running(left[0]) || running(left[1]) {
-		t.Errorf("processes %v are alive after their node", left)
+		t.Errorf("processes %v are alive after their node stopped", left)
 	}
 }
 
-// With --kill-grace, a cancelled command is asked to terminate and can clean up.
-func TestACancelledCommandIsAsked(t *testing.T) {
+// With --kill-grace, a canceled command is asked to terminate and can clean up.
+func TestCanceledCommandGetsSIGTERM(t *testing.T) {
 	t.Parallel()
 	e := newEngine(t, func(c *Config) { c.Modules, c.KillGrace = []string{"coflux.shell"}, 20*time.Second })
 	file := filepath.Join(t.TempDir(), "pids")
@@ -78,7 +78,7 @@ time.sleep(600)"' &`
 
 // Background output after a command has exited is lost, unless the command waits for it, as
 // documented in node/docs/cron.md.
-func TestOutputOfTheBackground(t *testing.T) {
+func TestBackgroundOutput(t *testing.T) {
 	t.Parallel()
 	e := newEngine(t, func(c *Config) { c.Modules = []string{"coflux.shell"} })
 	for then, late := range map[string]bool{"": false, "; wait": true} {
@@ -91,7 +91,7 @@ func TestOutputOfTheBackground(t *testing.T) {
 }
 
 // A command that is conditional on a test does not fail when there is nothing to do.
-func TestACommandAfterATest(t *testing.T) {
+func TestConditionalCommand(t *testing.T) {
 	t.Parallel()
 	e := newEngine(t, func(c *Config) { c.Modules = []string{"coflux.shell"} })
 	for command, fails := range map[string]bool{
@@ -108,7 +108,7 @@ func TestACommandAfterATest(t *testing.T) {
 }
 
 // The error of a command is the last line of its stderr. Without one, it names the command.
-func TestACommandSaysWhyItFailed(t *testing.T) {
+func TestCommandErrorMessage(t *testing.T) {
 	t.Parallel()
 	e := newEngine(t, func(c *Config) { c.Modules = []string{"coflux.shell"} })
 	for command, want := range map[string]string{

@@ -19,16 +19,16 @@ var executorModes = []string{ahead, "fork", "spawn"}
 
 // BenchmarkWarm measures the latency of a no-op on a warm executor, from Run to the result.
 func BenchmarkWarm(b *testing.B) {
-	for _, way := range executorModes {
-		b.Run(way, func(b *testing.B) {
-			e := newEngine(b, func(c *Config) { c.Warm, c.Executor = 4, way })
+	for _, mode := range executorModes {
+		b.Run(mode, func(b *testing.B) {
+			e := newEngine(b, func(c *Config) { c.Warm, c.Executor = 4, mode })
 			var took []time.Duration
 			for b.Loop() {
 				e.waitIdle(4)
-				begin := time.Now()
+				start := time.Now()
 				h := e.start(Job{Target: "noop"})
 				<-h.got
-				took = append(took, time.Since(begin))
+				took = append(took, time.Since(start))
 				h.wait(b)
 			}
 			report(b, took)
@@ -49,10 +49,10 @@ func BenchmarkHello(b *testing.B) {
 	var took []time.Duration
 	e.waitIdle(4)
 	for b.Loop() {
-		begin := time.Now()
+		start := time.Now()
 		h := e.start(Job{Target: "hello", Arguments: values(b, "Joe")})
 		<-h.got
-		took = append(took, time.Since(begin))
+		took = append(took, time.Since(start))
 	}
 	report(b, took)
 }
@@ -63,9 +63,9 @@ func BenchmarkHello(b *testing.B) {
 // runs a body that it reads from a pipe and replies, without supervision, scheduling or output
 // capture.
 func BenchmarkSaturated(b *testing.B) {
-	for _, way := range executorModes {
-		b.Run(way, func(b *testing.B) {
-			e := newEngine(b, func(c *Config) { c.Warm, c.Executor = 4, way })
+	for _, mode := range executorModes {
+		b.Run(mode, func(b *testing.B) {
+			e := newEngine(b, func(c *Config) { c.Warm, c.Executor = 4, mode })
 			b.SetParallelism(8 / runtime.GOMAXPROCS(0))
 			e.waitIdle(4)
 			rate1, cost1 := e.bareForks(b, 8, "pass")
@@ -142,8 +142,8 @@ print(n / (time.monotonic() - begin), (sum(os.times()[:4]) - sum(used[:4])) * 1e
 
 // bareForks returns the rate at which a standalone Python forks processes that do some work, and
 // the CPU time per process in microseconds.
-func (e *engine) bareForks(b *testing.B, atOnce int, work string) (rate, cost float64) {
-	cmd := exec.Command(e.pool.py.argv[0], "-c", bareScript, work, strconv.Itoa(atOnce))
+func (e *engine) bareForks(b *testing.B, concurrency int, work string) (rate, cost float64) {
+	cmd := exec.Command(e.pool.py.argv[0], "-c", bareScript, work, strconv.Itoa(concurrency))
 	cmd.Env = append(os.Environ(), e.pool.py.env...)
 	out, err := cmd.Output()
 	if err != nil {
@@ -182,7 +182,7 @@ const pandasEnv = "COFLUX_TEST_PANDAS"
 func BenchmarkPandas(b *testing.B) {
 	python := os.Getenv(pandasEnv)
 	if python == "" {
-		b.Skip("it needs an interpreter with pandas: set " + pandasEnv)
+		b.Skip("requires an interpreter with pandas: set " + pandasEnv)
 	}
 	dir := b.TempDir()
 	text := "import pandas\nfrom coflux import task\n\n" +
@@ -192,19 +192,19 @@ func BenchmarkPandas(b *testing.B) {
 	if err := os.WriteFile(filepath.Join(dir, "frames.py"), []byte(text), 0o600); err != nil {
 		b.Fatal(err)
 	}
-	for _, way := range executorModes {
-		b.Run(way, func(b *testing.B) {
+	for _, mode := range executorModes {
+		b.Run(mode, func(b *testing.B) {
 			e := newEngine(b, func(c *Config) {
-				c.Path, c.Modules, c.Warm, c.Python, c.Executor = []string{dir}, []string{"frames"}, 4, python, way
+				c.Path, c.Modules, c.Warm, c.Python, c.Executor = []string{dir}, []string{"frames"}, 4, python, mode
 			})
 			var took []time.Duration
 			own := 0
 			for b.Loop() {
 				e.waitIdle(4)
-				begin := time.Now()
+				start := time.Now()
 				h := e.start(Job{Module: "frames", Target: "total"})
 				<-h.got
-				took = append(took, time.Since(begin))
+				took = append(took, time.Since(start))
 				if string(h.wait(b).value) != "3" {
 					b.Fatal(h.summary())
 				}
@@ -250,7 +250,7 @@ func cpuOf(pid int) time.Duration {
 func (e *engine) waitIdle(n int) {
 	for {
 		e.pool.mu.Lock()
-		idle := len(e.pool.plain[0].idle)
+		idle := len(e.pool.plainServers[0].idle)
 		for _, fs := range e.pool.recent {
 			idle += len(fs.idle)
 		}

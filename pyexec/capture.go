@@ -20,7 +20,7 @@ type capture struct {
 func newCapture(limit int) (*capture, error) {
 	var fds [2]int
 	if err := unix.Pipe2(fds[:], unix.O_CLOEXEC); err != nil {
-		return nil, fmt.Errorf("cannot make a pipe: %w", err)
+		return nil, fmt.Errorf("cannot create a pipe: %w", err)
 	}
 	unix.SetNonblock(fds[0], true)
 	c := &capture{w: os.NewFile(uintptr(fds[1]), "|w"), limit: limit}
@@ -36,7 +36,7 @@ func newCapture(limit int) (*capture, error) {
 	return c, nil
 }
 
-func (c *capture) begin() {
+func (c *capture) start() {
 	c.w.Close()
 	go c.t.pump()
 }

@@ -6,15 +6,15 @@ import (
 	"strings"
 )
 
-// codeStore knows which code each module's executions use. Everything in it is guarded by the
+// codeStore tracks which code each module's executions use. All its fields are guarded by the
 // pool's mu.
 //
-// The SDK writes the code of a module into a directory, the snapshot, while a throw-away process
-// imports it (sdk/coflux/_code/_snapshot.py). Only if the import succeeds does the snapshot serve.
-// Executions import from it, so they see no broken, half-saved or deleted files, and keep their
-// code to the end. A snapshot is removed when newer code has replaced it and its last execution has
-// ended. It holds the imported modules, those beside them in their packages, and those that import
-// statements in functions name.
+// The SDK writes a module's code to a directory, the snapshot, while a throwaway process imports it
+// (sdk/coflux/_code/_snapshot.py). The snapshot is served only if the import succeeds. Executions
+// import from it, so they never see broken, half-saved or deleted files, and keep the same code
+// until they finish. A snapshot is removed when newer code has replaced it and its last execution
+// has ended. It contains the imported modules, their sibling modules in the same packages, and the
+// modules named by import statements inside functions.
 type codeStore struct {
 	dir        string
 	generation int
@@ -78,8 +78,8 @@ func (c *codeStore) replace(fresh map[string]goodCode) []string {
 	c.generation++
 	var old []string
 	for name, code := range fresh {
-		if was := c.good[name].snapshot; was != "" && was != code.snapshot {
-			old = append(old, was)
+		if prev := c.good[name].snapshot; prev != "" && prev != code.snapshot {
+			old = append(old, prev)
 		}
 		c.good[name] = code
 	}
@@ -100,8 +100,8 @@ func (c *codeStore) assign() {
 	for _, name := range slices.Sorted(maps.Keys(c.good)) {
 		c.byModule[name] = name
 		for _, t := range c.good[name].targets {
-			was, known := c.byModule[t.Module]
-			if !known || within(t.Module, name) && (!within(t.Module, was) || len(name) > len(was)) {
+			prev, known := c.byModule[t.Module]
+			if !known || within(t.Module, name) && (!within(t.Module, prev) || len(name) > len(prev)) {
 				c.byModule[t.Module] = name
 			}
 		}

@@ -8,7 +8,7 @@ import (
 
 // Machines have the same code if the sources and their locations in the search path are equal,
 // regardless of modification times.
-func TestFilesOfAModule(t *testing.T) {
+func TestModuleFilesDigest(t *testing.T) {
 	t.Parallel()
 	files := func(index, source string) string {
 		t.Helper()
@@ -26,7 +26,7 @@ func TestFilesOfAModule(t *testing.T) {
 	}
 	for _, other := range []string{files(`"shop":["/a/shop.py",false,0,1]`, "x = 2"), files(`"shop":["/a/shop/__init__.py",true,0,1]`, "x = 1"), files(`"sale":["/a/sale.py",false,0,1]`, "x = 1")} {
 		if other == first || other == "" {
-			t.Error("other code is taken for the same")
+			t.Error("different code is treated as the same")
 		}
 	}
 }

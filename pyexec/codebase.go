@@ -31,7 +31,7 @@ type codebase struct {
 
 // Code is deployed code.
 type Code struct {
-	// Name is the name by which jobs select the code.
+	// Name is the name that jobs use to select the code.
 	Name string
 	// Dir is the working directory of the import, and Path is the module search path. They do not
 	// change.
@@ -47,7 +47,7 @@ type Code struct {
 // execution is as fast as later ones.
 func (p *Pool) Load(ctx context.Context, code Code) (Discovery, error) {
 	if p.py.foreign {
-		return Discovery{}, errors.New("a node that was started with --adapter runs no deployed code")
+		return Discovery{}, errors.New("a node started with --adapter cannot run deployed code")
 	}
 	cfg := p.cfg
 	cfg.Path, cfg.Python, cfg.Logger = code.Path, cmp.Or(code.Python, p.py.argv[0]), hclog.NewNullLogger()
@@ -63,18 +63,18 @@ func (p *Pool) Load(ctx context.Context, code Code) (Discovery, error) {
 	p.mu.Lock()
 	if p.deployed[c.name] != nil {
 		p.mu.Unlock()
-		return Discovery{}, fmt.Errorf("the code %s is served already", c.name)
+		return Discovery{}, fmt.Errorf("code %s is already being served", c.name)
 	}
 	p.deployed[c.name] = c
 	plain := newPlainServer(py)
 	plain.deployed = true
-	p.plain = append(p.plain, plain)
+	p.plainServers = append(p.plainServers, plain)
 	if py.fork {
 		p.startServer(plain)
 	}
 	p.mu.Unlock()
 	var last Discovery
-	began := time.Now()
+	start := time.Now()
 	err = p.discover(ctx, c, func(d Discovery, _ []string) { last = d })
 	for _, m := range last.Modules {
 		if err == nil && m.Error != "" {
@@ -85,7 +85,7 @@ func (p *Pool) Load(ctx context.Context, code Code) (Discovery, error) {
 		p.Unload(c.name)
 		return last, err
 	}
-	waitCtx, cancel := context.WithTimeout(ctx, 2*time.Since(began)+forkServerGracePeriod) // an import may hang the second time
+	waitCtx, cancel := context.WithTimeout(ctx, 2*time.Since(start)+forkServerGracePeriod) // an import may hang the second time
 	defer cancel()
 	p.awaitServers(waitCtx, c)
 	return last, nil
@@ -124,7 +124,7 @@ func (p *Pool) awaitServers(ctx context.Context, c *codebase) {
 type ImportError struct{ Module, Reason, Traceback string }
 
 func (e *ImportError) Error() string {
-	return fmt.Sprintf("the module %s cannot be imported: %s", e.Module, e.Reason)
+	return fmt.Sprintf("module %s cannot be imported: %s", e.Module, e.Reason)
 }
 
 // Unload stops serving deployed code. It returns false if executions are still using the code.
@@ -144,7 +144,7 @@ func (p *Pool) Unload(name string) bool {
 	for _, code := range c.code.good {
 		free = append(free, code.snapshot)
 	}
-	p.plain = slices.DeleteFunc(p.plain, func(fs *forkServer) bool {
+	p.plainServers = slices.DeleteFunc(p.plainServers, func(fs *forkServer) bool {
 		if fs.py != c.py {
 			return false
 		}
@@ -170,7 +170,7 @@ func (p *Pool) codebaseOf(job Job) (*codebase, error) {
 	if c := p.deployed[job.Code]; c != nil {
 		return c, nil
 	}
-	return nil, fmt.Errorf("the code %s is not served here any more", job.Code)
+	return nil, fmt.Errorf("code %s is no longer served on this node", job.Code)
 }
 
 // codebases returns all codebases, the pool's own first. p.mu must be held.

@@ -11,9 +11,9 @@ import (
 )
 
 // Versions of one module run side by side, each with the helpers and files that it came with.
-func TestDeployedCodeRunsBesideTheNodesOwn(t *testing.T) { eachWay(t, deployedCode) }
+func TestDeployedCodeRunsAlongsideLocalCode(t *testing.T) { forEachMode(t, deployedCode) }
 
-func deployedCode(t *testing.T, way func(*Config)) {
+func deployedCode(t *testing.T, setMode func(*Config)) {
 	const shop = `
 import time, pathlib, helper
 from coflux import task
@@ -30,7 +30,7 @@ def version(wait):
 	}
 	own := source(t, map[string]string{"shop.py": shop, "helper.py": "version = 'own'"})
 	e := newEngine(t, func(c *Config) {
-		way(c)
+		setMode(c)
 		c.Path, c.Modules = []string{own}, []string{"shop"}
 	})
 	if _, err := e.pool.Discover(context.Background()); err != nil {
@@ -46,29 +46,29 @@ def version(wait):
 		}
 	}
 	slow := e.start(Job{Code: "one", Module: "shop", Target: "version", Arguments: values(t, 5)})
-	is := func(code, want string) {
+	check := func(code, want string) {
 		t.Helper()
 		if h := e.start(Job{Code: code, Module: "shop", Target: "version", Arguments: values(t, 0)}).wait(t); string(h.value) != `"`+want+`"` {
-			t.Errorf("the code %q gave %s (%s), want %s", code, h.value, h.summary(), want)
+			t.Errorf("code %q returned %s (%s), want %s", code, h.value, h.summary(), want)
 		}
 	}
 	for range 3 {
-		is("one", "one of one")
-		is("two", "two of two")
-		is("", "own")
+		check("one", "one of one")
+		check("two", "two of two")
+		check("", "own")
 	}
 	if e.pool.Unload("one") {
-		t.Error("code was unloaded while something runs with it")
+		t.Error("code was unloaded while in use")
 	}
 	if slow.wait(t); string(slow.value) != `"one of one"` {
-		t.Errorf("the slow one gave %s (%s)", slow.value, slow.summary())
+		t.Errorf("the slow execution returned %s (%s)", slow.value, slow.summary())
 	}
 	if !e.pool.Unload("one") {
 		t.Error("unused code was not unloaded")
 	}
-	is("two", "two of two")
+	check("two", "two of two")
 	if err := e.pool.Run(Job{ExecutionID: "x", Code: "one", Module: "shop", Target: "version"}, nil); err == nil {
-		t.Error("a job was taken for code that is not served")
+		t.Error("a job was accepted for code that is not served")
 	}
 
 	var failed *ImportError
@@ -77,18 +77,18 @@ def version(wait):
 		t.Errorf("broken code was loaded: %v", err)
 	}
 	if err := load("four", source(t, map[string]string{"shop.py": shop, "json.py": ""})); !errors.As(err, &failed) || !strings.Contains(failed.Reason, "json.py hides the module json") {
-		t.Errorf("code that hides a module of Python's own: %v", err)
+		t.Errorf("code that shadows a standard library module: %v", err)
 	}
 	if err := load("five", source(t, nil)); err == nil || !strings.Contains(err.Error(), "[tool.coflux]") {
-		t.Errorf("a module that is not there: %v", err)
+		t.Errorf("a missing module: %v", err)
 	}
 	e.pool.mu.Lock()
 	defer e.pool.mu.Unlock()
-	if len(e.pool.deployed) != 1 || len(e.pool.plain) != 2 {
-		t.Errorf("%d deployed and %d plain fork servers are left", len(e.pool.deployed), len(e.pool.plain))
+	if len(e.pool.deployed) != 1 || len(e.pool.plainServers) != 2 {
+		t.Errorf("%d deployed and %d plain fork servers are left", len(e.pool.deployed), len(e.pool.plainServers))
 	}
 	if left, _ := filepath.Glob(filepath.Join(e.pool.code.dir, "*")); len(left) != 2 {
-		t.Errorf("%d snapshots are left, want one for each code that is served", len(left))
+		t.Errorf("%d snapshots are left, want one for each served codebase", len(left))
 	}
 }
 
@@ -124,7 +124,7 @@ func TestDeployedCodeIsImportedBeforeItServes(t *testing.T) {
 
 // The digest of Cache(code=True) is the same wherever it is computed: during discovery, for
 // external submissions, and in the executions that call the task.
-func TestTheDigestOfCodeIsTheSameEverywhere(t *testing.T) {
+func TestCodeDigestIsSameEverywhere(t *testing.T) {
 	t.Parallel()
 	dir := source(t, map[string]string{"m.py": `
 from coflux import Cache, task
@@ -139,8 +139,8 @@ def t(x):
 def version():
     return t.wire()["cache"]["version"]
 `, "helper.py": "def one(x): return x in {'a', 'b', 'c'}", "late.py": "def two(x): return 2"})
-	for _, way := range []string{"fork", "spawn"} {
-		e := newEngine(t, func(c *Config) { c.Executor, c.Modules = way, nil })
+	for _, mode := range []string{"fork", "spawn"} {
+		e := newEngine(t, func(c *Config) { c.Executor, c.Modules = mode, nil })
 		for _, name := range []string{"one", "two"} {
 			found, err := e.pool.Load(context.Background(), Code{Name: name, Dir: dir, Path: []string{dir}, Modules: []string{"m"}})
 			if err != nil {
@@ -148,7 +148,7 @@ def version():
 			}
 			want := `"` + found.Modules[0].Targets[0].Cache.Version + `"`
 			if h := e.start(Job{Code: name, Module: "m", Target: "version"}).wait(t); string(h.value) != want {
-				t.Errorf("%s: %s, discovered as %s (%s)", way, h.value, want, h.summary())
+				t.Errorf("%s: %s, discovered as %s (%s)", mode, h.value, want, h.summary())
 			}
 		}
 	}

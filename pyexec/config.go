@@ -35,9 +35,9 @@ type Config struct {
 	// Limits apply to every execution and discovery. A target's own limits can only be tighter.
 	Limits confine.Limits
 
-	// KillGrace is the grace period between SIGTERM and SIGKILL for an execution that is cancelled
+	// KillGrace is the grace period between SIGTERM and SIGKILL for an execution that is canceled
 	// or times out, and for processes that a function leaves running. Zero means SIGKILL
-	// immediately. Fencing (KillAll, AliveUntil, the end of the node) never waits for it.
+	// immediately. Fencing (KillAll, AliveUntil, the node exiting) never waits for it.
 	KillGrace time.Duration
 
 	// Linger is how long an execution's threads and exit handlers may keep running after it has

@@ -16,26 +16,26 @@ import (
 func (h *testHost) summary() string {
 	switch r := h.res; {
 	case r == nil:
-		return h.over
+		return h.endState
 	case r.Timeout:
-		return h.over + " timeout"
+		return h.endState + " timeout"
 	case r.Error != nil:
 		var at []string
 		for _, f := range r.Error.Frames {
 			at = append(at, filepath.Base(f.File)+":"+f.Name)
 		}
-		if again := r.Error.Retryable; again != nil {
-			at = append(at, map[bool]string{true: "retryable", false: "not retryable"}[*again])
+		if retryable := r.Error.Retryable; retryable != nil {
+			at = append(at, map[bool]string{true: "retryable", false: "not retryable"}[*retryable])
 		}
-		return strings.TrimSpace(h.over + " " + r.Error.Type + " " + r.Error.Message + " " + strings.Join(at, " "))
+		return strings.TrimSpace(h.endState + " " + r.Error.Type + " " + r.Error.Message + " " + strings.Join(at, " "))
 	}
-	return h.over + " " + string(h.value)
+	return h.endState + " " + string(h.value)
 }
 
-func TestEveryEnd(t *testing.T) { eachWay(t, everyEnd) }
+func TestEveryOutcome(t *testing.T) { forEachMode(t, everyOutcome) }
 
-func everyEnd(t *testing.T, way func(*Config)) {
-	e := newEngine(t, way)
+func everyOutcome(t *testing.T, setMode func(*Config)) {
+	e := newEngine(t, setMode)
 	eof := "terminated internal EOF: the process ended without a result "
 	for _, c := range []struct {
 		job  Job
@@ -78,10 +78,10 @@ func everyEnd(t *testing.T, way func(*Config)) {
 	}
 }
 
-func TestOutput(t *testing.T) { eachWay(t, output) }
+func TestOutput(t *testing.T) { forEachMode(t, output) }
 
-func output(t *testing.T, way func(*Config)) {
-	e := newEngine(t, way)
+func output(t *testing.T, setMode func(*Config)) {
+	e := newEngine(t, setMode)
 	h := e.run("talk")
 	var ordered, raw []string
 	for _, l := range h.logs {
@@ -113,10 +113,10 @@ func TestWorkingDirectory(t *testing.T) {
 
 // The processes of an execution end with it, including those that write forever and those in their
 // own sessions.
-func TestNothingIsLeftBehind(t *testing.T) { eachWay(t, nothingIsLeftBehind) }
+func TestNothingIsLeftBehind(t *testing.T) { forEachMode(t, nothingIsLeftBehind) }
 
-func nothingIsLeftBehind(t *testing.T, way func(*Config)) {
-	e := newEngine(t, way)
+func nothingIsLeftBehind(t *testing.T, setMode func(*Config)) {
+	e := newEngine(t, setMode)
 	for _, how := range []string{"group", "session", "fork"} {
 		h := e.run("leave_child", how, filepath.Join(t.TempDir(), "pid"))
 		pid, err := strconv.Atoi(string(h.value))
@@ -129,10 +129,10 @@ func nothingIsLeftBehind(t *testing.T, way func(*Config)) {
 	}
 }
 
-func TestKill(t *testing.T) { eachWay(t, kill) }
+func TestKill(t *testing.T) { forEachMode(t, kill) }
 
-func kill(t *testing.T, way func(*Config)) {
-	e := newEngine(t, way)
+func kill(t *testing.T, setMode func(*Config)) {
+	e := newEngine(t, setMode)
 	file := filepath.Join(t.TempDir(), "pids")
 	h := e.start(Job{Target: "spawn_children", Arguments: values(t, file)})
 	pids := waitPids(t, file)
@@ -181,7 +181,7 @@ func waitPids(t *testing.T, file string) []int {
 		}
 		return pids
 	}
-	t.Fatal("the processes did not come")
+	t.Fatal("the processes did not start")
 	return nil
 }
 

@@ -29,10 +29,11 @@ func (p *Pool) Discover(ctx context.Context) (Discovery, error) {
 	return last, err
 }
 
-// DiscoverEach is like Discover, for callers that do not wait for slow modules. It calls seen with
-// the current discovery each time some modules have been imported, and returns when all have been.
-func (p *Pool) DiscoverEach(ctx context.Context, seen func(Discovery)) error {
-	return p.discover(ctx, &p.codebase, func(d Discovery, _ []string) { seen(d) })
+// DiscoverEach is like Discover, for callers that do not wait for slow modules. It calls
+// onDiscovery with the current discovery each time some modules have been imported, and returns
+// when all have been.
+func (p *Pool) DiscoverEach(ctx context.Context, onDiscovery func(Discovery)) error {
+	return p.discover(ctx, &p.codebase, func(d Discovery, _ []string) { onDiscovery(d) })
 }
 
 // discover calls report with the discovery when all modules are imported, and earlier if some are
@@ -68,7 +69,7 @@ func (p *Pool) discover(ctx context.Context, c *codebase, report func(Discovery,
 			for _, f := range ready {
 				confine.RemoveTree(f.snapshot)
 			}
-			return fmt.Errorf("the discovery of modules was interrupted: %w", err)
+			return fmt.Errorf("module discovery was interrupted: %w", err)
 		}
 		report(p.adoptCode(c, ready, slices.Clone(importing)))
 		if ready = nil; len(importing) == 0 {
@@ -81,14 +82,14 @@ func (p *Pool) discover(ctx context.Context, c *codebase, report func(Discovery,
 // up its slot.
 func (p *Pool) importThrottled(ctx context.Context, c *codebase, gate chan struct{}, name string) discoveredModule {
 	gate <- struct{}{}
-	leave := sync.OnceFunc(func() { <-gate })
-	defer leave()
+	release := sync.OnceFunc(func() { <-gate })
+	defer release()
 	if err := ctx.Err(); err != nil {
-		return discoveredModule{name: name, why: err.Error()}
+		return discoveredModule{name: name, reason: err.Error()}
 	}
 	slow := time.AfterFunc(p.slowImport, func() {
-		p.log.Warn("a module is still being imported; the others do not wait for it", "module", name, "for", p.slowImport, "limit", p.cfg.DiscoverTimeout)
-		leave()
+		p.log.Warn("module is still being imported; the other modules will not wait for it", "module", name, "for", p.slowImport, "limit", p.cfg.DiscoverTimeout)
+		release()
 	})
 	defer slow.Stop()
 	return p.importModule(ctx, c, name)
@@ -105,12 +106,12 @@ func (p *Pool) adoptCode(c *codebase, all []discoveredModule, importing []string
 	for _, f := range all {
 		files = append(files, f.manifest.Files...)
 		last, served := c.code.good[f.name]
-		m := Module{Name: f.name, Targets: f.manifest.Targets, Error: f.why, Traceback: f.trace, Refused: f.manifest.Refused, Plain: f.manifest.Plain, Files: f.content, Fresh: true}
+		m := Module{Name: f.name, Targets: f.manifest.Targets, Error: f.reason, Traceback: f.trace, Refused: f.manifest.Refused, Plain: f.manifest.Plain, Files: f.content, Fresh: true}
 		switch {
 		case served && f.digest != "" && f.digest == last.digest: // already being served
 			free = append(free, f.snapshot)
 			m.Fresh = c.offers[f.name].Error != ""
-		case f.why == "", !served && len(f.manifest.Targets) > 0:
+		case f.reason == "", !served && len(f.manifest.Targets) > 0:
 			fresh[f.name] = goodCode{snapshot: f.snapshot, digest: f.digest, files: f.content, sources: f.sources, targets: f.manifest.Targets}
 		case served:
 			m.Targets, m.Files = last.targets, last.files
@@ -131,7 +132,7 @@ func (p *Pool) adoptCode(c *codebase, all []discoveredModule, importing []string
 	free = append(free, c.code.replace(fresh)...)
 	d.Generation = c.code.generation
 	var stale []*executor
-	for _, fs := range p.plain {
+	for _, fs := range p.plainServers {
 		if !fs.py.foreign || d.Generation < 2 {
 			continue
 		}
@@ -165,10 +166,10 @@ func (p *Pool) importModule(ctx context.Context, c *codebase, name string) disco
 	if !py.foreign {
 		p.mu.Lock()
 		p.seq++
-		f.snapshot = filepath.Join(c.code.dir, p.area.named(strconv.FormatUint(p.seq, 10)))
+		f.snapshot = filepath.Join(c.code.dir, p.area.unguessableName(strconv.FormatUint(p.seq, 10)))
 		p.mu.Unlock()
 		if err := p.area.make(f.snapshot); err != nil {
-			f.why = fmt.Sprintf("its code cannot be kept: %v", err)
+			f.reason = fmt.Sprintf("cannot create a snapshot of its code: %v", err)
 			return f
 		}
 		roots := strings.Join(py.path, string(os.PathListSeparator))
@@ -177,20 +178,20 @@ func (p *Pool) importModule(ctx context.Context, c *codebase, name string) disco
 	out, errText, status, err := p.runDiscover(ctx, py, name, env)
 	switch {
 	case err != nil:
-		f.why = err.Error()
+		f.reason = err.Error()
 	case status.Failed():
-		f.why = fmt.Sprintf("discovery failed (%s)", status)
+		f.reason = fmt.Sprintf("discovery failed (%s)", status)
 		if last := lastLine(errText); last != "" {
-			f.why += ": " + last
+			f.reason += ": " + last
 		}
 		f.trace = errText
 		if strings.Contains(errText, "No module named coflux") {
-			f.why = "discovery failed: the coflux package is not installed in this Python environment"
+			f.reason = "discovery failed: the coflux package is not installed in this Python environment"
 		}
-		f.why += py.probe.Hidden(name, f.why)
+		f.reason += py.probe.ShadowingHint(name, f.reason)
 	default:
 		f.read(out, errText)
-		f.why += py.probe.Hidden(name, f.why)
+		f.reason += py.probe.ShadowingHint(name, f.reason)
 		f.check(p.cfg.Check)
 		_ = confine.AsOwner(f.snapshot, func() error { // without a digest it counts as new code
 			f.digest, f.content, f.sources = f.sum(), f.files(), f.readSources()
@@ -231,14 +232,14 @@ func (p *Pool) runDiscover(ctx context.Context, py *python, name string, env []s
 	if err != nil {
 		return nil, "", s, fmt.Errorf("failed to run discovery: %w", err)
 	}
-	o.begin()
-	e.begin()
+	o.start()
+	e.start()
 	limit := time.NewTimer(p.cfg.DiscoverTimeout)
 	defer limit.Stop()
 	select {
 	case s = <-ended:
 	case <-limit.C:
-		err = fmt.Errorf("the import did not end within %s", p.cfg.DiscoverTimeout)
+		err = fmt.Errorf("the import did not finish within %s", p.cfg.DiscoverTimeout)
 	case <-ctx.Done():
 		err = ctx.Err()
 	}

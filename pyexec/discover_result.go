@@ -40,48 +40,48 @@ type discoveredModule struct {
 	content  string // see Module.Files
 	sources  []importedFile
 	manifest manifest
-	why      string // why the import failed, in whole or in part
+	reason   string // why the import failed, in whole or in part
 	trace    string
 }
 
 // read decodes the manifest that the process has printed.
 func (f *discoveredModule) read(out []byte, errText string) {
 	if len(out) == 0 {
-		f.why, f.trace = "the process that imported it ended with status 0 before the import was complete: something in the code may call os._exit", errText
+		f.reason, f.trace = "the importing process exited with status 0 before the import was complete: the code may be calling os._exit", errText
 		return
 	}
 	if err := json.Unmarshal(out, &f.manifest); err != nil {
-		f.why = fmt.Sprintf("failed to parse discovery output: %v", err)
+		f.reason = fmt.Sprintf("failed to parse discovery output: %v", err)
 		return
 	}
 	if len(f.manifest.Errors) > 0 {
 		e := f.manifest.Errors[0]
-		f.why = fmt.Sprintf("%s: %s", strings.TrimPrefix(e.Type, "builtins."), e.Message)
+		f.reason = fmt.Sprintf("%s: %s", strings.TrimPrefix(e.Type, "builtins."), e.Message)
 		if file, line := lastUserLine(e.Traceback); line > 0 && !strings.HasSuffix(e.Type, "SyntaxError") { // a SyntaxError's message already names the line
-			f.why += fmt.Sprintf(" (%s, line %d)", file, line)
+			f.reason += fmt.Sprintf(" (%s, line %d)", file, line)
 		}
 		if e.Hint != "" {
-			f.why += ". " + e.Hint
+			f.reason += ". " + e.Hint
 		}
 		if e.Module != f.name {
-			f.why = e.Module + ": " + f.why
+			f.reason = e.Module + ": " + f.reason
 		}
 		f.trace = e.Traceback
-		if output := printed(errText); output != "" {
-			f.trace = strings.TrimRight(f.trace, "\n") + "\n\nThe import has printed:\n" + output + "\n"
+		if output := importOutput(errText); output != "" {
+			f.trace = strings.TrimRight(f.trace, "\n") + "\n\nOutput during import:\n" + output + "\n"
 			if strings.HasSuffix(e.Type, "SystemExit") { // programs print the reason before they exit
-				f.why += ": " + lastLine(output)
+				f.reason += ": " + lastLine(output)
 			}
 		}
 		return
 	}
 	if len(f.manifest.Targets) == 0 && strings.Contains(errText, "Failed to import module") {
-		f.why = lastLine(errText)
+		f.reason = lastLine(errText)
 	}
 }
 
-// printed returns what modules printed while they were imported.
-func printed(errText string) string {
+// importOutput returns what modules printed while they were imported.
+func importOutput(errText string) string {
 	var kept []string
 	for line := range strings.Lines(errText) {
 		if !strings.HasPrefix(line, "Warning: Failed to import module ") {
@@ -92,15 +92,15 @@ func printed(errText string) string {
 }
 
 // check removes the modules that have refused targets.
-func (f *discoveredModule) check(refuses func(Target) error) {
-	if refuses == nil {
+func (f *discoveredModule) check(validate func(Target) error) {
+	if validate == nil {
 		return
 	}
 	bad := map[string]bool{}
 	for _, t := range f.manifest.Targets {
-		if err := refuses(t); err != nil {
+		if err := validate(t); err != nil {
 			bad[t.Module] = true
-			f.why = cmp.Or(f.why, fmt.Sprintf("%s/%s: %v", t.Module, t.Name, err))
+			f.reason = cmp.Or(f.reason, fmt.Sprintf("%s/%s: %v", t.Module, t.Name, err))
 		}
 	}
 	f.manifest.Targets = slices.DeleteFunc(f.manifest.Targets, func(t Target) bool { return bad[t.Module] })

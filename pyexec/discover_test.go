@@ -90,7 +90,7 @@ func TestDiscover(t *testing.T) {
 		"syntax [] SyntaxError: invalid syntax (syntax.py, line 1)",
 		"exits [] SystemExit: 3 (" + dir + "/exits.py, line 3): say why",
 		"dies [] discovery failed (exit status 3)",
-		"leaves [] the process that imported it ended with status 0 before the import was complete: something in the code may call os._exit",
+		"leaves [] the importing process exited with status 0 before the import was complete: the code may be calling os._exit",
 		"pkg [pkg.a/other] pkg.sub.c: ZeroDivisionError: division by zero (" + dir + "/pkg/sub/c.py, line 1)",
 		"absent [] ModuleNotFoundError: No module named 'absent': it is not in " + dir + "; pass the directory that contains it with --path",
 	}
@@ -115,14 +115,14 @@ func TestDiscover(t *testing.T) {
 
 // The timeout is tested with a separate pool, because on a busy machine any import may exceed a
 // timeout that a test can wait for.
-func TestDiscoverEndsAnEndlessImport(t *testing.T) {
+func TestDiscoverTimesOutEndlessImport(t *testing.T) {
 	t.Parallel()
 	dir := source(t, allKinds)
 	e := newEngine(t, func(c *Config) {
 		c.Path, c.Warm, c.Modules, c.DiscoverTimeout = []string{dir}, 0, []string{"loops"}, 2*time.Second
 	})
 	d, err := e.pool.Discover(context.Background())
-	if err != nil || len(d.Modules) != 1 || d.Modules[0].Error != "the import did not end within 2s" || len(d.Modules[0].Targets) > 0 {
+	if err != nil || len(d.Modules) != 1 || d.Modules[0].Error != "the import did not finish within 2s" || len(d.Modules[0].Targets) > 0 {
 		t.Errorf("%+v, %v", d, err)
 	}
 }
@@ -174,7 +174,7 @@ func newWatching(t *testing.T, watcher func() (*fsnotify.Watcher, error), module
 		t.Fatal(err)
 	}
 	r.watch()
-	r.until("the first", func(Discovery) bool { return true })
+	r.until("the first discovery", func(Discovery) bool { return true })
 	return r
 }
 
@@ -244,7 +244,7 @@ func TestReload(t *testing.T) {
 }
 
 // The modules that a module imports are served and reloaded with it.
-func TestReloadOfImported(t *testing.T) {
+func TestReloadOfImportedModules(t *testing.T) {
 	t.Parallel()
 	const steps = "from coflux import task\n\n@task()\ndef clean(): return "
 	r := newReloading(t, []string{"flows"}, map[string]string{"flows.py": "import steps\n", "steps.py": steps + "1\n"})
@@ -255,7 +255,7 @@ func TestReloadOfImported(t *testing.T) {
 }
 
 // A node that serves a module also serves the tasks that its functions import at run time.
-func TestTasksOfLaterImports(t *testing.T) {
+func TestTasksFromLazyImports(t *testing.T) {
 	t.Parallel()
 	dir := source(t, map[string]string{
 		"flow.py": `
@@ -298,7 +298,7 @@ if __name__ == "__main__":
 	}
 }
 
-func TestWhoseCodeServes(t *testing.T) {
+func TestModuleAssignment(t *testing.T) {
 	c := newCodeStore("")
 	for name, imports := range map[string][]string{
 		"a": {"b", "c", "shop.flows.new", "x"}, "b": {"a", "x"}, "shop": {"shop.flows", "shop.flows.new", "shop.steps"}, "shop.flows": {"shop.flows", "shop.steps"},
@@ -336,7 +336,7 @@ func TestCodeIsKept(t *testing.T) {
 	write(t, flag, "")
 	old.wait(t)
 	if e := old.res.Error; e == nil || len(e.Frames) != 1 || e.Frames[0].Code != "raise ValueError('old')" {
-		t.Errorf("the running one: %+v", old.res.Error)
+		t.Errorf("the running execution: %+v", old.res.Error)
 	}
 	kept, err := os.ReadDir(r.pool.code.dir)
 	if err != nil || len(kept) != 2 {
@@ -390,8 +390,8 @@ func TestSlowImports(t *testing.T) {
 		return len(d.Modules) == 1 && d.Modules[0].Name == "good" && d.Modules[0].Fresh && slices.Equal(d.Importing, modules[:len(modules)-1])
 	})
 	r.wantResult("good", "answer", "1")
-	for begin := time.Now(); !strings.Contains(log.String(), "still being imported; the others do not wait for it: module=hangs0 for=300ms"); time.Sleep(10 * time.Millisecond) {
-		if time.Since(begin) > 20*time.Second { // the modules take turns in any order, so this one may be among the last
+	for start := time.Now(); !strings.Contains(log.String(), "still being imported; the other modules will not wait for it: module=hangs0 for=300ms"); time.Sleep(10 * time.Millisecond) {
+		if time.Since(start) > 20*time.Second { // the modules take turns in any order, so this one may be among the last
 			t.Fatalf("the log does not name the slow module: %s", log.String())
 		}
 	}

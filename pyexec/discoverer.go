@@ -9,25 +9,25 @@ import (
 type discoverer struct {
 	pool    *Pool
 	ctx     context.Context
-	reports chan findings
+	reports chan discoveryReport
 	ended   chan struct{}      // closed when the discovery ends; nil if none is running
 	cancel  context.CancelFunc // cancels the running discovery
 	restart *time.Timer        // set if files changed during the discovery; aborts it on firing
 }
 
-// findings are what a discovery reports.
-type findings struct {
+// discoveryReport is what a discovery reports.
+type discoveryReport struct {
 	discovery Discovery
 	files     []string
 }
 
 func (p *Pool) newDiscoverer(ctx context.Context) *discoverer {
-	return &discoverer{pool: p, ctx: ctx, reports: make(chan findings)}
+	return &discoverer{pool: p, ctx: ctx, reports: make(chan discoveryReport)}
 }
 
-// begin starts a discovery. If one is already running, it gets a grace period, so that modules with
+// start starts a discovery. If one is already running, it gets a grace period, so that modules with
 // slow imports are served even if their files change often.
-func (d *discoverer) begin() {
+func (d *discoverer) start() {
 	if d.ended != nil {
 		if d.restart == nil {
 			d.restart = time.NewTimer(d.pool.slowImport)
@@ -41,7 +41,7 @@ func (d *discoverer) begin() {
 		defer close(ended)
 		d.pool.discover(ctx, &d.pool.codebase, func(offers Discovery, files []string) { // it fails only if ctx has ended
 			select {
-			case d.reports <- findings{offers, files}:
+			case d.reports <- discoveryReport{offers, files}:
 			case <-ctx.Done():
 			}
 		})
@@ -56,8 +56,8 @@ func (d *discoverer) restartDue() <-chan time.Time {
 	return d.restart.C
 }
 
-// end cancels the running discovery and waits for it.
-func (d *discoverer) end() {
+// stop cancels the running discovery and waits for it.
+func (d *discoverer) stop() {
 	if d.restart != nil {
 		d.restart.Stop()
 		d.restart = nil
@@ -72,8 +72,8 @@ func (d *discoverer) end() {
 // finish handles the end of a discovery, and starts the next one if files have changed.
 func (d *discoverer) finish() {
 	again := d.restart != nil
-	d.end()
+	d.stop()
 	if again {
-		d.begin()
+		d.start()
 	}
 }

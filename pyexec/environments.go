@@ -9,9 +9,9 @@ import (
 
 // findPythons finds the interpreter of each module. Modules without their own environment share
 // one.
-func findPythons(cfg Config, own area) (all []*python, of map[string]*python, err error) {
+func findPythons(cfg Config, own area) (all []*python, byModule map[string]*python, err error) {
 	found := map[string]*python{}
-	of = map[string]*python{}
+	byModule = map[string]*python{}
 	names := cfg.Modules
 	if len(names) == 0 {
 		names = []string{""}
@@ -22,10 +22,10 @@ func findPythons(cfg Config, own area) (all []*python, of map[string]*python, er
 			c := cfg
 			if env != "" {
 				if len(cfg.Adapter) > 0 {
-					return nil, nil, fmt.Errorf("the module %s cannot have an environment of its own, %s, beside an adapter", name, env)
+					return nil, nil, fmt.Errorf("module %s cannot have its own environment (%s) when an adapter is used", name, env)
 				}
 				if c.Python, err = interpreterOf(env); err != nil {
-					return nil, nil, fmt.Errorf("the environment of module %s cannot be used: %w", name, err)
+					return nil, nil, fmt.Errorf("cannot use the environment of module %s: %w", name, err)
 				}
 				c.Logger = cfg.Logger.With("environment", env)
 			}
@@ -39,23 +39,23 @@ func findPythons(cfg Config, own area) (all []*python, of map[string]*python, er
 			found[env] = py
 			all = append(all, py)
 		}
-		of[name] = found[env]
+		byModule[name] = found[env]
 	}
-	return all, of, nil
+	return all, byModule, nil
 }
 
 // interpreterOf returns the interpreter of a virtual environment, or env itself if it is a file.
 func interpreterOf(env string) (string, error) {
 	st, err := os.Stat(env)
 	if err != nil {
-		return "", fmt.Errorf("%s does not exist: make it with python3 -m venv %s", env, env)
+		return "", fmt.Errorf("%s does not exist: create it with python3 -m venv %s", env, env)
 	}
 	if !st.IsDir() {
 		return env, nil
 	}
-	exe := interpreter.Of(env)
+	exe := interpreter.VenvPython(env)
 	if _, err := os.Stat(exe); err != nil {
-		return "", fmt.Errorf("the directory %s holds no virtual environment, there is no bin/python in it: make one with python3 -m venv %s", env, env)
+		return "", fmt.Errorf("directory %s is not a virtual environment because it has no bin/python: create one with python3 -m venv %s", env, env)
 	}
 	return exe, nil
 }

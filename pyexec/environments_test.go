@@ -27,9 +27,9 @@ def other(module):
 `
 
 // Modules on one node each run in their own environment, and can call each other.
-func TestSeveralEnvironments(t *testing.T) { eachWay(t, severalEnvironments) }
+func TestSeveralEnvironments(t *testing.T) { forEachMode(t, severalEnvironments) }
 
-func severalEnvironments(t *testing.T, way func(*Config)) {
+func severalEnvironments(t *testing.T, setMode func(*Config)) {
 	dir := source(t, map[string]string{"shop/__init__.py": "", "shop/flows.py": where + "import shared\n", "shared.py": where, "stock.py": where, "plain.py": where})
 	b, err := base()
 	if err != nil {
@@ -43,14 +43,14 @@ func severalEnvironments(t *testing.T, way func(*Config)) {
 	}
 	one, two := filepath.Join(dir, "one"), filepath.Join(dir, "two")
 	e := newEngine(t, func(c *Config) {
-		way(c)
+		setMode(c)
 		c.Path, c.Modules = []string{dir}, []string{"shop", "stock", "plain"}
 		c.Environments = map[string]string{"shop": one, "stock": filepath.Join(two, "bin", "python")}
 	})
-	if len(e.pool.plain) != 3 {
-		t.Errorf("%d environments", len(e.pool.plain))
+	if len(e.pool.plainServers) != 3 {
+		t.Errorf("%d environments", len(e.pool.plainServers))
 	}
-	is := func(module, want string) {
+	check := func(module, want string) {
 		t.Helper()
 		h := e.start(Job{Module: module, Target: "prefix"}).wait(t)
 		got := strings.Trim(string(h.value), `"`)
@@ -59,9 +59,9 @@ func severalEnvironments(t *testing.T, way func(*Config)) {
 		}
 	}
 	for _, when := range []string{"before", "after"} { // the discovery, after which modules are forked from their fork servers
-		is("shop.flows", one)
-		is("stock", two)
-		is("plain", "")
+		check("shop.flows", one)
+		check("stock", two)
+		check("plain", "")
 		if when == "before" {
 			d, err := e.pool.Discover(context.Background())
 			if err != nil {
@@ -74,14 +74,14 @@ func severalEnvironments(t *testing.T, way func(*Config)) {
 			}
 		}
 	}
-	is("shared", one) // it is served because shop.flows imports it
+	check("shared", one) // it is served because shop.flows imports it
 	if h := e.start(Job{Module: "shop.flows", Target: "other", Arguments: values(t, "stock")}).wait(t); string(h.value) != `"`+two+`"` {
 		t.Errorf("a call into another environment: %s", h.summary())
 	}
 	// The executors of each fork server use its interpreter, including the idle ones.
 	e.pool.mu.Lock()
 	defer e.pool.mu.Unlock()
-	for _, fs := range append(append([]*forkServer{}, e.pool.plain...), e.pool.recent...) {
+	for _, fs := range append(append([]*forkServer{}, e.pool.plainServers...), e.pool.recent...) {
 		for _, x := range fs.idle {
 			exe, err := os.ReadFile("/proc/" + strconv.Itoa(x.proc.PID()) + "/cmdline")
 			if err == nil && !strings.HasPrefix(string(exe), fs.py.argv[0]+"\x00") {
@@ -95,9 +95,9 @@ func TestWrongEnvironment(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	for env, want := range map[string]string{
-		filepath.Join(dir, "absent"): "the environment of module m cannot be used: " + dir + "/absent does not exist: make it with python3 -m venv",
-		dir:                          "the environment of module m cannot be used: the directory " + dir + " holds no virtual environment",
-		"/bin/true":                  "the interpreter /bin/true cannot be used: it does not answer like a Python",
+		filepath.Join(dir, "absent"): "the environment of module m: " + dir + "/absent does not exist: create it with python3 -m venv",
+		dir:                          "the environment of module m: the directory " + dir + " is not a virtual environment",
+		"/bin/true":                  "cannot use interpreter /bin/true: it does not appear to be a Python",
 	} {
 		_, err := New(Config{Modules: []string{"m"}, Environments: map[string]string{"m": env}, Scratch: dir, Logger: hclog.NewNullLogger()})
 		if err == nil || !strings.Contains(err.Error(), want) {

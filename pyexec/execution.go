@@ -32,11 +32,11 @@ type execution struct {
 	timedOut  atomic.Bool
 	suspended atomic.Bool // the process was sent its suspension
 	timer     *time.Timer
-	began     time.Time // when it got its process
+	startedAt time.Time // when it got its process
 
 	mu           sync.Mutex
 	done         bool            // the host has the result
-	files        map[string]bool // working directory files not to log; see leftfiles.go
+	files        map[string]bool // working directory files not to log; see leftover_files.go
 	madeAssets   bool            // it has created assets from files
 	workDirClean bool            // its working directory is unchanged
 
@@ -82,7 +82,7 @@ func (x *execution) conclude(r Result) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if !x.done && !x.killed.Load() && !x.timedOut.Load() {
-		x.logLeftFiles()
+		x.logLeftoverFiles()
 		x.done = true
 		x.stopTimer()
 		x.host.Result(r)
@@ -101,7 +101,7 @@ func (x *execution) finished() bool {
 // all its output.
 func (x *execution) expire() {
 	x.timedOut.Store(true)
-	x.exec.stop(x, x.exec.end)
+	x.exec.stop(x, x.exec.terminate)
 }
 
 func (x *execution) stopTimer() {
@@ -124,7 +124,7 @@ func (x *execution) kill(fence bool) {
 	case x.suspended.Load():
 		e.stop(x, e.closeInput)
 	default:
-		e.stop(x, e.end)
+		e.stop(x, e.terminate)
 	}
 }
 
@@ -134,7 +134,7 @@ func (x *execution) end(r Result) {
 	x.endLines()
 	x.mu.Lock()
 	x.stopTimer()
-	x.logLeftFiles() // including files written after the result
+	x.logLeftoverFiles() // including files written after the result
 	if !x.done && !x.killed.Load() {
 		x.done = true
 		x.host.Result(r)

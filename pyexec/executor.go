@@ -28,7 +28,7 @@ const (
 // fields below it.
 type executor struct {
 	pool       *Pool
-	name       string // of its directories
+	name       string // also names its directories
 	work       workDir
 	temp       workDir // for temporary files
 	valuesDir  string  // for value files; created by the SDK on demand, removed at the end
@@ -49,7 +49,7 @@ type executor struct {
 	dead         bool
 	held         int      // results whose files are still being read
 	clean        func()   // removes the process's files once it is gone and nothing is held
-	lent         []string // this program's files lent to it; see lend.go
+	shared       []string // this program's files shared with it; see shared_files.go
 	tail         []byte
 	limit        *time.Timer
 	used         processHistory
@@ -69,7 +69,7 @@ func startExecutor(p *Pool, sp *supervisor.Client, seq uint64, fs *forkServer, f
 		return nil, err
 	}
 	e := &executor{
-		pool: p, name: name, work: work, temp: temp, valuesDir: filepath.Join(p.area.dir, p.area.named(name+"-values")), generation: p.generation(), server: fs,
+		pool: p, name: name, work: work, temp: temp, valuesDir: filepath.Join(p.area.dir, p.area.unguessableName(name+"-values")), generation: p.generation(), server: fs,
 		readied: make(chan error, 1), exited: make(chan struct{}),
 	}
 	e.tryReuse = e.reuse
@@ -102,14 +102,14 @@ func (e *executor) launch(sp *supervisor.Client, from uint64) error {
 		return err
 	}
 	e.err.onLine = func(line []byte) { e.onOutput(3, line) }
-	e.err.before = e.proto.drain // messages that were sent before this output come first
+	e.err.beforeRead = e.proto.drain // messages that were sent before this output come first
 	if !foreign {
 		if e.out, err = newTap(ps.outR, maxOutputLine, true); err != nil {
 			ps.closeAll()
 			return err
 		}
 		e.out.onLine = func(line []byte) { e.onOutput(1, line) }
-		e.out.before = e.proto.drain
+		e.out.beforeRead = e.proto.drain
 	}
 	started := make(chan struct{})
 	proc, err := sp.Spawn(e.spec(from, ps.childFiles(foreign, e.pool.null)), func(s supervisor.ExitStatus) {
@@ -170,7 +170,7 @@ func (e *executor) assign(x *execution) bool {
 		x.timer = time.AfterFunc(x.job.Timeout, x.expire)
 		x.mu.Unlock()
 	}
-	e.replies.begin(line)
+	e.replies.sendJob(line)
 	if written := x.pool.cfg.Written; written != nil {
 		written(x.job.ExecutionID)
 	}
@@ -214,13 +214,13 @@ func parseLine(line []byte) (m message, printed []byte) {
 	if json.Unmarshal(line, &m) == nil && m.Method != "" {
 		return m, nil
 	}
-	for _, begin := range []string{`{"method":`, `{"id":`} {
-		for i := bytes.Index(line, []byte(begin)); i >= 0; {
+	for _, prefix := range []string{`{"method":`, `{"id":`} {
+		for i := bytes.Index(line, []byte(prefix)); i >= 0; {
 			var m message
 			if json.Unmarshal(line[i:], &m) == nil && m.Method != "" {
 				return m, line[:i]
 			}
-			after := bytes.Index(line[i+1:], []byte(begin))
+			after := bytes.Index(line[i+1:], []byte(prefix))
 			if after < 0 {
 				break
 			}
@@ -240,7 +240,7 @@ func (e *executor) dispatch(x *execution, m message) {
 		return
 	}
 	if f.request && m.ID == nil {
-		e.pool.log.Error("an executor sent a request without id; ignored", "method", m.Method)
+		e.pool.log.Error("ignoring an executor request without an ID", "method", m.Method)
 		return
 	}
 	var id int64
@@ -262,8 +262,8 @@ func (e *executor) dispatch(x *execution, m message) {
 func (e *executor) handle(f frame, x *execution, id int64, m message) error {
 	defer func() {
 		if p := recover(); p != nil {
-			e.pool.log.Error("the node ran into a bug and goes on", "with", m.Method+" of execution "+x.job.ExecutionID, "panic", p, "stack", string(debug.Stack()))
-			x.deliver(Result{Error: internal(fmt.Sprintf("the node could not handle the message %s, which is a bug: %v", m.Method, p))})
+			e.pool.log.Error("recovered from a panic (this is a bug); the node keeps running", "with", m.Method+" of execution "+x.job.ExecutionID, "panic", p, "stack", string(debug.Stack()))
+			x.deliver(Result{Error: internal(fmt.Sprintf("the node could not handle message %s (this is a bug): %v", m.Method, p))})
 			e.kill()
 		}
 	}()
@@ -309,7 +309,7 @@ func (e *executor) onOutput(level int, line []byte) {
 	if marked {
 		defer e.onMarked(message)
 	}
-	line = shownLine(line)
+	line = visibleLine(line)
 	if len(line) == 0 {
 		return
 	}
@@ -361,7 +361,7 @@ func (e *executor) onExit(s supervisor.ExitStatus) {
 	if x != nil && s.Gone {
 		x.outcome(s) // ignore everything from here on
 	}
-	untouched := x != nil && e.used.calls > 1 && !s.Gone && !x.timedOut.Load() && e.replies.unread()
+	untouched := x != nil && e.used.calls > 1 && !s.Gone && !x.timedOut.Load() && e.replies.jobUnread()
 	e.proto.finish()
 	if e.out != nil {
 		e.out.finish()
@@ -377,7 +377,7 @@ func (e *executor) onExit(s supervisor.ExitStatus) {
 	tail := strings.TrimSpace(string(e.tail))
 	e.mu.Unlock()
 	e.signalReady(startError(s, tail))
-	e.removeLent()
+	e.removeShared()
 	e.pool.onExit(e, s)
 	if untouched { // it exited between two calls
 		x.mu.Lock()
@@ -385,7 +385,7 @@ func (e *executor) onExit(s supervisor.ExitStatus) {
 		x.mu.Unlock()
 		e.pool.requeue(x)
 	} else if x != nil {
-		x.logLeftRunning(s.Left)
+		x.logLeftRunning(s.Leftovers)
 		x.accountEnd(s)
 		x.end(x.outcome(s))
 	}
@@ -427,7 +427,7 @@ func (e *executor) spec(from uint64, files []*os.File) supervisor.Spec {
 	return s
 }
 
-func (e *executor) speaksNext() bool {
+func (e *executor) usesNextProtocol() bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return e.nextProtocol

@@ -85,7 +85,7 @@ func (p *Pool) fenceLocked(sup *supervisor.Client) []*execution {
 	}
 	if p.state == stateRunning {
 		p.state = stateFenced
-		p.log.Warn("the supervisor has ended and every execution with it")
+		p.log.Warn("the supervisor exited, which ended all executions")
 	}
 	return p.dropWaiting()
 }
@@ -107,7 +107,7 @@ func (p *Pool) Revive(ctx context.Context) error {
 	case <-sup.Down():
 	case <-ctx.Done():
 		sup.Kill()
-		return fmt.Errorf("the old supervisor did not end in time and was killed; try again: %w", ctx.Err())
+		return fmt.Errorf("the old supervisor did not exit in time and was killed; try again: %w", ctx.Err())
 	}
 	// None of its processes is alive. It may still try to send its statement, which would arrive
 	// after the node is back and be false by then.
@@ -135,7 +135,7 @@ func (p *Pool) Revive(ctx context.Context) error {
 // the supervisor does not kill them in time, it is killed itself, along with everything it has
 // started.
 func (p *Pool) Lose(executionIDs []string) {
-	var waited []*execution
+	var queued []*execution
 	running := map[*execution]*executor{}
 	p.mu.Lock()
 	sup := p.supervisor
@@ -147,7 +147,7 @@ func (p *Pool) Lose(executionIDs []string) {
 		x.fenced.Store(true)
 		x.killed.Store(true)
 		if p.dequeue(x) {
-			waited = append(waited, x)
+			queued = append(queued, x)
 		} else if e := p.running[x]; e != nil {
 			running[x] = e
 		}
@@ -162,7 +162,7 @@ func (p *Pool) Lose(executionIDs []string) {
 				killed = append(killed, e.proc)
 			}
 		}
-		endLost(waited)
+		endLost(queued)
 		for end := time.Now().Add(fenceTimeout); slices.ContainsFunc(killed, (*supervisor.Process).Alive); time.Sleep(fenceTimeout / 50) {
 			if time.Now().After(end) {
 				sup.Kill()

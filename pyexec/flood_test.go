@@ -20,7 +20,7 @@ const heapBound = 40 << 20
 type flood struct {
 	*testHost
 	lines, bytes, longest, bad atomic.Int64
-	hold                       chan struct{} // Log returns when it is closed; nil = at once
+	hold                       chan struct{} // Log blocks until it is closed; nil = never blocks
 }
 
 func (f *flood) Log(level int, template *string, _ map[string]Value) {
@@ -50,14 +50,14 @@ func heapPeak() (stop func() uint64) {
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)
 	base, peak := m.HeapInuse, m.HeapInuse
-	over, done := make(chan struct{}), make(chan struct{})
+	quit, done := make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(done)
 		tick := time.NewTicker(2 * time.Millisecond)
 		defer tick.Stop()
 		for {
 			select {
-			case <-over:
+			case <-quit:
 				return
 			case <-tick.C:
 				runtime.ReadMemStats(&m)
@@ -70,7 +70,7 @@ func heapPeak() (stop func() uint64) {
 		}
 	}()
 	return func() uint64 {
-		close(over)
+		close(quit)
 		<-done
 		return peak - min(base, peak)
 	}
@@ -89,15 +89,15 @@ func TestFloodsAreBounded(t *testing.T) {
 	}{
 		{"many prints", "prints", []any{n}, "", int64(4 * n)},
 		{"one line by print", "one_line", []any{"print", size}, `"heard"`, size},
-		{"one line at descriptor 1", "one_line", []any{"stdout", size}, `"heard"`, size},
-		{"one line at descriptor 2", "one_line", []any{"stderr", size}, `"heard"`, size},
+		{"one line on descriptor 1", "one_line", []any{"stdout", size}, `"heard"`, size},
+		{"one line on descriptor 2", "one_line", []any{"stderr", size}, `"heard"`, size},
 		{"binary", "binary", []any{size}, `"heard"`, -1},
 		{"a child", "by_child", []any{size}, `"heard"`, size},
 		{"both descriptors and calls", "flooded", []any{2}, "", -1},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			stop := heapPeak()
-			began := time.Now()
+			start := time.Now()
 			f := e.flood(c.target, nil, c.args...)
 			f.wait(t)
 			grown := stop()
@@ -112,7 +112,7 @@ func TestFloodsAreBounded(t *testing.T) {
 			}
 			// An invalid UTF-8 byte becomes a three-byte character.
 			if f.longest.Load() > 3*maxOutputLine || f.bad.Load() > 0 {
-				t.Errorf("%d lines are no lines; the longest has %d bytes", f.bad.Load(), f.longest.Load())
+				t.Errorf("%d lines are malformed; the longest has %d bytes", f.bad.Load(), f.longest.Load())
 			}
 			if c.target == "flooded" {
 				var got [2]int64
@@ -120,17 +120,17 @@ func TestFloodsAreBounded(t *testing.T) {
 					t.Errorf("bytes written and calls made: %s; arrived: %d bytes in %d lines", f.value, f.bytes.Load(), f.lines.Load())
 				}
 			}
-			t.Logf("%s: %d lines, %d MiB in %s; the heap grew by %.1f MiB; %s", c.name, f.lines.Load(), f.bytes.Load()>>20, time.Since(began).Round(time.Millisecond), float64(grown)/(1<<20), f.value)
+			t.Logf("%s: %d lines, %d MiB in %s; the heap grew by %.1f MiB; %s", c.name, f.lines.Load(), f.bytes.Load()>>20, time.Since(start).Round(time.Millisecond), float64(grown)/(1<<20), f.value)
 		})
 	}
 }
 
 // A blocked log applies backpressure to the writer: at most the pipe buffer and one read are in
 // flight.
-func TestBackPressure(t *testing.T) { eachWay(t, backPressure) }
+func TestBackPressure(t *testing.T) { forEachMode(t, backPressure) }
 
-func backPressure(t *testing.T, way func(*Config)) {
-	e := newEngine(t, func(c *Config) { way(c); c.Modules = []string{"flood"} })
+func backPressure(t *testing.T, setMode func(*Config)) {
+	e := newEngine(t, func(c *Config) { setMode(c); c.Modules = []string{"flood"} })
 	file := filepath.Join(t.TempDir(), "count")
 	write(t, file, strings.Repeat("\x00", 8))
 	written := func() uint64 {
@@ -151,10 +151,10 @@ func backPressure(t *testing.T, way func(*Config)) {
 			last, since = n, time.Now()
 		}
 		if n > maxCount {
-			t.Fatalf("%d bytes were written against a log that takes none, at most %d fit", n, maxCount)
+			t.Fatalf("%d bytes were written to a blocked log, at most %d fit", n, maxCount)
 		}
 		if time.Now().After(limit) {
-			t.Fatalf("the writer does not come to stand: %d bytes", n)
+			t.Fatalf("the writer never blocks: %d bytes", n)
 		}
 	}
 	// Other executions are not blocked, and this one can be killed.
@@ -169,10 +169,10 @@ func backPressure(t *testing.T, way func(*Config)) {
 }
 
 // Executions that break their own process end with the expected result.
-func TestOddEnds(t *testing.T) { eachWay(t, oddEnds) }
+func TestUnusualExits(t *testing.T) { forEachMode(t, unusualExits) }
 
-func oddEnds(t *testing.T, way func(*Config)) {
-	e := newEngine(t, func(c *Config) { way(c); c.Modules = []string{"flood"} })
+func unusualExits(t *testing.T, setMode func(*Config)) {
+	e := newEngine(t, func(c *Config) { setMode(c); c.Modules = []string{"flood"} })
 	late := filepath.Join(t.TempDir(), "late")
 	for _, c := range []struct {
 		target string
@@ -200,7 +200,7 @@ func oddEnds(t *testing.T, way func(*Config)) {
 			}
 			if c.target == "late_thread" {
 				if b, err := os.ReadFile(late); err != nil || string(b) != "late" {
-					t.Errorf("the thread did not come to its end: %q %v", b, err)
+					t.Errorf("the thread did not finish: %q %v", b, err)
 				}
 			}
 			if c.target == "fork" && c.args[0] == "return" && !strings.Contains(strings.Join(h.logs, "|"), "1 said by the child") {

@@ -46,21 +46,21 @@ const (
 // Each module has its own process because two modules may need a shared helper in different states,
 // and so that a slow or broken module affects only itself.
 type forkServer struct {
-	py       *python // the executors' interpreter
-	snapshot string  // the imported code; "" for a plain server (SDK only)
-	name     string  // the configured module
-	modules  []string
-	state    forkServerState
-	closed   bool   // the code was replaced
-	deployed bool   // a plain server for deployed code
-	id       uint64 // the supervisor's ID for the process; 0 if there is none
-	hung     bool   // it was killed because it took too long to import
-	warned   bool   // the failure to fork has been logged
-	unfit    string // why the module must not be forked
-	backoff  time.Duration
-	timer    *time.Timer // next start in serverDown, timeout in serverStarting
-	idle     []*executor // ready, oldest first
-	starting int         // number of executors starting
+	py               *python // the executors' interpreter
+	snapshot         string  // the imported code; "" for a plain server (SDK only)
+	name             string  // the configured module
+	modules          []string
+	state            forkServerState
+	closed           bool   // the code was replaced
+	deployed         bool   // a plain server for deployed code
+	id               uint64 // the supervisor's ID for the process; 0 if there is none
+	hung             bool   // it was killed because it took too long to import
+	warned           bool   // the failure to fork has been logged
+	unforkableReason string // why the module must not be forked
+	backoff          time.Duration
+	timer            *time.Timer // next start in serverDown, timeout in serverStarting
+	idle             []*executor // ready, oldest first
+	starting         int         // number of executors starting
 }
 
 // newPlainServer returns the plain fork server for an interpreter.
@@ -125,7 +125,7 @@ func (p *Pool) reassign() {
 // trimPlain kills the idle executors of plain fork servers that are no longer needed. p.mu must be
 // held.
 func (p *Pool) trimPlain() {
-	for _, fs := range p.plain {
+	for _, fs := range p.plainServers {
 		if !p.plainIsUsed(fs) {
 			p.killIdle(fs)
 		}
@@ -231,13 +231,13 @@ func (p *Pool) startServer(fs *forkServer) {
 		return
 	}
 	fs.state, fs.hung = serverStarting, false
-	words := []string{"fork"}
+	args := []string{"fork"}
 	if fs.snapshot != "" {
-		words = append(append(words, fs.snapshot), fs.modules...)
+		args = append(append(args, fs.snapshot), fs.modules...)
 	}
 	sup := p.supervisor
 	var id uint64
-	id, err := sup.StartForkServer(fs.py.command(words...), p.environment(fs.py), fs.py.dir, func(event supervisor.ForkServerEvent, text string) {
+	id, err := sup.StartForkServer(fs.py.command(args...), p.environment(fs.py), fs.py.dir, func(event supervisor.ForkServerEvent, text string) {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		if p.supervisor == sup && fs.id == id {
@@ -273,7 +273,7 @@ func (p *Pool) onServerEvent(fs *forkServer, event supervisor.ForkServerEvent, t
 	case supervisor.ForkServerRefused:
 		if fs.snapshot != "" {
 			p.warnNoServer(fs, text)
-			fs.unfit = text
+			fs.unforkableReason = text
 			p.stopServer(fs, serverOff)
 			p.reassign()
 			return
@@ -293,8 +293,8 @@ func (p *Pool) serverEnded(fs *forkServer, why string) {
 		return
 	}
 	if fs.hung && fs.snapshot != "" {
-		fs.unfit = "it is not imported within " + p.preloadTimeout.String()
-		p.warnNoServer(fs, fs.unfit)
+		fs.unforkableReason = "it was not imported within " + p.preloadTimeout.String()
+		p.warnNoServer(fs, fs.unforkableReason)
 		fs.state = serverOff
 		p.reassign()
 		return
@@ -320,10 +320,10 @@ func (p *Pool) warnNoServer(fs *forkServer, why string) {
 	}
 	fs.warned = true
 	if fs.snapshot == "" {
-		p.log.Warn("executors are started one by one: there is no fork server; it is tried again", "reason", why)
+		p.log.Warn("no fork server is available, so executors are spawned individually; will retry", "reason", why)
 		return
 	}
-	p.log.Warn("every execution imports this module itself, which costs it time: it cannot be forked from a process that has imported it", "module", fs.name, "reason", why)
+	p.log.Warn("cannot fork executions from a process that has imported this module, so each execution imports it again, which is slower", "module", fs.name, "reason", why)
 }
 
 // stopServer stops a fork server and its idle executors. p.mu must be held.
@@ -357,7 +357,7 @@ func (fs *forkServer) stopTimer() {
 // startServers restarts the fork servers under a new supervisor. p.mu must be held.
 func (p *Pool) startServers() {
 	p.reusable = nil
-	for _, fs := range append(slices.Clone(p.plain), p.recent...) {
+	for _, fs := range append(slices.Clone(p.plainServers), p.recent...) {
 		fs.idle = nil // they ended with the previous supervisor, even if not yet reported
 		fs.id, fs.warned = 0, false
 		if fs.state != serverOff && fs.state != serverCold {
@@ -369,17 +369,17 @@ func (p *Pool) startServers() {
 // stopServers stops all timers and wakes awaitServers. p.mu must be held.
 func (p *Pool) stopServers() {
 	p.serverChange.Broadcast()
-	for _, fs := range append(slices.Clone(p.plain), p.recent...) {
+	for _, fs := range append(slices.Clone(p.plainServers), p.recent...) {
 		fs.stopTimer()
 	}
 }
 
 // plainServerOf returns the plain fork server of an interpreter.
 func (p *Pool) plainServerOf(py *python) *forkServer {
-	for _, fs := range p.plain {
+	for _, fs := range p.plainServers {
 		if fs.py == py {
 			return fs
 		}
 	}
-	return p.plain[0]
+	return p.plainServers[0]
 }

@@ -74,7 +74,7 @@ func forkServersUnder(t *testing.T, node, n int) []int {
 	})
 }
 
-func openIn(pid int) int {
+func countOpenFDs(pid int) int {
 	fds, _ := os.ReadDir("/proc/" + strconv.Itoa(pid) + "/fd")
 	return len(fds)
 }
@@ -83,8 +83,8 @@ func openIn(pid int) int {
 func TestForkedIsLikeSpawned(t *testing.T) {
 	t.Parallel()
 	got := map[string]map[string]any{}
-	for _, way := range []string{ahead, "fork", "spawn"} {
-		e := newEngine(t, func(c *Config) { c.Executor, c.Boot, c.Warm = way, "like-"+strconv.Itoa(os.Getpid()), 1 })
+	for _, mode := range []string{ahead, "fork", "spawn"} {
+		e := newEngine(t, func(c *Config) { c.Executor, c.Boot, c.Warm = mode, "like-"+strconv.Itoa(os.Getpid()), 1 })
 		h := e.run("about")
 		var items struct{ Items []any }
 		if err := json.Unmarshal(h.value, &items); err != nil {
@@ -95,29 +95,29 @@ func TestForkedIsLikeSpawned(t *testing.T) {
 			about[items.Items[i].(string)] = items.Items[i+1]
 		}
 		if int(about["parent"].(float64)) != e.pool.supervisor.PID() {
-			t.Errorf("%s: the parent is %v, not the supervisor", way, about["parent"])
+			t.Errorf("%s: the parent is %v, not the supervisor", mode, about["parent"])
 		}
 		if about["death"] != 9.0 || about["leads"] != true {
-			t.Errorf("%s: %v", way, about)
+			t.Errorf("%s: %v", mode, about)
 		}
-		if way != "spawn" && about["others"] != 1.0 { // the descriptor used for the listing
+		if mode != "spawn" && about["others"] != 1.0 { // the descriptor used for the listing
 			t.Errorf("descriptors that are not the executor's: %v", about["others"])
 		}
 		delete(about, "parent")
 		delete(about, "others") // the supervisor may have inherited some and pass them on to spawned ones
 		path := about["path"].([]any)
 		about["path"] = len(path) // the embedded package is in its own scratch directory
-		got[way] = about
+		got[mode] = about
 	}
-	for _, way := range []string{"fork", ahead} {
-		if diff := cmp.Diff(got["spawn"], got[way]); diff != "" {
-			t.Errorf("spawned (-) and %s (+): %s", way, diff)
+	for _, mode := range []string{"fork", ahead} {
+		if diff := cmp.Diff(got["spawn"], got[mode]); diff != "" {
+			t.Errorf("spawned (-) and %s (+): %s", mode, diff)
 		}
 	}
 }
 
 // Executors do not repeat the random numbers of the fork server, and each draws a different number.
-func TestForkedAreApart(t *testing.T) {
+func TestForkedExecutorsHaveIndependentRandomness(t *testing.T) {
 	t.Parallel()
 	site := source(t, map[string]string{"sitecustomize.py": "import random\nrandom.random()\n"})
 	e := newEngine(t, func(c *Config) { c.Executor, c.Path = "fork", []string{site, "testdata/mods"} })
@@ -147,7 +147,7 @@ type logRecorder struct {
 func (l *logRecorder) Write(b []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if strings.Contains(string(b), "there is no fork server") || strings.Contains(string(b), "imports this module itself") || strings.Contains(string(b), "limits of memory") {
+	if strings.Contains(string(b), "no fork server") || strings.Contains(string(b), "") || strings.Contains(string(b), "limits apply to") {
 		l.all = append(l.all, strings.TrimSpace(string(b)))
 	}
 	return len(b), nil
@@ -161,12 +161,12 @@ func (l *logRecorder) get() []string {
 
 func TestForkServerDies(t *testing.T) {
 	t.Parallel()
-	said := &logRecorder{}
+	logged := &logRecorder{}
 	e := newEngine(t, func(c *Config) {
-		c.Executor, c.Logger = "fork", hclog.New(&hclog.LoggerOptions{Output: said})
+		c.Executor, c.Logger = "fork", hclog.New(&hclog.LoggerOptions{Output: logged})
 	})
 	file := filepath.Join(t.TempDir(), "flag")
-	keeps := e.start(Job{Target: "await_", Arguments: values(t, file)})
+	survivor := e.start(Job{Target: "await_", Arguments: values(t, file)})
 	e.waitIdle(2)
 	old := plainServerOf(t, e)
 	var busy []*testHost
@@ -197,11 +197,11 @@ func TestForkServerDies(t *testing.T) {
 		t.Error("no new fork server")
 	}
 	write(t, file, "")
-	if keeps.wait(t).summary() != "terminated null" {
-		t.Errorf("the fork server took an execution along: %s", keeps.summary())
+	if survivor.wait(t).summary() != "terminated null" {
+		t.Errorf("an execution died with the fork server: %s", survivor.summary())
 	}
-	if got := said.get(); len(got) != 1 || !strings.Contains(got[0], "killed by signal 9") {
-		t.Errorf("said %q", got)
+	if got := logged.get(); len(got) != 1 || !strings.Contains(got[0], "killed by signal 9") {
+		t.Errorf("logged %q", got)
 	}
 }
 
@@ -214,10 +214,10 @@ func TestForkServerCannotStart(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			said := &logRecorder{}
+			logged := &logRecorder{}
 			site := source(t, map[string]string{"sitecustomize.py": c.site})
 			e := newEngine(t, func(cfg *Config) {
-				cfg.Logger = hclog.New(&hclog.LoggerOptions{Output: said})
+				cfg.Logger = hclog.New(&hclog.LoggerOptions{Output: logged})
 				cfg.Executor, cfg.Path, cfg.Warm = "fork", []string{site, "testdata/mods"}, 1
 			})
 			for range 3 {
@@ -225,8 +225,8 @@ func TestForkServerCannotStart(t *testing.T) {
 					t.Error(h.summary())
 				}
 			}
-			if got := said.get(); len(got) != 1 || !strings.Contains(got[0], c.want) {
-				t.Errorf("said %q, want %q once", got, c.want)
+			if got := logged.get(); len(got) != 1 || !strings.Contains(got[0], c.want) {
+				t.Errorf("logged %q, want %q once", got, c.want)
 			}
 		})
 	}
@@ -235,7 +235,7 @@ func TestForkServerCannotStart(t *testing.T) {
 // An unresponsive fork server is abandoned.
 func TestForkServerHangs(t *testing.T) {
 	if os.Getenv("COFLUX_SLOW") == "" {
-		t.Skip("it waits for a limit of 10 s; set COFLUX_SLOW=1")
+		t.Skip("waits for a 10 s timeout; set COFLUX_SLOW=1")
 	}
 	t.Parallel()
 	e := newEngine(t, func(c *Config) { c.Executor, c.Warm = "fork", 1 })
@@ -258,8 +258,8 @@ func TestWrongExecutor(t *testing.T) {
 		cfg  Config
 		want string
 	}{
-		{Config{Executor: "thread"}, "--executor thread is not possible: give fork or spawn"},
-		{Config{Executor: "fork", Adapter: []string{"true"}}, "is not possible with an adapter"},
+		{Config{Executor: "thread"}, "invalid --executor thread: use fork or spawn"},
+		{Config{Executor: "fork", Adapter: []string{"true"}}, "cannot be used with an adapter"},
 	} {
 		c.cfg.Scratch, c.cfg.Logger = t.TempDir(), hclog.NewNullLogger()
 		if _, err := New(c.cfg); err == nil || !strings.Contains(err.Error(), c.want) {

@@ -25,7 +25,7 @@ func (h *holdingHost) Result(r Result) { h.result = r }
 
 // Files that carry values are removed after they were read, and not before, wherever the adapter
 // puts them. Other files are kept.
-func TestFilesOfValues(t *testing.T) {
+func TestValueFileCleanup(t *testing.T) {
 	t.Parallel()
 	python := os.Getenv("COFLUX_TEST_PYTHON")
 	if python == "" {
@@ -50,7 +50,7 @@ func TestFilesOfValues(t *testing.T) {
 	}
 	for _, path := range []string{h.result.Value.Path, fragment.Path} {
 		if _, err := os.Stat(path); err != nil {
-			t.Errorf("a file of the result is gone before it was read: %v", err)
+			t.Errorf("a result file was removed before it was read: %v", err)
 		}
 	}
 	temp := strings.TrimSuffix(h.result.Value.Path, "_d")
@@ -64,7 +64,7 @@ func TestFilesOfValues(t *testing.T) {
 	}
 	mine := filepath.Join("/tmp", "mine_"+temp[strings.LastIndex(temp, "_")+1:])
 	if err := os.Remove(mine); err != nil {
-		t.Errorf("a file that is not the package's was removed: %v", err)
+		t.Errorf("a file that does not belong to the package was removed: %v", err)
 	}
 }
 

@@ -210,13 +210,13 @@ func onSelect(x *execution, id int64, params json.RawMessage) error {
 				return
 			}
 			wire := wireOutcome(o)
-			if ours := !x.exec.server.py.foreign; o.Error != nil && o.Error.Vanished && (ours || x.exec.speaksNext()) {
+			if ours := !x.exec.server.py.foreign; o.Error != nil && o.Error.Vanished && (ours || x.exec.usesNextProtocol()) {
 				if wire.Status = StatusCrashed; !ours {
 					wire.Error = nil
 				}
 			}
 			if wire.Value != nil {
-				*wire.Value, err = x.exec.lend(*wire.Value)
+				*wire.Value, err = x.exec.shareValue(*wire.Value)
 			}
 			slot.answer(wire, err)
 		})
@@ -341,6 +341,6 @@ func wireOutcome(o *Outcome) outcomeWire {
 // Python's own has no message at all.
 func explainMemoryError(e *Error, l confine.Limits) {
 	if strings.HasSuffix(e.Type, "MemoryError") && l.Memory > 0 {
-		e.Message = fmt.Sprintf("%s: the limit is %d MiB", cmp.Or(e.Message, "no more memory"), l.Memory>>20)
+		e.Message = fmt.Sprintf("%s: the limit is %d MiB", cmp.Or(e.Message, "out of memory"), l.Memory>>20)
 	}
 }

@@ -46,7 +46,7 @@ func (p *assetPaths) UnmarshalJSON(data []byte) error {
 	for _, path := range list {
 		name := filepath.Base(path)
 		if other, ok := (*p)[name]; ok && other != path {
-			return fmt.Errorf("the asset would have two files of the path %s: store them with upload_blob, and give entries with paths that differ", name)
+			return fmt.Errorf("the asset would have two files with the path %s: store them with upload_blob, and pass entries with distinct paths", name)
 		}
 		(*p)[name] = path
 	}
@@ -62,7 +62,7 @@ func onPersistAsset(x *execution, id int64, params json.RawMessage) error {
 	if err := parse(params, &p); err != nil {
 		return err
 	}
-	x.noteFiles(true, slices.Collect(maps.Values(p.Paths))...)
+	x.recordFiles(true, slices.Collect(maps.Values(p.Paths))...)
 	req := AssetRequest{Files: p.Paths, Entries: p.Entries}
 	if p.Metadata != nil {
 		req.Name = p.Metadata.Name
@@ -95,7 +95,7 @@ func onUploadBlob(x *execution, id int64, params json.RawMessage) error {
 	if err := parse(params, &p); err != nil {
 		return err
 	}
-	x.noteFiles(true, p.SourcePath)
+	x.recordFiles(true, p.SourcePath)
 	slot := x.exec.replies.unordered(id, "upload_error")
 	x.call(func(h Caller) {
 		h.UploadBlob(p.SourcePath, func(key string, err error) {
@@ -115,9 +115,9 @@ func onDownloadBlob(x *execution, id int64, params json.RawMessage) error {
 		return err
 	}
 	if p.Offset < 0 || p.Length != nil && *p.Length < 0 {
-		return &RequestError{Code: "download_error", Message: "the offset and the length of a part are not negative"}
+		return &RequestError{Code: "download_error", Message: "the offset and length of a part must not be negative"}
 	}
-	x.noteFiles(false, p.TargetPath)
+	x.recordFiles(false, p.TargetPath)
 	slot := x.exec.replies.unordered(id, "download_error")
 	x.call(func(h Caller) {
 		h.DownloadBlob(p.BlobKey, p.TargetPath, p.Part, func(err error) { slot.answer(struct{}{}, err) })

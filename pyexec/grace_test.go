@@ -12,31 +12,31 @@ import (
 
 // graceful starts a body that records when it is asked to terminate, with the given grace period,
 // and returns it with its processes.
-func graceful(t *testing.T, way func(*Config), grace time.Duration, how string, timeout time.Duration) (*engine, *testHost, string, []int) {
+func graceful(t *testing.T, setMode func(*Config), grace time.Duration, how string, timeout time.Duration) (*engine, *testHost, string, []int) {
 	t.Helper()
-	e := newEngine(t, func(c *Config) { way(c); c.Modules, c.KillGrace = []string{"flood"}, grace })
+	e := newEngine(t, func(c *Config) { setMode(c); c.Modules, c.KillGrace = []string{"flood"}, grace })
 	dir := t.TempDir()
 	h := e.start(Job{Module: "flood", Target: "asked_to_end", Arguments: values(t, dir, how), Timeout: timeout})
 	return e, h, dir, waitPids(t, filepath.Join(dir, "pids"))
 }
 
-func noted(dir string) (body, child bool) {
+func signaled(dir string) (body, child bool) {
 	_, b := os.Stat(filepath.Join(dir, "body"))
 	_, c := os.Stat(filepath.Join(dir, "child"))
 	return b == nil, c == nil
 }
 
 // Without a grace period, a body is not asked to terminate.
-func TestNoGrace(t *testing.T) { eachWay(t, noGrace) }
+func TestNoGrace(t *testing.T) { forEachMode(t, noGrace) }
 
-func noGrace(t *testing.T, way func(*Config)) {
-	e, h, dir, pids := graceful(t, way, 0, "polite", 0)
+func noGrace(t *testing.T, setMode func(*Config)) {
+	e, h, dir, pids := graceful(t, setMode, 0, "polite", 0)
 	e.pool.Kill(h.id)
 	if h.wait(t).summary() != "terminated" {
 		t.Error(h.summary())
 	}
-	if body, child := noted(dir); body || child {
-		t.Errorf("asked: body %t, child %t", body, child)
+	if body, child := signaled(dir); body || child {
+		t.Errorf("signaled: body %t, child %t", body, child)
 	}
 	for _, pid := range pids {
 		if running(pid) {
@@ -47,13 +47,13 @@ func noGrace(t *testing.T, way func(*Config)) {
 
 // With a grace period, a cancellation or a timeout asks the body and its process group to
 // terminate, and they may take their time.
-func TestGraceIsGiven(t *testing.T) { eachWay(t, graceIsGiven) }
+func TestGracePeriodIsHonored(t *testing.T) { forEachMode(t, gracePeriodIsHonored) }
 
-func graceIsGiven(t *testing.T, way func(*Config)) {
+func gracePeriodIsHonored(t *testing.T, setMode func(*Config)) {
 	for name, timeout := range map[string]time.Duration{"kill": 0, "timeout": 8 * time.Second} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			e, h, dir, pids := graceful(t, way, time.Hour, "polite", timeout)
+			e, h, dir, pids := graceful(t, setMode, time.Hour, "polite", timeout)
 			want := "terminated"
 			if timeout == 0 {
 				e.pool.Kill(h.id)
@@ -64,8 +64,8 @@ func graceIsGiven(t *testing.T, way func(*Config)) {
 			if h.wait(t).summary() != want {
 				t.Error(h.summary())
 			}
-			if body, child := noted(dir); !body || !child {
-				t.Errorf("asked: body %t, child %t", body, child)
+			if body, child := signaled(dir); !body || !child {
+				t.Errorf("signaled: body %t, child %t", body, child)
 			}
 			for _, pid := range pids {
 				if running(pid) {
@@ -78,21 +78,21 @@ func graceIsGiven(t *testing.T, way func(*Config)) {
 
 // A body that does not terminate when asked is killed with all its processes when the grace period
 // ends.
-func TestGraceEnds(t *testing.T) { eachWay(t, graceEnds) }
+func TestGracePeriodExpires(t *testing.T) { forEachMode(t, gracePeriodExpires) }
 
-func graceEnds(t *testing.T, way func(*Config)) {
+func gracePeriodExpires(t *testing.T, setMode func(*Config)) {
 	const grace = 5 * time.Second // enough for the child to report on a busy machine
-	e, h, dir, pids := graceful(t, way, grace, "stubborn", 0)
-	began := time.Now()
+	e, h, dir, pids := graceful(t, setMode, grace, "stubborn", 0)
+	start := time.Now()
 	e.pool.Kill(h.id)
 	if h.wait(t).summary() != "terminated" {
 		t.Error(h.summary())
 	}
-	if took := time.Since(began); took < grace {
-		t.Errorf("ended after %s, the grace is %s", took, grace)
+	if took := time.Since(start); took < grace {
+		t.Errorf("ended after %s, the grace period is %s", took, grace)
 	}
-	if body, child := noted(dir); !body || !child {
-		t.Errorf("asked: body %t, child %t", body, child)
+	if body, child := signaled(dir); !body || !child {
+		t.Errorf("signaled: body %t, child %t", body, child)
 	}
 	for _, pid := range pids {
 		if running(pid) {
@@ -102,11 +102,11 @@ func graceEnds(t *testing.T, way func(*Config)) {
 }
 
 // Processes that a function leaves running are asked to terminate after it returns, and are named
-// in the log. Those that exit by themselves are not named.
-func TestLeftRunning(t *testing.T) { eachWay(t, leftRunning) }
+// in the log. Processes that exit on their own are not named.
+func TestLeftRunning(t *testing.T) { forEachMode(t, leftRunning) }
 
-func leftRunning(t *testing.T, way func(*Config)) {
-	e := newEngine(t, func(c *Config) { way(c); c.Modules, c.KillGrace = []string{"flood"}, time.Hour })
+func leftRunning(t *testing.T, setMode func(*Config)) {
+	e := newEngine(t, func(c *Config) { setMode(c); c.Modules, c.KillGrace = []string{"flood"}, time.Hour })
 	dir := t.TempDir()
 	h := e.start(Job{Module: "flood", Target: "leaves_running", Arguments: values(t, dir)})
 	pids := waitPids(t, filepath.Join(dir, "pids"))
@@ -121,54 +121,54 @@ func leftRunning(t *testing.T, way func(*Config)) {
 	logs := strings.Join(h.logs, "\n")
 	for _, name := range []string{"near", "far"} {
 		if _, err := os.Stat(filepath.Join(dir, name)); err != nil {
-			t.Errorf("%s was not asked to end: %v", name, err)
+			t.Errorf("%s was not asked to terminate: %v", name, err)
 		}
 		if !strings.Contains(logs, name+".ready") {
 			t.Errorf("%s is not named: %s", name, logs)
 		}
 	}
-	if !strings.Contains(logs, "a process that it has forked") || strings.Contains(logs, "import") {
+	if !strings.Contains(logs, "a forked process") || strings.Contains(logs, "import") {
 		t.Errorf("the fork is not named: %s", logs)
 	}
 	if strings.Contains(logs, "sleep 0.05") {
-		t.Errorf("what ended by itself is named: %s", logs)
+		t.Errorf("a process that exited on its own is named: %s", logs)
 	}
 }
 
 // The fence kills immediately, even during a grace period.
-func TestFenceWaitsForNoGrace(t *testing.T) { eachWay(t, fenceWaitsForNoGrace) }
+func TestFenceIgnoresGracePeriod(t *testing.T) { forEachMode(t, fenceIgnoresGracePeriod) }
 
-func fenceWaitsForNoGrace(t *testing.T, way func(*Config)) {
+func fenceIgnoresGracePeriod(t *testing.T, setMode func(*Config)) {
 	for name, fence := range map[string]func(*Pool){
 		"KillAll":           func(p *Pool) { p.KillAll() },
 		"deadline":          func(p *Pool) { p.AliveUntil(supervisor.Boottime() + int64(50*time.Millisecond)) },
 		"supervisor killed": func(p *Pool) { p.supervisor.Kill() },
 		"Stop":              func(p *Pool) { p.Stop(t.Context()) },
 	} {
-		for _, asked := range []bool{false, true} {
+		for _, inGracePeriod := range []bool{false, true} {
 			t.Run(name, func(t *testing.T) {
 				t.Parallel()
-				e, h, dir, pids := graceful(t, way, time.Hour, "stubborn", 0)
-				if asked {
+				e, h, dir, pids := graceful(t, setMode, time.Hour, "stubborn", 0)
+				if inGracePeriod {
 					e.pool.Kill(h.id)
 					for end := time.Now().Add(20 * time.Second); ; time.Sleep(time.Millisecond) {
-						if body, child := noted(dir); body && child {
+						if body, child := signaled(dir); body && child {
 							break
 						}
 						if time.Now().After(end) {
-							t.Fatal("they were not asked")
+							t.Fatal("the processes were not signaled")
 						}
 					}
 				}
 				fence(e.pool)
-				if h.wait(t); h.over != "lost" {
+				if h.wait(t); h.endState != "lost" {
 					t.Errorf("ended as %q", h.summary())
 				}
 				if _, ok := allGone(pids, 5*time.Second); !ok {
 					t.Error("a process outlives the fence")
 				}
-				if body, _ := noted(dir); body != asked {
-					t.Errorf("asked: %t", body)
+				if body, _ := signaled(dir); body != inGracePeriod {
+					t.Errorf("signaled: %t", body)
 				}
 			})
 		}
@@ -177,10 +177,10 @@ func fenceWaitsForNoGrace(t *testing.T, way func(*Config)) {
 
 // Bodies do not inherit the supervisor's ignored signals, so they can terminate the processes that
 // they start.
-func TestSubProcessesCanBeTerminated(t *testing.T) { eachWay(t, subProcessesCanBeTerminated) }
+func TestSubProcessesCanBeTerminated(t *testing.T) { forEachMode(t, subProcessesCanBeTerminated) }
 
-func subProcessesCanBeTerminated(t *testing.T, way func(*Config)) {
-	e := newEngine(t, func(c *Config) { way(c); c.Modules = []string{"flood"} })
+func subProcessesCanBeTerminated(t *testing.T, setMode func(*Config)) {
+	e := newEngine(t, func(c *Config) { setMode(c); c.Modules = []string{"flood"} })
 	if h := e.start(Job{Module: "flood", Target: "terminate"}).wait(t); h.summary() != "terminated -15" {
 		t.Error(h.summary())
 	}

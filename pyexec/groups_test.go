@@ -11,28 +11,28 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// needGroups skips the test if cgroups cannot be created here. COFLUX_TEST_GROUPS=must forbids
+// needCgroups skips the test if cgroups cannot be created here. COFLUX_TEST_GROUPS=must forbids
 // skipping.
-func needGroups(t *testing.T) confine.Groups {
+func needCgroups(t *testing.T) confine.Groups {
 	t.Helper()
 	g := confine.OpenGroups()
 	if g.Dir == "" {
 		if os.Getenv("COFLUX_TEST_GROUPS") == "must" {
 			t.Fatal(g.Why)
 		}
-		t.Skip("no control groups can be made here: " + g.Why)
+		t.Skip("cgroups cannot be created here: " + g.Why)
 	}
 	return g
 }
 
 // The combined memory of an execution's processes is limited, wherever they have moved.
-func TestMemoryOfAllTogether(t *testing.T) {
-	needGroups(t)
-	eachWay(t, memoryOfAllTogether)
+func TestCombinedMemoryLimit(t *testing.T) {
+	needCgroups(t)
+	forEachMode(t, combinedMemoryLimit)
 }
 
-func memoryOfAllTogether(t *testing.T, way func(*Config)) {
-	e := newEngine(t, func(c *Config) { way(c); c.Modules = []string{"limited"} })
+func combinedMemoryLimit(t *testing.T, setMode func(*Config)) {
+	e := newEngine(t, func(c *Config) { setMode(c); c.Modules = []string{"limited"} })
 	if e.pool.code.generation == 0 { // the limits of targets are known after discovery
 		if _, err := e.pool.Discover(t.Context()); err != nil {
 			t.Fatal(err)
@@ -43,7 +43,7 @@ func memoryOfAllTogether(t *testing.T, way func(*Config)) {
 		want            string
 	}{
 		{2, 20, `terminated ["has it\n","has it\n"]`},
-		{4, 60, "terminated internal EOF: the process ended without a result (killed by signal 9, killed: with all that it had started it has used more memory than its limit of 128 MiB)"},
+		{4, 60, "terminated internal EOF: the process ended without a result (killed by signal 9, killed: together with its subprocesses, it exceeded its memory limit of 128 MiB)"},
 	} {
 		h := e.start(Job{Module: "limited", Target: "spreads", Arguments: []Value{Inline([]byte(strconv.Itoa(c.processes))), Inline([]byte(strconv.Itoa(c.size)))}})
 		if got := h.wait(t).summary(); got != c.want {
@@ -51,7 +51,7 @@ func memoryOfAllTogether(t *testing.T, way func(*Config)) {
 		}
 	}
 	if left := e.groups(); len(left) > 0 {
-		t.Errorf("control groups are left: %v", left)
+		t.Errorf("cgroups are left: %v", left)
 	}
 }
 
@@ -65,7 +65,7 @@ func (e *engine) groups() []string {
 }
 
 // If no cgroup can be created, an execution with a limit still runs, and this is reported once.
-func TestNoGroups(t *testing.T) {
+func TestNoCgroups(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		groups confine.Groups
@@ -76,19 +76,19 @@ func TestNoGroups(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			said := &logRecorder{}
+			logged := &logRecorder{}
 			e := newEngine(t, func(cfg *Config) {
 				cfg.Modules, cfg.Limits = []string{"limited"}, confine.Limits{Memory: 1 << 30}
-				cfg.Logger = hclog.New(&hclog.LoggerOptions{Output: said})
+				cfg.Logger = hclog.New(&hclog.LoggerOptions{Output: logged})
 			}, func(p *Pool) { p.openGroups = func() confine.Groups { return c.groups } })
 			for range 2 {
 				if h := e.start(Job{Module: "limited", Target: "child"}).wait(t); !strings.HasPrefix(h.summary(), "terminated \"") {
 					t.Error(h.summary())
 				}
 			}
-			got := said.get()
-			if len(got) != 1 || !strings.Contains(got[0], "limits of memory bound each process of an execution, not all of them together") || !strings.Contains(got[0], c.want) {
-				t.Errorf("said %q", got)
+			got := logged.get()
+			if len(got) != 1 || !strings.Contains(got[0], "memory limits apply to each process of an execution separately, not to their total") || !strings.Contains(got[0], c.want) {
+				t.Errorf("logged %q", got)
 			}
 			if left, _ := os.ReadDir(c.groups.Dir); c.groups.Dir != "" && len(left) > 0 {
 				t.Errorf("left behind: %v", left)

@@ -8,8 +8,8 @@ import (
 	"strconv"
 )
 
-// HashSeedOf derives the PYTHONHASHSEED of a mesh from its cluster id, which is random and stored.
-// It returns 0, for no seed, if the id is empty. Runs in flight depend on this function: changing
+// HashSeedOf derives the PYTHONHASHSEED of a mesh from its cluster ID, which is random and stored.
+// It returns 0, for no seed, if the ID is empty. Runs in flight depend on this function: changing
 // it changes the order of their sets.
 func HashSeedOf(clusterID string) uint32 {
 	if clusterID == "" {
@@ -32,7 +32,7 @@ func (p *Pool) SetHashSeed(seed uint32) {
 		return
 	}
 	p.dropReusable(func(*executor) bool { return true })
-	for _, fs := range slices.Concat(p.plain, p.recent) {
+	for _, fs := range slices.Concat(p.plainServers, p.recent) {
 		if fs.state == serverOff || fs.state == serverCold {
 			p.killIdle(fs)
 			continue

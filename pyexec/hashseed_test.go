@@ -10,8 +10,8 @@ func TestHashSeedReplacesRunningProcesses(t *testing.T) {
 	if os.Getenv("PYTHONHASHSEED") != "" {
 		t.Skip("the environment sets the seed")
 	}
-	eachWay(t, func(t *testing.T, way func(*Config)) {
-		e := newEngine(t, func(c *Config) { way(c); c.Modules = []string{"hashes"} })
+	forEachMode(t, func(t *testing.T, setMode func(*Config)) {
+		e := newEngine(t, func(c *Config) { setMode(c); c.Modules = []string{"hashes"} })
 		hashed := func() string {
 			return string(e.start(Job{Module: "hashes", Target: "hashed"}).wait(t).res.Value.Value)
 		}
@@ -24,12 +24,12 @@ func TestHashSeedReplacesRunningProcesses(t *testing.T) {
 			e.waitImported()
 		}
 		if again := hashed(); got[0] == got[1] || got[0] != got[2] || got[0] != again {
-			t.Errorf("with the seeds 7, 8, 7 and 7, the hashes are %v and %s", got, again)
+			t.Errorf("with seeds 7, 8, 7 and 7, the hashes are %v and %s", got, again)
 		}
 	})
 }
 
-func TestHashSeedOfTheUserWins(t *testing.T) {
+func TestUserHashSeedTakesPrecedence(t *testing.T) {
 	t.Setenv("PYTHONHASHSEED", "0")
 	p := &Pool{}
 	p.SetHashSeed(7)

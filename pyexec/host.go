@@ -32,7 +32,7 @@ type Caller interface {
 	OpenStream(req StreamRequest, to Streams, reply func(StreamReply, error))
 	StreamItem(index int, item StreamItem, done func())
 	CloseStream(index int, failure *Error) // nil means complete
-	// Streams that the process reads. Acknowledgements are cumulative.
+	// Streams that the process reads. Acknowledgments are cumulative.
 	ReadStream(req ReadRequest, to Streams)
 	AckStream(subscription, item int64)
 	LeaveStream(subscription int64)
@@ -67,15 +67,15 @@ type SubmitRequest struct {
 	Fields []string `json:"-"`
 	// Item is set for an item of a map that was in a batch before.
 	Item *ItemRequest `json:"item"`
-	Turn
+	Iteration
 }
 
-// Turn places a call or prompt in the checkpointed loops of a durable step
+// Iteration locates a call or prompt in the checkpointed loops of a durable step
 // (sdk/coflux/_durable/_iterations.py).
-type Turn struct {
+type Iteration struct {
 	// Site is the call site.
 	Site string `json:"site"`
-	// Done names the checkpoint that has already completed its turn, if one has.
+	// Done names the checkpoint that has already completed its iteration, if any.
 	Done string `json:"done"`
 }
 
@@ -119,7 +119,7 @@ type InputRequest struct {
 	Alias        string              `json:"alias"`    // as in scheduler.SubmitInput
 	Unshared     bool                `json:"unshared"` // reuse_answer=False: each ask is a new question
 	Reused       string              `json:"reused"`   // as in scheduler.SubmitInput
-	Turn
+	Iteration
 }
 
 // InputReply identifies the input that was created or found.
@@ -151,10 +151,10 @@ type StreamWait struct {
 type CheckpointUpdate struct {
 	Set   map[string]Value `json:"set"`
 	Reset []string         `json:"reset"`
-	// Remember keeps the values that this update replaces. TakeBack swaps checkpoints with the
-	// values that were remembered for them.
+	// Remember keeps the values that this update replaces. Revert swaps checkpoints with the values
+	// that were remembered for them.
 	Remember bool     `json:"remember"`
-	TakeBack []string `json:"take_back"`
+	Revert   []string `json:"take_back"`
 	// Observations are added to the step's history in the same commit. Only the node reads them.
 	Observations json.RawMessage `json:"observations"`
 	// Strict is the workflow's option, or nil if the run already has it.

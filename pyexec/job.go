@@ -33,8 +33,8 @@ type Job struct {
 	// the SDK's additions.
 	Items int
 	Run   string // executions with Items of different runs never share a process
-	Look  bool   // poll: run the target's trigger function instead of the target
-	Memo  bool   // its equal calls share one result by default
+	Look  bool   // run the target's trigger function instead of the target
+	Memo  bool   // identical calls share one result by default
 	// Streams holds the call's stream settings, which apply unless the code specifies them:
 	// {"buffer": n or null, "timeout_ms"?: ms}.
 	Streams json.RawMessage
@@ -48,7 +48,7 @@ type History struct {
 	Calls       int  `json:"calls,omitempty"`
 	Strict      bool `json:"strict,omitempty"`
 	Suspensions int  `json:"suspensions,omitempty"`
-	// Steered are the checkpoints that have completed turns of loops.
+	// Steered lists the checkpoints that have completed loop iterations.
 	Steered []string `json:"steered,omitempty"`
 	// Recurrent reports that the step runs again if it returns None.
 	Recurrent bool `json:"recurrent,omitempty"`
@@ -75,9 +75,9 @@ func (e *executor) executeLine(x *execution) ([]byte, error) {
 		Offset      int     `json:"zone_offset,omitempty"` // seconds, for machines without a time zone database
 		Items       int     `json:"items,omitempty"`
 		Memo        bool    `json:"memo,omitempty"`
-		Look        bool    `json:"look,omitempty"`
+		Poll        bool    `json:"look,omitempty"`
 		Reuse       bool    `json:"reuse,omitempty"`
-		Processors  float64 `json:"processors,omitempty"` // CPUs that it needs
+		CPUs        float64 `json:"processors,omitempty"` // CPUs that it needs
 
 		Checkpoints map[string]Value `json:"checkpoints,omitempty"`
 		Streams     json.RawMessage  `json:"streams,omitempty"`
@@ -92,12 +92,12 @@ func (e *executor) executeLine(x *execution) ([]byte, error) {
 		WorkingDir: e.work.path, Snapshot: x.snapshot, Streams: job.Streams,
 	}
 	if job.Items > 0 && e.server.py.foreign {
-		return nil, fmt.Errorf("the adapter of this node makes one call for each execution: give map() the option chunksize=1")
+		return nil, fmt.Errorf("this node's adapter makes only one call per execution: pass chunksize=1 to map()")
 	}
 	p.Arguments = make([]Value, len(job.Arguments))
 	for i, v := range job.Arguments {
 		var err error
-		if p.Arguments[i], err = e.lend(v); err != nil {
+		if p.Arguments[i], err = e.shareValue(v); err != nil {
 			return nil, err
 		}
 	}
@@ -106,7 +106,7 @@ func (e *executor) executeLine(x *execution) ([]byte, error) {
 	}
 	for name, v := range job.Checkpoints {
 		var err error
-		if p.Checkpoints[name], err = e.lend(v); err != nil {
+		if p.Checkpoints[name], err = e.shareValue(v); err != nil {
 			return nil, err
 		}
 	}
@@ -114,7 +114,7 @@ func (e *executor) executeLine(x *execution) ([]byte, error) {
 		p.ValuesDir, p.TempDir, p.Outside = e.valuesDir, e.temp.path, job.Outside
 		p.Linger, p.Timeout, p.ScheduledAt, p.Zone = e.pool.cfg.Linger.Milliseconds(), job.Timeout.Milliseconds(), job.ScheduledAt, job.Zone
 		p.Secrets, p.Environment, p.Items, p.Memo = job.Secrets, job.Environment, job.Items, job.Memo
-		p.Processors, p.Look, p.History = x.cpus, job.Look, job.History
+		p.CPUs, p.Poll, p.History = x.cpus, job.Look, job.History
 		p.Reuse, p.Offset = x.kind.calls > 0, job.ZoneOffset
 	}
 	line, err := json.Marshal(struct {
@@ -122,7 +122,7 @@ func (e *executor) executeLine(x *execution) ([]byte, error) {
 		Params params `json:"params"`
 	}{"execute", p})
 	if err != nil {
-		return nil, fmt.Errorf("an argument is not JSON: %w", err)
+		return nil, fmt.Errorf("an argument is not valid JSON: %w", err)
 	}
 	return append(line, '\n'), nil
 }

@@ -10,14 +10,14 @@ import (
 
 // Executions leave no descriptors, files, zombies or processes behind. COFLUX_SLOW=1 runs 300
 // executions.
-func TestNothingLeaks(t *testing.T) { eachWay(t, nothingLeaks) }
+func TestNothingLeaks(t *testing.T) { forEachMode(t, nothingLeaks) }
 
-func nothingLeaks(t *testing.T, way func(*Config)) {
+func nothingLeaks(t *testing.T, setMode func(*Config)) {
 	n := 60
 	if os.Getenv("COFLUX_SLOW") != "" {
 		n = 300
 	}
-	e := newEngine(t, func(c *Config) { way(c); c.Warm = 3 })
+	e := newEngine(t, func(c *Config) { setMode(c); c.Warm = 3 })
 	if !e.pool.py.fork {
 		n /= 2 // they take ten times as long
 	}
@@ -54,7 +54,7 @@ func nothingLeaks(t *testing.T, way func(*Config)) {
 		inner := 0
 		if e.pool.py.fork {
 			for _, pid := range forkServersOf(sup) {
-				inner += openIn(pid)
+				inner += countOpenFDs(pid)
 			}
 		}
 		fds, _ := os.ReadDir("/proc/" + strconv.Itoa(sup) + "/fd")
@@ -81,20 +81,20 @@ func nothingLeaks(t *testing.T, way func(*Config)) {
 // affect the count.
 func TestNoDescriptorLeaks(t *testing.T) {
 	e := newEngine(t, func(c *Config) { c.Warm = 2 })
-	mine := func() int {
+	countFDs := func() int {
 		fds, _ := os.ReadDir("/proc/self/fd")
 		return len(fds)
 	}
 	e.run("noop")
 	e.waitIdle(2)
-	before := mine()
+	before := countFDs()
 	for range 10 {
 		e.run("noop")
 	}
 	e.waitIdle(2)
-	for end := time.Now().Add(5 * time.Second); mine() > before; time.Sleep(5 * time.Millisecond) {
+	for end := time.Now().Add(5 * time.Second); countFDs() > before; time.Sleep(5 * time.Millisecond) {
 		if time.Now().After(end) {
-			t.Fatalf("%d descriptors before, %d after", before, mine())
+			t.Fatalf("%d descriptors before, %d after", before, countFDs())
 		}
 	}
 }

@@ -19,14 +19,14 @@ import (
 // are killed. Every execution ends, and nothing leaks.
 func TestNothingLeaksInTheLongRun(t *testing.T) {
 	if os.Getenv("COFLUX_SLOW") == "" {
-		t.Skip("it takes minutes; set COFLUX_SLOW=1")
+		t.Skip("takes minutes; set COFLUX_SLOW=1")
 	}
 	e := newEngine(t, func(c *Config) { c.Executor, c.Warm = ahead, 4 })
 	seed := uint64(time.Now().UnixNano())
 	t.Logf("seed %d", seed)
 	r := rand.New(rand.NewPCG(seed, 0))
 	big := make([]int, 30000)
-	one := func() *testHost {
+	startOne := func() *testHost {
 		switch r.IntN(20) {
 		case 0:
 			return e.start(Job{Target: "echo", Arguments: values(t, big)})
@@ -44,15 +44,15 @@ func TestNothingLeaksInTheLongRun(t *testing.T) {
 		return e.start(Job{Target: "noop"})
 	}
 	round := func(n int) {
-		var going []*testHost
+		var inFlight []*testHost
 		for range n {
-			going = append(going, one())
-			if len(going) == 8 {
-				going[0].wait(t)
-				going = going[1:]
+			inFlight = append(inFlight, startOne())
+			if len(inFlight) == 8 {
+				inFlight[0].wait(t)
+				inFlight = inFlight[1:]
 			}
 		}
-		for _, h := range going {
+		for _, h := range inFlight {
 			h.wait(t)
 		}
 	}
@@ -94,7 +94,7 @@ func (e *engine) killSupervisor(t *testing.T) {
 	defer cancel()
 	for !e.fenced() { // the pool may not have noticed yet
 		if time.Sleep(time.Millisecond); ctx.Err() != nil {
-			t.Fatal("the pool does not notice that its supervisor has ended")
+			t.Fatal("the pool did not notice that its supervisor exited")
 		}
 	}
 	if err := e.pool.Revive(ctx); err != nil {
@@ -124,14 +124,14 @@ func countMarked(boot string) int {
 
 // counts holds the numbers of resources that could leak.
 type counts struct {
-	Node, Guard, ForkServers int // open descriptors
-	Children, Marked         int // processes
-	Dirs, Files              int // in the scratch directory; and in the working directories
+	Node, Supervisor, ForkServers int // open descriptors
+	Children, Marked              int // processes
+	Dirs, Files                   int // in the scratch directory; and in the working directories
 }
 
 func (c counts) worse(than counts) bool {
 	// The runtime of the supervisor may have opened an epoll descriptor late.
-	return c.Node > than.Node || c.Guard > than.Guard+2 || c.ForkServers > than.ForkServers || c.Children > than.Children ||
+	return c.Node > than.Node || c.Supervisor > than.Supervisor+2 || c.ForkServers > than.ForkServers || c.Children > than.Children ||
 		c.Marked > than.Marked || c.Dirs > maxSpareDirs || c.Files > 0
 }
 
@@ -141,10 +141,10 @@ func (e *engine) countResources(t *testing.T) counts {
 	count := func() counts {
 		sup := e.pool.supervisor.PID()
 		c := counts{
-			Node: openIn(os.Getpid()), Guard: openIn(sup), Children: childrenOf(sup), Marked: countMarked(e.pool.cfg.Boot),
+			Node: countOpenFDs(os.Getpid()), Supervisor: countOpenFDs(sup), Children: childrenOf(sup), Marked: countMarked(e.pool.cfg.Boot),
 		}
 		for _, pid := range e.pids() {
-			c.ForkServers += openIn(pid)
+			c.ForkServers += countOpenFDs(pid)
 		}
 		dirs, _ := filepath.Glob(e.pool.cfg.Scratch + "/x*")
 		files, _ := filepath.Glob(e.pool.cfg.Scratch + "/x*/*")
@@ -162,7 +162,7 @@ func (e *engine) countResources(t *testing.T) counts {
 		}
 	}
 	if same < 20 {
-		t.Errorf("the pool does not come to rest: %+v", last)
+		t.Errorf("the pool never became idle: %+v", last)
 	}
 	return last
 }

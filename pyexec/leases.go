@@ -10,7 +10,7 @@ import (
 // unless it is called again first. The deadline is enforced even if this process hangs. Zero means
 // never.
 func (p *Pool) AliveUntil(boottimeNanos int64) {
-	p.until.Store(boottimeNanos)
+	p.aliveUntil.Store(boottimeNanos)
 	if s := p.activeSupervisor(); s != nil {
 		s.AliveUntil(boottimeNanos)
 	}
@@ -19,7 +19,7 @@ func (p *Pool) AliveUntil(boottimeNanos int64) {
 // leaseExpired reports whether the lease of an execution that starts now has already expired,
 // because this process has hung since the job arrived.
 func (p *Pool) leaseExpired() bool {
-	until := p.until.Load()
+	until := p.aliveUntil.Load()
 	return until > 0 && supervisor.Boottime() >= until
 }
 

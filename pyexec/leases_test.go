@@ -11,37 +11,37 @@ import (
 
 // An execution ends when its own lease expires, which the pool or the supervisor enforces. Others
 // continue, and new ones start once contact is restored.
-func TestLeasesEndOneByOne(t *testing.T) { eachWay(t, leasesEndOneByOne) }
+func TestLeasesExpireIndividually(t *testing.T) { forEachMode(t, leasesExpireIndividually) }
 
-func leasesEndOneByOne(t *testing.T, way func(*Config)) {
+func leasesExpireIndividually(t *testing.T, setMode func(*Config)) {
 	for name, expire := range map[string]func(e *engine, short *testHost){
 		"the supervisor": func(*engine, *testHost) {},
 		"the node":       func(e *engine, short *testHost) { e.pool.Lose([]string{short.id}) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			e := newEngine(t, way)
+			e := newEngine(t, setMode)
 			long, release := e.hold(t)
 			short, _ := e.hold(t)
 			e.pool.Extend(long.id, time.Hour)
 			e.pool.AliveUntil(supervisor.Boottime() + int64(50*time.Millisecond))
 			expire(e, short)
 			if short.wait(t).summary() != "lost" {
-				t.Errorf("the short one ended as %q", short.summary())
+				t.Errorf("the execution with the short lease ended as %q", short.summary())
 			}
 			for !e.pool.leaseExpired() {
 				time.Sleep(time.Millisecond)
 			}
 			if h := e.run("echo", 1); h.summary() != "lost" {
-				t.Errorf("one that begins without contact ended as %q", h.summary())
+				t.Errorf("an execution started without contact ended as %q", h.summary())
 			}
 			release()
 			if long.wait(t).summary() != "terminated null" {
-				t.Errorf("the long one ended as %q", long.summary())
+				t.Errorf("the execution with the long lease ended as %q", long.summary())
 			}
 			e.pool.AliveUntil(supervisor.Boottime() + int64(time.Hour))
 			if h := e.run("echo", 1); h.summary() != "terminated 1" {
-				t.Errorf("with contact again: %s", h.summary())
+				t.Errorf("after contact was restored: %s", h.summary())
 			}
 		})
 	}

@@ -10,22 +10,22 @@ import (
 
 // Threads and exit handlers keep running after a value is returned. After an error, which another
 // attempt may follow, they have 5 s. Whatever is cut short is named in the execution's log.
-func TestWorkAfterTheResult(t *testing.T) { eachWay(t, workAfterTheResult) }
+func TestWorkAfterResult(t *testing.T) { forEachMode(t, workAfterResult) }
 
-func workAfterTheResult(t *testing.T, way func(*Config)) {
+func workAfterResult(t *testing.T, setMode func(*Config)) {
 	for name, c := range map[string]struct {
 		linger, timeout time.Duration
 		seconds         int
 		how, done       string
 	}{
-		"it has time":        {time.Hour, 0, 6, "return", "thread\nhandler\n"},
+		"enough time":        {time.Hour, 0, 6, "return", "thread\nhandler\n"},
 		"the node's limit":   {time.Second, 0, 1000, "return", ""},
 		"the task's timeout": {time.Hour, 8 * time.Second, 1000, "return", ""},
 		"an error":           {time.Hour, 0, 1000, "raise", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			e := newEngine(t, func(cfg *Config) { way(cfg); cfg.Linger = c.linger })
+			e := newEngine(t, func(cfg *Config) { setMode(cfg); cfg.Linger = c.linger })
 			file := filepath.Join(t.TempDir(), "done")
 			h := e.start(Job{Target: "leaves_work", Arguments: values(t, file, c.seconds, c.how), Timeout: c.timeout})
 			<-h.got
@@ -41,22 +41,22 @@ func workAfterTheResult(t *testing.T, way func(*Config)) {
 				t.Errorf("logs: %s", logs)
 			}
 			if c.done != "" && !strings.Contains(logs, "2 thread ends") {
-				t.Errorf("what it logs after the result is lost: %s", logs)
+				t.Errorf("output logged after the result was lost: %s", logs)
 			}
 		})
 	}
 }
 
-// An execution that requests suspension receives the confirmation before its process ends.
-func TestSuspensionIsAnswered(t *testing.T) { eachWay(t, suspensionIsAnswered) }
+// An execution that requests suspension receives the confirmation before its process exits.
+func TestSuspensionIsConfirmed(t *testing.T) { forEachMode(t, suspensionIsConfirmed) }
 
-func suspensionIsAnswered(t *testing.T, way func(*Config)) {
-	e := newEngine(t, way)
+func suspensionIsConfirmed(t *testing.T, setMode func(*Config)) {
+	e := newEngine(t, setMode)
 	file := filepath.Join(t.TempDir(), "answered")
 	if h := e.run("records_suspension", file); h.summary() != "terminated" || len(h.logs) != 1 || h.logs[0] != "1 good night" {
 		t.Error(h.summary(), h.logs)
 	}
 	if _, err := os.Stat(file); err != nil {
-		t.Error("it was not answered")
+		t.Error("the suspension was not confirmed")
 	}
 }

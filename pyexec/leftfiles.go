@@ -22,17 +22,18 @@ const (
 // ignoredFiles matches the names of files and directories that programs create as a side effect.
 var ignoredFiles = regexp.MustCompile(`^(\..*|__pycache__|.*\.(pyc|lock|pid)|catboost_info|dask-(scratch|worker)-space|spark-warehouse|metastore_db|(derby|cufile)\.log)$`)
 
-// leftFiles are files that an execution has written to its working directory, which is removed at
-// its end.
-type leftFiles struct {
+// leftoverFiles are files that an execution has written to its working directory, which is removed
+// when the execution ends.
+type leftoverFiles struct {
 	names []string // the first few
 	count int
 	size  int64
 	more  bool // the scan was truncated
 }
 
-// findLeft finds the files in a working directory that are not in known, and adds them to known.
-func findLeft(dir string, known map[string]bool) (left leftFiles) {
+// findLeftoverFiles finds the files in a working directory that are not in known, and adds them to
+// known.
+func findLeftoverFiles(dir string, known map[string]bool) (left leftoverFiles) {
 	scanned := 0
 	filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
 		if scanned++; scanned > maxScanned {
@@ -67,9 +68,9 @@ func findLeft(dir string, known map[string]bool) (left leftFiles) {
 }
 
 // String describes what happens to the files and how to keep them.
-func (l leftFiles) String() string {
+func (l leftoverFiles) String() string {
 	if l.count == 1 && !l.more {
-		return fmt.Sprintf("%s (%s) was written to the working directory of this execution, which is removed at its end. To keep the file, return coflux.asset(%q) or write to an absolute path.",
+		return fmt.Sprintf("%s (%s) was written to this execution's working directory, which is deleted when the execution ends. To keep the file, return coflux.asset(%q) or write to an absolute path.",
 			l.names[0], humanize.Bytes(uint64(l.size)), l.names[0])
 	}
 	names, count := strings.Join(l.names, ", "), fmt.Sprint(l.count)
@@ -79,13 +80,13 @@ func (l leftFiles) String() string {
 	if l.more {
 		count = "more than " + count
 	}
-	return fmt.Sprintf("%s files (%s) were written to the working directory of this execution, which is removed at its end: %s. To keep files, return coflux.asset() or write to absolute paths.",
+	return fmt.Sprintf("%s files (%s) were written to this execution's working directory, which is deleted when the execution ends: %s. To keep files, return coflux.asset() or write to absolute paths.",
 		count, humanize.Bytes(uint64(l.size)), names)
 }
 
-// noteFiles records files that have become part of an asset or came from one, so that they are not
-// logged.
-func (x *execution) noteFiles(kept bool, paths ...string) {
+// recordFiles records files that have become part of an asset or came from one, so that they are
+// not logged.
+func (x *execution) recordFiles(kept bool, paths ...string) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.madeAssets = x.madeAssets || kept
@@ -97,19 +98,19 @@ func (x *execution) noteFiles(kept bool, paths ...string) {
 	}
 }
 
-// logLeftFiles logs the files that will be removed with the execution's working directory. If the
-// execution has created assets, it logs at info level instead of warning, because the author knows
-// how to keep files. x.mu must be held.
-func (x *execution) logLeftFiles() {
+// logLeftoverFiles logs the files that will be removed with the execution's working directory. If
+// the execution has created assets, it logs at info level instead of warning, because the author
+// knows how to keep files. x.mu must be held.
+func (x *execution) logLeftoverFiles() {
 	if x.exec == nil || x.killed.Load() {
 		return
 	}
-	if x.workDirClean = x.exec.work.cleanSince(x.began); x.workDirClean {
+	if x.workDirClean = x.exec.work.cleanSince(x.startedAt); x.workDirClean {
 		return
 	}
-	var left leftFiles
+	var left leftoverFiles
 	_ = confine.AsOwner(x.exec.work.path, func() error {
-		left = findLeft(x.exec.work.path, x.files)
+		left = findLeftoverFiles(x.exec.work.path, x.files)
 		return nil
 	})
 	if left.count == 0 {

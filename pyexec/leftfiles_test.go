@@ -10,10 +10,10 @@ import (
 
 // Files that an execution writes to its working directory are deleted with it, which its log
 // reports before the result.
-func TestLeftFiles(t *testing.T) { eachWay(t, leftFilesAreTold) }
+func TestLeftoverFiles(t *testing.T) { forEachMode(t, leftoverFilesAreReported) }
 
-func leftFilesAreTold(t *testing.T, way func(*Config)) {
-	e := newEngine(t, way)
+func leftoverFilesAreReported(t *testing.T, setMode func(*Config)) {
+	e := newEngine(t, setMode)
 	for _, c := range []struct {
 		target string
 		args   []any
@@ -22,9 +22,9 @@ func leftFilesAreTold(t *testing.T, way func(*Config)) {
 		{"noop", nil, ""},
 		{"write_files", []any{[]string{}, "return"}, ""},
 		{"write_files", []any{[]string{"out.csv"}, "return"},
-			`4 out.csv (2.0 kB) was written to the working directory of this execution, which is removed at its end. To keep the file, return coflux.asset("out.csv") or write to an absolute path.`},
+			`4 out.csv (2.0 kB) was written to this execution's working directory, which is deleted when the execution ends. To keep the file, return coflux.asset("out.csv") or write to an absolute path.`},
 		{"write_files", []any{[]string{"a", "b/c", "d", "e", "f"}, "raise"},
-			`4 5 files (10 kB) were written to the working directory of this execution, which is removed at its end: a, b/c, d and 2 more. To keep files, return coflux.asset() or write to absolute paths.`},
+			`4 5 files (10 kB) were written to this execution's working directory, which is deleted when the execution ends: a, b/c, d and 2 more. To keep files, return coflux.asset() or write to absolute paths.`},
 		{"write_files", []any{[]string{"__pycache__/x", ".cache/y", "z.pyc"}, "return"}, ""},
 		{"write_files", []any{[]string{"x"}, "exit"}, `4 x (2.0 kB) was written`},
 		{"write_files", []any{[]string{"x"}, "thread"}, `4 x (2.0 kB) was written`},
@@ -34,22 +34,22 @@ func leftFilesAreTold(t *testing.T, way func(*Config)) {
 		{"write_files", []any{[]string{"x"}, "remove"}, ""},
 	} {
 		h := e.run(c.target, c.args...)
-		said := slices.DeleteFunc(slices.Clone(h.logs), func(line string) bool { return !strings.Contains(line, "working directory") })
+		warnings := slices.DeleteFunc(slices.Clone(h.logs), func(line string) bool { return !strings.Contains(line, "working directory") })
 		switch {
-		case h.over != "terminated":
+		case h.endState != "terminated":
 			t.Errorf("%v: %s", c.args, h.summary())
-		case c.want == "" && len(said) > 0, c.want != "" && (len(said) != 1 || !strings.HasPrefix(said[0], c.want)):
-			t.Errorf("%v: %q %s", c.args, said, h.summary())
+		case c.want == "" && len(warnings) > 0, c.want != "" && (len(warnings) != 1 || !strings.HasPrefix(warnings[0], c.want)):
+			t.Errorf("%v: %q %s", c.args, warnings, h.summary())
 		}
 	}
 }
 
 // Queries about relative paths find nothing instead of failing. If the path exists in the project,
 // the log reports where.
-func TestUnseenFiles(t *testing.T) { eachWay(t, unseenFilesAreTold) }
+func TestUnseenFiles(t *testing.T) { forEachMode(t, unseenFilesAreReported) }
 
-func unseenFilesAreTold(t *testing.T, way func(*Config)) {
-	e := newEngine(t, way)
+func unseenFilesAreReported(t *testing.T, setMode func(*Config)) {
+	e := newEngine(t, setMode)
 	for _, c := range []struct{ path, how, want string }{
 		{"basic.py", "exists", "nothing at basic.py"},
 		{"basic.py", "is_file", "nothing at basic.py"},
@@ -66,22 +66,22 @@ func unseenFilesAreTold(t *testing.T, way func(*Config)) {
 		{"/nowhere", "glob", ""},
 	} {
 		h := e.run("look_up_path", c.path, c.how)
-		said := slices.DeleteFunc(slices.Clone(h.logs), func(line string) bool {
+		warnings := slices.DeleteFunc(slices.Clone(h.logs), func(line string) bool {
 			return !strings.Contains(line, "found nothing") && !strings.Contains(line, "Relative paths")
 		})
-		if h.over != "terminated" || (h.res.Error != nil) != (c.how == "raise") || (c.want == "") != (len(said) == 0) || !strings.Contains(strings.Join(said, ""), c.want) {
-			t.Errorf("%s %s: %q %s", c.how, c.path, said, h.summary())
+		if h.endState != "terminated" || (h.res.Error != nil) != (c.how == "raise") || (c.want == "") != (len(warnings) == 0) || !strings.Contains(strings.Join(warnings, ""), c.want) {
+			t.Errorf("%s %s: %q %s", c.how, c.path, warnings, h.summary())
 		}
 	}
 }
 
-func TestLeftFilesAreBounded(t *testing.T) {
+func TestLeftoverFileScanIsBounded(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	for i := range maxScanned + 1 {
 		write(t, filepath.Join(dir, strconv.Itoa(i)), "")
 	}
-	left := findLeft(dir, map[string]bool{})
+	left := findLeftoverFiles(dir, map[string]bool{})
 	if !left.more || !strings.HasPrefix(left.String(), "more than ") {
 		t.Errorf("%s", left)
 	}

@@ -39,7 +39,7 @@ func openArea(u *confine.User, scratch string) (area, error) {
 		err = a.open(a.dir)
 	}
 	if err != nil {
-		return a, fmt.Errorf("the scratch directory cannot be prepared for the user %s: %w", u.Name, err)
+		return a, fmt.Errorf("cannot prepare the scratch directory for user %s: %w", u.Name, err)
 	}
 	return a, u.CheckAccess(a.dir)
 }
@@ -68,31 +68,31 @@ func (a area) make(dir string) error {
 	return a.user.Do(func() error { return os.Mkdir(dir, 0o700) })
 }
 
-// named returns an unguessable variant of name. It is short, because socket paths are limited in
-// length.
-func (a area) named(name string) string {
+// unguessableName returns an unguessable variant of name. It is short, because socket paths are
+// limited in length.
+func (a area) unguessableName(name string) string {
 	if a.user == nil {
 		return name
 	}
 	return name + "-" + randomName()
 }
 
-// lend replaces the files that a value refers to with links that the process can read, if it runs
-// as another user.
-func (e *executor) lend(v Value) (Value, error) {
+// shareValue replaces the files that a value refers to with links that the process can read, if it
+// runs as another user.
+func (e *executor) shareValue(v Value) (Value, error) {
 	if e.pool.area.user == nil {
 		return v, nil
 	}
 	var err error
 	if v.Path != "" {
-		if v.Path, err = e.lendFile(v.Path); err != nil {
+		if v.Path, err = e.shareFile(v.Path); err != nil {
 			return v, err
 		}
 	}
 	references := make([]json.RawMessage, 0, len(v.References))
 	for _, raw := range v.References {
 		if f, ok := ParseFragment(raw); ok {
-			if f.Path, err = e.lendFile(f.Path); err == nil {
+			if f.Path, err = e.shareFile(f.Path); err == nil {
 				raw, err = f.Reference()
 			}
 			if err != nil {
@@ -105,35 +105,35 @@ func (e *executor) lend(v Value) (Value, error) {
 	return v, nil
 }
 
-func (e *executor) lendFile(path string) (string, error) {
-	lent := filepath.Join(e.pool.area.dir, "lent-"+randomName())
+func (e *executor) shareFile(path string) (string, error) {
+	link := filepath.Join(e.pool.area.dir, "lent-"+randomName())
 	// The file's directory remains inaccessible, so only the new name leads to it.
 	err := os.Chmod(path, 0o444)
 	if err == nil {
-		err = os.Link(path, lent)
+		err = os.Link(path, link)
 	}
 	if err != nil && !errors.Is(err, os.ErrNotExist) { // another file system, or one without links
-		err = copyTo(path, lent)
+		err = copyTo(path, link)
 	}
 	if err != nil {
-		return "", fmt.Errorf("a value cannot be passed to a process of the user %s: %w", e.pool.area.user.Name, err)
+		return "", fmt.Errorf("cannot pass a value to a process running as user %s: %w", e.pool.area.user.Name, err)
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.dead {
-		return lent, os.Remove(lent)
+		return link, os.Remove(link)
 	}
-	e.lent = append(e.lent, lent)
-	return lent, nil
+	e.shared = append(e.shared, link)
+	return link, nil
 }
 
-// removeLent removes the lent files. It is called when the process is gone.
-func (e *executor) removeLent() {
+// removeShared removes the shared files. It is called when the process is gone.
+func (e *executor) removeShared() {
 	e.mu.Lock()
-	lent := e.lent
-	e.lent = nil
+	shared := e.shared
+	e.shared = nil
 	e.mu.Unlock()
-	for _, path := range lent {
+	for _, path := range shared {
 		os.Remove(path)
 	}
 }

@@ -22,12 +22,12 @@ var burners = map[string]func(*engine) bool{
 	"burns_stubbornly": func(e *engine) bool { return e.allImported() },
 }
 
-func TestLimits(t *testing.T) { eachWay(t, limits) }
+func TestLimits(t *testing.T) { forEachMode(t, limits) }
 
-func limits(t *testing.T, way func(*Config)) {
-	free := newEngine(t, func(c *Config) { way(c); c.Modules = []string{"limited"} })
+func limits(t *testing.T, setMode func(*Config)) {
+	free := newEngine(t, func(c *Config) { setMode(c); c.Modules = []string{"limited"} })
 	tight := newEngine(t, func(c *Config) {
-		way(c)
+		setMode(c)
 		c.Modules, c.Limits = []string{"limited"}, confine.Limits{Memory: 1 << 30, CPU: 50, Files: 200}
 	})
 	for _, e := range []*engine{free, tight} {
@@ -56,14 +56,14 @@ func limits(t *testing.T, way func(*Config)) {
 		{tight, "greedy", max},
 		{free, "fills", "terminated builtins.MemoryError no more memory: the limit is 128 MiB limited.py:fills"},
 		{free, "opens", "terminated builtins.OSError [Errno 24] Too many open files: '/dev/null'"},
-		{free, "burns", eof + "(killed by signal 24, CPU time limit exceeded: it has used all of its processor time, the limit cpu is 1 s)"},
-		{free, "burns_stubbornly", eof + "(killed by signal 9, killed: it has used all of its processor time, the limit cpu is 1 s)"},
+		{free, "burns", eof + "(killed by signal 24, CPU time limit exceeded: it exceeded its CPU time limit (cpu) of 1 s)"},
+		{free, "burns_stubbornly", eof + "(killed by signal 9, killed: it exceeded its CPU time limit (cpu) of 1 s)"},
 		{free, "child", `terminated "64\n"`},
 	} {
 		t.Run(c.target, func(t *testing.T) {
 			t.Parallel()
 			if burns, ok := burners[c.target]; ok && os.Getenv("COFLUX_SLOW") == "" && !burns(free) {
-				t.Skip("it needs a processor for a second or two: every way runs with COFLUX_SLOW=1")
+				t.Skip("uses a CPU for a second or two: all modes run with COFLUX_SLOW=1")
 			}
 			if got := c.e.start(Job{Module: "limited", Target: c.target}).wait(t).summary(); !strings.HasPrefix(got, c.want) {
 				t.Errorf("ended as %s\nwant %s", got, c.want)
@@ -75,18 +75,21 @@ func limits(t *testing.T, way func(*Config)) {
 	}
 }
 
-// The node has a higher priority for staying alive than its executions.
-func TestExecutionsComeAfterTheNode(t *testing.T) { eachWay(t, executionsComeAfterTheNode) }
+// Executions have a lower priority than the node: the OOM killer picks them first, and their nice
+// value is higher.
+func TestExecutionsHaveLowerPriorityThanNode(t *testing.T) {
+	forEachMode(t, executionsHaveLowerPriority)
+}
 
-func executionsComeAfterTheNode(t *testing.T, way func(*Config)) {
-	e := newEngine(t, func(c *Config) { way(c); c.Modules = []string{"limited"} })
-	var mine, guards, nice, guardNice int
+func executionsHaveLowerPriority(t *testing.T, setMode func(*Config)) {
+	e := newEngine(t, func(c *Config) { setMode(c); c.Modules = []string{"limited"} })
+	var score, supervisorScore, nice, supervisorNice int
 	h := e.start(Job{Module: "limited", Target: "scores"}).wait(t)
-	if _, err := fmt.Sscanf(string(h.value), "[%d,%d,%d,%d]", &mine, &guards, &nice, &guardNice); err != nil {
+	if _, err := fmt.Sscanf(string(h.value), "[%d,%d,%d,%d]", &score, &supervisorScore, &nice, &supervisorNice); err != nil {
 		t.Fatal(h.summary())
 	}
-	if mine != min(guards+500, 1000) || nice != min(guardNice+5, 19) {
-		t.Errorf("OOM score %d, the supervisor's is %d; nice %d, the supervisor's is %d", mine, guards, nice, guardNice)
+	if score != min(supervisorScore+500, 1000) || nice != min(supervisorNice+5, 19) {
+		t.Errorf("OOM score %d, the supervisor's is %d; nice %d, the supervisor's is %d", score, supervisorScore, nice, supervisorNice)
 	}
 }
 
@@ -114,7 +117,7 @@ func memoryGroup(t *testing.T, size int) func(pid int) {
 			}
 		}
 	}
-	t.Skip("no control group for memory can be made here")
+	t.Skip("no memory cgroup can be created here")
 	return nil
 }
 
@@ -123,13 +126,13 @@ func TestOutOfMemory(t *testing.T) {
 	put := memoryGroup(t, 96<<20)
 	e := newEngine(t, func(c *Config) { c.Modules = []string{"limited"} })
 	if h := e.start(Job{Module: "basic", Target: "kill_self"}).wait(t); strings.Contains(h.summary(), "memory") {
-		t.Errorf("nothing was short: %s", h.summary())
+		t.Errorf("memory was not exhausted: %s", h.summary())
 	}
 	dir := t.TempDir()
 	h := e.start(Job{Module: "limited", Target: "eats", Arguments: values(t, dir)})
 	put(waitPids(t, filepath.Join(dir, "pids"))[0])
 	write(t, filepath.Join(dir, "gate"), "")
-	if got := h.wait(t).summary(); !strings.Contains(got, "(killed by signal 9, killed: the kernel ended a process at that time because memory was short") {
+	if got := h.wait(t).summary(); !strings.Contains(got, "(killed by signal 9, killed: the kernel OOM-killed a process at that time") {
 		t.Errorf("ended as %s", got)
 	}
 }

@@ -33,10 +33,10 @@ const (
 // openLine is a line that a process has flushed before its end, as print(".", end="", flush=True)
 // does.
 type openLine struct {
-	level int
-	text  string
-	began time.Time
-	timer *time.Timer
+	level   int
+	text    string
+	started time.Time
+	timer   *time.Timer
 }
 
 // log forwards a message and joins partial lines. The parts from one process arrive in order.
@@ -56,7 +56,7 @@ func (x *execution) log(m logMessage) {
 		return
 	}
 	if line == nil {
-		line = &openLine{level: m.Level, began: time.Now()}
+		line = &openLine{level: m.Level, started: time.Now()}
 		line.timer = time.AfterFunc(linePause, func() {
 			x.linesMu.Lock()
 			defer x.linesMu.Unlock()
@@ -71,7 +71,7 @@ func (x *execution) log(m logMessage) {
 		x.endLine(m.Process)
 		return
 	}
-	line.timer.Reset(min(linePause, time.Until(line.began.Add(lineLimit))))
+	line.timer.Reset(min(linePause, time.Until(line.started.Add(lineLimit))))
 }
 
 // endLine logs the partial line of a process. x.linesMu must be held.

@@ -12,9 +12,9 @@ import (
 
 // Output and logs of forked processes arrive like those of the execution itself: as whole lines,
 // with level and logger.
-func TestLogsOfForkedProcesses(t *testing.T) { eachWay(t, logsOfForkedProcesses) }
+func TestLogsOfForkedProcesses(t *testing.T) { forEachMode(t, logsOfForkedProcesses) }
 
-func logsOfForkedProcesses(t *testing.T, way func(*Config)) {
+func logsOfForkedProcesses(t *testing.T, setMode func(*Config)) {
 	dir := source(t, map[string]string{"m.py": `
 import logging, multiprocessing, os, sys
 from coflux import log_info, task
@@ -39,7 +39,7 @@ def fork():
         os._exit(0)
     os.wait()
 `})
-	e := newEngine(t, func(c *Config) { way(c); c.Path, c.Modules = []string{dir}, []string{"m"} })
+	e := newEngine(t, func(c *Config) { setMode(c); c.Path, c.Modules = []string{dir}, []string{"m"} })
 	h := e.start(Job{Module: "m", Target: "pool"}).wait(t)
 	var want []string
 	for i := range 40 {
@@ -58,7 +58,7 @@ def fork():
 
 // The parts of a line are joined until it ends, something else is logged, or output pauses for a
 // while.
-func TestPartsOfLines(t *testing.T) {
+func TestPartialLines(t *testing.T) {
 	t.Parallel()
 	dir := source(t, map[string]string{"m.py": `
 import sys, time

@@ -43,7 +43,7 @@ func TestMain(m *testing.M) {
 type prepared struct{ python, sdk string }
 
 // base prepares the interpreter and the package once. TestPackage and other tests of the
-// interpreter search and the package do without it.
+// interpreter search and the package do not use it.
 var base = sync.OnceValues(func() (prepared, error) {
 	found, _, err := interpreter.Choose(exec.CommandContext, os.Getenv("COFLUX_TEST_PYTHON"), nil)
 	if err != nil {
@@ -82,18 +82,18 @@ const executorTestEnv = "COFLUX_TEST_EXECUTOR"
 // discovered and imported by fork servers.
 const ahead = "ahead"
 
-// eachMode runs a test with executors forked from a process that has imported the module. With
+// forEachMode runs a test with executors forked from a process that has imported the module. With
 // COFLUX_SLOW=1, it also runs with executors forked without the import, and with spawned ones.
-func eachWay(t *testing.T, test func(*testing.T, func(*Config))) {
+func forEachMode(t *testing.T, test func(*testing.T, func(*Config))) {
 	t.Parallel()
-	ways := []string{ahead}
+	modes := []string{ahead}
 	if os.Getenv("COFLUX_SLOW") != "" {
-		ways = append(ways, "fork", "spawn")
+		modes = append(modes, "fork", "spawn")
 	}
-	for _, way := range ways {
-		t.Run(way, func(t *testing.T) {
+	for _, mode := range modes {
+		t.Run(mode, func(t *testing.T) {
 			t.Parallel()
-			test(t, func(c *Config) { c.Executor = way })
+			test(t, func(c *Config) { c.Executor = mode })
 		})
 	}
 }
@@ -120,20 +120,20 @@ type engine struct {
 
 // testHost records the messages of one execution. Its last call closes ended.
 type testHost struct {
-	e     *engine
-	id    string
-	kids  int
-	mu    sync.Mutex
-	logs  []string
-	group []string
-	res   *Result
-	used  []Usage
-	value json.RawMessage // the result's value, inline or from a file
-	refs  []string        // the result's references, fragments with their content in place of the file
-	over  string          // terminated | lost
-	got   chan struct{}   // closed with the result, or at the end
-	ended chan struct{}
-	onLog func(string)
+	e        *engine
+	id       string
+	kids     int
+	mu       sync.Mutex
+	logs     []string
+	group    []string
+	res      *Result
+	used     []Usage
+	value    json.RawMessage // the result's value, inline or from a file
+	refs     []string        // the result's references, fragments with their content in place of the file
+	endState string          // terminated | lost
+	got      chan struct{}   // closed with the result, or at the end
+	ended    chan struct{}
+	onLog    func(string)
 }
 
 func newEngine(t testing.TB, change func(*Config), more ...func(*Pool)) *engine {
@@ -149,8 +149,8 @@ func newEngine(t testing.TB, change func(*Config), more ...func(*Pool)) *engine 
 	if change != nil {
 		change(&cfg)
 	}
-	way := cfg.Executor
-	if way == ahead {
+	mode := cfg.Executor
+	if mode == ahead {
 		cfg.Executor = "fork"
 	}
 	p, err := New(cfg)
@@ -174,7 +174,7 @@ func newEngine(t testing.TB, change func(*Config), more ...func(*Pool)) *engine 
 		}
 	})
 	e := &engine{t: t, pool: p, execs: map[string]*testHost{}}
-	if way == ahead {
+	if mode == ahead {
 		if _, err := p.Discover(context.Background()); err != nil {
 			t.Fatal(err)
 		}
@@ -224,7 +224,7 @@ func (e *engine) start(job Job) *testHost {
 	e.mu.Unlock()
 	if err := e.pool.Run(job, h); err != nil {
 		h.res = &Result{Error: internal(err.Error())}
-		h.over = "refused"
+		h.endState = "refused"
 		close(h.got)
 		close(h.ended)
 	}
@@ -320,7 +320,7 @@ func (h *testHost) Input(_ InputRequest, reply func(InputReply, error)) {
 	reply(InputReply{}, &RequestError{Code: "input_error", Message: "nobody answers here"})
 }
 
-// Suspend ends the execution, as a Host must.
+// Suspend kills the execution, as a Host must.
 func (h *testHost) Suspend(_ SuspendRequest, reply func(error)) {
 	reply(nil)
 	h.e.pool.Kill(h.id)
@@ -356,10 +356,10 @@ func (h *testHost) Log(level int, template *string, vs map[string]Value) {
 	}
 	h.mu.Lock()
 	h.logs = append(h.logs, s)
-	told := h.onLog
+	onLog := h.onLog
 	h.mu.Unlock()
-	if told != nil {
-		told(s)
+	if onLog != nil {
+		onLog(s)
 	}
 }
 
@@ -419,10 +419,10 @@ func (h *testHost) Terminated() { h.finish("terminated") }
 func (h *testHost) Lost()       { h.finish("lost") }
 
 func (h *testHost) finish(how string) {
-	if h.over != "" {
-		h.e.t.Errorf("%s: %s after %s", h.id, how, h.over)
+	if h.endState != "" {
+		h.e.t.Errorf("%s: %s after %s", h.id, how, h.endState)
 	}
-	h.over = how
+	h.endState = how
 	if h.res == nil {
 		close(h.got)
 	}

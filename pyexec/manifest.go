@@ -6,8 +6,8 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec/confine"
 )
 
-// Discovery describes what the modules offer. A module with an Error serves the Targets of its last
-// good code, if any.
+// Discovery describes the targets that the modules define. A module with an Error serves the
+// Targets of its last good code, if any.
 type Discovery struct {
 	Generation int // counts the code versions that have been served
 	Modules    []Module
@@ -18,9 +18,9 @@ type Discovery struct {
 type Module struct {
 	Name      string   `json:"name"`
 	Targets   []Target `json:"targets"`
-	Error     string   `json:"error,omitempty"`     // why it cannot be imported, one sentence
-	Traceback string   `json:"traceback,omitempty"` // Python's text
-	Refused   []string `json:"refused,omitempty"`   // targets that cannot be served and why, a sentence each
+	Error     string   `json:"error,omitempty"`     // why the import failed, in one sentence
+	Traceback string   `json:"traceback,omitempty"` // as formatted by Python
+	Refused   []string `json:"refused,omitempty"`   // targets that cannot be served and why, one sentence each
 	// Files is a digest of the sources of the module and of its imports from the search path,
 	// including their locations there. It is equal on all machines that have the same sources.
 	Files string   `json:"files,omitempty"`
@@ -41,7 +41,7 @@ type Target struct {
 	Delay       Millis              `json:"delay,omitempty"`
 	Memo        json.RawMessage     `json:"memo,omitempty"`
 	Requires    map[string][]string `json:"requires,omitempty"`
-	Limits      *confine.Limits     `json:"limits,omitempty"` // nil if it has none of its own
+	Limits      *confine.Limits     `json:"limits,omitempty"` // nil if the target sets none
 	Recurrent   bool                `json:"recurrent,omitempty"`
 	Timeout     Millis              `json:"timeout,omitempty"`
 	Durable     bool                `json:"durable,omitempty"` // our extension, like Lease; not in Coflux 0.11

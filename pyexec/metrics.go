@@ -20,7 +20,7 @@ type MetricDefinition struct {
 	Throttle   *float64 `json:"throttle"`
 }
 
-var errNoMetricKey = errors.New("a metric needs a key of 1 to 200 bytes")
+var errNoMetricKey = errors.New("a metric key must be 1 to 200 bytes long")
 
 // maxMetricKey is the maximum length of a key, in bytes.
 const maxMetricKey = 200
@@ -53,7 +53,7 @@ func onMetric(x *execution, _ int64, params json.RawMessage) error {
 		return errNoMetricKey
 	}
 	if p.Value == nil {
-		return errors.New("a point of metric " + p.Key + " has no value")
+		return errors.New("a data point of metric " + p.Key + " has no value")
 	}
 	x.call(func(h Caller) { h.Metric(p.Key, *p.Value, p.At) })
 	return nil

@@ -10,9 +10,9 @@ import (
 
 // importedFile records a source file as of its import.
 type importedFile struct {
-	file    string
-	copy    string // its name in the snapshot
-	changed int64
+	file         string
+	snapshotName string // its name in the snapshot
+	modTime      int64
 }
 
 // readSources lists the files in the snapshot.
@@ -26,10 +26,10 @@ func (f *discoveredModule) readSources() (all []importedFile) {
 	}
 	for _, entry := range index.Modules {
 		var s importedFile
-		if len(entry) < 4 || json.Unmarshal(entry[0], &s.file) != nil || json.Unmarshal(entry[3], &s.changed) != nil {
+		if len(entry) < 4 || json.Unmarshal(entry[0], &s.file) != nil || json.Unmarshal(entry[3], &s.modTime) != nil {
 			return nil
 		}
-		s.copy = string(entry[2]) + ".py"
+		s.snapshotName = string(entry[2]) + ".py"
 		all = append(all, s)
 	}
 	return all
@@ -43,14 +43,14 @@ func (p *Pool) Outdated(module string) string {
 	code := p.code.good[p.code.byModule[module]]
 	p.mu.Unlock()
 	for _, s := range code.sources {
-		if st, err := os.Stat(s.file); err == nil && st.ModTime().UnixNano() == s.changed {
+		if st, err := os.Stat(s.file); err == nil && st.ModTime().UnixNano() == s.modTime {
 			continue
 		}
-		was, err := os.ReadFile(filepath.Join(code.snapshot, s.copy))
+		imported, err := os.ReadFile(filepath.Join(code.snapshot, s.snapshotName))
 		if err != nil { // just replaced by newer code
 			return ""
 		}
-		if now, err := os.ReadFile(s.file); err != nil || !bytes.Equal(now, was) {
+		if current, err := os.ReadFile(s.file); err != nil || !bytes.Equal(current, imported) {
 			return s.file
 		}
 	}

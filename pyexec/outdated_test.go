@@ -23,7 +23,7 @@ func TestRefresh(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got := r.pool.Outdated("m"); got != c.outdated {
-			t.Errorf("after the import, %q is outdated, not %q", got, c.outdated)
+			t.Errorf("after the import, %q is outdated, want %q", got, c.outdated)
 		}
 		if h := r.start(Job{Module: "m", Target: "answer"}).wait(t); string(h.value) != c.answer {
 			t.Errorf("%s: %s", c.text, h.summary())

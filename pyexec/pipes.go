@@ -43,7 +43,7 @@ func makePipes(foreign bool) (*pipes, error) {
 		var fds [2]int
 		if err := unix.Pipe2(fds[:], unix.O_CLOEXEC|unix.O_NONBLOCK); err != nil {
 			p.closeAll()
-			return nil, fmt.Errorf("cannot make a pipe: %w", err)
+			return nil, fmt.Errorf("cannot create a pipe: %w", err)
 		}
 		// Only our end is non-blocking. The flag is per end, and Python expects blocking
 		// descriptors.

@@ -36,15 +36,15 @@ const spawnBackoff = time.Second
 
 // Pool keeps warm executors and runs jobs in them. mu guards the fields below it.
 type Pool struct {
-	codebase // its own
+	codebase // the pool's own code
 	cfg      Config
 	log      hclog.Logger
 	null     *os.File
 
-	groups   confine.Groups // cgroups of executors; set by Start
-	quick    sync.Map       // see isQuick
-	until    atomic.Int64   // see AliveUntil
-	hashSeed atomic.Uint32  // see SetHashSeed; written with mu held
+	groups       confine.Groups // cgroups of executors; set by Start
+	quickTargets sync.Map       // see isQuick
+	aliveUntil   atomic.Int64   // see AliveUntil
+	hashSeed     atomic.Uint32  // see SetHashSeed; written with mu held
 
 	wg    sync.WaitGroup // executors and starts
 	area  area
@@ -52,31 +52,31 @@ type Pool struct {
 	temp  *TempDir // set by Start; temps creates directories in it
 	temps workDirs
 
-	mu          sync.Mutex
-	state       int
-	supervisor  *supervisor.Client
-	seq         uint64
-	starting    int
-	plain       []*forkServer          // one for each interpreter
-	forkServers map[string]*forkServer // by snapshot
-	recent      []*forkServer          // the same, most recently used first
-	reusable    []*executor            // idle after a call, most recently used last
-	waiting     []*execution           // for an executor, oldest first
-	executions  map[string]*execution  // by execution ID
-	running     map[*execution]*executor
-	deployed    map[string]*codebase // by name
-	warned      map[string]bool
-	paused      bool // after a failed warm start, until resume fires
-	resume      *time.Timer
-	peers       []supervisor.Statement
+	mu           sync.Mutex
+	state        int
+	supervisor   *supervisor.Client
+	seq          uint64
+	starting     int
+	plainServers []*forkServer          // one for each interpreter
+	forkServers  map[string]*forkServer // by snapshot
+	recent       []*forkServer          // the same, most recently used first
+	reusable     []*executor            // idle after a call, most recently used last
+	waiting      []*execution           // waiting for an executor, oldest first
+	executions   map[string]*execution  // by execution ID
+	running      map[*execution]*executor
+	deployed     map[string]*codebase // by name
+	warned       map[string]bool
+	paused       bool // after a failed warm start, until resume fires
+	resume       *time.Timer
+	peers        []supervisor.Statement
 
 	refreshPending atomic.Bool        // Refresh is waiting, so serve modules as soon as they are imported
 	refreshes      chan chan struct{} // for Watch; each is closed when a later discovery has ended
 
 	serverChange *sync.Cond // on mu; a fork server changed state, or the pool stopped
 
-	// Tests set these to other values.
-	newWatcher     func() (*fsnotify.Watcher, error) // fsnotify's
+	// Overridden in tests.
+	newWatcher     func() (*fsnotify.Watcher, error) // fsnotify.NewWatcher
 	scanEvery      time.Duration                     // see scanEvery
 	slowImport     time.Duration                     // see slowImport
 	preloadTimeout time.Duration                     // how long a fork server may take to import a module
@@ -94,7 +94,7 @@ func New(cfg Config) (*Pool, error) {
 	}
 	scratch, err := filepath.Abs(cfg.Scratch)
 	if err != nil {
-		return nil, fmt.Errorf("the scratch directory %s cannot be used: %w", cfg.Scratch, err)
+		return nil, fmt.Errorf("cannot use scratch directory %s: %w", cfg.Scratch, err)
 	}
 	cfg.Scratch = scratch
 	if cfg.DiscoverTimeout == 0 {
@@ -135,7 +135,7 @@ func New(cfg Config) (*Pool, error) {
 		idleTimeout:    idleTimeout,
 	}
 	for _, py := range pythons {
-		p.plain = append(p.plain, newPlainServer(py))
+		p.plainServers = append(p.plainServers, newPlainServer(py))
 	}
 	p.serverChange = sync.NewCond(&p.mu)
 	return p, nil
@@ -146,7 +146,7 @@ func (p *Pool) Start(ctx context.Context) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.state != stateNew {
-		return errors.New("the pool was started before; make a new one")
+		return errors.New("the pool has already been started; create a new one")
 	}
 	if err := p.clean(); err != nil {
 		return err
@@ -171,7 +171,7 @@ func (p *Pool) Start(ctx context.Context) error {
 		return err
 	}
 	if err := supervisor.CanFindStrays(); err != nil {
-		p.log.Warn("sub-processes that leave the process group of their execution may outlive it: the limit of file locks, by which they are known, cannot be set", "reason", err)
+		p.log.Warn("subprocesses that leave their execution's process group may outlive it: cannot set the file lock limit that identifies them", "reason", err)
 	}
 	p.null, p.temp, p.temps.root = null, temp, temp.Path
 	p.useSupervisor(sup)
@@ -184,12 +184,12 @@ func (p *Pool) startSupervisor() (*supervisor.Client, error) {
 
 // clean removes what executors of an earlier boot left in the scratch directory.
 func (p *Pool) clean() error {
-	var left []string
+	var stale []string
 	for _, names := range []string{"x[0-9]*", "code", areaName + "/*"} {
 		found, _ := filepath.Glob(filepath.Join(p.cfg.Scratch, names)) // the patterns are valid
-		left = append(left, found...)
+		stale = append(stale, found...)
 	}
-	for _, dir := range left {
+	for _, dir := range stale {
 		if err := confine.RemoveTree(dir); err != nil {
 			return fmt.Errorf("cannot clean the scratch directory: %w", err)
 		}
@@ -220,22 +220,22 @@ func (p *Pool) useSupervisor(sup *supervisor.Client) {
 
 // Stop kills all processes and waits for them. If ctx is done first, it kills the supervisor, and
 // everything with it. The supervisor sends no statement, because the node is alive and can report
-// for itself.
+// its own state.
 func (p *Pool) Stop(ctx context.Context) error {
 	p.mu.Lock()
-	was, sup := p.state, p.supervisor
+	prevState, sup := p.state, p.supervisor
 	p.state = stateStopped
 	if p.resume != nil {
 		p.resume.Stop()
 	}
 	p.stopServers()
 	p.mu.Unlock()
-	if was == stateStopped || was == stateNew {
+	if prevState == stateStopped || prevState == stateNew {
 		return nil
 	}
 	p.loseAll()
 	sup.Quit()
-	p.silence(sup)
+	p.killSupervisorWhenDown(sup)
 	done := make(chan struct{})
 	go func() { p.wg.Wait(); close(done) }()
 	var err error
@@ -244,7 +244,7 @@ func (p *Pool) Stop(ctx context.Context) error {
 	case <-ctx.Done():
 		sup.Kill()
 		<-done
-		err = fmt.Errorf("the executors did not end in time and were killed with their supervisor: %w", ctx.Err())
+		err = fmt.Errorf("the executors did not exit in time and were killed along with their supervisor: %w", ctx.Err())
 	}
 	p.null.Close()
 	p.dirs.drop()
@@ -252,9 +252,9 @@ func (p *Pool) Stop(ctx context.Context) error {
 	return err
 }
 
-// silence kills a supervisor that may still try to send its statement, once none of its processes
-// is alive. The node can report for itself.
-func (p *Pool) silence(sup *supervisor.Client) {
+// killSupervisorWhenDown kills a supervisor that may still try to send its statement, once none of
+// its processes is alive. The node can report its own state.
+func (p *Pool) killSupervisorWhenDown(sup *supervisor.Client) {
 	p.wg.Go(func() {
 		<-sup.Down()
 		sup.Kill()
@@ -291,7 +291,7 @@ func (p *Pool) Interpreter() interpreter.Probe { return p.py.probe }
 
 func (p *Pool) warnOnce(method string, err error) {
 	if p.firstTime(method) {
-		p.log.Warn("a message of an executor was ignored", "method", method, "error", err)
+		p.log.Warn("ignored a message from an executor", "method", method, "error", err)
 	}
 }
 
@@ -314,7 +314,7 @@ func (p *Pool) generation() int {
 func (p *Pool) Processes() (busy, idle, forkServers int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for _, fs := range slices.Concat(p.plain, slices.Collect(maps.Values(p.forkServers))) {
+	for _, fs := range slices.Concat(p.plainServers, slices.Collect(maps.Values(p.forkServers))) {
 		idle += len(fs.idle)
 		if fs.state >= serverStarting {
 			forkServers++

@@ -139,7 +139,7 @@ func TestForkedProcessesImportNothing(t *testing.T) {
 }
 
 // A user module shadows a standard library module of the same name, as it does under python.
-func TestOwnModulesWithNamesOfPythons(t *testing.T) {
+func TestUserModuleShadowsStandardLibrary(t *testing.T) {
 	t.Parallel()
 	dir := source(t, map[string]string{
 		"resource.py": "mine = 1\n",

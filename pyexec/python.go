@@ -40,8 +40,8 @@ func activationEnv(p interpreter.Probe, path string) []string {
 		path = "/usr/local/bin:/usr/bin:/bin" // the default search path
 	}
 	bin, all := filepath.Dir(p.Executable), filepath.SplitList(path)
-	own := p.Venv != "" || p.Conda
-	if own && all[0] == bin || !own && slices.Contains(all, bin) {
+	isEnv := p.Venv != "" || p.Conda
+	if isEnv && all[0] == bin || !isEnv && slices.Contains(all, bin) {
 		path = strings.Join(all, ":")
 	} else {
 		path = bin + ":" + path
@@ -64,12 +64,12 @@ func findPython(cfg Config, own area) (*python, error) {
 	if len(cfg.Adapter) > 0 {
 		exe, err := exec.LookPath(cfg.Adapter[0])
 		if err != nil {
-			return nil, fmt.Errorf("the adapter %s cannot be run: %w", cfg.Adapter[0], err)
+			return nil, fmt.Errorf("cannot run adapter %s: %w", cfg.Adapter[0], err)
 		}
 		if exe, err = filepath.Abs(exe); err != nil {
-			return nil, fmt.Errorf("the adapter %s cannot be run: %w", cfg.Adapter[0], err)
+			return nil, fmt.Errorf("cannot run adapter %s: %w", cfg.Adapter[0], err)
 		}
-		cfg.Logger.Info("using the given adapter", "command", strings.Join(cfg.Adapter, " "))
+		cfg.Logger.Info("using the specified adapter", "command", strings.Join(cfg.Adapter, " "))
 		argv := append([]string{exe}, cfg.Adapter[1:]...)
 		return &python{argv: argv, env: append(environment(cfg.Boot, path, ""), cfg.User.Environment()...), foreign: true, path: path}, nil
 	}
@@ -85,13 +85,13 @@ func findPython(cfg Config, own area) (*python, error) {
 		return nil, err
 	}
 	package_ := "embedded"
-	if found.Coflux != "" && found.Speaks == "" {
-		package_ += "; " + found.Coflux + " is installed, but is not the package of this program"
+	if found.Coflux != "" && found.ProtocolVersion == "" {
+		package_ += "; " + found.Coflux + " is installed, but is not this program's package"
 	}
-	because, _, _ := strings.Cut(why, "; passed over")
+	reason, _, _ := strings.Cut(why, "; passed over")
 	py := &python{argv: []string{found.Executable, "-c", launcher}, path: path, probe: found}
 	py.env = append(environment(cfg.Boot, path, sdkDir), activationEnv(found, os.Getenv("PATH"))...)
-	py.env = append(append(py.env, "COFLUX_PROTOCOL_FD=3,4", "COFLUX_NODE="+cfg.Node, "COFLUX_PYTHON_BECAUSE="+because), cfg.User.Environment()...)
+	py.env = append(append(py.env, "COFLUX_PROTOCOL_FD=3,4", "COFLUX_NODE="+cfg.Node, "COFLUX_PYTHON_BECAUSE="+reason), cfg.User.Environment()...)
 	cfg.Logger.Info("using python", "path", found.Executable, "version", found.Release(), "because", why, "package", package_)
 	return py, nil
 }
@@ -105,10 +105,10 @@ func SearchPath(path []string) ([]string, error) {
 	for _, p := range path {
 		a, err := filepath.Abs(p)
 		if err != nil {
-			return nil, fmt.Errorf("the module search path %s cannot be used: %w", p, err)
+			return nil, fmt.Errorf("cannot use module search path %s: %w", p, err)
 		}
 		if _, err := os.Stat(a); errors.Is(err, fs.ErrNotExist) {
-			return nil, fmt.Errorf("there is no directory %s, in which modules are looked for: check --path", p)
+			return nil, fmt.Errorf("module search directory %s does not exist: check --path", p)
 		}
 		out = append(out, a)
 	}
@@ -133,18 +133,18 @@ func environment(boot string, path []string, sdkDir string) []string {
 	return env
 }
 
-func (py *python) command(words ...string) []string { return append(slices.Clone(py.argv), words...) }
+func (py *python) command(args ...string) []string { return append(slices.Clone(py.argv), args...) }
 
 // setExecutor selects how executors are created.
 func (py *python) setExecutor(mode string) error {
 	switch {
 	case mode == "spawn":
 	case mode != "" && mode != "fork":
-		return fmt.Errorf("--executor %s is not possible: give fork or spawn", mode)
+		return fmt.Errorf("invalid --executor %s: use fork or spawn", mode)
 	case !py.foreign:
 		py.fork = true
 	case mode == "fork":
-		return errors.New("--executor fork is not possible with an adapter: give spawn")
+		return errors.New("--executor fork cannot be used with an adapter: use spawn")
 	}
 	return nil
 }

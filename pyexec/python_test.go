@@ -31,7 +31,7 @@ func TestWrongPython(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	_, err := New(Config{Python: filepath.Join(dir, "absent"), Scratch: dir, Logger: hclog.NewNullLogger()})
-	if err == nil || !strings.Contains(err.Error(), "no such file or directory; give a Python 3.10 or later with --python") {
+	if err == nil || !strings.Contains(err.Error(), "no such file or directory; specify Python 3.10 or later with --python") {
 		t.Errorf("interpreter: %v", err)
 	}
 	_, err = New(Config{Adapter: []string{filepath.Join(dir, "absent")}, Scratch: dir, Logger: hclog.NewNullLogger()})
@@ -50,7 +50,7 @@ func TestInstalledPackage(t *testing.T) {
 	}
 	for _, c := range []struct {
 		name, version string
-		told          bool
+		warned        bool
 	}{
 		{"another project's", `__version__ = API_VERSION = "0.12"`, true},
 		{"ours", "PROJECT = \"coflux-node\"\nAPI_VERSION = \"" + apiVersion + `"`, false},
@@ -61,7 +61,7 @@ func TestInstalledPackage(t *testing.T) {
 		write(t, filepath.Join(site, "coflux", "_version.py"), c.version)
 		var log bytes.Buffer
 		py, err := findPython(Config{Python: b.python, Path: []string{site}, Scratch: dir, Logger: hclog.New(&hclog.LoggerOptions{Output: &log})}, area{})
-		if err != nil || py.foreign || strings.Contains(log.String(), "is installed") != c.told {
+		if err != nil || py.foreign || strings.Contains(log.String(), "is installed") != c.warned {
 			t.Errorf("%s: %+v %v %s", c.name, py, err, &log)
 			continue
 		}
@@ -115,7 +115,7 @@ func TestDamagedPackage(t *testing.T) {
 }
 
 // Subprocesses find the programs of the environment first, as if it had been activated.
-func TestProgramsOfTheEnvironment(t *testing.T) {
+func TestActivationEnv(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		p          interpreter.Probe

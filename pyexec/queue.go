@@ -24,7 +24,7 @@ func (p *Pool) Run(job Job, host Caller) error {
 		return ErrStopped
 	}
 	if p.executions[job.ExecutionID] != nil {
-		return fmt.Errorf("execution %s is running already", job.ExecutionID)
+		return fmt.Errorf("execution %s is already running", job.ExecutionID)
 	}
 	from, err := p.codebaseOf(job)
 	if err != nil {
@@ -32,8 +32,8 @@ func (p *Pool) Run(job Job, host Caller) error {
 	}
 	x.codebase, x.snapshot = from, from.code.use(job.Module)
 	x.server = p.serverOf(x)
-	if fs := p.forkServers[x.snapshot]; fs != nil && fs.unfit != "" {
-		x.warning = fmt.Sprintf("each step imports the module %s itself, because %s", fs.name, fs.unfit)
+	if fs := p.forkServers[x.snapshot]; fs != nil && fs.unforkableReason != "" {
+		x.warning = fmt.Sprintf("each step imports module %s separately, because %s", fs.name, fs.unforkableReason)
 	}
 	target := from.code.find(job.Module, job.Target)
 	if job.Look { // the workflow's options do not apply to a poll
@@ -95,22 +95,22 @@ func (p *Pool) refill() {
 	if p.state != stateRunning {
 		return
 	}
-	waits := map[*forkServer]int{}
+	waitCounts := map[*forkServer]int{}
 	for _, x := range p.waiting {
-		waits[x.server]++
-		p.startIn(x.server, waits[x.server])
+		waitCounts[x.server]++
+		p.startExecutors(x.server, waitCounts[x.server])
 	}
 	for _, fs := range p.recent {
-		p.startIn(fs, waits[fs]+p.warmCount(fs)-len(fs.idle))
+		p.startExecutors(fs, waitCounts[fs]+p.warmCount(fs)-len(fs.idle))
 	}
-	for _, fs := range p.plain {
-		p.startIn(fs, waits[fs]+p.warmCount(fs)-len(fs.idle))
+	for _, fs := range p.plainServers {
+		p.startExecutors(fs, waitCounts[fs]+p.warmCount(fs)-len(fs.idle))
 	}
 }
 
-// startIn starts executors until n are starting for this fork server, if possible. p.mu must be
-// held.
-func (p *Pool) startIn(fs *forkServer, n int) {
+// startExecutors starts executors until n are starting for this fork server, if possible. p.mu must
+// be held.
+func (p *Pool) startExecutors(fs *forkServer, n int) {
 	limit := max(4, 2*runtime.NumCPU())
 	if fs.state == serverUp {
 		limit *= 2 // forks are cheaper, especially when many are requested at once
@@ -150,7 +150,7 @@ func (p *Pool) startOne(sup *supervisor.Client, seq uint64, fs *forkServer, from
 	case err == nil:
 		e.kill()
 	case errors.Is(err, supervisor.ErrNotForked):
-		p.notForked(sup, fs, from)
+		p.handleForkFailure(sup, fs, from)
 	case errors.Is(err, supervisor.ErrGone):
 		lost = p.fenceLocked(sup)
 	default:
@@ -166,9 +166,9 @@ func (p *Pool) startOne(sup *supervisor.Client, seq uint64, fs *forkServer, from
 	}
 }
 
-// notForked kills a fork server that fails to fork. It is restarted when the supervisor reports its
-// exit. p.mu must be held.
-func (p *Pool) notForked(sup *supervisor.Client, fs *forkServer, from uint64) {
+// handleForkFailure kills a fork server that fails to fork. It is restarted when the supervisor
+// reports its exit. p.mu must be held.
+func (p *Pool) handleForkFailure(sup *supervisor.Client, fs *forkServer, from uint64) {
 	if p.supervisor == sup && fs.id == from && fs.state == serverUp {
 		fs.state = serverDown
 		sup.KillForkServer(from)
@@ -200,7 +200,7 @@ func (p *Pool) pause(err error) {
 	if p.paused || p.state != stateRunning {
 		return
 	}
-	p.log.Error("executors are kept ready again after a pause", "pause", spawnBackoff, "error", err)
+	p.log.Error("cannot keep warm executors; retrying after a pause", "pause", spawnBackoff, "error", err)
 	p.paused = true
 	p.resume = time.AfterFunc(spawnBackoff, func() {
 		p.mu.Lock()
@@ -243,18 +243,18 @@ func (p *Pool) onExit(e *executor, s supervisor.ExitStatus) {
 	n := len(e.server.idle)
 	e.server.idle = slices.DeleteFunc(e.server.idle, func(o *executor) bool { return o == e })
 	if len(e.server.idle) < n && !s.Gone {
-		p.pause(fmt.Errorf("an idle executor has ended (%s)", s))
+		p.pause(fmt.Errorf("an idle executor exited (%s)", s))
 	}
 	p.refill()
 }
 
-// Kill ends an execution by sending SIGKILL to its process group, preceded by SIGTERM if
+// Kill terminates an execution by sending SIGKILL to its process group, preceded by SIGTERM if
 // Config.KillGrace is set. The host receives Terminated, but no result.
 func (p *Pool) Kill(executionID string) {
 	p.mu.Lock()
 	x := p.executions[executionID]
-	waited := p.dequeue(x)
-	if waited {
+	wasQueued := p.dequeue(x)
+	if wasQueued {
 		p.wg.Add(1)
 	}
 	p.mu.Unlock()
@@ -262,7 +262,7 @@ func (p *Pool) Kill(executionID string) {
 		return
 	}
 	x.kill(false)
-	if waited {
+	if wasQueued {
 		go func() {
 			defer p.wg.Done()
 			x.end(Result{})

@@ -10,7 +10,7 @@ import (
 )
 
 // Supported protocol versions. The newer one only adds to the first, except where the code checks
-// speaksNext.
+// usesNextProtocol.
 const (
 	apiVersion  = "0.11"
 	nextVersion = "0.12"
@@ -36,9 +36,9 @@ func checkReady(m message) (next bool, err error) {
 	case nextVersion, "dev":
 		return true, nil
 	case "":
-		return false, fmt.Errorf("adapter version mismatch: no protocol version was sent, %s or %s is expected; update the coflux package", apiVersion, nextVersion)
+		return false, fmt.Errorf("adapter version mismatch: no protocol version was sent, expected %s or %s; update the coflux package", apiVersion, nextVersion)
 	}
-	return false, fmt.Errorf("adapter version mismatch: the adapter speaks version %s of the protocol, and this node %s and %s; install a coflux package of one of these generations",
+	return false, fmt.Errorf("adapter version mismatch: the adapter uses protocol version %s, but this node supports %s and %s; install a coflux package with one of these versions",
 		p.Version, apiVersion, nextVersion)
 }
 
@@ -50,7 +50,7 @@ func startError(s supervisor.ExitStatus, tail string) error {
 		return errors.New("the coflux package is not installed in this Python environment")
 	}
 	if tail != "" {
-		return fmt.Errorf("the executor ended before it was ready (%s): %s", s, tail)
+		return fmt.Errorf("the executor exited before it was ready (%s): %s", s, tail)
 	}
-	return fmt.Errorf("the executor ended before it was ready (%s)", s)
+	return fmt.Errorf("the executor exited before it was ready (%s)", s)
 }

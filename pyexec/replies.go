@@ -12,23 +12,23 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// replies writes to one executor. Replies are sent in request order, except those that may take
-// long, such as the reply to a select, which must not block another thread's submit that it is
+// replies writes to one executor. Replies are sent in request order, except those that may take a
+// long time, such as the reply to a select, which must not block another thread's submit that it is
 // waiting for. mu guards the fields below it. The writer goroutine runs only while there is
 // something to write.
 type replies struct {
 	f   *os.File
 	raw syscall.RawConn
 
-	mu      sync.Mutex
-	order   []*slot // ordered requests without a written answer
-	queue   [][]byte
-	writing bool
-	last    bool // close once the queue is written
-	queued  int  // total bytes queued
-	sent    int  // bytes sent, excluding those being written
-	before  int  // bytes queued before the latest job
-	closed  bool
+	mu               sync.Mutex
+	order            []*slot // ordered requests whose reply is not yet written
+	queue            [][]byte
+	writing          bool
+	closeWhenDrained bool // close once the queue is written
+	queued           int  // total bytes queued
+	sent             int  // bytes sent, excluding those being written
+	jobOffset        int  // bytes queued before the latest job
+	closed           bool
 }
 
 // slot is a placeholder for one reply.
@@ -44,7 +44,7 @@ type slot struct {
 func newReplies(f *os.File) (*replies, error) {
 	raw, err := f.SyscallConn()
 	if err != nil {
-		return nil, fmt.Errorf("a pipe of an executor is unusable: %w", err)
+		return nil, fmt.Errorf("cannot use an executor pipe: %w", err)
 	}
 	return &replies{f: f, raw: raw}, nil
 }
@@ -85,7 +85,7 @@ func (s *slot) answer(result any, err error) {
 		}
 		line, err := json.Marshal(w)
 		if err != nil {
-			line, _ = json.Marshal(replyWire{ID: s.id, Error: &errorCode{Code: s.code, Message: "the reply is not JSON: " + err.Error()}})
+			line, _ = json.Marshal(replyWire{ID: s.id, Error: &errorCode{Code: s.code, Message: "cannot encode the reply as JSON: " + err.Error()}})
 		}
 		s.r.answer(s, append(line, '\n'))
 	})
@@ -167,24 +167,24 @@ func (r *replies) write() {
 		}
 	}
 	r.writing = false
-	if r.last {
+	if r.closeWhenDrained {
 		r.closeLocked()
 	}
 }
 
-// begin sends a job to a process that has read all earlier input.
-func (r *replies) begin(job []byte) {
+// sendJob sends a job to a process that has read all earlier input.
+func (r *replies) sendJob(job []byte) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.before = r.queued
+	r.jobOffset = r.queued
 	r.push(job)
 }
 
-// unread reports whether the process exited without reading any of its latest job.
-func (r *replies) unread() bool {
+// jobUnread reports whether the process exited without reading any of its latest job.
+func (r *replies) jobUnread() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for end := time.Now().Add(time.Second); r.writing && time.Now().Before(end); r.mu.Lock() { // the writer will fail without a reader
+	for deadline := time.Now().Add(time.Second); r.writing && time.Now().Before(deadline); r.mu.Lock() { // the writer will fail without a reader
 		r.mu.Unlock()
 		time.Sleep(time.Millisecond)
 	}
@@ -195,14 +195,14 @@ func (r *replies) unread() bool {
 	if r.raw.Control(func(fd uintptr) { left, err = unix.IoctlGetInt(int(fd), unix.TIOCINQ) }) != nil || err != nil {
 		return false
 	}
-	return r.sent-left <= r.before
+	return r.sent-left <= r.jobOffset
 }
 
 // finish closes the executor's input once the queue is written.
 func (r *replies) finish() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.last = true
+	r.closeWhenDrained = true
 	if !r.writing {
 		r.closeLocked()
 	}

@@ -37,7 +37,7 @@ type Error struct {
 const TypeInternal = "internal"
 
 // Frame is one level of a traceback, outermost first. Without a File it is a line of text (Code),
-// or begins the frames of the step that Name describes.
+// or marks the start of the frames of the step that Name describes.
 type Frame struct {
 	File string `json:"file"`
 	Line int    `json:"line"`

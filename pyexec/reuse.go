@@ -11,8 +11,8 @@ import (
 const (
 	// idleTimeout is how long an idle process waits for the next call.
 	idleTimeout = 5 * time.Minute
-	// mapIdleTimeout is the idle timeout of processes that only batches share. What they hold, such
-	// as memory or a lock, is no longer wanted once the batches have finished.
+	// mapIdleTimeout is the idle timeout of processes that only batches share. Resources that they
+	// hold, such as memory or a lock, are no longer needed once the batches have finished.
 	mapIdleTimeout = 5 * time.Second
 	// maxProcessAge is how long after its first call a process may get another one.
 	maxProcessAge = time.Hour
@@ -21,26 +21,26 @@ const (
 // reuseKey determines which executions may run one after another in a process
 // (@task(reuse_process=True)): those with the same target, code and environment variables.
 type reuseKey struct {
-	calls          int    // max calls; 0 means one process per execution
+	calls          int    // the batches' run; module state from another run may be stale
 	batches        bool   // shared only by batches, which make several calls anyway
 	run            string // of the batches; module state from another run may be stale
 	codebase       *codebase
 	snapshot       string
 	module, target string
-	variables      string
-	needs          bool // it needs node resources
+	envVars        string
+	needsResources bool // reserves node resources
 }
 
 // processHistory records what a process has been used for. The executor's mu guards it, except for
 // kind, which is set on the first call.
 type processHistory struct {
-	kind    reuseKey
-	calls   int
-	since   time.Time
-	leased  bool
-	extra   time.Duration // lease extension, as known to the supervisor
-	stopped bool          // it gets no more calls
-	grouped bool          // it has a cgroup
+	kind      reuseKey
+	calls     int
+	since     time.Time
+	leased    bool
+	extra     time.Duration // lease extension, as known to the supervisor
+	stopped   bool          // accepts no more calls
+	hasCgroup bool          // runs in its own cgroup
 	// total is the known resource usage since the process started, and before is its value when the
 	// process got its latest execution.
 	total, before supervisor.Usage
@@ -48,8 +48,8 @@ type processHistory struct {
 
 // leftovers is the SDK's report of what a call has left behind.
 type leftovers struct {
-	Again   bool `json:"again"`   // no known remains of the call, so the process can be reused
-	Started bool `json:"started"` // it started subprocesses, which may have left others
+	Reusable            bool `json:"again"`   // the call left nothing behind, as far as is known
+	StartedSubprocesses bool `json:"started"` // these may have left other processes behind
 }
 
 // batchesPerProcess is the number of map batches that may share a process, and pollsPerProcess the
@@ -66,9 +66,9 @@ func (p *Pool) reuseKeyOf(x *execution, t *Target) reuseKey {
 		calls = batchesPerProcess
 	}
 	if calls < 2 || x.limits.CPU > 0 || x.codebase.pythonOf(x.job.Module).foreign || p.cfg.Keep == 0 {
-		return reuseKey{needs: needs}
+		return reuseKey{needsResources: needs}
 	}
-	r := reuseKey{calls: calls, batches: batches, codebase: x.codebase, snapshot: x.snapshot, module: x.job.Module, target: x.job.Target, needs: needs}
+	r := reuseKey{calls: calls, batches: batches, codebase: x.codebase, snapshot: x.snapshot, module: x.job.Module, target: x.job.Target, needsResources: needs}
 	if batches {
 		r.run = x.job.Run
 	}
@@ -76,7 +76,7 @@ func (p *Pool) reuseKeyOf(x *execution, t *Target) reuseKey {
 		r.target = ""
 	}
 	if len(x.job.Secrets)+len(x.job.Environment) > 0 {
-		r.variables = fmt.Sprintf("%q %q", x.job.Secrets, x.job.Environment) // sorted by name
+		r.envVars = fmt.Sprintf("%q %q", x.job.Secrets, x.job.Environment) // sorted by name
 	}
 	return r
 }
@@ -90,13 +90,13 @@ func (p *Pool) takeReusable(x *execution) *executor {
 			return e
 		}
 	}
-	if x.kind.needs { // the scheduler considers these resources free, but idle processes may hold them (GPU memory, for example)
-		p.dropReusable(func(e *executor) bool { return e.used.kind.needs })
+	if x.kind.needsResources { // the scheduler considers these resources free, but idle processes may hold them (GPU memory, for example)
+		p.dropReusable(func(e *executor) bool { return e.used.kind.needsResources })
 	}
 	return nil
 }
 
-// dropReusable ends the matching idle processes. p.mu must be held.
+// dropReusable stops the matching idle processes. p.mu must be held.
 func (p *Pool) dropReusable(match func(*executor) bool) {
 	p.reusable = slices.DeleteFunc(p.reusable, func(e *executor) bool {
 		if !match(e) {
@@ -116,7 +116,8 @@ func (p *Pool) isCurrent(r reuseKey) bool {
 	return served && r.codebase.code.serves(r.module, r.snapshot)
 }
 
-// take assigns the process to an execution. It returns false if the process accepts no more.
+// take assigns the process to an execution. It returns false if the process accepts no more
+// executions.
 func (e *executor) take(x *execution) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -130,27 +131,27 @@ func (e *executor) take(x *execution) bool {
 		e.used.kind, e.used.since = x.kind, time.Now()
 	}
 	e.used.before = e.used.total
-	x.exec, x.began, e.execution, e.tail = e, time.Now(), x, nil
+	x.exec, x.startedAt, e.execution, e.tail = e, time.Now(), x, nil
 	return true
 }
 
-func (e *executor) hasEnded() bool {
+func (e *executor) hasExited() bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return e.dead
 }
 
 // stop calls terminate if the process is still running x. A late cancellation or timeout must not
-// end the next execution.
+// terminate the next execution.
 func (e *executor) stop(x *execution, terminate func()) bool {
 	e.mu.Lock()
-	mine := e.execution == x
-	e.used.stopped = e.used.stopped || mine
+	current := e.execution == x
+	e.used.stopped = e.used.stopped || current
 	e.mu.Unlock()
-	if mine {
+	if current {
 		terminate()
 	}
-	return mine
+	return current
 }
 
 // lease starts or extends the lease of x, if the process is still running it. The next execution
@@ -165,15 +166,15 @@ func (e *executor) lease(x *execution, extra time.Duration) {
 	e.proc.Lease(extra) // the supervisor gets this message before the process gets a later job
 }
 
-// reuse ends an execution whose result was delivered and keeps its process for the next one. It
-// returns false if the process must end with the execution.
+// reuse finishes an execution whose result was delivered and keeps its process for the next one. It
+// returns false if the process must exit with the execution.
 func (e *executor) reuse(x *execution, after leftovers) bool {
-	if !after.Again || x.kind.calls == 0 || after.Started && e.proc.EndStrays() != nil || !e.release(x) {
+	if !after.Reusable || x.kind.calls == 0 || after.StartedSubprocesses && e.proc.KillStrays() != nil || !e.release(x) {
 		return false
 	}
-	e.removeLent()
+	e.removeShared()
 	x.mu.Lock()
-	x.killed.Store(true) // nothing follows but the last call
+	x.killed.Store(true) // only the final host call may follow
 	x.mu.Unlock()
 	e.pool.keep(e, x)
 	x.host.Terminated()
@@ -210,8 +211,8 @@ func (e *executor) release(x *execution) bool {
 	return ok
 }
 
-// keep adds a process to the idle list, or ends it if its code was replaced. If there are too many,
-// the least recently used are ended.
+// keep adds a process to the idle list, or stops it if its code was replaced. If there are too many
+// idle processes, the least recently used are stopped.
 func (p *Pool) keep(e *executor, x *execution) {
 	limit := p.idleTimeout
 	if x.kind.batches {
@@ -227,7 +228,7 @@ func (p *Pool) keep(e *executor, x *execution) {
 	defer p.mu.Unlock()
 	p.reusable = append(p.reusable, e)
 	p.match()
-	if p.state != stateRunning || e.hasEnded() || !p.isCurrent(e.used.kind) {
+	if p.state != stateRunning || e.hasExited() || !p.isCurrent(e.used.kind) {
 		p.dropReusable(func(o *executor) bool { return o == e })
 	}
 	for len(p.reusable) > p.cfg.Keep {

@@ -30,8 +30,8 @@ type act struct {
 	Number   float64  `json:"number"`
 }
 
-func newReusing(t *testing.T, way func(*Config)) *engine {
-	return newEngine(t, func(c *Config) { c.Modules, c.Keep = []string{"again"}, 4; way(c) })
+func newReusing(t *testing.T, setMode func(*Config)) *engine {
+	return newEngine(t, func(c *Config) { c.Modules, c.Keep = []string{"again"}, 4; setMode(c) })
 }
 
 func (e *engine) act(job Job, args ...any) (act, *testHost) {
@@ -60,9 +60,9 @@ func (e *engine) discovered() *engine {
 
 // A process is reused for the next call, which finds it in the same state as the first did. It is
 // not reused if the last call left something behind.
-func TestReusedProcesses(t *testing.T) { eachWay(t, reusedProcesses) }
+func TestReusedProcesses(t *testing.T) { forEachMode(t, reusedProcesses) }
 
-func reusedProcesses(t *testing.T, way func(*Config)) {
+func reusedProcesses(t *testing.T, setMode func(*Config)) {
 	for what, c := range map[string]struct {
 		same bool
 		why  string // in the log
@@ -78,7 +78,7 @@ func reusedProcesses(t *testing.T, way func(*Config)) {
 	} {
 		t.Run(what, func(t *testing.T) {
 			t.Parallel()
-			e := newReusing(t, way).discovered()
+			e := newReusing(t, setMode).discovered()
 			first, _ := e.act(Job{})
 			second, h := e.act(Job{}, what)
 			if second.PID != first.PID && h.res.Error == nil && what != "leave" || !strings.HasPrefix(h.logs[0], "1 call 2") {
@@ -110,15 +110,15 @@ func TestReusedProcessesLeaveNoOrphans(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := unix.Kill(pid, 0); err != unix.ESRCH {
-		t.Errorf("the orphan lives on: %v", err)
+		t.Errorf("the orphan is still alive: %v", err)
 	}
 	if second, _ := e.act(Job{}); second.PID != first.PID {
-		t.Error("the process was not used again")
+		t.Error("the process was not reused")
 	}
 }
 
 // A late message about one execution does not affect another execution in the same process.
-func TestLateWordsOfReusedProcesses(t *testing.T) {
+func TestLateMessagesForReusedProcesses(t *testing.T) {
 	t.Parallel()
 	e := newReusing(t, func(c *Config) { c.Executor = ahead })
 	x := e.start(Job{Module: "again", Target: "act", Arguments: values(t, "wait", []any{0.3})})
@@ -134,7 +134,7 @@ func TestLateWordsOfReusedProcesses(t *testing.T) {
 	for y.pid(e.pool) == 0 || late.exec.hasBody(late) {
 		select {
 		case <-y.ended:
-			t.Fatalf("it has ended: %+v, the one before: %+v", y.res.Error, x.res)
+			t.Fatalf("the execution has ended: %+v, the previous one: %+v", y.res.Error, x.res)
 		case <-time.After(time.Millisecond):
 		}
 	}
@@ -148,16 +148,16 @@ func TestLateWordsOfReusedProcesses(t *testing.T) {
 	late.expire()
 	late.exec.lease(late, time.Hour)
 	if y.pid(e.pool) != late.exec.proc.PID() {
-		t.Fatal("they have different processes")
+		t.Fatal("the executions have different processes")
 	}
 	select {
 	case <-y.ended:
-		t.Fatalf("the other execution was ended: %s", y.summary())
+		t.Fatalf("the other execution was killed: %s", y.summary())
 	case <-time.After(200 * time.Millisecond):
 	}
 	e.pool.AliveUntil(supervisor.Boottime() + int64(50*time.Millisecond))
 	if y.wait(t).summary() != "lost" {
-		t.Errorf("it has the lease of the one before: %s", y.summary())
+		t.Errorf("the execution has the previous one's lease: %s", y.summary())
 	}
 }
 
@@ -200,7 +200,7 @@ func TestReusedProcessDiesBetweenCalls(t *testing.T) {
 
 // Only executions that may see each other's memory share a process, and the resources of an idle
 // process are freed for others that need them.
-func TestWhoSharesProcesses(t *testing.T) {
+func TestProcessSharingRules(t *testing.T) {
 	t.Parallel()
 	e := newReusing(t, func(c *Config) { c.Executor = ahead })
 	secret := func(value string) Job { return Job{Secrets: map[string]string{"SECRET": value}} }
@@ -218,15 +218,15 @@ func TestWhoSharesProcesses(t *testing.T) {
 		t.Errorf("three calls: %s %s %s %s", a, b, c, d)
 	}
 	if a, b := pid("bounded"), pid("bounded"); a == b {
-		t.Error("processor time of one call counts for the next one")
+		t.Error("the CPU time of one call counts against the next one")
 	}
 	if a, b, c, d := pid("greedy"), pid("greedy"), pid("greedier"), pid("greedy"); a != b || b == c || d == a {
 		t.Errorf("needs: %s %s %s %s", a, b, c, d)
 	}
 }
 
-// Idle processes end when there are too many, after a while, and when their code was replaced.
-func TestIdleProcessesEnd(t *testing.T) {
+// Idle processes exit when there are too many, after a while, and when their code was replaced.
+func TestIdleProcessesExit(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	write := func(text string) {
@@ -245,7 +245,7 @@ func TestIdleProcessesEnd(t *testing.T) {
 		t.Helper()
 		for end := time.Now().Add(10 * time.Second); unix.Kill(pid, 0) != unix.ESRCH; time.Sleep(time.Millisecond) {
 			if time.Now().After(end) {
-				t.Fatal("an idle process stays")
+				t.Fatal("an idle process did not exit")
 			}
 		}
 	}
@@ -263,7 +263,7 @@ func TestIdleProcessesEnd(t *testing.T) {
 }
 
 // Batches of map share a process if each would otherwise import the module itself. Other calls and
-// other runs never do. Threads started by the module itself do not end the process.
+// other runs never do. Threads started by the module itself do not cause the process to exit.
 func TestBatchesShareAnImport(t *testing.T) {
 	t.Parallel()
 	const thread = "import threading\nthreading.Thread(target=threading.Event().wait, daemon=True).start()\n"
@@ -288,7 +288,7 @@ func TestBatchesShareAnImport(t *testing.T) {
 				h := e.start(job).wait(t)
 				seen[number.FindString(string(h.value))] = true
 				if module == "fit" && len(h.logs) > 0 {
-					t.Errorf("the log says %q", h.logs)
+					t.Errorf("the log contains %q", h.logs)
 				}
 			}
 			if len(seen) != want {

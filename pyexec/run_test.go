@@ -18,8 +18,8 @@ func TestHello(t *testing.T) {
 	t.Parallel()
 	e := newEngine(t, nil)
 	h := e.run("hello", "Joe")
-	if h.res == nil || h.res.Error != nil || h.over != "terminated" {
-		t.Fatalf("%+v %s", h.res, h.over)
+	if h.res == nil || h.res.Error != nil || h.endState != "terminated" {
+		t.Fatalf("%+v %s", h.res, h.endState)
 	}
 	if diff := cmp.Diff([]string{"1 Hello, Joe!"}, h.logs); diff != "" {
 		t.Error(diff)

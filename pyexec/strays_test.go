@@ -13,7 +13,7 @@ import (
 // A process in its own session that is in the middle of an exec, so that its mark and its
 // environment cannot be read, still ends with its execution. Without special handling, a few in a
 // thousand survive.
-func TestStraysThatAreNew(t *testing.T) {
+func TestStraysInMidExec(t *testing.T) {
 	if os.Getenv("COFLUX_SLOW") == "" {
 		t.Skip("takes half a minute: set COFLUX_SLOW=1")
 	}
@@ -41,9 +41,9 @@ func TestStraysThatAreNew(t *testing.T) {
 
 // Subprocesses end with their execution, whatever ends it, including those that share neither its
 // process group, session nor environment.
-func TestNothingEscapes(t *testing.T) { eachWay(t, nothingEscapes) }
+func TestNothingEscapes(t *testing.T) { forEachMode(t, nothingEscapes) }
 
-func nothingEscapes(t *testing.T, way func(*Config)) {
+func nothingEscapes(t *testing.T, setMode func(*Config)) {
 	for how, end := range map[string]func(e *engine, h *testHost){
 		"cancel":            func(e *engine, h *testHost) { e.pool.Kill(h.id) },
 		"lease":             func(e *engine, h *testHost) { e.pool.Lose([]string{h.id}) },
@@ -54,7 +54,7 @@ func nothingEscapes(t *testing.T, way func(*Config)) {
 	} {
 		t.Run(how, func(t *testing.T) {
 			t.Parallel()
-			e := newEngine(t, way)
+			e := newEngine(t, setMode)
 			file := filepath.Join(t.TempDir(), "pids")
 			job := Job{Target: "escapes", Arguments: values(t, file, how)}
 			if how == "timeout" {

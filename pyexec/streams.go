@@ -47,7 +47,7 @@ type StreamItem struct {
 func (i StreamItem) MarshalJSON() ([]byte, error) { return json.Marshal([]any{i.Number, i.Value}) }
 
 // Streams is the interface through which a host sends stream messages to a process. After the
-// process has ended it does nothing. Its methods never call the host.
+// process has exited, its methods do nothing. They never call the host.
 type Streams interface {
 	// Demand allows the process to produce more items for a stream that it writes. Close makes it
 	// stop.
@@ -73,7 +73,7 @@ func (s streamLines) Close(index int, reason string) {
 func (s streamLines) Items(subscription int64, items []StreamItem) error {
 	for i := range items {
 		var err error
-		if items[i].Value, err = s.execution.exec.lend(items[i].Value); err != nil {
+		if items[i].Value, err = s.execution.exec.shareValue(items[i].Value); err != nil {
 			return err
 		}
 	}
@@ -95,7 +95,7 @@ func (s streamLines) Closed(subscription int64, reason string, e *Error) {
 func (s streamLines) send(method string, params map[string]any) {
 	line, err := json.Marshal(map[string]any{"method": method, "params": params})
 	if err != nil {
-		s.execution.pool.log.Error("a message about a stream is lost, which is a bug", "method", method, "error", err)
+		s.execution.pool.log.Error("dropped a stream message; this is a bug", "method", method, "error", err)
 		return
 	}
 	s.execution.exec.replies.send(append(line, '\n'))
@@ -104,10 +104,10 @@ func (s streamLines) send(method string, params map[string]any) {
 // openStreams tracks the streams that a process writes. The process keeps running after its result
 // until all are closed.
 type openStreams struct {
-	mu     sync.Mutex // guards the rest
-	open   map[int]bool
-	waits  bool          // the result was delivered, and the process may end after the last stream
-	linger time.Duration // how long threads and exit handlers may run after that
+	mu       sync.Mutex // guards the rest
+	open     map[int]bool
+	draining bool          // the result was delivered; the process may exit after the last stream
+	linger   time.Duration // how long threads and exit handlers may run after that
 }
 
 func (o *openStreams) opened(index int) {
@@ -131,16 +131,16 @@ func (o *openStreams) any() bool {
 func (o *openStreams) outlive(r Result) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.waits, o.linger = r.Error == nil && len(o.open) > 0, r.linger
-	return o.waits
+	o.draining, o.linger = r.Error == nil && len(o.open) > 0, r.linger
+	return o.draining
 }
 
 func (o *openStreams) closed(x *execution, index int) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	delete(o.open, index)
-	if o.waits && len(o.open) == 0 {
-		o.waits = false
+	if o.draining && len(o.open) == 0 {
+		o.draining = false
 		x.exec.allowExit(x, o.linger)
 	}
 }
@@ -151,7 +151,7 @@ func onStreamOpen(x *execution, id int64, params json.RawMessage) error {
 		return err
 	}
 	if req.Buffer != nil && *req.Buffer < 0 || req.Timeout < 0 {
-		return &RequestError{Code: "stream_error", Message: "the buffer and the timeout of a stream are not negative"}
+		return &RequestError{Code: "stream_error", Message: "a stream's buffer and timeout must not be negative"}
 	}
 	slot := x.exec.replies.unordered(id, "stream_error")
 	x.call(func(h Caller) {
@@ -199,7 +199,7 @@ func onStreamRead(x *execution, _ int64, params json.RawMessage) error {
 		return err
 	}
 	if req.Prefetch < 1 || req.Stride.Start < 0 || req.Stride.Step < 1 {
-		return fmt.Errorf("a part of a stream begins at 0 or later and has steps of at least 1, not %+v", req.Stride)
+		return fmt.Errorf("a stream slice must have a start of at least 0 and a step of at least 1, not %+v", req.Stride)
 	}
 	x.call(func(h Caller) { h.ReadStream(req, streamLines{x}) })
 	return nil

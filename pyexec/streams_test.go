@@ -7,13 +7,13 @@ import (
 
 // A generator that does not stop when its stream has ended is not treated as a thread that may run
 // for as long as --linger allows.
-func TestLeavingAGeneratorThatDoesNotStop(t *testing.T) {
+func TestGeneratorThatDoesNotStop(t *testing.T) {
 	t.Parallel()
 	e := newEngine(t, func(c *Config) { c.Linger = time.Hour })
 	e.reads = time.Second
 	for _, pause := range []float64{0.01, 1000} {
-		if h := e.start(Job{Target: "ticks", Arguments: values(t, pause)}).wait(t); h.res == nil || h.res.Error != nil || h.over != "terminated" {
-			t.Errorf("pause %v: %+v %s", pause, h.res, h.over)
+		if h := e.start(Job{Target: "ticks", Arguments: values(t, pause)}).wait(t); h.res == nil || h.res.Error != nil || h.endState != "terminated" {
+			t.Errorf("pause %v: %+v %s", pause, h.res, h.endState)
 		}
 	}
 }

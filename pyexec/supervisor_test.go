@@ -30,19 +30,19 @@ func helperMain(args string) {
 	f := strings.Split(args, ",")
 	scratch, peer := f[0], f[1]
 	lease, _ := strconv.Atoi(f[2])
-	way := os.Getenv(executorTestEnv)
+	mode := os.Getenv(executorTestEnv)
 	cfg := Config{
 		Path: []string{"testdata/mods"}, Modules: []string{"basic"}, Warm: 1, Scratch: scratch, Boot: helperBoot + scratch,
-		Python: os.Getenv("COFLUX_TEST_PYTHON"), Executor: way, Logger: hclog.NewNullLogger(),
+		Python: os.Getenv("COFLUX_TEST_PYTHON"), Executor: mode, Logger: hclog.NewNullLogger(),
 	}
-	if way == ahead {
+	if mode == ahead {
 		cfg.Executor = "fork"
 	}
 	p, err := New(cfg)
 	if err == nil {
 		err = p.Start(context.Background())
 	}
-	if err == nil && way == ahead {
+	if err == nil && mode == ahead {
 		_, err = p.Discover(context.Background())
 	}
 	if err != nil {
@@ -54,7 +54,7 @@ func helperMain(args string) {
 		{Network: "tcp", Address: peer, Data: []byte("gone " + scratch + "\n"), Want: "ok"},
 	})
 	e := &engine{pool: p, execs: map[string]*testHost{}}
-	for way == ahead && !e.allImported() {
+	for mode == ahead && !e.allImported() {
 		time.Sleep(time.Millisecond)
 	}
 	arg, _ := json.Marshal(filepath.Join(scratch, "pids"))
@@ -75,7 +75,7 @@ func listener(t *testing.T) (string, chan string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	said := make(chan string, 10)
+	received := make(chan string, 10)
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -87,19 +87,19 @@ func listener(t *testing.T) (string, chan string) {
 			line, _ := bufio.NewReader(c).ReadString('\n')
 			c.Write([]byte(answer))
 			c.Close()
-			said <- line
+			received <- line
 		}
 	}()
 	t.Cleanup(func() { l.Close(); <-done })
-	return l.Addr().String(), said
+	return l.Addr().String(), received
 }
 
-func startHelper(t *testing.T, lease int, way string) (*exec.Cmd, []int, chan string) {
+func startHelper(t *testing.T, lease int, mode string) (*exec.Cmd, []int, chan string) {
 	t.Helper()
-	addr, said := listener(t)
+	addr, received := listener(t)
 	scratch, python := scratch(t)
 	cmd := exec.Command("/proc/self/exe")
-	cmd.Env = append(os.Environ(), fmt.Sprintf("%s=%s,%s,%d", helperEnv, scratch, addr, lease), executorTestEnv+"="+way,
+	cmd.Env = append(os.Environ(), fmt.Sprintf("%s=%s,%s,%d", helperEnv, scratch, addr, lease), executorTestEnv+"="+mode,
 		"COFLUX_TEST_PYTHON="+python)
 	cmd.Stderr = os.Stderr
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL} // when a test panics
@@ -114,12 +114,12 @@ func startHelper(t *testing.T, lease int, way string) (*exec.Cmd, []int, chan st
 			t.Errorf("the sweep found %d processes (%v)", n, err)
 		}
 	})
-	return cmd, waitPids(t, filepath.Join(scratch, "pids")), said
+	return cmd, waitPids(t, filepath.Join(scratch, "pids")), received
 }
 
 func allGone(pids []int, limit time.Duration) (time.Duration, bool) {
-	begin := time.Now()
-	for time.Since(begin) < limit {
+	start := time.Now()
+	for time.Since(start) < limit {
 		left := 0
 		for _, pid := range pids {
 			if running(pid) {
@@ -127,14 +127,14 @@ func allGone(pids []int, limit time.Duration) (time.Duration, bool) {
 			}
 		}
 		if left == 0 {
-			return time.Since(begin), true
+			return time.Since(start), true
 		}
 		time.Sleep(time.Millisecond)
 	}
 	return 0, false
 }
 
-func statement(t *testing.T, received chan string) {
+func expectStatements(t *testing.T, received chan string) {
 	t.Helper()
 	for _, which := range []string{"first", "second"} {
 		select {
@@ -143,7 +143,7 @@ func statement(t *testing.T, received chan string) {
 				t.Errorf("%s statement %q", which, line)
 			}
 		case <-time.After(10 * time.Second):
-			t.Fatalf("no %s statement was made", which)
+			t.Fatalf("no %s statement was received", which)
 		}
 	}
 }
@@ -156,7 +156,7 @@ func TestHungNode(t *testing.T) {
 	time.Sleep(lease * 3 / 2) // the node renews, so nothing must be killed
 	for _, pid := range pids {
 		if !running(pid) {
-			t.Fatalf("process %d died under a living node", pid)
+			t.Fatalf("process %d died while its node was alive", pid)
 		}
 	}
 	cmd.Process.Signal(syscall.SIGSTOP)
@@ -165,31 +165,31 @@ func TestHungNode(t *testing.T) {
 		t.Fatal("executions outlive the deadline of a hung node")
 	}
 	t.Logf("gone %s after SIGSTOP", took)
-	cmd.Process.Kill() // now the supervisor ends its warm processes
-	statement(t, received)
+	cmd.Process.Kill() // now the supervisor kills its warm processes
+	expectStatements(t, received)
 }
 
 func TestKilledNode(t *testing.T) {
 	t.Parallel()
-	for way, servers := range map[string]int{ahead: 2, "fork": 1, "spawn": 0} {
-		t.Run(way, func(t *testing.T) {
+	for mode, servers := range map[string]int{ahead: 2, "fork": 1, "spawn": 0} {
+		t.Run(mode, func(t *testing.T) {
 			t.Parallel()
-			cmd, pids, said := startHelper(t, 0, way)
+			cmd, pids, received := startHelper(t, 0, mode)
 			pids = append(pids, forkServersUnder(t, cmd.Process.Pid, servers)...)
 			cmd.Process.Kill()
 			took, ok := allGone(pids, 5*time.Second)
 			if !ok {
 				t.Fatal("executions outlive their node")
 			}
-			statement(t, said)
+			expectStatements(t, received)
 			t.Logf("gone %s after SIGKILL", took)
 		})
 	}
 }
 
-func TestFenceAndRevive(t *testing.T) { eachWay(t, fenceAndRevive) }
+func TestFenceAndRevive(t *testing.T) { forEachMode(t, fenceAndRevive) }
 
-func fenceAndRevive(t *testing.T, way func(*Config)) {
+func fenceAndRevive(t *testing.T, setMode func(*Config)) {
 	for name, fence := range map[string]func(*Pool){
 		"KillAll": func(p *Pool) { p.KillAll() },
 		"KillAll while the supervisor is stopped": func(p *Pool) {
@@ -200,7 +200,7 @@ func fenceAndRevive(t *testing.T, way func(*Config)) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			e := newEngine(t, way)
+			e := newEngine(t, setMode)
 			// The supervisor's peer is unreachable. It keeps retrying, and that must not block
 			// anything.
 			e.pool.SetPeers([]supervisor.Statement{{Network: "tcp", Address: "127.0.0.1:1", Data: []byte("gone\n")}})
@@ -216,7 +216,7 @@ func fenceAndRevive(t *testing.T, way func(*Config)) {
 			}
 			refused := Result{}
 			for end := time.Now().Add(10 * time.Second); time.Now().Before(end) && refused.Error == nil; {
-				if o := e.run("sleep", 0.05); o.over == "refused" {
+				if o := e.run("sleep", 0.05); o.endState == "refused" {
 					refused = *o.res
 				}
 			}
@@ -270,7 +270,7 @@ func TestStop(t *testing.T) {
 		t.Error(h.summary())
 	}
 	for _, o := range all {
-		if o.wait(t); o.over != "lost" && o.res == nil {
+		if o.wait(t); o.endState != "lost" && o.res == nil {
 			t.Error(o.summary())
 		}
 	}

@@ -21,26 +21,26 @@ var readBuffers = sync.Pool{New: func() any { b := make([]byte, readSize); retur
 // reads. mu makes reading and handling atomic, so that drain can be called from anywhere and
 // returns once everything that was in the pipe has been handled.
 type tap struct {
-	f      *os.File
-	raw    syscall.RawConn
-	onLine func(line []byte)
-	limit  int  // longest line kept
-	cut    bool // split longer lines instead of treating them as an error
-	onLong func()
+	f         *os.File
+	raw       syscall.RawConn
+	onLine    func(line []byte)
+	limit     int  // longest line kept
+	splitLong bool // split longer lines instead of treating them as an error
+	onLong    func()
 
-	before  func()       // called by pump before it reads available data
-	onBytes func([]byte) // if set, receives raw data instead of onLine
+	beforeRead func()       // called by pump before it reads available data
+	onBytes    func([]byte) // if set, receives raw data instead of onLine
 
-	mu   sync.Mutex
-	rest []byte // the beginning of an unfinished line
+	mu      sync.Mutex
+	partial []byte // the start of an unfinished line
 }
 
-func newTap(f *os.File, limit int, cut bool) (*tap, error) {
+func newTap(f *os.File, limit int, splitLong bool) (*tap, error) {
 	raw, err := f.SyscallConn()
 	if err != nil {
-		return nil, fmt.Errorf("a pipe of an executor is unusable: %w", err)
+		return nil, fmt.Errorf("cannot use an executor pipe: %w", err)
 	}
-	return &tap{f: f, raw: raw, limit: limit, cut: cut}, nil
+	return &tap{f: f, raw: raw, limit: limit, splitLong: splitLong}, nil
 }
 
 // pump reads until the pipe ends or is closed.
@@ -49,9 +49,9 @@ func (t *tap) pump() {
 		n := 0
 		err := t.raw.Read(func(fd uintptr) bool {
 			var err error
-			if t.before != nil {
+			if t.beforeRead != nil {
 				if left, err := unix.IoctlGetInt(int(fd), unix.TIOCINQ); err == nil && left > 0 {
-					t.before()
+					t.beforeRead()
 				}
 			}
 			n, err = t.take(int(fd), readSize)
@@ -91,10 +91,10 @@ func (t *tap) finish() {
 func (t *tap) flush() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.cut && len(t.rest) > 0 {
-		t.onLine(t.rest)
+	if t.splitLong && len(t.partial) > 0 {
+		t.onLine(t.partial)
 	}
-	t.rest = nil
+	t.partial = nil
 }
 
 // take reads once without blocking. n <= 0 means there is no more data (EOF or EAGAIN).
@@ -124,11 +124,11 @@ func (t *tap) split(b []byte) {
 			t.keep(b)
 			return
 		}
-		if len(t.rest) == 0 && i <= t.limit {
+		if len(t.partial) == 0 && i <= t.limit {
 			t.onLine(b[:i])
-		} else if t.keep(b[:i]); len(t.rest) > 0 {
-			line := t.rest
-			t.rest = nil // do not retain a long line's memory
+		} else if t.keep(b[:i]); len(t.partial) > 0 {
+			line := t.partial
+			t.partial = nil // do not retain a long line's memory
 			t.onLine(line)
 		}
 		b = b[i+1:]
@@ -136,20 +136,20 @@ func (t *tap) split(b []byte) {
 }
 
 func (t *tap) keep(b []byte) {
-	if len(t.rest)+len(b) <= t.limit {
-		t.rest = append(t.rest, b...)
+	if len(t.partial)+len(b) <= t.limit {
+		t.partial = append(t.partial, b...)
 		return
 	}
-	if !t.cut {
-		t.rest = nil
+	if !t.splitLong {
+		t.partial = nil
 		t.onLong()
 		return
 	}
-	t.rest = append(t.rest, b...)
-	for len(t.rest) > t.limit {
-		end := runeEnd(t.rest, t.limit)
-		t.onLine(t.rest[:end])
-		t.rest = append([]byte(nil), t.rest[end:]...)
+	t.partial = append(t.partial, b...)
+	for len(t.partial) > t.limit {
+		end := runeEnd(t.partial, t.limit)
+		t.onLine(t.partial[:end])
+		t.partial = append([]byte(nil), t.partial[end:]...)
 	}
 }
 
@@ -163,9 +163,9 @@ func runeEnd(b []byte, n int) int {
 	return n
 }
 
-// shownLine returns what a terminal would show of a line, which a progress bar may overwrite after
-// a carriage return.
-func shownLine(line []byte) []byte {
+// visibleLine returns what a terminal would show of a line, which a progress bar may overwrite
+// after a carriage return.
+func visibleLine(line []byte) []byte {
 	line = bytes.TrimRight(line, "\r")
 	i := bytes.LastIndexByte(line, '\r')
 	if i >= 0 && len(bytes.TrimSpace(line[i:])) == 0 {

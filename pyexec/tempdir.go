@@ -24,17 +24,17 @@ type TempDir struct {
 // unlockedTempPrefix is the name prefix of directories that are not locked yet.
 const unlockedTempPrefix = "coflux-new-"
 
-// NewTempDir creates a directory coflux-KIND-NUMBER and removes those of the same kind that dead
-// processes have left.
+// NewTempDir creates a directory coflux-KIND-NUMBER and removes directories of the same kind left
+// behind by dead processes.
 func NewTempDir(kind string) (*TempDir, error) {
 	tmp, err := filepath.Abs(os.TempDir())
 	if err != nil {
-		return nil, fmt.Errorf("the directory for temporary files cannot be used: %w", err)
+		return nil, fmt.Errorf("cannot use the temporary directory: %w", err)
 	}
 	prefix := "coflux-" + kind + "-"
 	old, _ := filepath.Glob(filepath.Join(tmp, prefix+"*")) // the patterns are valid
-	half, _ := filepath.Glob(filepath.Join(tmp, unlockedTempPrefix+"*"))
-	for _, d := range half {
+	unlocked, _ := filepath.Glob(filepath.Join(tmp, unlockedTempPrefix+"*"))
+	for _, d := range unlocked {
 		if info, err := os.Stat(d); err == nil && time.Since(info.ModTime()) > time.Minute { // else it may be locked soon
 			old = append(old, d)
 		}
@@ -46,10 +46,10 @@ func NewTempDir(kind string) (*TempDir, error) {
 		}
 	}
 	// Use a different name until the directory is locked, or a process starting now would mistake
-	// it for that of a dead process.
+	// it for a dead process's directory.
 	fresh, err := os.MkdirTemp(tmp, unlockedTempPrefix)
 	if err != nil {
-		return nil, fmt.Errorf("a directory for temporary files cannot be made: %w; set TMPDIR to one that can be written", err)
+		return nil, fmt.Errorf("cannot create a temporary directory: %w; set TMPDIR to a writable directory", err)
 	}
 	d := &TempDir{Path: filepath.Join(tmp, prefix+strings.TrimPrefix(filepath.Base(fresh), unlockedTempPrefix))}
 	if d.lock, err = lockDir(fresh); err == nil {
@@ -60,7 +60,7 @@ func NewTempDir(kind string) (*TempDir, error) {
 		if d.lock != nil {
 			d.lock.Close()
 		}
-		return nil, fmt.Errorf("the directory %s for temporary files cannot be used: %w; set TMPDIR to another one", fresh, err)
+		return nil, fmt.Errorf("cannot use temporary directory %s: %w; set TMPDIR to another directory", fresh, err)
 	}
 	return d, nil
 }

@@ -12,12 +12,12 @@ const exitTimeout = 5 * time.Second
 
 func (e *executor) kill() { e.proc.Kill() }
 
-// end terminates the process of an execution that was cancelled or timed out, with SIGTERM and,
+// terminate stops the process of an execution that was canceled or timed out, with SIGTERM and,
 // after Config.KillGrace, SIGKILL.
-func (e *executor) end() { e.proc.End() }
+func (e *executor) terminate() { e.proc.Terminate() }
 
-// closeInput ends a process that is waiting to exit, such as that of a suspended execution. The
-// process reads the pending replies, then EOF, and exits. If that takes too long, it is killed.
+// closeInput stops a process that is waiting to exit, such as the process of a suspended execution.
+// The process reads the pending replies, then EOF, and exits. If that takes too long, it is killed.
 func (e *executor) closeInput() {
 	e.replies.finish()
 	e.killAfter(exitTimeout, e.kill)
@@ -37,13 +37,13 @@ func (e *executor) killAfter(limit time.Duration, kill func()) {
 }
 
 // allowExit gives the process time to exit on its own after a result, then kills it. Unless the
-// interpreter is blocked, the SDK has already ended the process by then and logged what was still
-// running.
+// interpreter is blocked, the SDK has already terminated the process by then and logged what was
+// still running.
 func (e *executor) allowExit(x *execution, linger time.Duration) {
 	e.replies.close()
 	after := linger + exitTimeout
 	e.killAfter(after, func() {
-		x.output(logWarning, fmt.Sprintf("the process still worked in exit handlers %s after the result and was ended", after))
+		x.output(logWarning, fmt.Sprintf("the process was still running exit handlers %s after the result and was killed", after))
 		e.kill()
 	})
 }
@@ -55,9 +55,9 @@ func (x *execution) logLeftRunning(commands []string) {
 	}
 	for i, command := range commands {
 		if first, _, _ := strings.Cut(launcher, ":"); strings.Contains(command, first) {
-			commands[i] = "a process that it has forked"
+			commands[i] = "a forked process"
 		}
 	}
-	x.output(logWarning, fmt.Sprintf("still running at the end of this execution, and ended with it: %s. Wait in the function for what it starts. What has to go on belongs to the machine, for example as a service.",
+	x.output(logWarning, fmt.Sprintf("still running at the end of this execution, and terminated with it: %s. Make the function wait for the processes it starts. Anything that must keep running should run separately on the machine, for example as a service.",
 		strings.Join(commands, "; ")))
 }

@@ -14,7 +14,7 @@ func TestTraceback(t *testing.T) {
 	t.Parallel()
 	files, _ := filepath.Glob("testdata/traceback/*.txt")
 	if len(files) == 0 {
-		t.Fatal("no texts")
+		t.Fatal("no test files")
 	}
 	for _, file := range files {
 		text, err := os.ReadFile(file)
@@ -85,7 +85,7 @@ func TestShownLine(t *testing.T) {
 	for line, want := range map[string]string{
 		"plain": "plain", "": "", "  ": "  ", "windows\r": "windows", "\r 1%\r 2%": " 2%", "1%\r2%\r": "2%", "\r 50%\r    \r": "", "\r 50%\r    \rdone": "done",
 	} {
-		if got := string(shownLine([]byte(line))); got != want {
+		if got := string(visibleLine([]byte(line))); got != want {
 			t.Errorf("%q is shown as %q, want %q", line, got, want)
 		}
 	}

@@ -21,7 +21,7 @@ import (
 // containers, every process would otherwise compile it again. The script prints the suffix of the
 // compiled files. They are not compared with the sources on import, because both are verified when
 // a node starts.
-const compileScript = interpreter.OnlyPython + `
+const compileScript = interpreter.ScriptPreamble + `
 import compileall, py_compile
 print(f".{sys.implementation.cache_tag}.pyc")
 sys.exit(not compileall.compile_dir(sys.argv[1], quiet=2, force=True, invalidation_mode=py_compile.PycInvalidationMode.UNCHECKED_HASH))`
@@ -30,19 +30,19 @@ sys.exit(not compileall.compile_dir(sys.argv[1], quiet=2, force=True, invalidati
 // changed.
 func compileSDK(own area, dir string, p interpreter.Probe) error {
 	marker := filepath.Join(dir, "compiled-"+p.Release())
-	noted, err := os.ReadFile(marker)
+	recorded, err := os.ReadFile(marker)
 	if err == nil {
-		suffix, sum, _ := bytes.Cut(noted, []byte(" "))
+		suffix, sum, _ := bytes.Cut(recorded, []byte(" "))
 		if len(sum) > 0 && string(sum) == sumCompiled(dir, string(suffix)) {
 			return nil
 		}
 	}
 	suffix, err := runCompile(own, dir, p)
 	if err != nil {
-		return fmt.Errorf("the embedded Python package cannot be compiled: %w", err)
+		return fmt.Errorf("cannot compile the embedded Python package: %w", err)
 	}
 	if err := replaceFile(marker, []byte(suffix+" "+sumCompiled(dir, suffix))); err != nil {
-		return fmt.Errorf("the embedded Python package cannot be compiled: %w", err)
+		return fmt.Errorf("cannot compile the embedded Python package: %w", err)
 	}
 	return nil
 }
@@ -54,14 +54,14 @@ func runCompile(own area, dir string, p interpreter.Probe) (suffix string, err e
 	source := filepath.Join(dir, "coflux")
 	cmd := own.user.Command(context.Background(), p.Executable, "-S", "-c", compileScript, source)
 	cmd.Env = append(cmd.Env, "PYTHONPATH=") // it may contain a file like json.py
-	made := ""
+	cacheDir := ""
 	if own.user != nil {
-		made = filepath.Join(own.dir, own.named("compiled"))
-		if err := own.make(made); err != nil {
+		cacheDir = filepath.Join(own.dir, own.unguessableName("compiled"))
+		if err := own.make(cacheDir); err != nil {
 			return "", err
 		}
-		defer confine.RemoveTree(made)
-		cmd.Env = append(cmd.Env, "PYTHONPYCACHEPREFIX="+made)
+		defer confine.RemoveTree(cacheDir)
+		cmd.Env = append(cmd.Env, "PYTHONPYCACHEPREFIX="+cacheDir)
 	}
 	var errText bytes.Buffer
 	cmd.Stderr = &errText
@@ -70,11 +70,11 @@ func runCompile(own area, dir string, p interpreter.Probe) (suffix string, err e
 		return "", fmt.Errorf("%w: %s", err, lastLine(errText.String()))
 	}
 	suffix = lastLine(string(out))
-	if made == "" {
+	if cacheDir == "" {
 		return suffix, nil
 	}
 	for _, pkg := range sdkPackages() {
-		if err := takeCompiled(own.user, filepath.Join(made, dir, pkg), filepath.Join(dir, pkg, "__pycache__"), suffix); err != nil {
+		if err := copyCompiled(own.user, filepath.Join(cacheDir, dir, pkg), filepath.Join(dir, pkg, "__pycache__"), suffix); err != nil {
 			return "", err
 		}
 	}
@@ -92,8 +92,8 @@ func sdkPackages() []string {
 	return dirs
 }
 
-// takeCompiled copies the files that the user has compiled, so that this program owns them.
-func takeCompiled(u *confine.User, from, to, suffix string) error {
+// copyCompiled copies the files that the user has compiled, so that this program owns them.
+func copyCompiled(u *confine.User, from, to, suffix string) error {
 	var names []string
 	err := u.Do(func() (err error) {
 		names, err = filepath.Glob(filepath.Join(from, "*"+suffix))
@@ -153,12 +153,12 @@ func unpackSDK(scratch string) (string, error) {
 	}
 	for name, b := range content {
 		file := filepath.Join(dir, filepath.FromSlash(name))
-		if there, rerr := os.ReadFile(file); err == nil && (rerr != nil || !bytes.Equal(there, b)) {
+		if existing, rerr := os.ReadFile(file); err == nil && (rerr != nil || !bytes.Equal(existing, b)) {
 			err = replaceFile(file, b)
 		}
 	}
 	if err != nil {
-		return "", fmt.Errorf("the embedded Python package cannot be unpacked: %w", err)
+		return "", fmt.Errorf("cannot unpack the embedded Python package: %w", err)
 	}
 	return dir, nil
 }

@@ -48,29 +48,29 @@ func (e *executor) confine(x *execution) {
 	}
 	err := e.proc.Confine(x.limits.Memory, x.cpus)
 	e.mu.Lock()
-	e.used.grouped = err == nil
+	e.used.hasCgroup = err == nil
 	e.mu.Unlock()
 	if err != nil && x.limits.Memory > 0 && e.pool.firstTime("bound") {
-		e.pool.log.Info("limits of memory bound each process of an execution, not all of them together", "reason", err)
+		e.pool.log.Info("memory limits apply to each process of an execution separately, not to their total", "reason", err)
 	}
 }
 
 // isQuick reports whether the latest execution of a target was too short for a cgroup.
 func (p *Pool) isQuick(job Job) bool {
-	quick, _ := p.quick.Load([2]string{job.Module, job.Target})
+	quick, _ := p.quickTargets.Load([2]string{job.Module, job.Target})
 	return quick == true
 }
 
 // measure reports to the host the execution's resource usage up to its result.
-func (x *execution) measure(own supervisor.Usage) {
-	e, took := x.exec, time.Since(x.began)
+func (x *execution) measure(reported supervisor.Usage) {
+	e, took := x.exec, time.Since(x.startedAt)
 	e.mu.Lock()
-	grouped := e.used.grouped && e.used.calls == 1
+	grouped := e.used.hasCgroup && e.used.calls == 1
 	e.mu.Unlock()
 	if took >= measureAfter || grouped || e.server.py.foreign {
-		own = own.Merge(e.proc.Measure())
+		reported = reported.Merge(e.proc.Measure())
 	}
-	x.account(own)
+	x.account(reported)
 }
 
 // account merges a measurement into the usage of the process, and reports the execution's share to
@@ -88,8 +88,8 @@ func (x *execution) account(more supervisor.Usage) {
 	if memory, exact := total.Memory(); memory > earlier {
 		u.Memory, u.Exact = memory, exact && first
 	}
-	if quick := time.Since(x.began) < cgroupAfter; e.pool.groups.Dir != "" && quick != e.pool.isQuick(x.job) {
-		e.pool.quick.Store([2]string{x.job.Module, x.job.Target}, quick)
+	if quick := time.Since(x.startedAt) < cgroupAfter; e.pool.groups.Dir != "" && quick != e.pool.isQuick(x.job) {
+		e.pool.quickTargets.Store([2]string{x.job.Module, x.job.Target}, quick)
 	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -98,7 +98,7 @@ func (x *execution) account(more supervisor.Usage) {
 
 // accountEnd records the usage reported when the process has exited.
 func (x *execution) accountEnd(s supervisor.ExitStatus) {
-	ours := x.killed.Load() || x.timedOut.Load()
-	s.Used.OOMKilled = cmp.Or(s.Used.OOMKilled, s.OOM && !s.Over && !ours)
+	killedByUs := x.killed.Load() || x.timedOut.Load()
+	s.Used.OOMKilled = cmp.Or(s.Used.OOMKilled, s.OOM && !s.OverLimit && !killedByUs)
 	x.account(s.Used)
 }

@@ -23,7 +23,7 @@ func (e *engine) usedBy(t *testing.T, target string, arguments ...any) Usage {
 	}
 	h.wait(t)
 	if len(h.used) == 0 {
-		t.Fatalf("%s has used nothing: %s", target, h.summary())
+		t.Fatalf("%s reported no usage: %s", target, h.summary())
 	}
 	return h.used[0]
 }
@@ -37,7 +37,7 @@ func TestUsage(t *testing.T) {
 	usage(t, confine.Groups{Why: "there are none"})
 }
 
-func TestUsageInGroups(t *testing.T) { usage(t, needGroups(t)) }
+func TestUsageInCgroups(t *testing.T) { usage(t, needCgroups(t)) }
 
 // Memory that the module allocated at import time, and the page cache, are not charged to any
 // execution.
@@ -62,7 +62,7 @@ func usage(t *testing.T, groups confine.Groups) {
 			t.Errorf("%s: %d MiB, %+v", target, u.Memory/mib, u)
 		}
 		if target == "files" && (u.Read/mib != 200 || u.Written/mib != 200) {
-			t.Errorf("%s has read %d MiB and written %d", target, u.Read/mib, u.Written/mib)
+			t.Errorf("%s read %d MiB and wrote %d", target, u.Read/mib, u.Written/mib)
 		}
 	}
 	first, second, third := e.usedBy(t, "again", 100, 0.5), e.usedBy(t, "again", 1, 0), e.usedBy(t, "again", 150, 0)
@@ -77,11 +77,11 @@ func inMemory(t *testing.T) bool {
 	return unix.Statfs(t.TempDir(), &system) == nil && system.Type == unix.TMPFS_MAGIC
 }
 
-func TestWeightsOfGroups(t *testing.T) {
-	groups := needGroups(t)
+func TestCgroupWeights(t *testing.T) {
+	groups := needCgroups(t)
 	controllers, _ := os.ReadFile(filepath.Join(groups.Dir, "cgroup.subtree_control"))
 	if !slices.Contains(strings.Fields(string(controllers)), "cpu") {
-		t.Skip("the control group has no control of the processors")
+		t.Skip("the cgroup has no CPU controller")
 	}
 	if got := hungry(t, groups).start(Job{Module: "hungry", Target: "weight"}).wait(t).summary(); got != "terminated 200" {
 		t.Error(got)
@@ -89,7 +89,7 @@ func TestWeightsOfGroups(t *testing.T) {
 }
 
 // A cgroup that only measures does not kill the background processes of a shell command.
-func TestBackgroundInGroups(t *testing.T) {
-	needGroups(t)
-	eachWay(t, background)
+func TestBackgroundInCgroups(t *testing.T) {
+	needCgroups(t)
+	forEachMode(t, background)
 }

@@ -42,13 +42,13 @@ func TestOtherUser(t *testing.T) {
 			}
 		})
 	}
-	for _, way := range []string{ahead, "fork", "spawn"} {
-		t.Run(way, func(t *testing.T) {
-			if way != ahead {
+	for _, mode := range []string{ahead, "fork", "spawn"} {
+		t.Run(mode, func(t *testing.T) {
+			if mode != ahead {
 				slow(t)
 			}
 			t.Parallel()
-			otherUser(t, way)
+			otherUser(t, mode)
 		})
 	}
 }
@@ -102,7 +102,7 @@ type otherUserPool struct {
 	data string // readable only by the pool
 }
 
-func newOtherUserPool(t *testing.T, way string) otherUserPool {
+func newOtherUserPool(t *testing.T, mode string) otherUserPool {
 	t.Helper()
 	u, python := nobody(t)
 	dir := openDir(t)
@@ -123,7 +123,7 @@ func newOtherUserPool(t *testing.T, way string) otherUserPool {
 		}
 	})
 	return otherUserPool{newEngine(t, func(c *Config) {
-		c.Executor, c.User, c.Scratch, c.Path, c.Modules = way, u, scratch, []string{dir}, []string{"hostile", "basic"}
+		c.Executor, c.User, c.Scratch, c.Path, c.Modules = mode, u, scratch, []string{dir}, []string{"hostile", "basic"}
 		c.Python, c.Limits.Files = python, 500
 	}), u, dir, data}
 }
@@ -132,8 +132,8 @@ func (o otherUserPool) hostile(t *testing.T, target string, args ...any) *testHo
 	return o.start(Job{Module: "hostile", Target: target, Arguments: values(t, args...)})
 }
 
-func otherUser(t *testing.T, way string) {
-	o := newOtherUserPool(t, way)
+func otherUser(t *testing.T, mode string) {
+	o := newOtherUserPool(t, mode)
 	t.Run("identity", func(t *testing.T) { otherIdentity(t, o) })
 	t.Run("values", func(t *testing.T) { otherValues(t, o) })
 	t.Run("others", func(t *testing.T) { otherExecutions(t, o) })
@@ -176,16 +176,16 @@ func otherIdentity(t *testing.T, o otherUserPool) {
 	}
 	u := o.user
 	if !slices.Equal(about.UIDs, []int{u.UID, u.UID, u.UID, u.UID}) || !slices.Equal(slices.Compact(about.GIDs), []int{u.GID}) {
-		t.Errorf("it has the ids %v and %v", about.UIDs, about.GIDs)
+		t.Errorf("the process has the IDs %v and %v", about.UIDs, about.GIDs)
 	}
 	if strings.Trim(about.Rights, "0") != "" || about.Frozen != "1" || !slices.Equal(about.Core, []int{0, 0}) || about.Files != 500 || about.Nice < 5 {
-		t.Errorf("its rights and limits are %+v", about)
+		t.Errorf("its capabilities and limits are %+v", about)
 	}
 	if !slices.Equal(about.Home, []string{u.Home, u.Name, u.Name}) || len(about.Secrets) > 0 {
 		t.Errorf("its environment has %v and %v", about.Home, about.Secrets)
 	}
 	if len(about.Open) > 0 || !slices.Equal(about.Mode, []string{"0o700", "0o700"}) {
-		t.Errorf("it has the descriptors %v, and directories of the modes %v", about.Open, about.Mode)
+		t.Errorf("the process has descriptors %v, and directories with modes %v", about.Open, about.Mode)
 	}
 }
 
@@ -203,7 +203,7 @@ func otherValues(t *testing.T, o otherUserPool) {
 	}
 	h := o.start(Job{Module: "hostile", Target: "returns", Arguments: []Value{{Type: "file", Format: "json", Path: file}}}).wait(t)
 	if h.res == nil || h.res.Value == nil || h.res.Value.Type != "file" || string(h.value) != string(text) {
-		t.Errorf("the value did not come back: %+v", h.res)
+		t.Errorf("the value was not returned: %+v", h.res)
 	}
 }
 
@@ -238,10 +238,10 @@ func otherExecutions(t *testing.T, o otherUserPool) {
 	}
 	if landlock >= 6 {
 		if h := o.hostile(t, "kills_all").wait(t); string(h.value) != `"alive"` {
-			t.Errorf("it has ended: %+v", h.res)
+			t.Errorf("the execution died: %+v", h.res)
 		}
 		if !running(victims[0]) || !running(victims[1]) {
-			t.Error("an execution has killed another one")
+			t.Error("an execution killed another one")
 		}
 	}
 	o.pool.Kill(victim.id)

@@ -16,7 +16,7 @@ type buggyHost struct{ *testHost }
 func (buggyHost) Submit(SubmitRequest, func(SubmitReply, error)) { panic("planted") }
 
 // A message that the node cannot handle fails one execution, and the next one runs.
-func TestPanicAtAMessage(t *testing.T) {
+func TestPanicWhileHandlingMessage(t *testing.T) {
 	t.Parallel()
 	var logged bytes.Buffer
 	e := newEngine(t, func(c *Config) { c.Logger = hclog.New(&hclog.LoggerOptions{Output: &logged}) })
@@ -29,7 +29,7 @@ func TestPanicAtAMessage(t *testing.T) {
 		t.Errorf("the execution ended with %+v", h.res)
 	}
 	if again := e.run("fan", 1); again.res == nil || again.res.Error != nil {
-		t.Errorf("the next one ended with %+v", again.res)
+		t.Errorf("the next execution ended with %+v", again.res)
 	}
 	if text := logged.String(); !strings.Contains(text, "buggyHost.Submit") {
 		t.Errorf("the log has no stack: %s", text)

@@ -26,14 +26,14 @@ const (
 )
 
 // Watch runs a discovery, and another whenever a source file changes, until ctx is done. It calls
-// seen with the current discovery each time some modules have been imported. From then on, new
-// executions use the new code, while running ones finish on theirs. If the new code is broken, the
-// last good code is still served. Directories that cannot be watched are scanned once a second,
-// which is logged once.
-func (p *Pool) Watch(ctx context.Context, seen func(Discovery)) {
+// onDiscovery with the current discovery each time some modules have been imported. From then on,
+// new executions use the new code, while running ones finish on the code they started with. If the
+// new code is broken, the last good code is still served. Directories that cannot be watched are
+// scanned once a second, which is logged once.
+func (p *Pool) Watch(ctx context.Context, onDiscovery func(Discovery)) {
 	s := &sources{log: p.log, watched: map[string]bool{}, scanned: map[string]string{}, links: map[string]string{}}
 	if w, err := p.newWatcher(); err != nil {
-		s.why = err.Error()
+		s.noWatcherReason = err.Error()
 	} else {
 		s.w = w
 		defer w.Close()
@@ -47,7 +47,7 @@ func (p *Pool) Watch(ctx context.Context, seen func(Discovery)) {
 	var since time.Time // time of the first pending change
 	var refreshed []chan struct{}
 	disc := p.newDiscoverer(ctx)
-	defer func() { disc.end() }()
+	defer func() { disc.stop() }()
 	for {
 		changed := false
 		select {
@@ -58,30 +58,30 @@ func (p *Pool) Watch(ctx context.Context, seen func(Discovery)) {
 				errs = nil
 				continue
 			}
-			p.log.Warn("a change of source files may have been missed", "error", err)
+			p.log.Warn("a source file change may have been missed", "error", err)
 			changed = true
 		case ev, ok := <-events:
 			if !ok {
 				events = nil
 				continue
 			}
-			changed = s.matters(ev)
+			changed = s.isRelevant(ev)
 		case <-scan.C:
 			changed = s.scan()
 		case <-due.C:
 			since = time.Time{}
-			disc.begin()
+			disc.start()
 		case done := <-p.refreshes:
 			refreshed = append(refreshed, done)
 			since = time.Time{}
 			due.Stop() // pending changes are imported now
-			disc.begin()
+			disc.start()
 		case <-disc.restartDue():
-			disc.end() // a hanging import may have been fixed
-			disc.begin()
+			disc.stop() // a hanging import may have been fixed
+			disc.start()
 		case r := <-disc.reports:
 			p.findSources(s, r.files)
-			seen(r.discovery)
+			onDiscovery(r.discovery)
 		case <-disc.ended:
 			disc.finish()
 			if disc.ended == nil { // otherwise the next one has started
@@ -101,8 +101,8 @@ func (p *Pool) Watch(ctx context.Context, seen func(Discovery)) {
 	}
 }
 
-// findSources adds the roots, the directories that the module names lead to, and those of the files
-// that were imported.
+// findSources adds the roots, the directories that the module names resolve to, and the directories
+// of the imported files.
 func (p *Pool) findSources(s *sources, files []string) {
 	for _, root := range p.py.path {
 		s.add(root, true)
@@ -121,13 +121,13 @@ func (p *Pool) findSources(s *sources, files []string) {
 
 // sources tracks the directories with source files. Only Watch's goroutine uses it.
 type sources struct {
-	w       *fsnotify.Watcher // nil if unavailable
-	why     string            // why w is nil
-	log     hclog.Logger
-	watched map[string]bool
-	scanned map[string]string // directory -> fingerprint
-	links   map[string]string // path with symbolic links -> directory; one may be switched to another release
-	warned  bool
+	w               *fsnotify.Watcher // nil if unavailable
+	noWatcherReason string            // why w is nil
+	log             hclog.Logger
+	watched         map[string]bool
+	scanned         map[string]string // directory -> fingerprint
+	links           map[string]string // path with symbolic links -> directory; one may be switched to another release
+	warned          bool
 }
 
 func (s *sources) channels() (chan fsnotify.Event, chan error) {
@@ -141,9 +141,9 @@ func (s *sources) channels() (chan fsnotify.Event, chan error) {
 // needs a new watch, and others are unaffected. If must is set and the directory does not exist
 // yet, it is polled for.
 func (s *sources) add(dir string, must bool) {
-	if place, err := filepath.EvalSymlinks(dir); err == nil && place != dir {
-		s.links[dir] = place
-		dir = place
+	if resolved, err := filepath.EvalSymlinks(dir); err == nil && resolved != dir {
+		s.links[dir] = resolved
+		dir = resolved
 	}
 	if st, err := os.Stat(dir); err != nil || !st.IsDir() {
 		if must {
@@ -151,7 +151,7 @@ func (s *sources) add(dir string, must bool) {
 		}
 		return
 	}
-	why := s.why
+	why := s.noWatcherReason
 	if s.w != nil {
 		if err := s.w.Add(dir); err != nil {
 			why = err.Error()
@@ -161,7 +161,7 @@ func (s *sources) add(dir string, must bool) {
 		}
 	}
 	if kind := RemoteDisk(dir); why == "" && kind != "" {
-		why = kind + " does not tell of what other machines change"
+		why = kind + " does not report changes made by other machines"
 	}
 	if why != "" {
 		s.scanInstead(dir, fmt.Sprintf("%s: %s", dir, why))
@@ -174,7 +174,7 @@ func (s *sources) scanInstead(dir, why string) {
 	}
 	if why != "" && !s.warned {
 		s.warned = true
-		s.log.Warn("source files are looked at once a second: their changes are not told", "reason", why)
+		s.log.Warn("polling source files once a second: change notifications are unavailable", "reason", why)
 	}
 }
 
@@ -252,8 +252,8 @@ func RemoteDisk(dir string) string {
 	return ""
 }
 
-// matters reports whether an event may affect a module. It also starts watching a new directory.
-func (s *sources) matters(ev fsnotify.Event) bool {
+// isRelevant reports whether an event may affect a module. It also starts watching a new directory.
+func (s *sources) isRelevant(ev fsnotify.Event) bool {
 	if ev.Op == fsnotify.Chmod {
 		return false
 	}

@@ -73,7 +73,7 @@ func TestWaysToSave(t *testing.T) {
 			r.serves("p.sub.deep.late", "answer", "7")
 			do(os.RemoveAll(filepath.Join(r.dir, "p/sub")))
 			r.until("nothing in p", func(d Discovery) bool { return d.Modules[1].Error == "" && len(d.Modules[1].Targets) == 0 })
-			// The whole directory is replaced at once.
+			// The whole directory is replaced in one step.
 			do(os.Rename(r.dir, r.dir+".old"), os.Mkdir(r.dir, 0o755))
 			r.until("nothing", func(d Discovery) bool { return strings.Contains(d.Modules[0].Error, "last good code") })
 			write(t, file, constant("8"))
@@ -99,7 +99,7 @@ func (r *reloading) serves(module, target, want string) {
 }
 
 // Events that do not change the code cause no discovery.
-func TestWhatDoesNotMatter(t *testing.T) {
+func TestIrrelevantEventsAreIgnored(t *testing.T) {
 	t.Parallel()
 	s := &sources{watched: map[string]bool{"/src/p": true}}
 	dir := t.TempDir()
@@ -116,7 +116,7 @@ func TestWhatDoesNotMatter(t *testing.T) {
 		{fsnotify.Event{Name: "/src/p", Op: fsnotify.Remove}, true},
 		{fsnotify.Event{Name: "/src/notes.txt", Op: fsnotify.Remove}, false},
 	} {
-		if got := s.matters(c.ev); got != c.want {
+		if got := s.isRelevant(c.ev); got != c.want {
 			t.Errorf("%s: %t", c.ev, got)
 		}
 	}
@@ -127,19 +127,19 @@ func TestWhatDoesNotMatter(t *testing.T) {
 		t.Fatal(err)
 	}
 	if dirFingerprint(dir) != before {
-		t.Error("a text and a cache change what a directory looks like")
+		t.Error("a text file and a cache changed the directory's fingerprint")
 	}
 	write(t, filepath.Join(dir, "m.py"), "2") // of the same size
 	if dirFingerprint(dir) == before {
-		t.Error("another text looks the same")
+		t.Error("different content has the same fingerprint")
 	}
 }
 
 // A deployment switches a symlink to another release, which new executions use. A running execution
 // stays on its release, including what its functions import at run time.
-func TestReleases(t *testing.T) { eachWay(t, releases) }
+func TestReleases(t *testing.T) { forEachMode(t, releases) }
 
-func releases(t *testing.T, way func(*Config)) {
+func releases(t *testing.T, setMode func(*Config)) {
 	dir := t.TempDir()
 	link := filepath.Join(dir, "current")
 	const flow = `import time, os
@@ -169,17 +169,17 @@ def versions(file):
 		}
 	}
 	release("41")
-	e := newEngine(t, func(c *Config) { way(c); c.Path, c.Modules = []string{link}, []string{"flow"} })
+	e := newEngine(t, func(c *Config) { setMode(c); c.Path, c.Modules = []string{link}, []string{"flow"} })
 	r := &reloading{t: t, dir: dir, seen: make(chan Discovery, 64), engine: e}
 	r.watch()
-	r.until("the first", func(d Discovery) bool { return len(d.Importing) == 0 })
+	r.until("the first discovery", func(d Discovery) bool { return len(d.Importing) == 0 })
 	waiting := e.start(Job{Module: "flow", Target: "versions", Arguments: values(t, filepath.Join(dir, "go"))})
 	for end := time.Now().Add(30 * time.Second); ; time.Sleep(10 * time.Millisecond) {
 		if _, err := os.Stat(filepath.Join(dir, "go.begun")); err == nil {
 			break
 		}
 		if time.Now().After(end) {
-			t.Fatal("the execution of release 41 has not begun")
+			t.Fatal("the execution of release 41 has not started")
 		}
 	}
 	release("42")

@@ -27,8 +27,8 @@ type workDirs struct {
 
 // workDir is a working directory with its state at creation.
 type workDir struct {
-	path string
-	made dirState
+	path    string
+	initial dirState
 }
 
 // dirState changes with any modification of a directory: added or removed entries, mode, owner,
@@ -47,17 +47,17 @@ func (w *workDirs) take(name string) (workDir, error) {
 			break
 		}
 		// It was empty when it was returned, and any later modification has changed its state.
-		if now, err := stateOf(d.path); err == nil && now == d.made {
+		if now, err := stateOf(d.path); err == nil && now == d.initial {
 			return d, nil
 		}
 		confine.RemoveTree(d.path)
 	}
-	d := workDir{path: filepath.Join(w.root, w.area.named(name))}
+	d := workDir{path: filepath.Join(w.root, w.area.unguessableName(name))}
 	if err := w.area.user.Do(func() error { return os.Mkdir(d.path, 0o700) }); err != nil {
 		return workDir{}, fmt.Errorf("failed to create temp dir: %w", err)
 	}
 	var err error
-	if d.made, err = stateOf(d.path); err != nil {
+	if d.initial, err = stateOf(d.path); err != nil {
 		return workDir{}, fmt.Errorf("failed to create temp dir: %w", err)
 	}
 	return d, nil
@@ -110,18 +110,18 @@ const kernelTick = 50 * time.Millisecond
 // fast if that time was well after the directory was created, because any later modification has
 // changed its timestamps.
 func (d workDir) cleanSince(then time.Time) bool {
-	if then.UnixNano()-d.made.ctim.Nano() < int64(kernelTick) {
+	if then.UnixNano()-d.initial.ctim.Nano() < int64(kernelTick) {
 		return d.clean()
 	}
 	now, err := stateOf(d.path)
-	return err == nil && now == d.made
+	return err == nil && now == d.initial
 }
 
 // clean reports whether the directory was never modified. File timestamps have a granularity of
 // some milliseconds, so an unchanged state alone does not prove that it is empty.
 func (d workDir) clean() bool {
 	now, err := stateOf(d.path)
-	return err == nil && now == d.made && confine.AsOwner(d.path, func() error { return checkEmpty(d.path) }) == nil
+	return err == nil && now == d.initial && confine.AsOwner(d.path, func() error { return checkEmpty(d.path) }) == nil
 }
 
 // checkEmpty returns an error unless a directory is known to be empty. It takes three system calls;

@@ -11,10 +11,10 @@ import (
 
 // A directory is reused only if it was not modified, so an execution never sees the changes of
 // another.
-func TestWorkingDirectories(t *testing.T) { eachWay(t, workingDirectories) }
+func TestWorkingDirectories(t *testing.T) { forEachMode(t, workingDirectories) }
 
-func workingDirectories(t *testing.T, way func(*Config)) {
-	e := newEngine(t, func(c *Config) { way(c); c.Warm = 1 })
+func workingDirectories(t *testing.T, setMode func(*Config)) {
+	e := newEngine(t, func(c *Config) { setMode(c); c.Warm = 1 })
 	used := map[string]bool{}
 	where := func() string {
 		t.Helper()
@@ -36,13 +36,13 @@ func workingDirectories(t *testing.T, way func(*Config)) {
 	if len(used) > 4 {
 		t.Errorf("%d directories for 20 executions that did nothing to them", len(used))
 	}
-	hows := []string{
+	changes := []string{
 		"file", "hidden", "nested", "link", "mode", "locked", "attribute", "gone", "another", "elsewhere", "come and gone",
 	}
 	if e.pool.cfg.Executor == "spawn" && os.Getenv("COFLUX_SLOW") == "" {
-		hows = []string{"nested", "come and gone"} // each takes five processes; the executor mode does not affect directories
+		changes = []string{"nested", "come and gone"} // each takes five processes; the executor mode does not affect directories
 	}
-	for _, how := range hows {
+	for _, how := range changes {
 		h := e.run("mess", how)
 		var messed string
 		if err := json.Unmarshal(h.value, &messed); err != nil {
@@ -53,7 +53,7 @@ func workingDirectories(t *testing.T, way func(*Config)) {
 		}
 		for range 4 {
 			if path := where(); path == messed {
-				t.Errorf("%s: %s is used again", how, path)
+				t.Errorf("%s: %s was reused", how, path)
 			}
 		}
 		if !removed(messed) {
@@ -61,13 +61,13 @@ func workingDirectories(t *testing.T, way func(*Config)) {
 		}
 	}
 	if st, err := os.Stat("/tmp"); err != nil || !st.IsDir() {
-		t.Error("what a link led to was removed")
+		t.Error("the target of a link was removed")
 	}
 }
 
 // Directories left by a killed node are removed at startup, and spare directories at shutdown
 // (newEngine checks that).
-func TestWorkingDirectoriesOfACrash(t *testing.T) {
+func TestWorkingDirectoriesAfterCrash(t *testing.T) {
 	t.Parallel()
 	var left string
 	newEngine(t, func(c *Config) {
@@ -82,7 +82,7 @@ func TestWorkingDirectoriesOfACrash(t *testing.T) {
 }
 
 // A directory is not reused if something is still working in it when it is needed.
-func TestWorkingDirectoryIsLookedAtAgain(t *testing.T) {
+func TestWorkingDirectoryIsRecheckedBeforeReuse(t *testing.T) {
 	t.Parallel()
 	w := workDirs{root: t.TempDir()}
 	a, err := w.take("x1")
@@ -128,12 +128,12 @@ func removed(path string) bool {
 
 // Temporary files are removed with their execution. Their path is short enough for sockets, however
 // long the path of the data directory is.
-func TestTemporaryFiles(t *testing.T) { eachWay(t, temporaryFiles) }
+func TestTemporaryFiles(t *testing.T) { forEachMode(t, temporaryFiles) }
 
-func temporaryFiles(t *testing.T, way func(*Config)) {
+func temporaryFiles(t *testing.T, setMode func(*Config)) {
 	long := filepath.Join(t.TempDir(), strings.Repeat("long", 40))
 	e := newEngine(t, func(c *Config) {
-		way(c)
+		setMode(c)
 		if err := os.Rename(c.Scratch, long); err != nil {
 			t.Fatal(err)
 		}
@@ -147,7 +147,7 @@ func temporaryFiles(t *testing.T, way func(*Config)) {
 		}
 		for _, path := range made {
 			if !strings.HasPrefix(path, e.pool.temp.Path+"/") || !removed(path) {
-				t.Errorf("%s: %s is left", how, path)
+				t.Errorf("%s: %s was left behind", how, path)
 			}
 		}
 		if len(h.logs) > 0 {

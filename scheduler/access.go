@@ -14,7 +14,7 @@ import (
 const (
 	// RoleRead allows reading everything.
 	RoleRead = "read"
-	// RoleSubmit also allows starting, cancelling and rerunning runs, answering inputs, and
+	// RoleSubmit also allows starting, canceling and rerunning runs, answering inputs, and
 	// registering workflows.
 	RoleSubmit = "submit"
 	// RoleWorker also allows running what others submit, and sending Python objects, which can run
@@ -36,8 +36,8 @@ var roles = map[string][]string{
 	RoleAdmin:   {RoleRead, RoleSubmit, RoleDesk, RoleWorker, RoleOperate, RoleAdmin},
 }
 
-// Everywhere is the pattern that matches all workspaces.
-const Everywhere = "*"
+// AllWorkspaces is the pattern that matches all workspaces.
+const AllWorkspaces = "*"
 
 // Principal is the client that makes a request, with its permissions.
 type Principal struct {
@@ -50,8 +50,8 @@ type Principal struct {
 	// Until is when an issuer's token expires, in milliseconds by the clock of the node that
 	// verified it, or 0 for other tokens. It does not leave that node.
 	Until int64 `codec:"-"`
-	// Signed means that the mesh verifies the token by its signature alone. It does not leave that
-	// node either.
+	// Signed means that the mesh verifies the token by its signature alone. It does not leave the
+	// verifying node either.
 	Signed bool `codec:"-"`
 	// Visitor distinguishes the browsers in which a link was opened. It is empty for other tokens.
 	Visitor string `codec:"v,omitempty"`
@@ -66,7 +66,7 @@ type Principal struct {
 
 // Unlimited returns a principal that may do everything.
 func Unlimited(name string) Principal {
-	return Principal{Name: name, Role: RoleAdmin, Workspaces: []string{Everywhere}}
+	return Principal{Name: name, Role: RoleAdmin, Workspaces: []string{AllWorkspaces}}
 }
 
 // Holder returns the principal that holds a token.
@@ -80,9 +80,9 @@ func (p Principal) String() string {
 	case p.Token == "" || p.User != "":
 		return p.Name
 	case p.Name == "":
-		return "the token " + p.Token
+		return "token " + p.Token
 	}
-	return fmt.Sprintf("the token %s (%s)", p.Token, p.Name)
+	return fmt.Sprintf("token %s (%s)", p.Token, p.Name)
 }
 
 // Label returns what listings show for the principal: its name, or else the ID of its token. It is
@@ -112,67 +112,67 @@ func UserOf(creator string) (user string, ok bool) {
 }
 
 // Allows reports whether the principal's role has the permission need.
-func (p Principal) Allows(need string) bool { return slices.Contains(allowed(p.Role), need) }
+func (p Principal) Allows(need string) bool { return slices.Contains(permissionsOf(p.Role), need) }
 
-// Sees reports whether the principal has access to a workspace of a project.
-func (p Principal) Sees(project, workspace string) bool {
-	return p.in(project) && slices.ContainsFunc(p.Workspaces, func(pattern string) bool { return covers(pattern, workspace) })
+// CanAccess reports whether the principal has access to a workspace of a project.
+func (p Principal) CanAccess(project, workspace string) bool {
+	return p.inProject(project) && slices.ContainsFunc(p.Workspaces, func(pattern string) bool { return covers(pattern, workspace) })
 }
 
-// SeesAll reports whether the principal has access to all workspaces of a project; "" stands for
+// CanAccessAll reports whether the principal has access to all workspaces of a project; "" means
 // all projects.
-func (p Principal) SeesAll(project string) bool {
-	return p.in(project) && slices.Contains(p.Workspaces, Everywhere)
+func (p Principal) CanAccessAll(project string) bool {
+	return p.inProject(project) && slices.Contains(p.Workspaces, AllWorkspaces)
 }
 
-func (p Principal) in(project string) bool { return p.Project == "" || p.Project == project }
+func (p Principal) inProject(project string) bool { return p.Project == "" || p.Project == project }
 
 // covers reports whether a pattern matches a name, or everything that another pattern matches. It
 // compares whole segments.
 func covers(pattern, name string) bool {
-	below, ok := strings.CutSuffix(pattern, "*")
-	return pattern == name || pattern == Everywhere || ok && strings.HasPrefix(name, below)
+	prefix, ok := strings.CutSuffix(pattern, "*")
+	return pattern == name || pattern == AllWorkspaces || ok && strings.HasPrefix(name, prefix)
 }
 
 // validPattern reports whether pattern is a valid workspace pattern for a Principal.
 func validPattern(pattern string) bool {
-	return pattern == Everywhere || ValidWorkspace(strings.TrimSuffix(pattern, "/*"))
+	return pattern == AllWorkspaces || ValidWorkspace(strings.TrimSuffix(pattern, "/*"))
 }
 
-// Lacks returns an error if the principal's role lacks the permission need.
-func (p Principal) Lacks(need string) error {
+// CheckRole returns an error if the principal's role lacks the permission need.
+func (p Principal) CheckRole(need string) error {
 	if p.Allows(need) {
 		return nil
 	}
 	if p.DeskOnly() {
-		e := refuse(CodeForbidden, "%s is for the desk alone", p)
+		e := refuse(CodeForbidden, "%s is only valid for the desk", p)
 		e.Hint, e.Details = "open /do/ in a browser", map[string]string{"role": RoleDesk}
 		return e
 	}
 	if need == RoleDesk {
 		need = RoleSubmit // which needs no group
 	}
-	e := refuse(CodeForbidden, "this needs the role %s, and %s has the role %s", need, p, p.Role)
-	e.Hint = "ask an administrator of the mesh for a token with that role: coflux tokens create --role " + need
+	e := refuse(CodeForbidden, "this requires the %s role, but %s has the %s role", need, p, p.Role)
+	e.Hint = "ask a mesh administrator for a token with that role: coflux tokens create --role " + need
 	return e
 }
 
-// Outside returns the error for a request outside the principal's workspaces. where describes what
-// was requested.
-func (p Principal) Outside(where string) error {
+// OutOfScope returns the error for a request outside the principal's workspaces. where describes
+// what was requested.
+func (p Principal) OutOfScope(where string) error {
 	only := strings.Join(p.Workspaces, ", ")
 	if p.Project != "" {
-		only += " of the project " + p.Project
+		only += " in project " + p.Project
 	}
-	e := refuse(CodeForbidden, "%s is for the workspaces %s, and not for %s", p, only, where)
-	e.Hint = "ask an administrator of the mesh for a token that includes it"
+	e := refuse(CodeForbidden, "%s is limited to workspaces %s and has no access to %s", p, only, where)
+	e.Hint = "ask a mesh administrator for a token that includes it"
 	return e
 }
 
-// Enters returns an error if the principal has no access to the workspace.
-func (p Principal) Enters(w *state.Workspace) error {
-	if p.Sees(w.Project, w.Name) {
+// CheckWorkspace returns an error if the principal has no access to the workspace.
+func (p Principal) CheckWorkspace(w *state.Workspace) error {
+	if p.CanAccess(w.Project, w.Name) {
 		return nil
 	}
-	return p.Outside(w.Name)
+	return p.OutOfScope(w.Name)
 }

@@ -55,20 +55,20 @@ func (r *EvaluateAlerts) decide(d *decision) (Answer, error) {
 
 // evaluateAlert creates a notification if a rule has something to report. If ending is set, runs
 // are about to leave the tables, so it cannot wait for more events.
-func (d *decision) evaluateAlert(old *state.Alert, seen *EvaluateAlerts, ending bool) error {
-	w := &alertEvaluator{decision: d, Alert: *old, reported: map[string]bool{}, reportedByKind: map[string]int{}, seen: seen}
-	for _, condition := range old.Told {
-		w.begins(condition)
+func (d *decision) evaluateAlert(old *state.Alert, req *EvaluateAlerts, ending bool) error {
+	w := &alertEvaluator{decision: d, Alert: *old, reported: map[string]bool{}, reportedByKind: map[string]int{}, req: req}
+	for _, condition := range old.Reported {
+		w.addCondition(condition)
 	}
 	w.collectEvents(!ending)
 	if w.wants(AlertAlive) && !ending {
 		w.addHeartbeat(old)
 	}
-	if len(w.events) > 0 && !ending && (!w.urgent && d.now-w.first() < alertBatchWindow || d.notifiedRecently(old)) {
+	if len(w.events) > 0 && !ending && (!w.urgent && d.now-w.firstEventAt() < alertBatchWindow || d.notifiedRecently(old)) {
 		return nil // the next evaluation finds the same events
 	}
-	w.Told = slices.Sorted(maps.Keys(w.reported))
-	if w.Seen = d.now; len(w.events) == 0 && w.ended < maxRescannedRuns && slices.Equal(w.Told, old.Told) {
+	w.Reported = slices.Sorted(maps.Keys(w.reported))
+	if w.Seen = d.now; len(w.events) == 0 && w.ended < maxRescannedRuns && slices.Equal(w.Reported, old.Reported) {
 		return nil // nothing is written
 	}
 	d.Put(&w.Alert)
@@ -79,8 +79,8 @@ func (d *decision) evaluateAlert(old *state.Alert, seen *EvaluateAlerts, ending 
 	return err
 }
 
-// addHeartbeat adds an event saying that the mesh works, unless one was sent recently or the last
-// one is still being delivered.
+// addHeartbeat adds an event reporting that the mesh is working, unless one was sent recently or
+// the last one is still being delivered.
 func (w *alertEvaluator) addHeartbeat(old *state.Alert) {
 	for n := range w.Notifications() {
 		if n.Workspace == old.Workspace && n.Alert == old.Name {
@@ -88,7 +88,7 @@ func (w *alertEvaluator) addHeartbeat(old *state.Alert) {
 		}
 	}
 	if w.now-old.SentAt >= cmp.Or(w.After, AlertKinds[AlertAlive]) {
-		w.events, w.urgent = append(w.events, AlertEvent{Kind: AlertAlive, At: w.now, Text: "the mesh works"}), true
+		w.events, w.urgent = append(w.events, AlertEvent{Kind: AlertAlive, At: w.now, Text: "the mesh is working"}), true
 	}
 }
 
@@ -113,15 +113,15 @@ type alertEvaluator struct {
 	state.Alert
 	reported       map[string]bool
 	reportedByKind map[string]int // counts of reported, by first word
-	seen           *EvaluateAlerts
+	req            *EvaluateAlerts
 	events         []AlertEvent
-	urgent         bool // a condition has already lasted long
+	urgent         bool // a condition has already persisted for a while
 	ended          int  // number of finished runs scanned
 }
 
-// begins records that a condition holds. It returns false if that is already recorded, or if the
-// rule tracks too many conditions of the kind.
-func (w *alertEvaluator) begins(condition string) bool {
+// addCondition records that a condition is active. It returns false if that is already recorded, or
+// if the rule tracks too many conditions of the kind.
+func (w *alertEvaluator) addCondition(condition string) bool {
 	kind, _, _ := strings.Cut(condition, " ")
 	if w.reported[condition] || w.reportedByKind[kind] >= maxReportedConditions {
 		return false
@@ -131,8 +131,9 @@ func (w *alertEvaluator) begins(condition string) bool {
 	return true
 }
 
-// ends records that a condition no longer holds. It returns false if the rule was not tracking it.
-func (w *alertEvaluator) ends(condition string) bool {
+// clearCondition records that a condition is no longer active. It returns false if the rule was not
+// tracking it.
+func (w *alertEvaluator) clearCondition(condition string) bool {
 	if !w.reported[condition] {
 		return false
 	}
@@ -142,7 +143,7 @@ func (w *alertEvaluator) ends(condition string) bool {
 	return true
 }
 
-func (w *alertEvaluator) first() int64 {
+func (w *alertEvaluator) firstEventAt() int64 {
 	return slices.MinFunc(w.events, func(a, b AlertEvent) int { return cmp.Compare(a.At, b.At) }).At
 }
 
@@ -164,51 +165,51 @@ func (w *alertEvaluator) collectEvents(conditions bool) {
 	if !conditions {
 		return
 	}
-	now := map[string]AlertEvent{}
-	w.openRoots(now)
+	active := map[string]AlertEvent{}
+	w.openRoots(active)
 	for _, find := range []struct {
 		kind string
 		find func(since int64, found map[string]AlertEvent)
 	}{
 		{AlertMissed, w.pausedSchedules}, {AlertMissed, w.strandedSchedules}, {AlertMissed, w.failingTriggers}, {AlertMissed, w.overdueTriggers},
-		{AlertQuestion, w.questions}, {AlertNode, w.silentNodes}, {AlertNode, w.faults}, {AlertDisk, w.fullDisks},
+		{AlertQuestion, w.questions}, {AlertNode, w.unreachableNodes}, {AlertNode, w.faults}, {AlertDisk, w.fullDisks},
 	} {
 		if w.wants(find.kind) {
-			find.find(w.now-cmp.Or(w.After, AlertKinds[find.kind]), now)
+			find.find(w.now-cmp.Or(w.After, AlertKinds[find.kind]), active)
 		}
 	}
 	for condition := range w.reported {
-		_, holds := now[condition]
-		if strings.HasPrefix(condition, failing) {
-			holds = !w.isOfDeletedSchedule(condition)
+		_, isActive := active[condition]
+		if strings.HasPrefix(condition, failingPrefix) {
+			isActive = !w.isOfDeletedSchedule(condition)
 		}
-		if !holds {
-			w.ends(condition)
+		if !isActive {
+			w.clearCondition(condition)
 			w.reportNodeBack(condition)
 		}
 	}
-	for _, condition := range slices.Sorted(maps.Keys(now)) {
-		if w.begins(condition) {
+	for _, condition := range slices.Sorted(maps.Keys(active)) {
+		if w.addCondition(condition) {
 			w.urgent = true
-			w.events = append(w.events, now[condition])
+			w.events = append(w.events, active[condition])
 		}
 	}
 }
 
-// failing is the prefix of the condition that the last run of a schedule has failed, or the last of
-// the runs that no schedule started. It is followed by the workspace, the workflow and the name of
-// the schedule. Many schedules may run the same workflow, as all jobs of a crontab do.
-const failing = "failing "
+// failingPrefix is the prefix of the condition that the last run of a schedule, or the last
+// unscheduled run, has failed. It is followed by the workspace, the workflow and the name of the
+// schedule. Many schedules may run the same workflow, as all jobs of a crontab do.
+const failingPrefix = "failing "
 
 func failingWorkflow(e *state.Execution) string {
-	return failing + e.Workspace + " " + e.Module + "/" + e.Target
+	return failingPrefix + e.Workspace + " " + e.Module + "/" + e.Target
 }
 
-// endsOfEarlierBuild ends a condition written by a build that did not record the schedule. It
+// clearLegacyCondition clears a condition written by a build that did not record the schedule. It
 // reports whether the workflow's next success is a recovery: with several schedules, another one
 // may still be failing.
-func (w *alertEvaluator) endsOfEarlierBuild(e *state.Execution) bool {
-	if !w.ends(failingWorkflow(e)) {
+func (w *alertEvaluator) clearLegacyCondition(e *state.Execution) bool {
+	if !w.clearCondition(failingWorkflow(e)) {
 		return false
 	}
 	schedules := 0
@@ -220,9 +221,9 @@ func (w *alertEvaluator) endsOfEarlierBuild(e *state.Execution) bool {
 	return schedules <= 1
 }
 
-// failsElsewhere reports whether a run belongs to a backfill in which other values have failed or
-// are being rerun. The run's success says nothing about them.
-func (w *alertEvaluator) failsElsewhere(e *state.Execution, schedule string) bool {
+// hasOtherBackfillFailures reports whether a run belongs to a backfill in which other values have
+// failed or are being rerun. The run's success does not mean that they have recovered.
+func (w *alertEvaluator) hasOtherBackfillFailures(e *state.Execution, schedule string) bool {
 	s := w.Schedule(e.Workspace, schedule)
 	return s != nil && s.Plan.Each != nil && (len(s.Failed)+len(s.Waiting) > 0 || slices.ContainsFunc(s.Runs, func(run string) bool { return run != e.Run }))
 }
@@ -253,11 +254,11 @@ func (w *alertEvaluator) scanEndedRuns() {
 			continue
 		}
 		event := w.event(AlertFailed, e)
-		known := w.endsOfEarlierBuild(e)
+		recovered := w.clearLegacyCondition(e)
 		if condition := failingWorkflow(e) + " " + event.Schedule; result.Type.Failed() {
 			event.Text = describe(result)
-			w.begins(condition)
-		} else if event.Kind = AlertRecovered; w.failsElsewhere(e, event.Schedule) || !w.ends(condition) && !known {
+			w.addCondition(condition)
+		} else if event.Kind = AlertRecovered; w.hasOtherBackfillFailures(e, event.Schedule) || !w.clearCondition(condition) && !recovered {
 			continue
 		}
 		if w.wants(event.Kind) {
@@ -273,7 +274,7 @@ func (w *alertEvaluator) scanSchedules() {
 		if !w.covers(s.Workspace, s.Plan.Module, s.Plan.Target) {
 			continue
 		}
-		event := AlertEvent{Kind: AlertMissed, Workspace: w.nameOf(s.Workspace), Workflow: s.Plan.Module + "/" + s.Plan.Target, Schedule: s.Name}
+		event := AlertEvent{Kind: AlertMissed, Workspace: w.workspaceName(s.Workspace), Workflow: s.Plan.Module + "/" + s.Plan.Target, Schedule: s.Name}
 		for _, o := range s.Past {
 			if o.Skipped == skippedMissed && o.DecidedAt >= w.Seen && o.DecidedAt < w.now {
 				event.At, event.Text = o.DecidedAt, "schedule "+s.Name+" missed "+time.UnixMilli(o.At).UTC().Format("2006-01-02 15:04 UTC")
@@ -291,24 +292,24 @@ func (w *alertEvaluator) scanSchedules() {
 func (w *alertEvaluator) pausedSchedules(_ int64, found map[string]AlertEvent) {
 	for s := range w.AllSchedules() {
 		if s.Reason != "" && !s.Removed && w.covers(s.Workspace, s.Plan.Module, s.Plan.Target) {
-			found["paused "+s.Workspace+" "+s.Name] = AlertEvent{Kind: AlertMissed, At: w.now, Workspace: w.nameOf(s.Workspace),
+			found["paused "+s.Workspace+" "+s.Name] = AlertEvent{Kind: AlertMissed, At: w.now, Workspace: w.workspaceName(s.Workspace),
 				Workflow: s.Plan.Module + "/" + s.Plan.Target, Schedule: s.Name, Text: truncateLine("schedule " + s.Name + " is paused: " + s.Reason)}
 		} else if why := Blocked(&w.View, s); why != "" && s.Active() && !w.archived(s.Workspace) && w.covers(s.Workspace, s.Plan.Module, s.Plan.Target) {
-			found["blocked "+s.Workspace+" "+s.Name] = AlertEvent{Kind: AlertMissed, At: w.now, Workspace: w.nameOf(s.Workspace),
+			found["blocked "+s.Workspace+" "+s.Name] = AlertEvent{Kind: AlertMissed, At: w.now, Workspace: w.workspaceName(s.Workspace),
 				Workflow: s.Plan.Module + "/" + s.Plan.Target, Schedule: s.Name, Text: truncateLine("schedule " + s.Name + " cannot start: " + why)}
 		}
 	}
 }
 
 func (w *alertEvaluator) event(kind string, e *state.Execution) AlertEvent {
-	event := AlertEvent{Kind: kind, At: e.CompletedAt, Workspace: w.nameOf(e.Workspace), Workflow: e.Module + "/" + e.Target, Run: e.Run}
+	event := AlertEvent{Kind: kind, At: e.CompletedAt, Workspace: w.workspaceName(e.Workspace), Workflow: e.Module + "/" + e.Target, Run: e.Run}
 	if run := w.Run(e.Run); run != nil {
 		event.Schedule = run.Schedule
 	}
 	return event
 }
 
-func (w *alertEvaluator) nameOf(workspace string) string {
+func (w *alertEvaluator) workspaceName(workspace string) string {
 	if found := w.decision.Workspace(workspace); found != nil {
 		return found.Name
 	}
@@ -346,11 +347,11 @@ func (w *alertEvaluator) openRoots(found map[string]AlertEvent) {
 		if e.Step != 1 || !w.covers(e.Workspace, e.Module, e.Target) {
 			continue
 		}
-		of := e.Class().Untagged()
-		limits, ok := known[of]
+		class := e.Class().Untagged()
+		limits, ok := known[class]
 		if !ok {
 			limits = w.timeoutsFor(e)
-			known[of] = limits
+			known[class] = limits
 		}
 		if limits == (runAlertTimeouts{}) {
 			continue // so a backlog of runs without a time limit costs next to nothing
@@ -359,18 +360,18 @@ func (w *alertEvaluator) openRoots(found map[string]AlertEvent) {
 		if run == nil || run.Parent != "" {
 			continue
 		}
-		began := run.CreatedAt
+		start := run.CreatedAt
 		if first := w.Execution(state.ExecutionID{Run: e.Run, Step: 1, Attempt: 1}); first != nil {
-			began = max(began, first.ExecuteAfter)
+			start = max(start, first.ExecuteAfter)
 		}
 		report := func(kind string, after int64) {
-			if after > 0 && began+after <= w.now {
+			if after > 0 && start+after <= w.now {
 				event := w.event(kind, e)
-				event.At = began
+				event.At = start
 				found[kind+" "+e.Run] = event
 			}
 		}
-		if e.Attempt == 1 && e.Timely() {
+		if e.Attempt == 1 && e.DueAndUnassigned() {
 			report(AlertNotStarted, limits.start)
 		}
 		report(AlertNotFinished, limits.finish)
@@ -401,7 +402,7 @@ func (w *alertEvaluator) questions(since int64, found map[string]AlertEvent) {
 		if in.CreatedAt > since || run == nil || !w.covers(in.Workspace, run.Module, run.Target) || !Awaited(&w.View, in.ID()) {
 			continue
 		}
-		found[AlertQuestion+" "+in.ID().String()] = AlertEvent{Kind: AlertQuestion, At: in.CreatedAt, Workspace: w.nameOf(in.Workspace),
+		found[AlertQuestion+" "+in.ID().String()] = AlertEvent{Kind: AlertQuestion, At: in.CreatedAt, Workspace: w.workspaceName(in.Workspace),
 			Workflow: run.Module + "/" + run.Target, Schedule: run.Schedule, Run: in.Run, Text: truncateLine(cmp.Or(in.Title, in.Template))}
 	}
 }
@@ -417,36 +418,36 @@ func (w *alertEvaluator) strandedSchedules(since int64, found map[string]AlertEv
 		if !w.covers(s.Workspace, s.Plan.Module, s.Plan.Target) {
 			continue
 		}
-		waits, _ := why.StrandedRun(s)
-		if waits == nil || waitsSince(waits) > min(since, w.now-strandedGracePeriod) {
+		waiting, _ := why.StrandedRun(s)
+		if waiting == nil || waitingSince(waiting) > min(since, w.now-strandedGracePeriod) {
 			continue
 		}
-		reason := unmet(&w.View, waits.Class())
+		reason := unmet(&w.View, waiting.Class())
 		if reason == "" {
 			continue // no node serves it at all: they are probably restarting
 		}
-		event := w.event(AlertMissed, waits)
-		event.At, event.Workflow, event.Schedule = waitsSince(waits), s.Plan.Module+"/"+s.Plan.Target, s.Name
-		event.Text = truncateLine("the run of schedule " + s.Name + " waits: " + reason)
+		event := w.event(AlertMissed, waiting)
+		event.At, event.Workflow, event.Schedule = waitingSince(waiting), s.Plan.Module+"/"+s.Plan.Target, s.Name
+		event.Text = truncateLine("the run of schedule " + s.Name + " is waiting: " + reason)
 		found["stranded "+s.Workspace+" "+s.Name+" "+event.Run] = event
 	}
 }
 
-func (w *alertEvaluator) silentNodes(since int64, found map[string]AlertEvent) {
+func (w *alertEvaluator) unreachableNodes(since int64, found map[string]AlertEvent) {
 	for m := range w.Members() {
 		// By the time the leader records that a node is away, it has already been silent for a
 		// minute.
 		if silent := m.AwaySince - AwayAfter; !m.Removed && m.AwaySince > 0 && silent <= since {
 			found[AlertNode+" "+m.ID] = AlertEvent{Kind: AlertNode, At: silent, Node: m.Name,
-				Text: "no node hears from it: start it again, or check its network"}
+				Text: "no node can reach it: restart it, or check its network"}
 		}
 	}
 }
 
-// reportNodeBack adds an event if a node that the rule reported as silent is reachable again. Full
-// disks and faults have no such event, because the leader gets them from the nodes and may just not
-// have received them yet. An older node, which may be the next leader, has no message for the
-// event.
+// reportNodeBack adds an event if a node that the rule reported as unreachable is reachable again.
+// Full disks and faults have no such event, because the leader gets them from the nodes and may
+// just not have received them yet. An older node, which may be the next leader, has no message for
+// the event.
 func (w *alertEvaluator) reportNodeBack(condition string) {
 	id, silent := strings.CutPrefix(condition, AlertNode+" ")
 	if m := w.Member(id); silent && m != nil && !m.Removed && m.AwaySince == 0 && len(outdatedNodes(&w.View, backAlerts.Schema)) == 0 {
@@ -455,9 +456,9 @@ func (w *alertEvaluator) reportNodeBack(condition string) {
 	}
 }
 
-// faults finds the faults that persist. Most faults clear by themselves.
+// faults finds the faults that persist. Most faults clear on their own.
 func (w *alertEvaluator) faults(since int64, found map[string]AlertEvent) {
-	for _, f := range w.seen.Faults {
+	for _, f := range w.req.Faults {
 		if f.Since <= min(since, w.now-minFaultDuration) {
 			found["fault "+f.Kind+" "+f.Node] = AlertEvent{Kind: AlertFault, At: f.Since, Node: f.Name, Text: f.Text}
 		}
@@ -465,7 +466,7 @@ func (w *alertEvaluator) faults(since int64, found map[string]AlertEvent) {
 }
 
 func (w *alertEvaluator) fullDisks(_ int64, found map[string]AlertEvent) {
-	for _, name := range w.seen.FullDisks {
+	for _, name := range w.req.FullDisks {
 		found[AlertDisk+" "+name] = AlertEvent{Kind: AlertDisk, At: w.now, Node: name}
 	}
 }

@@ -23,7 +23,7 @@ const (
 	AlertBack        = "back"         // a node that an alert reported is reachable again
 	AlertFault       = "fault"        // a node or its network has a fault; rules name it as "node"
 	AlertDisk        = "disk"         // the disk of a node is full
-	AlertAlive       = "alive"        // the mesh works: a periodic heartbeat
+	AlertAlive       = "alive"        // a periodic heartbeat: the mesh is working
 	AlertTest        = "test"         // a user is testing the alert
 )
 
@@ -42,7 +42,7 @@ var meshAlertKinds = []string{AlertNode, AlertDisk, AlertAlive}
 type PutAlert struct {
 	// RequestID is a ULID. A retry with the same one changes nothing. It may be empty.
 	RequestID string
-	// Workspace is an id, "" for all.
+	// Workspace is an ID, or "" for all workspaces.
 	Workspace, Name, Workflow string
 	On                        []string
 	After                     int64
@@ -70,7 +70,7 @@ func (r *PutAlert) decide(d *decision) (Answer, error) {
 		}
 	}
 	if d.Alert(r.Workspace, r.Name) != nil {
-		return Answer{}, &Error{Code: CodeBadRequest, Message: "there is an alert named " + r.Name + " already", Hint: "delete it first, or choose another name", Details: map[string]string{"name": "exists"}}
+		return Answer{}, &Error{Code: CodeBadRequest, Message: "an alert named " + r.Name + " is already defined", Hint: "delete it first, or choose another name", Details: map[string]string{"name": "exists"}}
 	}
 	d.Put(&state.Alert{Workspace: r.Workspace, Name: r.Name, Workflow: r.Workflow, On: r.On, After: r.After, To: r.To, CreatedAt: d.now, Seen: d.now})
 	d.storeAnswer(r.RequestID, r.Name)
@@ -80,20 +80,20 @@ func (r *PutAlert) decide(d *decision) (Answer, error) {
 // Check validates the rule itself.
 func (r *PutAlert) Check() error {
 	if !alertName.MatchString(r.Name) {
-		return &Error{Code: CodeBadRequest, Message: "an alert's name is letters, digits, _, - and dots, at most 100", Details: map[string]string{"name": "invalid"}}
+		return &Error{Code: CodeBadRequest, Message: "an alert's name must be at most 100 letters, digits, _, - and dots", Details: map[string]string{"name": "invalid"}}
 	}
 	if len(r.On) == 0 || r.After < 0 || len(r.To) == 0 || len(r.To) > 8<<10 {
-		return refuse(CodeBadRequest, "an alert needs a kind of event, an address of at most 8 KiB, and a time that is not negative")
+		return refuse(CodeBadRequest, "an alert requires an event kind, a destination of at most 8 KiB, and a non-negative duration")
 	}
 	for _, kind := range r.On {
 		_, known := AlertKinds[kind]
 		switch {
 		case !known:
-			return refuse(CodeBadRequest, "there is no event %q: an alert can tell of failed, recovered, missed, not-started, not-finished, question, node, disk and alive", kind)
+			return refuse(CodeBadRequest, "unknown event %q: valid events are failed, recovered, missed, not-started, not-finished, question, node, disk and alive", kind)
 		case kind == AlertAlive && len(r.On) > 1:
-			return refuse(CodeBadRequest, "alive is for an alert of its own: who waits for that sign must get nothing else")
+			return refuse(CodeBadRequest, "alive requires a separate alert: a heartbeat receiver must not get any other events")
 		case r.Workflow != "" && slices.Contains(meshAlertKinds, kind):
-			return refuse(CodeBadRequest, "%s is not an event of a workflow: make another alert for it", kind)
+			return refuse(CodeBadRequest, "%s is not a workflow event: create a separate alert for it", kind)
 		}
 	}
 	return nil
@@ -110,7 +110,7 @@ func (r *DeleteAlert) decide(d *decision) (Answer, error) {
 		return Answer{}, noAlert(r.Name)
 	}
 	if old.Calls != "" {
-		return Answer{}, &Error{Code: CodeBadRequest, Message: "this is on_failure in the code of " + old.Workflow, Hint: "remove it there"}
+		return Answer{}, &Error{Code: CodeBadRequest, Message: "this alert is defined by on_failure in the code of " + old.Workflow, Hint: "remove it there"}
 	}
 	d.removeAlert(old)
 	return Answer{}, nil
@@ -156,10 +156,10 @@ func (d *decision) declareAlerts(workspace string, m ModuleManifest) {
 }
 
 func noAlert(name string) *Error {
-	return &Error{Code: CodeNotFound, Message: "there is no alert " + name, Hint: "'coflux alerts list' shows those that exist"}
+	return &Error{Code: CodeNotFound, Message: "there is no alert " + name, Hint: "'coflux alerts list' shows the existing alerts"}
 }
 
-// TestAlert sends a test notification and answers with its ID. A retry sends another one.
+// TestAlert sends a test notification and returns its ID. A retry sends another one.
 type TestAlert struct {
 	Workspace, Name string
 }
@@ -213,7 +213,7 @@ type NotificationContent struct {
 	Alert     string `json:"alert"`
 	Workspace string `json:"workspace,omitempty"` // its name; absent for an alert of all workspaces
 	CreatedAt int64  `json:"createdAt"`           // milliseconds since 1970
-	// Count is the total number of events. Events lists the first of them.
+	// Count is the total number of events. Events lists the first ones.
 	Count  int          `json:"count"`
 	Events []AlertEvent `json:"events"`
 }

@@ -36,7 +36,7 @@ func (r *rig) notifications(after int64, full ...string) (out []string) {
 	for n := range r.store.View().Notifications() {
 		var content NotificationContent
 		if err := json.Unmarshal(n.Content, &content); err != nil || content.ID != n.ID {
-			r.Fatalf("notice %s says %s", n.ID, n.Content)
+			r.Fatalf("notification %s has content %s", n.ID, n.Content)
 		}
 		text := fmt.Sprint(content.Count)
 		for _, e := range content.Events {
@@ -53,11 +53,11 @@ func (r *rig) notifications(after int64, full ...string) (out []string) {
 func (r *rig) wantNotifications(got []string, want ...string) {
 	r.Helper()
 	if strings.Join(got, "\n") != strings.Join(want, "\n") {
-		r.Errorf("told %q, want %q", got, want)
+		r.Errorf("got notifications %q, want %q", got, want)
 	}
 }
 
-func TestFailuresAreToldTogetherAndOnce(t *testing.T) {
+func TestFailuresAreBatchedAndReportedOnce(t *testing.T) {
 	t.Parallel()
 	r, w := alerting(t, PutAlert{On: []string{AlertFailed, AlertRecovered}})
 	for range 30 {
@@ -66,7 +66,7 @@ func TestFailuresAreToldTogetherAndOnce(t *testing.T) {
 	r.wantNotifications(r.notifications(1000))
 	got := r.notifications(alertBatchWindow)
 	if len(got) != 1 || !strings.HasPrefix(got[0], "30 failed m/flow ValueError: no failed m/flow") || strings.Count(got[0], "failed") != maxEvents {
-		t.Errorf("told %q", got)
+		t.Errorf("got notifications %q", got)
 	}
 	r.wantNotifications(r.notifications(alertBatchWindow))
 	for range 2 {
@@ -90,7 +90,7 @@ func (r *rig) write(row state.Row) {
 
 // All jobs of a crontab are schedules of one workflow. The success of one must not hide that
 // another still fails.
-func TestSchedulesRecoverOneByOne(t *testing.T) {
+func TestSchedulesRecoverIndependently(t *testing.T) {
 	t.Parallel()
 	r, w := alerting(t, PutAlert{On: []string{AlertFailed, AlertRecovered, AlertNotFinished}, After: 60_000})
 	for _, name := range []string{"backup", "hello"} {
@@ -125,13 +125,13 @@ func TestSchedulesRecoverOneByOne(t *testing.T) {
 	r.wantNotifications(r.notifications(alertBatchWindow+1), "1 failed m/flow hello ValueError: no")
 	r.ok(&DeleteSchedule{Workspace: w, Name: "hello"})
 	r.notifications(0)
-	if told := r.store.View().Alert("", "a").Told; len(told) > 0 {
-		t.Errorf("the rule still remembers %q", told)
+	if reported := r.store.View().Alert("", "a").Reported; len(reported) > 0 {
+		t.Errorf("the rule still records %q", reported)
 	}
 }
 
-// A backfill has recovered when none of its values fails any more.
-func TestABackfillRecoversAsAWhole(t *testing.T) {
+// A backfill has recovered once none of its values is failing.
+func TestBackfillRecoversAsAWhole(t *testing.T) {
 	t.Parallel()
 	r, w := newScheduleRig(t, backfillPlan(nil))
 	r.ok(&PutAlert{Name: "a", On: []string{AlertFailed, AlertRecovered}, To: []byte("x")})
@@ -157,16 +157,16 @@ func TestABackfillRecoversAsAWhole(t *testing.T) {
 }
 
 // Earlier builds recorded which workflow was failing, but not which of its schedules.
-func TestFailuresThatAnEarlierBuildHasNoted(t *testing.T) {
+func TestFailuresRecordedByEarlierBuild(t *testing.T) {
 	t.Parallel()
 	for _, schedules := range [][]string{{}, {"backup"}, {"backup", "hello"}} {
 		r, w := alerting(t, PutAlert{On: []string{AlertRecovered}})
 		for _, name := range schedules {
 			r.ok(&PutSchedule{Workspace: w, Name: name, Create: true, Plan: state.Plan{Module: "m", Target: "flow", Cron: "@yearly"}})
 		}
-		noted := *r.store.View().Alert("", "a")
-		noted.Told = []string{"failing " + w + " m/flow"}
-		r.write(&noted)
+		recorded := *r.store.View().Alert("", "a")
+		recorded.Reported = []string{"failing " + w + " m/flow"}
+		r.write(&recorded)
 		r.ok(valueOf("S1", r.ok(submitRun(w, r.now)).ExecutionID, "1"))
 		if len(schedules) <= 1 {
 			r.wantNotifications(r.notifications(alertBatchWindow+1), "1 recovered m/flow")
@@ -176,7 +176,7 @@ func TestFailuresThatAnEarlierBuildHasNoted(t *testing.T) {
 	}
 }
 
-func TestWhatIsNoFailure(t *testing.T) {
+func TestOutcomesNotReportedAsFailures(t *testing.T) {
 	t.Parallel()
 	r, w := alerting(t, PutAlert{On: []string{AlertFailed}})
 	limit := 1
@@ -195,7 +195,7 @@ func TestWhatIsNoFailure(t *testing.T) {
 	r.wantNotifications(r.notifications(alertBatchWindow+1), "1 failed m/flow ValueError: twice")
 }
 
-func TestConditionsAreToldOnce(t *testing.T) {
+func TestConditionsAreReportedOnce(t *testing.T) {
 	t.Parallel()
 	r, w := alerting(t, PutAlert{On: []string{AlertNode, AlertDisk, AlertNotFinished}, After: 2 * AwayAfter})
 	r.ok(&SeeMember{ID: "N1", Name: "host1", Schema: 2})
@@ -203,14 +203,14 @@ func TestConditionsAreToldOnce(t *testing.T) {
 	r.now += AwayAfter
 	r.ok(&SeeMember{ID: "N1", Away: true})
 	r.wantNotifications(r.notifications(59_000))
-	r.wantNotifications(r.notifications(1000, "host2"), "3 disk host2 node host1 no node hears from it: start it again, or check its network not-finished m/flow")
+	r.wantNotifications(r.notifications(1000, "host2"), "3 disk host2 node host1 no node can reach it: restart it, or check its network not-finished m/flow")
 	r.wantNotifications(r.notifications(60_000, "host2"))
 	r.ok(&SeeMember{ID: "N1", Name: "host1", Schema: 2})
 	r.ok(valueOf("S1", root, "1"))
 	r.wantNotifications(r.notifications(1000), "1 back host1")
 	r.wantNotifications(r.notifications(60_000))
 	r.ok(&SeeMember{ID: "N1", Away: true})
-	r.wantNotifications(r.notifications(60_000, "host2"), "2 disk host2 node host1 no node hears from it: start it again, or check its network")
+	r.wantNotifications(r.notifications(60_000, "host2"), "2 disk host2 node host1 no node can reach it: restart it, or check its network")
 	r.ok(&SeeMember{ID: "N2", Name: "older", Schema: 1}) // it would write the message without words
 	r.ok(&SeeMember{ID: "N1", Name: "host1", Schema: 2})
 	r.wantNotifications(r.notifications(60_000, "host2"))
@@ -218,7 +218,7 @@ func TestConditionsAreToldOnce(t *testing.T) {
 
 // The leader marks a node as away after a minute of silence. That minute counts toward the alert's
 // delay.
-func TestSilentNodesAreToldAfterAMinute(t *testing.T) {
+func TestSilentNodesAreReportedAfterAMinute(t *testing.T) {
 	t.Parallel()
 	for after, wait := range map[int64]int64{0: 0, 30_000: 0, 3 * AwayAfter: 2 * AwayAfter} {
 		r, _ := alerting(t, PutAlert{On: []string{AlertNode}, After: after})
@@ -228,11 +228,11 @@ func TestSilentNodesAreToldAfterAMinute(t *testing.T) {
 			r.wantNotifications(r.notifications(wait - 1))
 			wait = 1
 		}
-		r.wantNotifications(r.notifications(wait), "1 node host1 no node hears from it: start it again, or check its network")
+		r.wantNotifications(r.notifications(wait), "1 node host1 no node can reach it: restart it, or check its network")
 	}
 }
 
-func TestSignsOfLife(t *testing.T) {
+func TestHeartbeatAlerts(t *testing.T) {
 	t.Parallel()
 	r, _ := alerting(t, PutAlert{On: []string{AlertAlive}})
 	for i, tt := range []struct {
@@ -243,7 +243,7 @@ func TestSignsOfLife(t *testing.T) {
 		r.ok(&EvaluateAlerts{})
 		open := slices.Collect(r.store.View().Notifications())
 		if len(open) != tt.want {
-			t.Errorf("look %d: %d notices, want %d", i, len(open), tt.want)
+			t.Errorf("evaluation %d: %d notifications, want %d", i, len(open), tt.want)
 		}
 		if i > 0 && len(open) > 0 { // the first was in flight for ten minutes
 			r.ok(&SettleNotification{ID: open[0].ID})
@@ -254,7 +254,7 @@ func TestSignsOfLife(t *testing.T) {
 
 // A workflow fails with the error of a task that it called, after another task has failed without
 // consequence.
-func TestTheOriginOfAFailure(t *testing.T) {
+func TestFailureOrigin(t *testing.T) {
 	t.Parallel()
 	r, w := alerting(t, PutAlert{On: []string{AlertFailed}})
 	root := r.ok(submitRun(w, r.now)).ExecutionID
@@ -265,39 +265,39 @@ func TestTheOriginOfAFailure(t *testing.T) {
 	}
 	id, _ := state.ParseExecutionID(root)
 	if e := Origin(r.store.View(), id.Run); e == nil || e.ID().String() != read {
-		t.Errorf("it was raised in %v, want %s", e, read)
+		t.Errorf("the error was raised in %v, want %s", e, read)
 	}
 }
 
-func TestFaultsAreToldOnceTheyLast(t *testing.T) {
+func TestPersistentFaultsAreReported(t *testing.T) {
 	t.Parallel()
 	r, _ := alerting(t, PutAlert{On: []string{AlertNode}})
-	look := func(after int64, faults ...NodeFault) (told string) {
+	evaluate := func(after int64, faults ...NodeFault) (content string) {
 		r.now += after
 		r.ok(&EvaluateAlerts{Faults: faults})
 		for n := range r.store.View().Notifications() {
-			told = string(n.Content)
+			content = string(n.Content)
 			r.ok(&SettleNotification{ID: n.ID})
 		}
-		return told
+		return content
 	}
 	clock := NodeFault{Kind: "clock", Node: "N1", Name: "host1", Text: "the clock of host1 is wrong", Since: r.now}
 	seen := clock
 	seen.Since += 1000 // another node observed it later
-	if told := look(minFaultDuration-1, clock, seen); told != "" {
-		t.Errorf("too early: %s", told)
+	if content := evaluate(minFaultDuration-1, clock, seen); content != "" {
+		t.Errorf("too early: %s", content)
 	}
-	if told := look(1, clock, seen); !strings.Contains(told, "the clock of host1 is wrong") || !strings.Contains(told, `"count":1`) {
-		t.Errorf("told: %s", told)
+	if content := evaluate(1, clock, seen); !strings.Contains(content, "the clock of host1 is wrong") || !strings.Contains(content, `"count":1`) {
+		t.Errorf("got notification: %s", content)
 	}
-	if told := look(minFaultDuration, clock, seen); told != "" {
-		t.Errorf("again: %s", told)
+	if content := evaluate(minFaultDuration, clock, seen); content != "" {
+		t.Errorf("reported again: %s", content)
 	}
 }
 
 // A growing number of runs is late. That produces one notification every ten seconds, and fewer
 // while they are not being delivered.
-func TestGrowingTroubleIsToldInFewNotices(t *testing.T) {
+func TestLateRunNotificationsAreRateLimited(t *testing.T) {
 	t.Parallel()
 	r, w := alerting(t, PutAlert{On: []string{AlertNotFinished}, After: 1000})
 	late := func(seconds int64) (sent int) {
@@ -313,18 +313,18 @@ func TestGrowingTroubleIsToldInFewNotices(t *testing.T) {
 		return sent
 	}
 	if n := late(60); n < 4 || n > 6 {
-		t.Errorf("%d notices in a minute", n)
+		t.Errorf("%d notifications in a minute", n)
 	}
 	for n := range r.store.View().Notifications() {
 		r.ok(&SettleNotification{ID: n.ID, Trouble: "refused", GivenUp: true})
 	}
 	if n := late(1800); n < 2 || n > 3 {
-		t.Errorf("%d notices in half an hour in which none can be delivered", n)
+		t.Errorf("%d notifications in half an hour of failed deliveries", n)
 	}
 }
 
 // Too many conditions of one kind to record must not suppress the other kinds.
-func TestManyLateRunsHideNoOtherTrouble(t *testing.T) {
+func TestManyLateRunsDoNotHideOtherConditions(t *testing.T) {
 	t.Parallel()
 	r, w := alerting(t, PutAlert{On: []string{AlertNotFinished, AlertDisk}, After: 1000})
 	for range maxReportedConditions + 10 {
@@ -332,12 +332,12 @@ func TestManyLateRunsHideNoOtherTrouble(t *testing.T) {
 	}
 	got := r.notifications(60_000)
 	if len(got) != 1 || !strings.HasPrefix(got[0], fmt.Sprint(maxReportedConditions, " not-finished m/flow")) {
-		t.Errorf("told %.100q", got)
+		t.Errorf("got notifications %.100q", got)
 	}
 	r.wantNotifications(r.notifications(60_000, "host2"), "1 disk host2")
 }
 
-func TestMissedSchedulesAreTold(t *testing.T) {
+func TestMissedSchedulesAreReported(t *testing.T) {
 	t.Parallel()
 	r, w := newScheduleRig(t, state.Plan{Cron: "*/10 * * * *"})
 	r.ok(&PutAlert{Name: "a", On: []string{AlertMissed}, To: []byte("x")})
@@ -347,25 +347,25 @@ func TestMissedSchedulesAreTold(t *testing.T) {
 	r.wantNotifications(r.notifications(alertBatchWindow), "2 missed m/flow s schedule s missed 2026-01-01 12:10 UTC and later times missed m/flow s schedule s missed 2026-01-01 12:30 UTC")
 	r.wantNotifications(r.notifications(alertBatchWindow))
 	stuck := *r.store.View().Schedule(w, "s")
-	stuck.Paused, stuck.Reason = true, "no run can be started: x"
+	stuck.Paused, stuck.Reason = true, "cannot start a run: x"
 	r.write(&stuck)
-	r.wantNotifications(r.notifications(1000), "1 missed m/flow s schedule s is paused: no run can be started: x")
+	r.wantNotifications(r.notifications(1000), "1 missed m/flow s schedule s is paused: cannot start a run: x")
 	r.wantNotifications(r.notifications(alertBatchWindow))
 	r.ok(&DeleteSchedule{Workspace: w, Name: "s"})
 	r.wantNotifications(r.notifications(alertBatchWindow))
-	if told := r.store.View().Alert("", "a").Told; len(told) > 0 {
-		t.Errorf("the rule still remembers %q", told)
+	if reported := r.store.View().Alert("", "a").Reported; len(reported) > 0 {
+		t.Errorf("the rule still records %q", reported)
 	}
 }
 
-func TestTheCodeSaysWhatAlertsWatch(t *testing.T) {
+func TestAlertsDeclaredInCode(t *testing.T) {
 	t.Parallel()
 	r, w := alerting(t, PutAlert{On: []string{AlertNotStarted, AlertNotFinished}})
-	register := func(version string, watch *state.Watched) {
+	register := func(version string, watch *state.AlertSettings) {
 		t.Helper()
 		r.ok(&RegisterManifests{Workspace: w, Modules: []ModuleManifest{{Module: "m", Workflows: []WorkflowDefinition{{Name: "flow", Definition: []byte(version), Watch: watch}}}}})
 	}
-	register("1", &state.Watched{LateAfter: 1000, Deadline: 60_000, OnFailure: "m/page"})
+	register("1", &state.AlertSettings{LateAfter: 1000, Deadline: 60_000, OnFailure: "m/page"})
 	root := r.ok(submitRun(w, r.now)).ExecutionID
 	r.wantNotifications(r.notifications(59_999))
 	r.wantNotifications(r.notifications(1), "1 not-finished m/flow")
@@ -377,12 +377,12 @@ func TestTheCodeSaysWhatAlertsWatch(t *testing.T) {
 	r.refused(CodeBadRequest, &DeleteAlert{Workspace: w, Name: "m/flow"})
 	register("2", nil)
 	if a := r.store.View().Alert(w, "m/flow"); a != nil {
-		t.Errorf("the rule stays: %+v", a)
+		t.Errorf("the rule was not deleted: %+v", a)
 	}
 }
 
 // Runs may be archived within a second, before the leader evaluates alerts.
-func TestArchivingTellsOfFailures(t *testing.T) {
+func TestArchivingReportsFailures(t *testing.T) {
 	t.Parallel()
 	r, w := alerting(t, PutAlert{On: []string{AlertFailed}})
 	r.ok(failure(r.ok(submitRun(w, r.now)).ExecutionID, "no"))
@@ -391,7 +391,7 @@ func TestArchivingTellsOfFailures(t *testing.T) {
 	r.wantNotifications(r.notifications(0), "1 failed m/flow ValueError: no")
 }
 
-func TestAnIdleMeshWritesNothing(t *testing.T) {
+func TestIdleMeshWritesNothing(t *testing.T) {
 	t.Parallel()
 	r, w := alerting(t, PutAlert{On: []string{AlertFailed, AlertNode}})
 	r.ok(valueOf("S1", r.ok(submitRun(w, r.now)).ExecutionID, "1"))
@@ -399,7 +399,7 @@ func TestAnIdleMeshWritesNothing(t *testing.T) {
 	scratch := r.store.Scratch()
 	Step(scratch, Input{Now: r.now, Random: r.ids, Soft: r.soft, Requests: []Request{&EvaluateAlerts{}}})
 	if !scratch.Empty() {
-		t.Error("it wrote something")
+		t.Error("evaluating alerts wrote to the store")
 	}
 }
 
@@ -412,11 +412,11 @@ func TestAlertRequests(t *testing.T) {
 		return p
 	}
 	for name, change := range map[string]func(*PutAlert){
-		"a name that is taken": func(*PutAlert) {},
-		"no name":              func(p *PutAlert) { p.Name = "" },
-		"no kind":              func(p *PutAlert) { p.On = nil },
-		"an unknown kind":      func(p *PutAlert) { p.Name, p.On = "b", []string{"x"} },
-		"nodes of a workflow":  func(p *PutAlert) { p.Name, p.On, p.Workflow = "b", []string{AlertNode}, "m/flow" },
+		"duplicate name":            func(*PutAlert) {},
+		"no name":                   func(p *PutAlert) { p.Name = "" },
+		"no kind":                   func(p *PutAlert) { p.On = nil },
+		"an unknown kind":           func(p *PutAlert) { p.Name, p.On = "b", []string{"x"} },
+		"node alert for a workflow": func(p *PutAlert) { p.Name, p.On, p.Workflow = "b", []string{AlertNode}, "m/flow" },
 	} {
 		t.Run(name, func(t *testing.T) { r.refused(CodeBadRequest, rule(change)) })
 	}
@@ -425,7 +425,7 @@ func TestAlertRequests(t *testing.T) {
 	r.ok(&TestAlert{Name: "a"})
 	r.ok(&DeleteAlert{Name: "a"})
 	for range r.store.View().Notifications() {
-		t.Error("a notice outlives its alert")
+		t.Error("a notification outlived its alert")
 	}
 	r.refused(CodeNotFound, &DeleteAlert{Name: "a"})
 	r.refused(CodeNotFound, &TestAlert{Name: "a"})
@@ -447,11 +447,11 @@ func TestArchivedWorkspacesHaveNoAlerts(t *testing.T) {
 		left += " notice of " + n.Alert
 	}
 	if left != "a notice of a" {
-		t.Errorf("left are %q", left)
+		t.Errorf("remaining: %q", left)
 	}
 }
 
-func TestUndeliveredNoticesStay(t *testing.T) {
+func TestUndeliveredNotificationsAreKept(t *testing.T) {
 	t.Parallel()
 	r, _ := alerting(t, PutAlert{On: []string{AlertFailed}})
 	id := r.ok(&TestAlert{Name: "a"}).Notice

@@ -41,7 +41,9 @@ func CanonicalCallKey(r *SubmitStep) string {
 }
 
 // stepScope is shared by the attempts of one step within one recurrence.
-func stepScope(e *state.Execution) string { return fmt.Sprintf("step %d %d", e.Step, e.Lap) }
+func stepScope(e *state.Execution) string {
+	return fmt.Sprintf("step %d %d", e.Step, e.RecurrenceStart)
+}
 
 // resolveAlias returns the memo key under which a call is found and stored, given its ordinary
 // one, and its alias. The key is that of an earlier step with the same alias, if there is one.
@@ -49,7 +51,7 @@ func (d *decision) resolveAlias(run *state.Run, parent *state.Execution, r *Subm
 	if key == "" {
 		return "", ""
 	}
-	own := run.Durable && r.Memo == nil // the key is a durableKey
+	isDurableKey := run.Durable && r.Memo == nil // the key is a durableKey
 	arguments := r.Arguments
 	if r.Memo != nil && !r.Memo.All {
 		arguments = selected(arguments, r.Memo.Indexes)
@@ -66,8 +68,8 @@ func (d *decision) resolveAlias(run *state.Run, parent *state.Execution, r *Subm
 	}
 	scope, ordinal := "", 0
 	switch {
-	case own:
-		scope, ordinal, arguments = "durable "+stepScope(parent), r.CanonicalEqual, d.byWriters(parent, arguments)
+	case isDurableKey:
+		scope, ordinal, arguments = "durable "+stepScope(parent), r.CanonicalEqual, d.keyStreamsByWriter(parent, arguments)
 	case local:
 		scope = stepScope(parent)
 	}

@@ -53,13 +53,13 @@ func TestLaterAttemptsFindCallsByEitherKey(t *testing.T) {
 		first, second values
 		want          string
 	}{
-		{"other ordinary keys", true, nil, values{a, a}, values{b, c, b}, "23 234"},
-		{"another value", true, nil, values{a}, values{keyed("b", "Y")}, "2 3"},
-		{"ordinary keys in another order", true, nil, values{a, b}, values{b, a}, "23 23"},
+		{"different ordinary keys", true, nil, values{a, a}, values{b, c, b}, "23 234"},
+		{"different value", true, nil, values{a}, values{keyed("b", "Y")}, "2 3"},
+		{"ordinary keys in a different order", true, nil, values{a, b}, values{b, a}, "23 23"},
 		{"a new call has the ordinary key of an earlier one", true, nil, values{a}, values{b, a}, "2 23"},
 		{"after an upgrade", true, nil, values{oldA, oldB, oldA}, values{a, b, a, a}, "234 2345"},
 		{"on an older node", true, nil, values{a, b, a}, values{oldA, oldB, oldA}, "234 234"},
-		{"another canonical key for the same bytes", true, nil, values{a}, values{keyed("a", "Y")}, "2 2"},
+		{"different canonical key for the same bytes", true, nil, values{a}, values{keyed("a", "Y")}, "2 2"},
 		{"a local path", true, nil, values{localPath("a")}, values{localPath("b")}, "2 2"},
 		{"a local path with same_node", true, sameNode, values{localPath("a")}, values{localPath("b")}, "2 3"},
 		{"same_node", true, sameNode, values{a}, values{b}, "2 2"},
@@ -76,13 +76,13 @@ func TestLaterAttemptsFindCallsByEitherKey(t *testing.T) {
 			r.ok(suspend("S1", root))
 			r.step()
 			if got += " " + r.callEach(next(root, 1), tt.change, tt.second...); got != tt.want {
-				t.Errorf("the calls are answered by the steps %s, want %s", got, tt.want)
+				t.Errorf("the calls resolved to steps %s, want %s", got, tt.want)
 			}
 		})
 	}
 }
 
-func TestTheCacheFindsEntriesByEitherKey(t *testing.T) {
+func TestCacheFindsEntriesByEitherKey(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {
 		name          string
@@ -90,8 +90,8 @@ func TestTheCacheFindsEntriesByEitherKey(t *testing.T) {
 		hit           bool
 	}{
 		{"canonical key", keyed("a", "X"), keyed("b", "X"), true},
-		{"entry of an older version", keyed("a", ""), keyed("a", "X"), true},
-		{"another value", keyed("a", "X"), keyed("b", "Y"), false},
+		{"entry from an older version", keyed("a", ""), keyed("a", "X"), true},
+		{"different value", keyed("a", "X"), keyed("b", "Y"), false},
 		{"local path", localPath("a"), localPath("b"), false},
 	} {
 		r := newRig(t)

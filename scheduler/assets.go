@@ -49,19 +49,19 @@ func (r *PersistAsset) decide(d *decision) (Answer, error) {
 // putAsset returns the row of an asset, which from now on exists for the workspace.
 func (d *decision) putAsset(workspace string, r *PersistAsset) (*state.Asset, error) {
 	id, ok := AssetID(r.BlobKey)
-	text := len(r.Name)
+	textLen := len(r.Name)
 	if r.Entry != nil {
-		text += len(r.Entry.Path) + len(r.Entry.Metadata)
+		textLen += len(r.Entry.Path) + len(r.Entry.Metadata)
 	}
 	switch {
 	case !ok || r.Count < 1 || r.Size < 0 || (r.Entry != nil) != (r.Count == 1):
-		return nil, refuse(CodeBadRequest, "%d files of %d bytes with the list %q are no asset", r.Count, r.Size, r.BlobKey)
-	case text > maxAssetText:
-		return nil, refuse(CodeTooLarge, "the name of the asset, or the path and metadata of its file, have %d bytes: at most %d", text, maxAssetText)
+		return nil, refuse(CodeBadRequest, "invalid asset: %d files of %d bytes with file list %q", r.Count, r.Size, r.BlobKey)
+	case textLen > maxAssetText:
+		return nil, refuse(CodeTooLarge, "the asset name, or the path and metadata of its file, total %d bytes: the maximum is %d", textLen, maxAssetText)
 	}
 	a := d.Asset(id)
 	if a != nil && a.BlobKey != r.BlobKey {
-		return nil, refuse(CodeBadRequest, "another asset has the id %s", id)
+		return nil, refuse(CodeBadRequest, "another asset already has ID %s", id)
 	}
 	project := d.Project(workspace)
 	if a == nil {
@@ -175,7 +175,7 @@ func (d *decision) asset(workspace, id string) (state.Reference, error) {
 // It refuses a value that refers to an asset that does not exist, or to an input that does not
 // exist for the workspace.
 func (d *decision) resolve(workspace string, value state.Value) (state.Value, error) {
-	own := false // copy on write: the request's value must not change
+	cloned := false // copy on write: the request's value must not change
 	for i, r := range value.References {
 		switch r.Kind {
 		case state.KindInput:
@@ -190,8 +190,8 @@ func (d *decision) resolve(workspace string, value state.Value) (state.Value, er
 			if err != nil {
 				return value, err
 			}
-			if !own {
-				value.References, own = slices.Clone(value.References), true
+			if !cloned {
+				value.References, cloned = slices.Clone(value.References), true
 			}
 			value.References[i] = ref
 		}

@@ -17,7 +17,7 @@ func (r *rig) persist(session, execution, list string) state.Reference {
 	return *r.ok(&PersistAsset{Session: session, Execution: execution, Name: "n", Count: 2, Size: 30, BlobKey: list}).Asset
 }
 
-func TestWhatIsKnownOfAnAssetIsFilledIn(t *testing.T) {
+func TestAssetMetadataIsFilledIn(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	w := r.workspace()
@@ -30,7 +30,7 @@ func TestWhatIsKnownOfAnAssetIsFilledIn(t *testing.T) {
 		t.Errorf("%+v, want %+v", got, want)
 	}
 	if again, other := r.persist("S", root, listKey("ab")), r.persist("S", root, listKey("cd")); again.ID != want.ID || other.ID == want.ID {
-		t.Errorf("the same list is %s, another one %s", again.ID, other.ID)
+		t.Errorf("the same list has ID %s, a different list %s", again.ID, other.ID)
 	}
 
 	// An argument of a keyed step references the asset. The submitted value is not modified, and
@@ -51,7 +51,7 @@ func TestWhatIsKnownOfAnAssetIsFilledIn(t *testing.T) {
 	filled := *call
 	filled.Arguments = step.Arguments
 	if CallKey(&filled) != before {
-		t.Error("the key of a call depends on what is filled in")
+		t.Error("the call key depends on the filled-in metadata")
 	}
 
 	for name, q := range map[string]Request{
@@ -101,26 +101,26 @@ func TestOnlyUnusedAssetsAreForgotten(t *testing.T) {
 			}
 		}
 		if !keys[ref.BlobKey] {
-			t.Errorf("nothing of the run keeps %s", ref.ID)
+			t.Errorf("no row of the run references %s", ref.ID)
 		}
 	}
 	r.refused(CodeNotFound, &UseAsset{Session: "S", Execution: root, Asset: a.ID})
 	r.ok(&ForgetAssets{Assets: []string{b.ID}, Before: ForgetBefore(r.now)})
 	if r.store.View().Asset(b.ID) == nil {
-		t.Error("what was used within the last minutes is forgotten")
+		t.Error("an asset used in the last few minutes was forgotten")
 	}
 	if again := r.persist("S", root, listKey("ab")); again.ID != a.ID || r.store.View().Asset(a.ID) == nil {
-		t.Error("it cannot be made again")
+		t.Error("the asset cannot be recreated")
 	}
 }
 
 // The first format did not record in which projects an asset exists.
-func TestAnAssetOfTheFirstFormatExists(t *testing.T) {
+func TestAssetInFirstFormatExists(t *testing.T) {
 	t.Parallel()
 	if old := (&state.Asset{ID: "A"}); !old.In("p") {
 		t.Error("an asset without projects does not exist")
 	}
 	if new := (&state.Asset{ID: "A", Projects: []string{"p"}}); !new.In("p") || new.In("q") {
-		t.Error("an asset exists for other projects than its own")
+		t.Error("an asset exists in projects other than its own")
 	}
 }

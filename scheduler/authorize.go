@@ -16,9 +16,9 @@ type Asked struct {
 }
 
 func (r *Asked) decide(d *decision) (Answer, error) {
-	by, err := r.By.Now(&d.View, d.now)
+	by, err := r.By.Current(&d.View, d.now)
 	if err == nil {
-		err = by.permits(&d.View, r.Request)
+		err = by.authorize(&d.View, r.Request)
 	}
 	if err != nil {
 		return Answer{}, err
@@ -27,9 +27,9 @@ func (r *Asked) decide(d *decision) (Answer, error) {
 	return r.Request.decide(d)
 }
 
-// Now returns the principal according to its token in the current state. It returns an error if the
-// token is not valid.
-func (p Principal) Now(v *state.View, now int64) (Principal, error) {
+// Current returns the principal according to its token in the current state. It returns an error if
+// the token is not valid.
+func (p Principal) Current(v *state.View, now int64) (Principal, error) {
 	if p.Token == "" {
 		return p, p.checkIssuerToken(v, now)
 	}
@@ -48,7 +48,7 @@ func (p Principal) checkIssuerToken(v *state.View, now int64) error {
 	if p.Issuer == "" || v.Issuer(p.Issuer) != nil && (p.Until == 0 || now < p.Until) {
 		return nil
 	}
-	e := refuse(CodeUnauthorized, "the token of %s has expired, or the mesh does not accept tokens of its issuer any more", p)
+	e := refuse(CodeUnauthorized, "the token of %s has expired, or the mesh no longer accepts tokens from its issuer", p)
 	e.Hint = "log in again"
 	return e
 }
@@ -70,8 +70,8 @@ func (d *decision) author() string {
 	return d.by.Label()
 }
 
-// bare returns the request itself, without the principal.
-func bare(r Request) Request {
+// unwrapRequest returns the request itself, without the principal.
+func unwrapRequest(r Request) Request {
 	if a, ok := r.(*Asked); ok {
 		return a.Request
 	}
@@ -81,7 +81,7 @@ func bare(r Request) Request {
 // Unauthorized returns an error that explains why a token grants no access. t is nil for an unknown
 // token.
 func Unauthorized(t *state.Token) error {
-	e := refuse(CodeUnauthorized, "this mesh does not know the token: it may be another mesh's, or was not copied as a whole")
+	e := refuse(CodeUnauthorized, "this mesh does not recognize the token: it may belong to another mesh, or was not copied completely")
 	switch {
 	case t == nil:
 	case t.RevokedAt != 0:
@@ -89,26 +89,26 @@ func Unauthorized(t *state.Token) error {
 	default:
 		e.Message = Holder(t).String() + " has expired"
 	}
-	e.Hint = "log in with another one"
+	e.Hint = "log in with another token"
 	return e
 }
 
-// permits returns an error if the principal may not make the request.
-func (p Principal) permits(v *state.View, r Request) error {
+// authorize returns an error if the principal may not make the request.
+func (p Principal) authorize(v *state.View, r Request) error {
 	need, where := requiredAccess(v, r)
-	if err := p.Lacks(need); err != nil {
+	if err := p.CheckRole(need); err != nil {
 		return err
 	}
 	for _, at := range where {
-		if !p.Sees(at.project, at.workspace) {
-			return p.Outside(at.String())
+		if !p.CanAccess(at.project, at.workspace) {
+			return p.OutOfScope(at.String())
 		}
 	}
 	if run, ok := r.(*SubmitRun); ok {
 		for _, a := range run.Arguments {
 			for _, ref := range a.References {
 				if !p.canReference(v, ref) {
-					return p.Outside("that of " + ref.ID + ", to which an argument refers")
+					return p.OutOfScope("the workspace of " + ref.ID + ", which an argument refers to")
 				}
 			}
 		}
@@ -119,35 +119,35 @@ func (p Principal) permits(v *state.View, r Request) error {
 // canReference reports whether the principal may pass on the target of a reference. A reference to
 // something that does not exist is allowed.
 func (p Principal) canReference(v *state.View, ref state.Reference) bool {
-	var in []string // access to one of them is enough
+	var workspaces []string // access to one of them is enough
 	switch ref.Kind {
 	case state.KindExecution:
 		id, _ := state.ParseExecutionID(ref.ID)
 		if e := v.Execution(id); e != nil {
-			in = []string{e.Workspace}
+			workspaces = []string{e.Workspace}
 		} else {
-			in = []string{v.WorkspaceOf(id.Run)}
+			workspaces = []string{v.WorkspaceOf(id.Run)}
 		}
 	case state.KindInput:
-		in = []string{inputWorkspace(v, ref.ID)}
+		workspaces = []string{inputWorkspace(v, ref.ID)}
 	case state.KindAsset:
 		if a := v.Asset(ref.ID); a != nil {
-			in = a.Workspaces
+			workspaces = a.Workspaces
 		}
 	}
-	seen := slices.ContainsFunc(in, func(id string) bool {
+	accessible := slices.ContainsFunc(workspaces, func(id string) bool {
 		w := v.Workspace(id)
-		return w == nil || p.Sees(w.Project, w.Name)
+		return w == nil || p.CanAccess(w.Project, w.Name)
 	})
-	return seen || len(in) == 0
+	return accessible || len(workspaces) == 0
 }
 
-// accessScope is a workspace by name or, with Everywhere, all workspaces of a project or of the
+// accessScope is a workspace by name or, with AllWorkspaces, all workspaces of a project or of the
 // mesh.
 type accessScope struct{ project, workspace string }
 
 func (p accessScope) String() string {
-	if p.workspace == Everywhere {
+	if p.workspace == AllWorkspaces {
 		return "the whole mesh"
 	}
 	return p.workspace
@@ -158,7 +158,7 @@ func (p accessScope) String() string {
 // has no workspace, and is refused by the decision. Requests that clients do not make need
 // RoleAdmin.
 func requiredAccess(v *state.View, r Request) (need string, where []accessScope) {
-	of := func(ids ...string) (where []accessScope) {
+	scopesOf := func(ids ...string) (where []accessScope) {
 		for _, id := range ids {
 			if w := v.Workspace(id); w != nil {
 				where = append(where, accessScope{w.Project, w.Name})
@@ -168,81 +168,81 @@ func requiredAccess(v *state.View, r Request) (need string, where []accessScope)
 	}
 	switch q := r.(type) {
 	case *SubmitRun:
-		return RoleSubmit, of(q.Workspace)
+		return RoleSubmit, scopesOf(q.Workspace)
 	case *KeepUpload:
-		return RoleDesk, of(q.Workspace)
+		return RoleDesk, scopesOf(q.Workspace)
 	case *StartAtDesk:
-		return RoleDesk, of(q.Workspace)
+		return RoleDesk, scopesOf(q.Workspace)
 	case *StopAtDesk:
-		return RoleDesk, of(v.WorkspaceOf(q.Run)) // the decision checks ownership
+		return RoleDesk, scopesOf(v.WorkspaceOf(q.Run)) // the decision checks ownership
 	case *RequestMail:
-		return RoleDesk, of(v.WorkspaceOf(q.Run))
+		return RoleDesk, scopesOf(v.WorkspaceOf(q.Run))
 	case *Cancel:
-		return RoleSubmit, of(q.Workspace) // an execution of another workspace is refused by the decision
+		return RoleSubmit, scopesOf(q.Workspace) // an execution of another workspace is refused by the decision
 	case *RerunStep:
-		return RoleSubmit, of(q.Workspace, v.WorkspaceOf(state.RunOf(q.Step)))
+		return RoleSubmit, scopesOf(q.Workspace, v.WorkspaceOf(state.RunOf(q.Step)))
 	case *RepairStep:
-		if where = of(q.Workspace, v.WorkspaceOf(state.RunOf(q.Step))); q.manual() {
+		if where = scopesOf(q.Workspace, v.WorkspaceOf(state.RunOf(q.Step))); q.manual() {
 			return RoleOperate, where // it calls a task with arguments that no workflow has checked
 		}
 		return RoleSubmit, where
 	case *PutSchedule:
-		return RoleSubmit, of(q.Workspace)
+		return RoleSubmit, scopesOf(q.Workspace)
 	case *PauseSchedule:
-		return RoleSubmit, of(q.Workspace)
+		return RoleSubmit, scopesOf(q.Workspace)
 	case *DeleteSchedule:
-		return RoleSubmit, of(q.Workspace)
+		return RoleSubmit, scopesOf(q.Workspace)
 	case *RunSchedule:
-		return RoleSubmit, of(q.Workspace)
+		return RoleSubmit, scopesOf(q.Workspace)
 	case *PauseTrigger:
-		return RoleSubmit, of(q.Workspace)
+		return RoleSubmit, scopesOf(q.Workspace)
 	case *ForgetTrigger:
-		return RoleSubmit, of(q.Workspace)
+		return RoleSubmit, scopesOf(q.Workspace)
 	case *RegisterManifests:
-		return RoleSubmit, of(q.Workspace)
+		return RoleSubmit, scopesOf(q.Workspace)
 	case *ArchiveModule:
-		return RoleSubmit, of(q.Workspace)
+		return RoleSubmit, scopesOf(q.Workspace)
 	case *RespondInput:
-		return RoleSubmit, of(inputWorkspace(v, q.Input))
+		return RoleSubmit, scopesOf(inputWorkspace(v, q.Input))
 	case *DismissInput:
-		return RoleSubmit, of(inputWorkspace(v, q.Input))
+		return RoleSubmit, scopesOf(inputWorkspace(v, q.Input))
 	case *CreateWorkspace:
-		return RoleSubmit, append(of(q.Base), accessScope{q.Project, q.Name})
+		return RoleSubmit, append(scopesOf(q.Base), accessScope{q.Project, q.Name})
 	case *UpdateWorkspace:
-		where = of(q.Workspace, q.Base)
+		where = scopesOf(q.Workspace, q.Base)
 		if q.Name != "" {
 			where = append(where, accessScope{v.Project(q.Workspace), q.Name})
 		}
 		return RoleOperate, where
 	case *PauseWorkspace:
-		return RoleOperate, of(q.Workspace)
+		return RoleOperate, scopesOf(q.Workspace)
 	case *ResumeWorkspace:
-		return RoleOperate, of(q.Workspace)
+		return RoleOperate, scopesOf(q.Workspace)
 	case *ArchiveWorkspace:
-		return RoleOperate, of(q.Workspace)
+		return RoleOperate, scopesOf(q.Workspace)
 	case *OpenSession:
-		return RoleWorker, append(of(q.WorkspaceID), accessScope{q.Project, q.Workspace})
+		return RoleWorker, append(scopesOf(q.WorkspaceID), accessScope{q.Project, q.Workspace})
 	case *LoseSession:
 		if s := v.Session(q.Session); s != nil {
-			return RoleWorker, of(s.Workspace)
+			return RoleWorker, scopesOf(s.Workspace)
 		}
 		return RoleWorker, nil
 	case *Deploy:
-		return RoleWorker, of(q.Workspace) // its code runs on the nodes
+		return RoleWorker, scopesOf(q.Workspace) // its code runs on the nodes
 	case *RemoveDeployment:
-		return RoleWorker, of(q.Workspace)
+		return RoleWorker, scopesOf(q.Workspace)
 	case *SetSecret:
-		return RoleOperate, of(q.Workspace)
+		return RoleOperate, scopesOf(q.Workspace)
 	case *DeleteSecret:
-		return RoleOperate, of(q.Workspace)
+		return RoleOperate, scopesOf(q.Workspace)
 	case *AddWebhook:
-		return RoleOperate, of(q.Workspace) // its secret outlives the token that created it
+		return RoleOperate, scopesOf(q.Workspace) // its secret outlives the token that created it
 	case *ChangeWebhook:
-		return RoleOperate, of(q.Workspace)
+		return RoleOperate, scopesOf(q.Workspace)
 	case *RemoveWebhook:
-		return RoleOperate, of(q.Workspace)
+		return RoleOperate, scopesOf(q.Workspace)
 	case *SetLimit:
-		return RoleOperate, of(q.Workspace)
+		return RoleOperate, scopesOf(q.Workspace)
 	case *PutAlert:
 		return RoleAdmin, alertScope(v, q.Workspace)
 	case *DeleteAlert:
@@ -252,17 +252,17 @@ func requiredAccess(v *state.View, r Request) (need string, where []accessScope)
 	case *CreateToken, *RevokeToken:
 		return RoleAdmin, nil // the decision checks the token's scope
 	case *LoseNode, *DrainNode, *SetCalendar, *DeleteCalendar:
-		return RoleOperate, []accessScope{{"", Everywhere}}
+		return RoleOperate, []accessScope{{"", AllWorkspaces}}
 	case *PutSetting:
 		if q.Name == state.SettingPaused {
-			return RoleOperate, []accessScope{{"", Everywhere}}
+			return RoleOperate, []accessScope{{"", AllWorkspaces}}
 		}
 		if _, scope, scoped := strings.Cut(q.Name, " "); scoped {
 			workspace, _, _ := strings.Cut(scope, " ")
-			return RoleAdmin, of(workspace)
+			return RoleAdmin, scopesOf(workspace)
 		}
 	}
-	return RoleAdmin, []accessScope{{"", Everywhere}}
+	return RoleAdmin, []accessScope{{"", AllWorkspaces}}
 }
 
 // alertScope returns the scope of an alert: one workspace, or all of them.
@@ -270,7 +270,7 @@ func alertScope(v *state.View, workspace string) []accessScope {
 	if w := v.Workspace(workspace); w != nil {
 		return []accessScope{{w.Project, w.Name}}
 	}
-	return []accessScope{{"", Everywhere}}
+	return []accessScope{{"", AllWorkspaces}}
 }
 
 // inputWorkspace returns the workspace of an input, or of its run if the run is packed.

@@ -8,10 +8,10 @@ import (
 )
 
 // Every user action on a run or a schedule records its author.
-func TestEveryFactHasAnAuthor(t *testing.T) {
+func TestEveryActionRecordsItsAuthor(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	token := r.ok(&CreateToken{Name: "ann", Hash: strings.Repeat("00", 32), Role: RoleAdmin, Workspaces: []string{Everywhere}}).TokenID
+	token := r.ok(&CreateToken{Name: "ann", Hash: strings.Repeat("00", 32), Role: RoleAdmin, Workspaces: []string{AllWorkspaces}}).TokenID
 	ann := func(q Request) Answer { return r.ok(&Asked{Holder(r.store.View().Token(token)), q}) }
 
 	root := r.running()
@@ -26,7 +26,7 @@ func TestEveryFactHasAnAuthor(t *testing.T) {
 	}
 	again := ann(r.rerun(r.execution(root).ID().StepID().String())).ExecutionID
 	if by := r.execution(again).CreatedBy; by != token {
-		t.Errorf("the step was run again by %q", by)
+		t.Errorf("the step was rerun by %q", by)
 	}
 
 	w := r.workspace()
@@ -44,6 +44,6 @@ func TestEveryFactHasAnAuthor(t *testing.T) {
 	}
 	r.ok(&PauseSchedule{Workspace: w, Name: "nightly", Resume: true})
 	if by := paused(); by != "" {
-		t.Errorf("a schedule that goes on was paused by %q", by)
+		t.Errorf("a resumed schedule is still marked as paused by %q", by)
 	}
 }

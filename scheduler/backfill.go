@@ -8,23 +8,23 @@ import (
 )
 
 const (
-	// MaxEach is the maximum number of values in a backfill.
-	MaxEach = 1000
-	// startTogether is how many runs of a backfill one decision starts.
-	startTogether = 10
+	// MaxBackfillValues is the maximum number of values in a backfill.
+	MaxBackfillValues = 1000
+	// backfillBatchSize is how many runs of a backfill one decision starts.
+	backfillBatchSize = 10
 )
 
-// checkEach validates a backfill.
-func checkEach(p *state.Plan) error {
+// checkBackfill validates a backfill.
+func checkBackfill(p *state.Plan) error {
 	switch e := p.Each; {
 	case p.Cron != "" || p.Every != 0 || p.Calendar != "" || p.FreeDay != "":
-		return refuse(CodeBadRequest, "a backfill has values instead of times: leave cron, every and the calendar out")
-	case len(e.Values) == 0 || len(e.Values) > MaxEach:
-		return refuse(CodeBadRequest, "a backfill has 1 to %d values, not %d", MaxEach, len(e.Values))
+		return refuse(CodeBadRequest, "a backfill takes values instead of times: omit cron, every and the calendar")
+	case len(e.Values) == 0 || len(e.Values) > MaxBackfillValues:
+		return refuse(CodeBadRequest, "a backfill must have 1 to %d values, not %d", MaxBackfillValues, len(e.Values))
 	case e.AtMost < 1 || e.AtMost > maxScheduled:
-		return refuse(CodeBadRequest, "a backfill has 1 to %d runs at once, not %d", maxScheduled, e.AtMost)
+		return refuse(CodeBadRequest, "a backfill must allow 1 to %d concurrent runs, not %d", maxScheduled, e.AtMost)
 	case e.Index < 0 || e.Index >= len(p.Arguments):
-		return refuse(CodeBadRequest, "a backfill needs the argument that gets the values")
+		return refuse(CodeBadRequest, "a backfill must specify the argument that receives the values")
 	}
 	return nil
 }
@@ -32,23 +32,23 @@ func checkEach(p *state.Plan) error {
 // scheduleNameTaken returns the error for a new schedule whose name is in use. The detail "exists"
 // indicates to a client that resubmits a backfill that it is the same one.
 func scheduleNameTaken(old *state.Schedule, p *state.Plan) error {
-	e := &Error{Code: CodeBadRequest, Message: "a schedule named " + old.Name + " exists already", Details: map[string]string{"name": "exists"}}
+	e := &Error{Code: CodeBadRequest, Message: "a schedule named " + old.Name + " is already defined", Details: map[string]string{"name": "exists"}}
 	if old.Plan.Each == nil || p.Each == nil {
 		return e
 	}
 	same := func(a, b state.Value) bool { return bytes.Equal(a.Data, b.Data) && a.BlobKey == b.BlobKey }
 	if old.Plan.Module != p.Module || old.Plan.Target != p.Target || old.Plan.Each.Name != p.Each.Name ||
 		!slices.Equal(old.Plan.Each.Values, p.Each.Values) || !slices.EqualFunc(old.Plan.Arguments, p.Arguments, same) {
-		e.Message = "a backfill named " + old.Name + " exists already, and it runs another workflow or has other arguments or values"
+		e.Message = "a backfill named " + old.Name + " already exists, and it runs a different workflow or has different arguments or values"
 		e.Hint, e.Details["name"] = "choose another name, or delete the old backfill first", "different"
 	}
 	return e
 }
 
-// startEach records the outcomes of a backfill's finished runs and starts the next ones. Starting
-// the runs and recording them are one atomic change, so each value gets one run, whichever node is
-// the leader.
-func (f *firing) startEach() error {
+// advanceBackfill records the outcomes of a backfill's finished runs and starts the next ones.
+// Starting the runs and recording them are one atomic change, so each value gets one run, whichever
+// node is the leader.
+func (f *firing) advanceBackfill() error {
 	for i := 0; i < len(f.Runs); {
 		if f.alive(f.Runs[i]) {
 			i++
@@ -60,7 +60,7 @@ func (f *firing) startEach() error {
 		}
 		f.Runs, f.Numbers, f.changed = slices.Delete(f.Runs, i, i+1), slices.Delete(f.Numbers, i, i+1), true
 	}
-	for range startTogether {
+	for range backfillBatchSize {
 		if !f.Startable() {
 			return nil
 		}

@@ -8,7 +8,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// backfillPlan returns a backfill of the values 0 to 4, of which two may run at once.
+// backfillPlan returns a backfill of the values 0 to 4, of which two may run concurrently.
 func backfillPlan(change func(*state.Plan)) state.Plan {
 	p := state.Plan{Arguments: []state.Value{{Data: []byte("0")}}, Each: &state.Each{Name: "n", Values: []string{"0", "1", "2", "3", "4"}, AtMost: 2}}
 	if change != nil {
@@ -35,7 +35,7 @@ func TestEachValueGetsOneRun(t *testing.T) {
 		t.Helper()
 		for range 20 {
 			if len(row().Runs) > 2 {
-				t.Fatalf("more than two runs at once: %+v", row())
+				t.Fatalf("more than two concurrent runs: %+v", row())
 			}
 			for i, run := range row().Runs {
 				if n := fmt.Sprint(row().Numbers[i]); n == fails {
@@ -49,7 +49,7 @@ func TestEachValueGetsOneRun(t *testing.T) {
 			r.drain()
 		}
 		if s := row(); len(s.Runs)+len(s.Waiting) > 0 || s.Started != 5 {
-			t.Fatalf("it is not over: %+v", s)
+			t.Fatalf("the backfill has not finished: %+v", s)
 		}
 	}
 	finish("3")
@@ -61,12 +61,12 @@ func TestEachValueGetsOneRun(t *testing.T) {
 	r.ok(again) // idempotent
 	finish("")
 	if got := r.runsOf(w); got != "[1 1 1 2 1]" || len(row().Failed) != 0 {
-		t.Errorf("runs by value after the repetition: %s, failed %v", got, row().Failed)
+		t.Errorf("runs by value after the rerun: %s, failed %v", got, row().Failed)
 	}
 	r.refused(CodeBadRequest, &RunSchedule{Workspace: w, Name: "s"})
 }
 
-func TestAPausedBackfillNotesHowRunsEnd(t *testing.T) {
+func TestPausedBackfillRecordsRunOutcomes(t *testing.T) {
 	t.Parallel()
 	r, w := newScheduleRig(t, backfillPlan(nil))
 	r.ok(&PauseSchedule{Workspace: w, Name: "s"})
@@ -75,12 +75,12 @@ func TestAPausedBackfillNotesHowRunsEnd(t *testing.T) {
 	}
 	r.drain()
 	if s := r.store.View().Schedule(w, "s"); s.Started != 2 || len(s.Runs) != 0 || len(s.Failed) != 2 {
-		t.Errorf("paused, it is %+v", s)
+		t.Errorf("after pausing: %+v", s)
 	}
 	r.ok(&PauseSchedule{Workspace: w, Name: "s", Resume: true})
 	r.drain()
 	if s := r.store.View().Schedule(w, "s"); s.Started != 4 {
-		t.Errorf("resumed, it is %+v", s)
+		t.Errorf("after resuming: %+v", s)
 	}
 }
 
@@ -89,12 +89,12 @@ func TestBackfillRefusals(t *testing.T) {
 	r := newRig(t)
 	w := r.workspace()
 	for name, change := range map[string]func(*state.Plan){
-		"times, too":     func(p *state.Plan) { p.Cron = "* * * * *" },
-		"no values":      func(p *state.Plan) { p.Each.Values = nil },
-		"none at once":   func(p *state.Plan) { p.Each.AtMost = 0 },
-		"no argument":    func(p *state.Plan) { p.Each.Index = 1 },
-		"too many runs":  func(p *state.Plan) { p.Each.AtMost = 101 },
-		"too many tries": func(p *state.Plan) { p.Each.Values = make([]string, 1001) },
+		"with a cron expression": func(p *state.Plan) { p.Cron = "* * * * *" },
+		"no values":              func(p *state.Plan) { p.Each.Values = nil },
+		"zero concurrency":       func(p *state.Plan) { p.Each.AtMost = 0 },
+		"no argument":            func(p *state.Plan) { p.Each.Index = 1 },
+		"too many runs":          func(p *state.Plan) { p.Each.AtMost = 101 },
+		"too many values":        func(p *state.Plan) { p.Each.Values = make([]string, 1001) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			r.refused(CodeBadRequest, &PutSchedule{Workspace: w, Name: "s", Create: true, Plan: backfillPlan(change)})
@@ -104,7 +104,7 @@ func TestBackfillRefusals(t *testing.T) {
 
 // The same backfill may be requested again, which shows its progress. A different backfill needs a
 // different name.
-func TestTheNameOfABackfillIsTaken(t *testing.T) {
+func TestBackfillNameConflict(t *testing.T) {
 	t.Parallel()
 	for want, changes := range map[string][]func(*state.Plan){
 		"exists": {nil, func(p *state.Plan) { p.Each.AtMost = 1 }, func(p *state.Plan) { p.Each, p.Cron = nil, "* * * * *" }},

@@ -28,25 +28,25 @@ func (b *broken) decide(d *decision) (Answer, error) {
 	return answer, nil
 }
 
-func TestABadRequestSpoilsNothing(t *testing.T) {
+func TestBadRequestDoesNotAffectBatch(t *testing.T) {
 	t.Parallel()
 	for how, code := range map[string]string{"panics": CodeInternal, "nil": CodeInternal, "refused": CodeBadRequest, "too large": CodeTooLarge} {
 		t.Run(how, func(t *testing.T) {
 			t.Parallel()
 			r := newRig(t)
 			w := r.workspace()
-			told := 0
+			logged := 0
 			scratch := r.store.Scratch()
-			out := Step(scratch, Input{Now: r.now, Random: r.ids, Log: func(string, ...any) { told++ },
+			out := Step(scratch, Input{Now: r.now, Random: r.ids, Log: func(string, ...any) { logged++ },
 				Requests: []Request{submitRun(w, r.now), &broken{how}, submitRun(w, r.now)}})
 			if len(out.Replies) != 3 || out.Replies[0].Err != nil || out.Replies[2].Err != nil {
 				t.Fatalf("replies %+v", out.Replies)
 			}
 			if e := out.Replies[1].Err; e == nil || e.Code != code || out.Replies[1].Answer != (Answer{}) {
-				t.Errorf("the bad one answered %+v", out.Replies[1])
+				t.Errorf("the bad request returned %+v", out.Replies[1])
 			}
-			if (code == CodeInternal) != (told == 1) {
-				t.Errorf("%d bugs told", told)
+			if (code == CodeInternal) != (logged == 1) {
+				t.Errorf("%d bugs logged", logged)
 			}
 			if scratch.View().Setting("trace", -1) != -1 || len(out.Events) != 0 {
 				t.Errorf("left a trace, events %v", out.Events)
@@ -71,11 +71,11 @@ func TestBatchLimits(t *testing.T) {
 		sizes []int
 		want  int // decided in the first batch
 	}{
-		"many small ones":                     {make([]int, 600), 0},
-		"the one that crosses the aim is in":  {[]int{60 << 10, 60 << 10, 1}, 2},
-		"one of 500 KB is legal":              {[]int{500 << 10, 1}, 1},
-		"what does not fit any more waits":    {[]int{60 << 10, 500 << 10, 1}, 1},
-		"what fits no entry is refused alone": {[]int{600 << 10, 1, 1}, 3},
+		"many small ones": {make([]int, 600), 0},
+		"the request that crosses the target size is included": {[]int{60 << 10, 60 << 10, 1}, 2},
+		"a 500 KB request is allowed":                          {[]int{500 << 10, 1}, 1},
+		"a request that no longer fits waits":                  {[]int{60 << 10, 500 << 10, 1}, 1},
+		"only the oversized request is refused":                {[]int{600 << 10, 1, 1}, 3},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -96,7 +96,7 @@ func TestBatchLimits(t *testing.T) {
 			for left := batch[first:]; len(left) > 0; {
 				n := len(r.step(left...))
 				if n == 0 {
-					t.Fatal("stands still")
+					t.Fatal("no progress")
 				}
 				left = left[n:]
 			}
@@ -115,7 +115,7 @@ func TestBatchLimits(t *testing.T) {
 	})
 }
 
-func TestStepIsAFunctionOfItsArguments(t *testing.T) {
+func TestStepIsDeterministic(t *testing.T) {
 	t.Parallel()
 	run := func() (uint64, string) {
 		r := newRig(t)
@@ -138,7 +138,7 @@ func TestStepIsAFunctionOfItsArguments(t *testing.T) {
 	d1, e1 := run()
 	for range 5 {
 		if d2, e2 := run(); d1 != d2 || e1 != e2 {
-			t.Fatalf("the same batch gave\n%s\nand\n%s", e1, e2)
+			t.Fatalf("the same batch produced\n%s\nand\n%s", e1, e2)
 		}
 	}
 }

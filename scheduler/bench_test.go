@@ -33,7 +33,7 @@ func BenchmarkCall(b *testing.B) {
 	b.ReportMetric(float64(bytes)/float64(b.N), "entry-B/op")
 }
 
-// BenchmarkPlaceBehindBacklog measures a batch that places one of 10,000.
+// BenchmarkPlaceBehindBacklog measures a batch that places one of 10,000 queued executions.
 func BenchmarkPlaceBehindBacklog(b *testing.B) {
 	r := newRig(&testing.T{})
 	root := r.running()
@@ -48,15 +48,15 @@ func BenchmarkPlaceBehindBacklog(b *testing.B) {
 	}
 }
 
-// BenchmarkBehindAFullLimit measures a run that is submitted, placed and ends while 100,000 calls
-// wait behind a full limit.
-func BenchmarkBehindAFullLimit(b *testing.B) {
+// BenchmarkBehindFullLimit measures a run that is submitted, placed and finished while 100,000
+// calls wait behind a full limit.
+func BenchmarkBehindFullLimit(b *testing.B) {
 	for name, limits := range map[string][]state.DeclaredLimit{
-		"nothing waits":     nil,
-		"of the target":     {{Name: "db", Most: 1}},
-		"of each customer":  {{Name: "customer:{id}", Most: 1, Params: []state.LimitParam{{Index: 0}}}},
-		"of all customers":  {{Name: "customer:{id}", Most: 1, Params: []state.LimitParam{{Index: 0}}}},
-		"of many customers": {{Name: "db", Most: 1}, {Name: "customer:{id}", Most: 1, Params: []state.LimitParam{{Index: 0}}}},
+		"no backlog":        nil,
+		"per target":        {{Name: "db", Max: 1}},
+		"per customer":      {{Name: "customer:{id}", Max: 1, Params: []state.LimitParam{{Index: 0}}}},
+		"of all customers":  {{Name: "customer:{id}", Max: 1, Params: []state.LimitParam{{Index: 0}}}},
+		"of many customers": {{Name: "db", Max: 1}, {Name: "customer:{id}", Max: 1, Params: []state.LimitParam{{Index: 0}}}},
 	} {
 		b.Run(name, func(b *testing.B) {
 			r := newRig(&testing.T{})

@@ -22,10 +22,10 @@ func cacheKey(s *state.Step) (string, error) {
 		return "", err
 	}
 	if len(c.Namespace) > maxCacheText || len(c.Version) > maxCacheText {
-		return "", refuse(CodeBadRequest, "cache: namespace and version have at most %d bytes", maxCacheText)
+		return "", refuse(CodeBadRequest, "cache: namespace and version must be at most %d bytes", maxCacheText)
 	}
 	if c.MaxAge != nil && *c.MaxAge < 0 {
-		return "", refuse(CodeBadRequest, "cache: the greatest age is %d ms: give at least 0, or none for any age", *c.MaxAge)
+		return "", refuse(CodeBadRequest, "cache: the maximum age is %d ms: use at least 0, or omit it to allow any age", *c.MaxAge)
 	}
 	return cacheKeyOf(s, canonical(s.Arguments, false)), nil
 }
@@ -81,7 +81,7 @@ func (d *decision) candidate(e *state.Execution, workspace, key string, age *int
 		case x.Run == e.Run && x.Step == e.Step, HasTruncatedStream(&d.View, x):
 		case d.Run(x.Run) == nil: // being archived
 		case x.Result != nil && age != nil && (*age == 0 || d.now-x.CompletedAt > *age):
-		case x.Result == nil && (d.silent(x) || d.archived(x.Workspace) || d.underCancel(x) || d.waitsFor(x, e)):
+		case x.Result == nil && (d.isOutOfContact(x) || d.archived(x.Workspace) || d.isBeingCanceled(x) || d.waitsFor(x, e)):
 		default:
 			return x
 		}

@@ -20,7 +20,7 @@ func (r *rig) cached(parent string, number int64, c state.Cache, arguments ...st
 
 func age(ms int64) *int64 { return &ms }
 
-func TestAValueStandsInUntilItIsTooOld(t *testing.T) {
+func TestCachedValueIsUsedUntilMaxAge(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
@@ -39,8 +39,8 @@ func TestAValueStandsInUntilItIsTooOld(t *testing.T) {
 	}
 	r.now++
 	third := r.cached(root, 4, all, "1")
-	ever := r.cached(root, 5, state.Cache{All: true}, "1")
-	if diff := cmp.Diff([]string{"none", "cached " + third}, r.links(third, ever)); diff != "" {
+	noMaxAge := r.cached(root, 5, state.Cache{All: true}, "1")
+	if diff := cmp.Diff([]string{"none", "cached " + third}, r.links(third, noMaxAge)); diff != "" {
 		t.Error(diff)
 	}
 	never := r.cached(root, 6, state.Cache{All: true, MaxAge: age(0)}, "2") // matches only unfinished calls
@@ -49,11 +49,11 @@ func TestAValueStandsInUntilItIsTooOld(t *testing.T) {
 	}
 	r.ok(valueOf("S1", other, "7"))
 	if again := r.cached(root, 7, state.Cache{All: true, MaxAge: age(0)}, "2"); r.result(again) != "none" {
-		t.Error("a value was used with the greatest age 0")
+		t.Error("a cached value was used with max age 0")
 	}
 }
 
-func TestWhoeverIsLinkedSharesTheOutcome(t *testing.T) {
+func TestLinkedExecutionsShareOutcome(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
@@ -74,13 +74,13 @@ func TestWhoeverIsLinkedSharesTheOutcome(t *testing.T) {
 		t.Errorf("outcomes %s and %s", r.outcome(second), r.outcome(third))
 	}
 	if fourth := r.cached(root, 4, state.Cache{}); r.result(fourth) != "none" {
-		t.Error("a failure stood in")
+		t.Error("a failure was served from the cache")
 	}
 }
 
 // From the entry that records a cancellation, no descendant serves as a cache hit, whether or not
 // the sweep has reached it.
-func TestWhatIsBeingCancelledDoesNotStandIn(t *testing.T) {
+func TestCancelledExecutionIsNotCacheHit(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
@@ -98,7 +98,7 @@ func TestWhatIsBeingCancelledDoesNotStandIn(t *testing.T) {
 	}
 }
 
-func TestNamespaceVersionAndParamsMakeTheKey(t *testing.T) {
+func TestCacheKeyIncludesNamespaceVersionAndParams(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
@@ -110,11 +110,11 @@ func TestNamespaceVersionAndParamsMakeTheKey(t *testing.T) {
 		arguments []string
 		hit       bool
 	}{
-		"the same":          {state.Cache{Params: []int{0}, Namespace: "n", Version: "1"}, []string{"1", "9"}, true},
-		"another version":   {state.Cache{Params: []int{0}, Namespace: "n", Version: "2"}, []string{"1", "2"}, false},
-		"another namespace": {state.Cache{Params: []int{0}, Version: "1"}, []string{"1", "2"}, false},
-		"another argument":  {state.Cache{Params: []int{0}, Namespace: "n", Version: "1"}, []string{"3", "2"}, false},
-		"other params":      {state.Cache{Params: []int{0, 1}, Namespace: "n", Version: "1"}, []string{"1", "2"}, false},
+		"same key":            {state.Cache{Params: []int{0}, Namespace: "n", Version: "1"}, []string{"1", "9"}, true},
+		"different version":   {state.Cache{Params: []int{0}, Namespace: "n", Version: "2"}, []string{"1", "2"}, false},
+		"different namespace": {state.Cache{Params: []int{0}, Version: "1"}, []string{"1", "2"}, false},
+		"different argument":  {state.Cache{Params: []int{0}, Namespace: "n", Version: "1"}, []string{"3", "2"}, false},
+		"different params":    {state.Cache{Params: []int{0, 1}, Namespace: "n", Version: "1"}, []string{"1", "2"}, false},
 	} {
 		n++
 		if got := r.result(r.cached(root, n, c.cache, c.arguments...)); (got == "cached") != c.hit {
@@ -128,9 +128,9 @@ func TestNamespaceVersionAndParamsMakeTheKey(t *testing.T) {
 	}
 }
 
-// A call with its caller's key, or that of a caller of an execution that is linked to it, would
-// wait forever.
-func TestNobodyWaitsForItself(t *testing.T) {
+// A call would wait forever if it had the key of its caller, or of the caller of an execution that
+// is linked to it.
+func TestCacheLinksDoNotDeadlock(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	w := r.workspace()
@@ -154,7 +154,7 @@ func TestNobodyWaitsForItself(t *testing.T) {
 	}
 }
 
-func TestDelaysRerunsAndDeferralsBesideTheCache(t *testing.T) {
+func TestCacheWithDelaysRerunsAndDeferrals(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
@@ -177,13 +177,13 @@ func TestDelaysRerunsAndDeferralsBesideTheCache(t *testing.T) {
 	id, _ := state.ParseExecutionID(first)
 	again := r.ok(r.rerun(id.StepID().String())).ExecutionID
 	if r.result(again) != "none" {
-		t.Error("a re-run used the cache")
+		t.Error("a rerun used the cache")
 	}
 	if newest := r.cached(root, 4, state.Cache{}); r.execution(newest).Result == nil || r.execution(newest).Result.Link != again {
 		t.Errorf("not the newest: %v", r.links(newest))
 	}
 	r.ok(r.cancel(last)) // a linked execution cannot cancel its cache source
 	if r.result(again) != "none" {
-		t.Error("a linked execution cancelled what stands in for it")
+		t.Error("a linked execution cancelled its cache source")
 	}
 }

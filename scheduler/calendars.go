@@ -19,12 +19,12 @@ const (
 	maxDayName      = 100
 	maxImports      = 50
 
-	calendarNames = "a calendar's name is letters, digits, _, - and dots, at most 100"
+	calendarNames = "a calendar's name must be at most 100 letters, digits, _, - and dots"
 	// skippedFree is the reason for skipping a due time on a holiday that a new version introduced.
 	skippedFree = "a free day"
 	// skippedMoved is the reason for skipping a due time that a calendar change has moved from an
 	// earlier day.
-	skippedMoved = "it has had its run before the calendar was changed"
+	skippedMoved = "it already ran before the calendar was changed"
 )
 
 // workingDayFormat is the format of a schedule such as "last working day", which older versions
@@ -60,7 +60,7 @@ func (r *SetCalendar) decide(d *decision) (Answer, error) {
 	case !scheduleName.MatchString(r.Name):
 		return Answer{}, refuse(CodeBadRequest, calendarNames)
 	case len(slices.Collect(d.Calendars())) >= maxCalendars:
-		return Answer{}, refuse(CodeTooLarge, "a mesh has at most %d calendars: delete one first", maxCalendars)
+		return Answer{}, refuse(CodeTooLarge, "a mesh can have at most %d calendars: delete one first", maxCalendars)
 	}
 	if err := r.setWeek(c); err != nil {
 		return Answer{}, err
@@ -91,7 +91,7 @@ func (r *SetCalendar) setWeek(c *state.Calendar) error {
 		c.Weekend, c.OwnWeekend = slices.Compact(slices.Sorted(slices.Values(r.Weekend))), true
 	}
 	if n := len(c.Weekend); n > 0 && (c.Weekend[0] < 0 || c.Weekend[n-1] > 6) {
-		return refuse(CodeBadRequest, "a weekend has days of the week")
+		return refuse(CodeBadRequest, "a weekend must consist of valid days of the week")
 	}
 	return nil
 }
@@ -100,13 +100,13 @@ func (r *SetCalendar) setDays(c *state.Calendar) (err error) {
 	c.Days, c.Imports = slices.Clone(c.Days), slices.Clone(c.Imports)
 	size := func() int { return len(c.Days) + len(c.Imports) }
 	before := size()
-	for _, gone := range r.Forget {
-		c.Days = slices.DeleteFunc(c.Days, func(day state.CalendarDay) bool { return day.Date == gone })
-		c.Imports = slices.DeleteFunc(c.Imports, func(i state.CalendarImport) bool { return i.File == gone })
+	for _, name := range r.Forget {
+		c.Days = slices.DeleteFunc(c.Days, func(day state.CalendarDay) bool { return day.Date == name })
+		c.Imports = slices.DeleteFunc(c.Imports, func(i state.CalendarImport) bool { return i.File == name })
 	}
 	if len(r.Forget) > 0 && size() == before {
 		return &Error{Code: CodeNotFound, Message: "calendar " + c.Name + " has no day or file " + truncateLine(r.Forget[0]) + " of its own",
-			Hint: "to work on a public holiday or on a day of a file, set it as a working day"}
+			Hint: "to work on a public holiday or on an imported day, set it as a working day"}
 	}
 	if c.Days, err = checkedDays(append(c.Days, r.Days...)); err != nil {
 		return err
@@ -114,7 +114,7 @@ func (r *SetCalendar) setDays(c *state.Calendar) (err error) {
 	if r.Import != nil {
 		i := *r.Import
 		if _, err := time.Parse(time.DateOnly, i.Until); i.File == "" || utf8.RuneCountInString(i.File) > 255 || i.Until != "" && err != nil {
-			return refuse(CodeBadRequest, "an import needs the name of its file, and its end is a date such as 2040-12-31")
+			return refuse(CodeBadRequest, "an import requires a file name, and its end must be a date such as 2040-12-31")
 		}
 		if i.Days, err = checkedDays(i.Days); err != nil {
 			return err
@@ -127,7 +127,7 @@ func (r *SetCalendar) setDays(c *state.Calendar) (err error) {
 		total += len(i.Days)
 	}
 	if total > maxCalendarDays || len(c.Imports) > maxImports {
-		return refuse(CodeTooLarge, "a calendar has at most %d days of its own and %d files, and this one would have %d and %d: forget old ones first",
+		return refuse(CodeTooLarge, "a calendar can have at most %d custom days and %d files, but this one would have %d and %d: remove old ones first",
 			maxCalendarDays, maxImports, total, len(c.Imports))
 	}
 	return nil
@@ -139,10 +139,10 @@ func checkedDays(days []state.CalendarDay) ([]state.CalendarDay, error) {
 	for _, day := range days {
 		_, once := time.Parse(time.DateOnly, day.Date)
 		if _, yearly := time.Parse(time.DateOnly, "2028-"+day.Date); once != nil && yearly != nil {
-			return nil, refuse(CodeBadRequest, "%q is no day: write 2027-12-24, or 12-24 for every year", truncateLine(day.Date))
+			return nil, refuse(CodeBadRequest, "%q is not a valid day: use 2027-12-24, or 12-24 for every year", truncateLine(day.Date))
 		}
 		if utf8.RuneCountInString(day.Name) > maxDayName {
-			return nil, refuse(CodeBadRequest, "the name of %s has more than %d characters", day.Date, maxDayName)
+			return nil, refuse(CodeBadRequest, "the name of %s is longer than %d characters", day.Date, maxDayName)
 		}
 		byDate[day.Date] = day
 	}
@@ -218,16 +218,16 @@ func (r *DeleteCalendar) decide(d *decision) (Answer, error) {
 	}
 	c := d.Calendar(r.Name)
 	if c == nil {
-		return Answer{}, &Error{Code: CodeNotFound, Message: "there is no calendar " + r.Name, Hint: "'coflux calendars' lists those that exist"}
+		return Answer{}, &Error{Code: CodeNotFound, Message: "there is no calendar " + r.Name, Hint: "'coflux calendars' lists the existing calendars"}
 	}
 	if users := schedulesUsingCalendar(&d.View, r.Name); len(users) > 0 {
-		err := refuse(CodeBadRequest, "calendar %s is in use: schedule %s of workspace %s follows it", r.Name, users[0].Name, d.Workspace(users[0].Workspace).Name)
-		err.Hint = "first change or delete the schedules that name it"
+		err := refuse(CodeBadRequest, "calendar %s is in use: schedule %s in workspace %s uses it", r.Name, users[0].Name, d.Workspace(users[0].Workspace).Name)
+		err.Hint = "first change or delete the schedules that use it"
 		return Answer{}, err
 	}
 	for t := range d.AllTriggers() {
 		if t.Source.Calendar == r.Name && !t.Removed && !d.archived(t.Workspace) {
-			return Answer{}, refuse(CodeBadRequest, "calendar %s is in use: expect= of trigger %s in workspace %s follows it", r.Name, t.Name(), d.Workspace(t.Workspace).Name)
+			return Answer{}, refuse(CodeBadRequest, "calendar %s is in use: expect= of trigger %s in workspace %s uses it", r.Name, t.Name(), d.Workspace(t.Workspace).Name)
 		}
 	}
 	d.Delete(c)
@@ -236,5 +236,5 @@ func (r *DeleteCalendar) decide(d *decision) (Answer, error) {
 }
 
 func noCalendar(name string) *Error {
-	return refuse(CodeNotFound, "there is no calendar %s: 'coflux calendars set %[1]s --country CODE' makes it", name)
+	return refuse(CodeNotFound, "there is no calendar %s: create it with 'coflux calendars set %[1]s --country CODE'", name)
 }

@@ -45,7 +45,7 @@ func dayOff(date string) *SetCalendar {
 	return &SetCalendar{Name: "bank", Days: []state.CalendarDay{{Date: date}}}
 }
 
-func TestAChangedCalendarMovesTheNextDueTime(t *testing.T) {
+func TestCalendarChangeMovesNextDueTime(t *testing.T) {
 	t.Parallel()
 	r, w := banking(t, state.Plan{Cron: "0 6 * * *"})
 	r.at("2 06:00:00")
@@ -61,7 +61,7 @@ func TestAChangedCalendarMovesTheNextDueTime(t *testing.T) {
 	r.wantDays(w, "s", "2, next 4")
 }
 
-func TestFreeDaysAreNotMissed(t *testing.T) {
+func TestNonWorkingDaysAreNotMissed(t *testing.T) {
 	t.Parallel()
 	r, w := banking(t, state.Plan{Cron: "0 6 * * *", CatchUp: state.CatchUpAll})
 	r.at("7 12:00:00")
@@ -73,7 +73,7 @@ func TestFreeDaysAreNotMissed(t *testing.T) {
 	r.wantDays(w, "s", "2, next 5")
 }
 
-func TestADueTimeThatMovesIntoThePastIsMissed(t *testing.T) {
+func TestDueTimeMovedIntoPastIsMissed(t *testing.T) {
 	t.Parallel()
 	r, w := banking(t, state.Plan{Cron: "last working day at 6:00"})
 	r.at("29 12:00:00")
@@ -82,7 +82,7 @@ func TestADueTimeThatMovesIntoThePastIsMissed(t *testing.T) {
 	r.wantDays(w, "s", "29 missed, next 27")
 }
 
-func TestAMissingCalendarIsSaid(t *testing.T) {
+func TestMissingCalendarIsReported(t *testing.T) {
 	t.Parallel()
 	r, w := newScheduleRig(t, state.Plan{Cron: "@yearly"})
 	plan := state.Plan{Cron: "0 6 * * *", Calendar: "bank"}
@@ -106,7 +106,7 @@ func TestAMissingCalendarIsSaid(t *testing.T) {
 	r.ok(&DeleteCalendar{Name: "bank"})
 }
 
-func TestNothingStartsAfterTheEndOfACalendar(t *testing.T) {
+func TestNothingStartsAfterCalendarEnds(t *testing.T) {
 	t.Parallel()
 	r, w := banking(t, state.Plan{Cron: "0 6 * * *"})
 	r.ok(&SetCalendar{Name: "bank", Import: &state.CalendarImport{File: "a.ics", Until: "2026-01-02"}})
@@ -120,7 +120,7 @@ func TestNothingStartsAfterTheEndOfACalendar(t *testing.T) {
 	}
 }
 
-func TestWhatCalendarsRefuse(t *testing.T) {
+func TestCalendarRefusals(t *testing.T) {
 	t.Parallel()
 	r, w := banking(t, state.Plan{Cron: "@daily"})
 	for _, q := range []Request{
@@ -135,12 +135,12 @@ func TestWhatCalendarsRefuse(t *testing.T) {
 	r.refused(CodeNotFound, &DeleteCalendar{Name: "shop"})
 }
 
-func TestTheTableInTheDocumentation(t *testing.T) {
+func TestCalendarExamplesInDocs(t *testing.T) {
 	t.Parallel()
 	text, err := os.ReadFile("../node/docs/calendars.md")
 	rows := regexp.MustCompile("(?m)^\\| `(.*working day.*)` \\| (\\w+ \\d+) \\|$").FindAllStringSubmatch(string(text), -1)
 	if len(rows) == 0 {
-		t.Fatal("it has no examples", err)
+		t.Fatal("the documentation has no examples", err)
 	}
 	for _, row := range rows {
 		table, err := timetable(state.Plan{Cron: row[1], Calendar: "c"}, &state.Calendar{Country: "GB-ENG"})
@@ -153,7 +153,7 @@ func TestTheTableInTheDocumentation(t *testing.T) {
 	}
 }
 
-func TestADueTimeThatHasHadItsRunDoesNotRunAgain(t *testing.T) {
+func TestMovedDueTimeDoesNotRunTwice(t *testing.T) {
 	t.Parallel()
 	r, w := banking(t, state.Plan{Cron: "0 6 25 * *", FreeDay: "before"})
 	r.at("23 06:00:00") // the 25th is a Sunday
@@ -162,7 +162,7 @@ func TestADueTimeThatHasHadItsRunDoesNotRunAgain(t *testing.T) {
 	r.ok(dayOff("2026-03-03"))
 	r.wantDays(w, "s", "23, 24 "+skippedMoved+", next 25")
 	if due := time.UnixMilli(r.store.View().Schedule(w, "s").Due).UTC(); due.Month() != time.February {
-		t.Errorf("it is due on %s", due)
+		t.Errorf("the schedule is due on %s", due)
 	}
 
 	r, w = banking(t, state.Plan{Cron: "last working day at 6:00"}) // this due time moves into the past, and the next one is distinct

@@ -56,10 +56,10 @@ func (r *CancelHandles) decide(d *decision) (Answer, error) {
 }
 
 // cancel ends one execution and marks its descendants. From this entry on, every decision treats
-// them as cancelled, and the sweep records that row by row (RULES.md 3). Attempts linked by retries
-// are one call: whichever of them is cancelled, the last one ends, along with everything that any
-// of them called. A run that the call spawned ends too, but another call that has superseded it
-// does not.
+// them as canceled, and the sweep records that row by row (RULES.md 3). Attempts linked by retries
+// are one call: whichever of them is canceled, the last one ends, along with everything that any of
+// them called. A run that the call spawned ends too, but another call that has superseded it does
+// not.
 func (d *decision) cancel(e *state.Execution, reason string) {
 	last := lastAttempt(&d.View, e)
 	if last.Result == nil {
@@ -70,17 +70,17 @@ func (d *decision) cancel(e *state.Execution, reason string) {
 		d.cancelRun(root, reason)
 	}
 	first := firstAttempt(&d.View, e)
-	// After a rerun, it continues steps that earlier attempts called. A call of a workflow has
-	// none.
+	// After a rerun, the execution continues steps that earlier attempts called. A workflow call
+	// has no such steps.
 	if d.Run(e.Run).Durable && (e.Step == 1 || e.Type == state.TypeTask) {
-		for before := range earlier(&d.View, first) {
-			if before.Lap != first.Lap {
+		for before := range earlierAttempts(&d.View, first) {
+			if before.RecurrenceStart != first.RecurrenceStart {
 				break
 			}
 			first = before
 		}
 	}
-	d.cancelBelow(first.ID(), last.Attempt)
+	d.cancelDescendants(first.ID(), last.Attempt)
 }
 
 // cancelRun cancels the run of a called workflow's root, using a separate sweep. It ends whichever
@@ -94,12 +94,12 @@ func (d *decision) cancelRun(root *state.Execution, reason string) {
 			d.cancelStreams(e, reason)
 		}
 	}
-	d.cancelBelow(root.ID(), last)
+	d.cancelDescendants(root.ID(), last)
 }
 
-// cancelBelow marks the descendants of an execution, and of the later attempts of its step up to
-// and including through, if there may be any.
-func (d *decision) cancelBelow(first state.ExecutionID, through int) {
+// cancelDescendants marks the descendants of an execution, and of the later attempts of its step up
+// to and including through, if there may be any.
+func (d *decision) cancelDescendants(first state.ExecutionID, through int) {
 	sweep := &state.Sweep{ID: "cancel " + first.String(), Kind: state.SweepCancel, Subject: first.String(), NextStep: first.Step + 1}
 	if through > first.Attempt {
 		sweep.Through = through
@@ -112,10 +112,10 @@ func (d *decision) cancelBelow(first state.ExecutionID, through int) {
 	}
 }
 
-// underCancel reports whether a cancellation in progress covers the execution. It costs nothing
+// isBeingCanceled reports whether a cancellation in progress covers the execution. It costs nothing
 // while there is none.
-func (d *decision) underCancel(e *state.Execution) bool {
-	var all subjects
+func (d *decision) isBeingCanceled(e *state.Execution) bool {
+	var all cancelTargets
 	for s := range d.Sweeps() {
 		if s.Kind == state.SweepCancel {
 			all = all.with(&d.View, s)
@@ -124,30 +124,30 @@ func (d *decision) underCancel(e *state.Execution) bool {
 	return all != nil && covered(&d.View, e, all, map[state.StepID]bool{})
 }
 
-// subjects are the executions whose descendants are being cancelled, as ranges of attempts of a
+// cancelTargets are the executions whose descendants are being canceled, as ranges of attempts of a
 // step in a workspace.
-type subjects map[subject][][2]int
+type cancelTargets map[cancelTarget][][2]int
 
-type subject struct {
+type cancelTarget struct {
 	state.StepID
 	workspace string
 }
 
-// with adds the subjects of a sweep.
-func (s subjects) with(v *state.View, sweep *state.Sweep) subjects {
+// with adds the targets of a sweep.
+func (s cancelTargets) with(v *state.View, sweep *state.Sweep) cancelTargets {
 	if s == nil {
-		s = subjects{}
+		s = cancelTargets{}
 	}
 	id, _ := state.ParseExecutionID(sweep.Subject)
 	if e := v.Execution(id); e != nil {
-		of := subject{id.StepID(), e.Workspace}
-		s[of] = append(s[of], [2]int{id.Attempt, max(id.Attempt, sweep.Through)})
+		key := cancelTarget{id.StepID(), e.Workspace}
+		s[key] = append(s[key], [2]int{id.Attempt, max(id.Attempt, sweep.Through)})
 	}
 	return s
 }
 
-func (s subjects) has(e *state.Execution) bool {
-	for _, r := range s[subject{e.ID().StepID(), e.Workspace}] {
+func (s cancelTargets) has(e *state.Execution) bool {
+	for _, r := range s[cancelTarget{e.ID().StepID(), e.Workspace}] {
 		if r[0] <= e.Attempt && e.Attempt <= r[1] {
 			return true
 		}
@@ -155,10 +155,10 @@ func (s subjects) has(e *state.Execution) bool {
 	return false
 }
 
-// covered reports whether an execution or one of its ancestors is among the subjects. It stops at
-// the workspace boundary, because a cancellation does not reach into other workspaces. seen caches
-// the result for steps whose executions in that workspace were already checked.
-func covered(v *state.View, e *state.Execution, all subjects, seen map[state.StepID]bool) bool {
+// covered reports whether an execution or one of its ancestors is among the cancel targets. It
+// stops at the workspace boundary, because a cancellation does not reach into other workspaces.
+// seen caches the result for steps whose executions in that workspace were already checked.
+func covered(v *state.View, e *state.Execution, all cancelTargets, seen map[state.StepID]bool) bool {
 	if all.has(e) {
 		return true
 	}

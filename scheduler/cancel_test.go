@@ -11,7 +11,7 @@ func (r *rig) cancel(id string) *Cancel {
 	return &Cancel{Workspace: r.execution(id).Workspace, Execution: id}
 }
 
-func TestCancelEndsAnExecutionAndItsDescendants(t *testing.T) {
+func TestCancelStopsExecutionAndDescendants(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
@@ -33,11 +33,11 @@ func TestCancelEndsAnExecutionAndItsDescendants(t *testing.T) {
 		t.Error(diff)
 	}
 	for s := range r.store.View().Sweeps() {
-		t.Errorf("sweep %s is left", s.ID)
+		t.Errorf("sweep %s remains", s.ID)
 	}
 }
 
-func TestCancelTellsWhoMustKillAndWhoWaits(t *testing.T) {
+func TestCancelEmitsAbortAndFinishedEvents(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
@@ -53,7 +53,7 @@ func TestCancelTellsWhoMustKillAndWhoWaits(t *testing.T) {
 	}
 }
 
-func TestCancelOfWhatHasEndedStillEndsItsDescendants(t *testing.T) {
+func TestCancelFinishedExecutionCancelsDescendants(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
@@ -117,7 +117,7 @@ func (r *rig) tree(root string, n int, deep bool) (ids []string) {
 	return ids
 }
 
-func TestCancelOfADeepRecursion(t *testing.T) {
+func TestCancelDeepRecursion(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
@@ -137,7 +137,7 @@ func TestCancelOfADeepRecursion(t *testing.T) {
 	}
 }
 
-func TestCancelOf10000StepsIsSweptInBoundedEntries(t *testing.T) {
+func TestCancel10000StepsSweepsInBoundedEntries(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
@@ -146,7 +146,7 @@ func TestCancelOf10000StepsIsSweptInBoundedEntries(t *testing.T) {
 	r.ok(r.cancel(root))
 	for batches := 0; ; batches++ {
 		if batches > 40 {
-			t.Fatal("no end")
+			t.Fatal("the sweep does not finish")
 		}
 		finished := 0
 		for _, e := range r.last.Events {
@@ -171,7 +171,7 @@ func TestCancelOf10000StepsIsSweptInBoundedEntries(t *testing.T) {
 
 // From the entry that records a cancellation, every decision treats the descendants as cancelled,
 // swept or not.
-func TestWhatASweepHasNotReachedIsCancelledAllTheSame(t *testing.T) {
+func TestUnsweptDescendantsCountAsCancelled(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
@@ -193,20 +193,20 @@ func TestWhatASweepHasNotReachedIsCancelledAllTheSame(t *testing.T) {
 	before := r.result(held)
 	replies := r.step(r.cancel(root), call("S1", held, 2), valueOf("S1", held, "1"))
 	if before != "none" || replies[1].Err == nil || replies[1].Err.Code != CodeCancelled {
-		t.Errorf("a call under cancellation answered %+v", replies[1])
+		t.Errorf("a call during cancellation returned %+v", replies[1])
 	}
 	if replies[2].Err != nil || r.result(held) != "cancelled" {
-		t.Errorf("a result after the cancellation was answered %v and recorded as %s", replies[2].Err, r.result(held))
+		t.Errorf("a result after the cancellation returned %v and was recorded as %s", replies[2].Err, r.result(held))
 	}
 	r.soft = ready
 	if r.result(queued) != "none" || r.result(grandchild) != "none" {
-		t.Fatal("the sweep is through already: the test shows nothing")
+		t.Fatal("the sweep has already finished, so the test proves nothing")
 	}
 	for r.last.More {
 		r.step()
 		for _, e := range r.last.Events {
 			if e.Kind == EventAssigned {
-				t.Fatalf("%s was given away", e.Execution)
+				t.Fatalf("%s was assigned", e.Execution)
 			}
 		}
 	}
@@ -215,7 +215,7 @@ func TestWhatASweepHasNotReachedIsCancelledAllTheSame(t *testing.T) {
 	}
 }
 
-func TestASweepThatMeetsABugDoesNotHoldUpTheOthers(t *testing.T) {
+func TestBuggySweepDoesNotBlockOtherSweeps(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
@@ -228,10 +228,10 @@ func TestASweepThatMeetsABugDoesNotHoldUpTheOthers(t *testing.T) {
 	bugs := 0
 	out := Step(scratch, Input{Now: r.now, Random: r.ids, Requests: []Request{r.cancel(root)}, Log: func(string, ...any) { bugs++ }})
 	if bugs != 1 || out.More {
-		t.Errorf("%d bugs told, more %v", bugs, out.More)
+		t.Errorf("%d bugs logged, more %v", bugs, out.More)
 	}
 	id, _ := state.ParseExecutionID(child)
 	if e := scratch.View().Execution(id); e.Result == nil {
-		t.Error("the other sweep was held up")
+		t.Error("the other sweep was blocked")
 	}
 }

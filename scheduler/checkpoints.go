@@ -19,7 +19,8 @@ type SaveCheckpoints struct {
 	// Writes names each checkpoint at most once. If it is empty, the answer confirms that all
 	// earlier requests of the session are stored.
 	Writes []CheckpointWrite
-	// Observed is committed with the writes, because it says which calls they make a replay skip.
+	// Observed is committed with the writes, because it records which calls they make a replay
+	// skip.
 	Observed *Observed `codec:",omitempty"`
 }
 
@@ -50,7 +51,7 @@ func (r *SaveCheckpoints) decide(d *decision) (Answer, error) {
 	}
 	for _, w := range r.Writes {
 		if w.Name == "" || len(w.Name) > maxCheckpointName {
-			return Answer{}, refuse(CodeBadRequest, "the name of a checkpoint has %d bytes: give at least one and at most %d", len(w.Name), maxCheckpointName)
+			return Answer{}, refuse(CodeBadRequest, "the checkpoint name is %d bytes long: it must be 1 to %d bytes", len(w.Name), maxCheckpointName)
 		}
 		c := &state.Checkpoint{Run: e.Run, Step: e.Step, Workspace: e.Workspace, Name: w.Name}
 		if w.Value != nil {
@@ -67,24 +68,24 @@ func (r *SaveCheckpoints) decide(d *decision) (Answer, error) {
 		n++
 	}
 	if n > maxCheckpoints {
-		return Answer{}, refuse(CodeTooLarge, "step %s has more than %d checkpoints: keep several values in one of them", step, maxCheckpoints)
+		return Answer{}, refuse(CodeTooLarge, "step %s has more than %d checkpoints: store several values in one checkpoint", step, maxCheckpoints)
 	}
 	return Answer{}, nil
 }
 
-// Checkpoints returns the values with which an attempt begins, by name. They are its step's
+// Checkpoints returns the values that an attempt starts with, by name. They are its step's
 // checkpoints in its workspace, or in the nearest base workspace that has any. They are never mixed
 // from two workspaces, because a cursor from one would not match a total from the other.
 func Checkpoints(v *state.View, e *state.Execution) (set []CheckpointWrite) {
 	for w := range v.Lineage(e.Workspace) {
-		any := false
+		found := false
 		for c := range v.Checkpoints(e.ID().StepID(), w.ID) {
-			any = true
+			found = true
 			if c.Value != nil {
 				set = append(set, CheckpointWrite{Name: c.Name, Value: c.Value})
 			}
 		}
-		if any {
+		if found {
 			break
 		}
 	}

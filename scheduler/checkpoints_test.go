@@ -36,17 +36,17 @@ func (r *rig) initialCheckpoints(execution string) string {
 func (r *rig) wantInitialCheckpoints(execution, want string) {
 	r.Helper()
 	if got := r.initialCheckpoints(execution); got != want {
-		r.Errorf("%s begins with %q, want %q", execution, got, want)
+		r.Errorf("%s starts with %q, want %q", execution, got, want)
 	}
 }
 
-func TestTheNextAttemptFindsTheCheckpoints(t *testing.T) {
+func TestNextAttemptSeesCheckpoints(t *testing.T) {
 	t.Parallel()
 	one := 1
 	for name, end := range map[string]func(r *rig, e string){
-		"an error":     func(r *rig, e string) { r.ok(failed("S1", e, state.ResultError)) },
-		"a loss":       func(r *rig, _ string) { r.ok(&LoseSession{Session: "S1"}); r.drain() },
-		"a suspension": func(r *rig, e string) { r.ok(&Suspend{Session: "S1", Execution: e}) },
+		"an error":       func(r *rig, e string) { r.ok(failed("S1", e, state.ResultError)) },
+		"a lost session": func(r *rig, _ string) { r.ok(&LoseSession{Session: "S1"}); r.drain() },
+		"a suspension":   func(r *rig, e string) { r.ok(&Suspend{Session: "S1", Execution: e}) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -68,7 +68,7 @@ func TestTheNextAttemptFindsTheCheckpoints(t *testing.T) {
 	}
 }
 
-func TestCheckpointsAreWrittenTogetherOrNotAtAll(t *testing.T) {
+func TestCheckpointWritesAreAtomic(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
@@ -91,7 +91,7 @@ func TestCheckpointsAreWrittenTogetherOrNotAtAll(t *testing.T) {
 
 // A derived workspace starts with the checkpoints of its base. Once it has written any itself, the
 // base is ignored, because a cursor from one would not match the total from the other.
-func TestCheckpointsOfADerivedWorkspace(t *testing.T) {
+func TestCheckpointsInDerivedWorkspace(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()

@@ -7,7 +7,7 @@ const (
 	// to them.
 	steadyLead = time.Minute
 	// steadyLag is how long log time must be at least minClockLag ahead of the voters' clocks
-	// before it is turned back.
+	// before it is set back.
 	steadyLag, minClockLag = 2 * time.Minute, time.Minute
 	// slowDown is the divisor for the fraction by which log time slows while it is ahead of the
 	// voters' clocks.
@@ -16,7 +16,7 @@ const (
 
 // Clock keeps log time on the leader (RULES.md 4). It follows the monotonic clock, and the voters'
 // wall clocks correct it: once at the start, forward only after they have been ahead for a minute,
-// and backward by running a tenth slower. If that would take too long, the leader turns it back.
+// and backward by running a tenth slower. If that would take too long, the leader sets it back.
 type Clock struct {
 	nanos int64
 	ahead time.Duration // lead over the voters' clocks; it runs slower until this is zero
@@ -49,7 +49,7 @@ func (c *Clock) Advance(elapsed time.Duration) int64 {
 // few seconds has no effect.
 //
 // A majority of the voters has reached the first time, and a majority has not passed the second.
-// Log time is turned back only if a majority shows that it is ahead.
+// Log time is set back only if a majority shows that it is ahead.
 func (c *Clock) Observe(reached, notPassed time.Time) {
 	lead, lag := time.Duration(reached.UnixNano()-c.nanos), time.Duration(c.nanos-notPassed.UnixNano())
 	switch {
@@ -76,7 +76,7 @@ func (c *Clock) Observe(reached, notPassed time.Time) {
 }
 
 // Lag returns how far log time is ahead of the voters' clocks, if it has been ahead for long enough
-// to be turned back, and otherwise 0.
+// to be set back, and otherwise 0.
 func (c *Clock) Lag() time.Duration {
 	if c.lag > 0 && c.nanos-c.lagSince >= int64(steadyLag) {
 		return c.lag.Truncate(time.Millisecond)

@@ -31,7 +31,7 @@ func (r *rig) links(ids ...string) (out []string) {
 	return out
 }
 
-func TestTheLastOfSeveralCallsIsMade(t *testing.T) {
+func TestOnlyLastDeferredCallRuns(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
@@ -41,7 +41,7 @@ func TestTheLastOfSeveralCallsIsMade(t *testing.T) {
 	other := r.postponed(root, 3, 100, Params{All: true}, "1", "3")
 	r.now += 60
 	if r.drain(); r.execution(first).Session != "" || r.execution(second).Session != "" {
-		t.Fatal("the waiting time did not start anew")
+		t.Fatal("the delay was not reset")
 	}
 	third := r.postponed(root, 4, 100, Params{All: true}, "1", "2")
 	if diff := cmp.Diff([]string{"deferred " + second, "deferred " + third, "none", "none"}, r.links(first, second, third, other)); diff != "" {
@@ -56,7 +56,7 @@ func TestTheLastOfSeveralCallsIsMade(t *testing.T) {
 	}
 }
 
-func TestSelectedArgumentsDecideWhatIsTheSame(t *testing.T) {
+func TestDeferKeyUsesSelectedArguments(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
@@ -75,7 +75,7 @@ func TestSelectedArgumentsDecideWhatIsTheSame(t *testing.T) {
 }
 
 // A call without a delay is replaced by one that is due later, and collapses a backlog.
-func TestTheOneThatIsDueLastSurvives(t *testing.T) {
+func TestCallDueLastSurvives(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
@@ -108,15 +108,15 @@ func TestDeferralCrossesRuns(t *testing.T) {
 	}
 	r.ok(r.cancel(ids[0])) // cancelling the first call does not cancel the last
 	if r.result(ids[2]) != "none" {
-		t.Error("cancelling a deferred call cancelled the one in its place")
+		t.Error("cancelling a deferred call cancelled its replacement")
 	}
 	r.ok(r.cancel(ids[2]))
 	if r.outcome(ids[0]) != "cancelled" {
-		t.Errorf("the first sees %s", r.outcome(ids[0]))
+		t.Errorf("the first call has outcome %s", r.outcome(ids[0]))
 	}
 }
 
-func TestWhatIsBeingCancelledTakesNobodysPlace(t *testing.T) {
+func TestCancelledCallDoesNotReplaceOthers(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
@@ -139,7 +139,7 @@ func TestWhatIsBeingCancelledTakesNobodysPlace(t *testing.T) {
 	}
 }
 
-func TestARetryTakesItsPlaceAmongDeferredCalls(t *testing.T) {
+func TestRetryParticipatesInDeferral(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()

@@ -27,8 +27,7 @@ func ValidDeployment(name string) bool { return deploymentName.MatchString(name)
 
 // Deploy makes a new version of a deployment current. A node has already imported it.
 type Deploy struct {
-	// RequestID is a ULID. A retry with the same one is answered with the same version. It may be
-	// empty.
+	// RequestID is a ULID. A retry with the same ID returns the same version. It may be empty.
 	RequestID, Workspace, Name string
 	// Expects is the current version as seen by the deployer, or 0 for none.
 	Expects int
@@ -52,8 +51,8 @@ type Deploy struct {
 	Script bool `codec:",omitempty"`
 	// Repair is as in state.DeployedVersion.
 	Repair bool `codec:",omitempty"`
-	// If a trigger looks renamed, CarryOver gives it the state of the old one. Otherwise it starts
-	// afresh, or with ConfirmRenames the request is refused.
+	// If a trigger appears to have been renamed, CarryOver transfers the old trigger's state to it.
+	// Otherwise it starts with no state or, with ConfirmRenames, the request is refused.
 	ConfirmRenames bool `codec:",omitempty"`
 	CarryOver      bool `codec:",omitempty"`
 }
@@ -63,7 +62,7 @@ func (r *Deploy) decide(d *decision) (Answer, error) {
 		version, _ := strconv.Atoi(known)
 		return Answer{Version: version}, err
 	}
-	in, err := d.workspace(r.Workspace)
+	ws, err := d.workspace(r.Workspace)
 	if err != nil {
 		return Answer{}, err
 	}
@@ -94,17 +93,17 @@ func (r *Deploy) decide(d *decision) (Answer, error) {
 	if err := d.takeModules(&next, version.Modules, r.Replace); err != nil {
 		return Answer{}, err
 	}
-	gone := slices.DeleteFunc(slices.Clone(next.Serves), func(m string) bool { return slices.Contains(version.Modules, m) })
+	removed := slices.DeleteFunc(slices.Clone(next.Serves), func(m string) bool { return slices.Contains(version.Modules, m) })
 	next.Serves, next.Versions = version.Modules, d.withoutUnused(r.Workspace, append(slices.Clone(next.Versions), version))
 	d.Put(&next)
 	modules := slices.Clone(r.Modules)
 	if next.Script {
 		modules = withoutSchedules(modules)
 	}
-	for _, m := range gone {
+	for _, m := range removed {
 		modules = append(modules, ModuleManifest{Module: m})
 	}
-	if err := d.registerAll(r.Workspace, modules, registration{paused: in.Base != "", confirmRenames: r.ConfirmRenames, carryOver: r.CarryOver}); err != nil {
+	if err := d.registerAll(r.Workspace, modules, registration{paused: ws.Base != "", confirmRenames: r.ConfirmRenames, carryOver: r.CarryOver}); err != nil {
 		return Answer{}, err
 	}
 	d.storeAnswer(r.RequestID, strconv.Itoa(version.Number))
@@ -124,17 +123,17 @@ func (r *Deploy) Outdated(v *state.View) error {
 func (r *Deploy) check() (files []state.DeployedFile, err error) {
 	switch {
 	case !ValidDeployment(r.Name):
-		return nil, refuse(CodeBadRequest, "%q cannot name a deployment: use letters, digits, dots, _ and -, at most 63", r.Name)
+		return nil, refuse(CodeBadRequest, "%q is not a valid deployment name: use at most 63 letters, digits, dots, _ and -", r.Name)
 	case len(r.Imports) == 0 || len(r.Modules) == 0:
 		return nil, refuse(CodeBadRequest, "the deployment has no modules with workflows or tasks")
 	case len(r.Environment) > maxEnvironment:
-		return nil, refuse(CodeTooLarge, "the description of the environment has %d bytes: at most %d are possible", len(r.Environment), maxEnvironment)
+		return nil, refuse(CodeTooLarge, "the environment description is %d bytes: the maximum is %d", len(r.Environment), maxEnvironment)
 	case r.Environment == nil:
 		return nil, nil
 	}
 	var needs struct{ Blobs []string }
 	if err := json.Unmarshal(r.Environment, &needs); err != nil {
-		return nil, refuse(CodeBadRequest, "the environment is not a JSON object whose field blobs is a list of texts")
+		return nil, refuse(CodeBadRequest, "the environment must be a JSON object whose blobs field is a list of strings")
 	}
 	for _, key := range needs.Blobs {
 		files = append(files, state.DeployedFile{BlobKey: key})
@@ -150,17 +149,17 @@ func (r *Deploy) compare(old *state.Deployment) error {
 		}
 		return nil
 	}
-	now := old.Current()
-	if now.Number != r.Expects {
+	current := old.Current()
+	if current.Number != r.Expects {
 		by := ""
-		if now.By != "" {
-			by = " by " + now.By
+		if current.By != "" {
+			by = " by " + current.By
 		}
-		return &Error{Code: CodeDeployedMeanwhile, Message: "version " + strconv.Itoa(now.Number) + " of " + r.Name + " was deployed" + by + " in the meantime",
-			Hint: "look at what has changed, then deploy again", Details: map[string]string{"version": strconv.Itoa(now.Number), "by": now.By}}
+		return &Error{Code: CodeDeployedMeanwhile, Message: "version " + strconv.Itoa(current.Number) + " of " + r.Name + " was deployed" + by + " in the meantime",
+			Hint: "review what has changed, then deploy again", Details: map[string]string{"version": strconv.Itoa(current.Number), "by": current.By}}
 	}
 	if r.From != 0 && old.Version(r.From) == nil {
-		return refuse(CodeNotFound, "version %d of %s is not kept any more", r.From, r.Name)
+		return refuse(CodeNotFound, "version %d of %s is no longer retained", r.From, r.Name)
 	}
 	return nil
 }
@@ -175,19 +174,19 @@ func (d *decision) takeModules(to *state.Deployment, modules []string, replace b
 		}
 		other, by := d.DeploymentOf(to.Workspace, module), ""
 		if other != nil {
-			by = "the deployment " + other.Name
+			by = "deployment " + other.Name
 		} else if node := servedBy(&d.View, to.Workspace, module); node != "" {
-			by = "the node " + node + ", which has it in its own files"
+			by = "node " + node + ", which has it in its local files"
 		}
 		switch {
 		case by == "":
 		case !replace && !(other != nil && other.Script && !to.Script && !d.scheduled(to.Workspace)[module]):
 			return &Error{Code: CodeModuleServed, Message: "the module " + module + " is already served by " + by, Details: map[string]string{"module": module},
-				Hint: "deploy with --replace to take it over for new runs, or give the module another name"}
+				Hint: "deploy with --replace to take it over for new runs, or rename the module"}
 		case other != nil:
-			less := *other
-			less.Serves = slices.DeleteFunc(slices.Clone(other.Serves), func(m string) bool { return m == module })
-			d.Put(&less)
+			updated := *other
+			updated.Serves = slices.DeleteFunc(slices.Clone(other.Serves), func(m string) bool { return m == module })
+			d.Put(&updated)
 		}
 	}
 	return nil
@@ -212,8 +211,8 @@ func (d *decision) withoutUnused(workspace string, versions []state.DeployedVers
 	uses := d.CodeInUse(workspace)
 	var kept []state.DeployedVersion
 	for i, v := range versions {
-		again := slices.ContainsFunc(versions[i+1:], func(later state.DeployedVersion) bool { return later.Code == v.Code })
-		if i >= old || uses[v.Code] > 0 && !again {
+		redeployed := slices.ContainsFunc(versions[i+1:], func(later state.DeployedVersion) bool { return later.Code == v.Code })
+		if i >= old || uses[v.Code] > 0 && !redeployed {
 			kept = append(kept, v)
 		}
 	}
@@ -225,7 +224,7 @@ func (d *decision) withoutUnused(workspace string, versions []state.DeployedVers
 // (RULES.md 9).
 func (d *decision) codeFor(s *state.Step, workspace string, attempt int) string {
 	next := &state.Execution{Run: s.Run, Step: s.Number, Attempt: attempt, Workspace: workspace}
-	for before := range earlier(&d.View, next) {
+	for before := range earlierAttempts(&d.View, next) {
 		return before.Code
 	}
 	caller := s.Parent
@@ -247,7 +246,7 @@ func (d *decision) reactivateCode(e *state.Execution) error {
 	}
 	by, _ := d.DeployedAs(e.Workspace, e.Code)
 	if by == nil {
-		return &Error{Code: CodeNotFound, Message: "the version with which it ran was removed", Hint: "run it again with the current one"}
+		return &Error{Code: CodeNotFound, Message: "the version that it ran with was removed", Hint: "rerun it with the current version"}
 	}
 	same := *by
 	d.Put(&same) // writing the row makes nodes recheck which versions are needed
@@ -284,7 +283,7 @@ func (b *batch) takeOver() {
 	}
 }
 
-func (b *batch) takeOverClass(v *state.View, c state.Class, code string) (some bool) {
+func (b *batch) takeOverClass(v *state.View, c state.Class, code string) (movedAny bool) {
 	for e := range v.Queue(c) {
 		if b.scratch.Bytes() >= state.BatchBytes || b.try(func(d *decision) error {
 			moved := *e
@@ -294,18 +293,18 @@ func (b *batch) takeOverClass(v *state.View, c state.Class, code string) (some b
 		}) != nil {
 			break
 		}
-		some = true
+		movedAny = true
 	}
-	return some
+	return movedAny
 }
 
-// notDeployed refuses to register modules that a deployment serves, because the deployment
+// checkNotDeployed refuses to register modules that a deployment serves, because the deployment
 // registers what new runs use.
-func (d *decision) notDeployed(workspace string, modules []ModuleManifest) error {
+func (d *decision) checkNotDeployed(workspace string, modules []ModuleManifest) error {
 	for _, m := range modules {
 		if by := d.DeploymentOf(workspace, m.Module); by != nil {
-			return &Error{Code: CodeModuleServed, Message: "new runs use the module " + m.Module + " of the deployment " + by.Name,
-				Hint: "deploy it again to change it, and leave it out of --repo", Details: map[string]string{"module": m.Module}}
+			return &Error{Code: CodeModuleServed, Message: "new runs use module " + m.Module + " of deployment " + by.Name,
+				Hint: "redeploy it to change it, and omit it from --repo", Details: map[string]string{"module": m.Module}}
 		}
 	}
 	return nil

@@ -37,35 +37,35 @@ func (r *rig) bundle(execution string) string {
 	return v.BlobKey
 }
 
-func TestTheSecondOfTwoDeployersIsTold(t *testing.T) {
+func TestConcurrentDeployIsRefused(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	w := r.workspace()
 	first := deployment(w, "a", 0)
 	first.RequestID, first.By = ulidAt(r.now), "ann"
-	for range 2 { // the answer was lost
+	for range 2 { // the response was lost
 		if v := r.ok(first).Version; v != 1 {
 			t.Errorf("version %d, want 1", v)
 		}
 	}
 	reply := r.step(deployment(w, "b", 0))[0]
 	if reply.Err == nil || reply.Err.Code != CodeDeployedMeanwhile || !strings.Contains(reply.Err.Message, "by ann") {
-		t.Errorf("the second is answered %+v", reply)
+		t.Errorf("the second deploy returned %+v", reply)
 	}
 	if got := r.registered(w)["m/flow"]; got != "a" {
-		t.Errorf("the workflow is registered as in %s", got)
+		t.Errorf("the workflow is registered from bundle %s", got)
 	}
 	r.ok(deployment(w, "b", 1))
 	if got := r.registered(w)["m/flow"]; got != "b" {
-		t.Errorf("the workflow is registered as in %s", got)
+		t.Errorf("the workflow is registered from bundle %s", got)
 	}
 	if v := r.ok(deployment(w, "b", 2)).Version; v != 2 {
-		t.Errorf("the same code again has version %d, want 2", v)
+		t.Errorf("redeploying the same code returned version %d, want 2", v)
 	}
 	r.refused(CodeNotFound, &Deploy{Workspace: w, Name: "other", Expects: 1, Imports: []string{"n"}, Modules: []ModuleManifest{module("n", "a 1")}})
 }
 
-func TestAModuleHasOneServer(t *testing.T) {
+func TestModuleIsServedFromOneSource(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	w := r.workspace()
@@ -76,7 +76,7 @@ func TestAModuleHasOneServer(t *testing.T) {
 	shop.Replace = true
 	r.ok(shop)
 	r.refused(CodeModuleServed, &RegisterManifests{Session: "S1", Modules: []ModuleManifest{module("m", "flow old")}})
-	r.ok(deployment(w, "b", 1)) // it has the module already
+	r.ok(deployment(w, "b", 1)) // shop already serves the module
 
 	other := deployment(w, "c", 0)
 	other.Name = "other"
@@ -88,11 +88,11 @@ func TestAModuleHasOneServer(t *testing.T) {
 	}
 	r.refused(CodeModuleServed, deployment(w, "d", 2))
 
-	less := deployment(w, "e", 1)
-	less.Name, less.Imports, less.Modules = "other", []string{"n"}, []ModuleManifest{module("n", "a 1")}
-	r.ok(less)
+	withoutModule := deployment(w, "e", 1)
+	withoutModule.Name, withoutModule.Imports, withoutModule.Modules = "other", []string{"n"}, []ModuleManifest{module("n", "a 1")}
+	r.ok(withoutModule)
 	if got := r.registered(w); len(got) != 1 || got["n/a"] == "" {
-		t.Errorf("registered are %v", got)
+		t.Errorf("registered workflows: %v", got)
 	}
 }
 
@@ -111,7 +111,7 @@ func TestRunsKeepTheirVersion(t *testing.T) {
 		t.Fatalf("the first run has %s, the second %s", r.bundle(old), r.bundle(fresh))
 	}
 	if r.execution(fresh).Session != "" {
-		t.Error("version b was given to a session that has not imported it")
+		t.Error("version b was assigned to a session that has not imported it")
 	}
 	retried := call("S1", old, 1)
 	retried.Retries = &state.Retries{}
@@ -122,19 +122,19 @@ func TestRunsKeepTheirVersion(t *testing.T) {
 	called := r.execution(r.ok(nested).ExecutionID).Result.Link
 	suspended := next(old, 1)
 	r.ok(&Suspend{Session: "S1", Execution: old})
-	for name, id := range map[string]string{"a call": child, "its retry": next(child, 1), "a run that was called": called, "the suspended workflow": suspended} {
+	for name, id := range map[string]string{"a called run": child, "its retry": next(child, 1), "a run that was called": called, "the suspended workflow": suspended} {
 		if got := r.bundle(id); got != "a" {
 			t.Errorf("%s has version %s", name, got)
 		}
 	}
 	id, _ := state.ParseExecutionID(child)
 	if got := r.bundle(r.ok(r.rerun(id.StepID().String())).ExecutionID); got != "b" {
-		t.Errorf("what a person runs again has version %s", got)
+		t.Errorf("a manual rerun has version %s", got)
 	}
 	same := r.rerun(id.StepID().String())
 	same.SameVersion = true
 	if got := r.bundle(r.ok(same).ExecutionID); got != "b" {
-		t.Errorf("with the version of the latest attempt it has %s", got)
+		t.Errorf("a rerun with the version of the latest attempt has version %s", got)
 	}
 	r.offer("S1", w, "a", "b")
 	r.drain()
@@ -163,18 +163,18 @@ func TestOldVersionsAreRemoved(t *testing.T) {
 	again := r.rerun(strings.TrimSuffix(sleeping, ":1"))
 	again.SameVersion = true
 	if got := r.bundle(r.ok(again).ExecutionID); got != "a" {
-		t.Errorf("the first version, run again, is %s", got)
+		t.Errorf("a rerun with the first version has version %s", got)
 	}
 	sleeping = next(sleeping, 1)
 	if got, want := kept(), []int{1, 3, 4, 5, 6, 7, 8}; !slices.Equal(got, want) {
-		t.Errorf("kept are %v while a run uses version 1, want %v", got, want)
+		t.Errorf("kept versions %v while a run uses version 1, want %v", got, want)
 	}
 	r.ok(valueOf("S1", sleeping, "1"))
-	back := deployment(w, "d", 8)
-	back.From = 4
-	r.ok(back)
+	rollback := deployment(w, "d", 8)
+	rollback.From = 4
+	r.ok(rollback)
 	if got, want := kept(), []int{4, 5, 6, 7, 8, 9}; !slices.Equal(got, want) {
-		t.Errorf("kept are %v, want %v", got, want)
+		t.Errorf("kept versions %v, want %v", got, want)
 	}
 	again = r.rerun(strings.TrimSuffix(sleeping, ":2"))
 	again.SameVersion = true
@@ -193,12 +193,12 @@ func TestArchivedWorkspacesHaveNoDeployments(t *testing.T) {
 	r.ok(&ArchiveWorkspace{Workspace: w})
 	r.drain()
 	if left := r.store.View().Deployment(w, "shop"); left != nil {
-		t.Errorf("left is %+v", left)
+		t.Errorf("a deployment remains: %+v", left)
 	}
 }
 
 // A project that was stored on the nodes is deployed, and the nodes are then restarted without it.
-func TestADeploymentTakesOverWhatNodesLeave(t *testing.T) {
+func TestDeploymentTakesOverRunsFromNodes(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
@@ -213,7 +213,7 @@ func TestADeploymentTakesOverWhatNodesLeave(t *testing.T) {
 	r.ok(&Suspend{Session: "S1", Execution: root, Delay: 1000})
 	sleeping := next(root, 1)
 	if r.bundle(child) != "" || r.bundle(sleeping) != "" {
-		t.Fatal("a run left its nodes while they were there")
+		t.Fatal("a run moved to the deployment while its nodes were still up")
 	}
 	r.ok(&LoseSession{Session: "S1"})
 	delete(r.soft.Sessions, "S1")
@@ -227,7 +227,7 @@ func TestADeploymentTakesOverWhatNodesLeave(t *testing.T) {
 	}
 }
 
-func TestAPlannedRunUsesTheVersionOfItsDay(t *testing.T) {
+func TestPlannedRunUsesVersionAtStart(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	w := r.workspace()
@@ -239,11 +239,11 @@ func TestAPlannedRunUsesTheVersionOfItsDay(t *testing.T) {
 	r.now += 60_000
 	r.step()
 	if got := r.bundle(id); got != "b" {
-		t.Errorf("a run that begins after version b was deployed has %s", got)
+		t.Errorf("a run that starts after version b was deployed has version %s", got)
 	}
 }
 
-func TestRemoveADeployment(t *testing.T) {
+func TestRemoveDeployment(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	w := r.workspace()
@@ -253,23 +253,23 @@ func TestRemoveADeployment(t *testing.T) {
 	running := r.ok(submitRun(w, r.now)).ExecutionID
 	r.ok(deployment(w, "b", 1))
 	remove := &RemoveDeployment{RequestID: ulidAt(r.now), Workspace: w, Name: "shop"}
-	if reply := r.step(remove)[0]; reply.Err == nil || reply.Err.Message != "the deployment shop is needed by unfinished runs: "+strings.TrimSuffix(running, ":1:1") {
-		t.Errorf("while an old version runs, the answer is %+v", reply)
+	if reply := r.step(remove)[0]; reply.Err == nil || reply.Err.Message != "the deployment shop is required by unfinished runs: "+strings.TrimSuffix(running, ":1:1") {
+		t.Errorf("while an old version is running, the reply is %+v", reply)
 	}
 	r.ok(valueOf("S1", running, "1"))
 	r.ok(remove)
 	if v := r.store.View(); v.Deployment(w, "shop") != nil || len(r.registered(w)) > 0 {
-		t.Errorf("left are %+v and the workflows %v", v.Deployment(w, "shop"), r.registered(w))
+		t.Errorf("deployment %+v and workflows %v remain", v.Deployment(w, "shop"), r.registered(w))
 	}
 	r.refused(CodeNotFound, &RemoveDeployment{Workspace: w, Name: "shop"})
 	r.ok(deployment(w, "c", 0))
 	r.ok(remove) // a duplicate request
 	if r.registered(w)["m/flow"] != "c" {
-		t.Error("a repeat removed what was deployed afterwards")
+		t.Error("a duplicate request removed a later deployment")
 	}
 }
 
-func TestScriptsMakeRoom(t *testing.T) {
+func TestUnusedScriptsAreEvicted(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	w := r.workspace()
@@ -286,19 +286,19 @@ func TestScriptsMakeRoom(t *testing.T) {
 	inUse := submitRun(w, r.now)
 	inUse.Module = "s0"
 	r.ok(inUse)
-	again := named("s1", false) // is a project from now on
+	again := named("s1", false) // now a project
 	again.Expects = 1
 	r.ok(again)
 	v := r.store.View()
 	if v.Schedule(w, "s0/flow") != nil || v.Schedule(w, "s1/flow") == nil {
-		t.Errorf("the script has the schedule %+v, the project %+v", v.Schedule(w, "s0/flow"), v.Schedule(w, "s1/flow"))
+		t.Errorf("the script has schedule %+v, the project has %+v", v.Schedule(w, "s0/flow"), v.Schedule(w, "s1/flow"))
 	}
 	r.ok(named("more", true))
 	v = r.store.View()
 	if v.Deployment(w, "s2") != nil || v.Deployment(w, "s0") == nil || v.Deployment(w, "s1") == nil || v.Deployment(w, "project") == nil {
 		for by := range v.Deployments(w) {
 			if by.Script || by.Name == "s1" {
-				t.Errorf("%s is left: %+v", by.Name, by)
+				t.Errorf("%s remains: %+v", by.Name, by)
 			}
 		}
 	}
@@ -309,7 +309,7 @@ func TestScriptsMakeRoom(t *testing.T) {
 }
 
 // A target that the deployed code lacks is not reported as waiting for a node to import it.
-func TestWhyADeployedTargetIsNotServed(t *testing.T) {
+func TestUnservedDeployedTargetReason(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	w := r.workspace()
@@ -318,12 +318,12 @@ func TestWhyADeployedTargetIsNotServed(t *testing.T) {
 	code := state.CodeOf("shop", "a", []string{"m"}, nil)
 	wanted := state.Class{Workspace: w, Module: "m", Target: "folw", Type: state.TypeWorkflow, Code: code}
 	for _, c := range []struct{ served, want string }{
-		{"", "no node has imported version 1 of shop yet: 'coflux deployments' says what holds it up"},
+		{"", "no node has imported version 1 of shop yet: 'coflux deployments' shows what is blocking it"},
 		{code, "the workflow m/folw is not in version 1 of shop"},
 	} {
 		r.ok(&UpdateSession{Session: "S1", Targets: []state.DeclaredTarget{{Module: "m", Name: "flow", Type: state.TypeWorkflow, Code: c.served}}})
 		if got := NoSession(r.store.View(), wanted); got != c.want {
-			t.Errorf("%q, not %q", got, c.want)
+			t.Errorf("got %q, want %q", got, c.want)
 		}
 	}
 }

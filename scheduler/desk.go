@@ -37,17 +37,18 @@ type StartAtDesk struct {
 
 func (r *StartAtDesk) decide(d *decision) (Answer, error) {
 	submit := &SubmitRun{RequestID: r.RequestID, Workspace: r.Workspace, Module: r.Module, Target: r.Target, Arguments: r.Arguments}
-	if id, err := submit.known(d); id != "" || err != nil {
-		return d.knownAnswer(r.Workspace, id, err)
+	if id, err := submit.existingRun(d); id != "" || err != nil {
+		return d.existingRunAnswer(r.Workspace, id, err)
 	}
 	for _, a := range r.Arguments {
 		for _, ref := range a.References { // otherwise an asset's ID would be enough to read it through a workflow
 			if ref.Kind != state.KindAsset || d.Request(state.RequestUpload, r.Workspace, d.owner()+ref.ID) == nil {
-				return Answer{}, refuse(CodeNotFound, "a file was sent more than a day ago, or by somebody else: choose it again")
+				return Answer{}, refuse(CodeNotFound, "a file was uploaded more than a day ago, or by someone else: select it again")
 			}
 		}
 	}
-	// Both could return the result of another user, who may have given different arguments.
+	// Both options could return the result of another user, who may have passed different
+	// arguments.
 	submit.Given = []string{"Defer"}
 	if f := d.Workflow(r.Workspace, r.Module, r.Target); f != nil && f.Options.Cache != nil && !f.Options.Cache.All {
 		submit.Given = append(submit.Given, "Cache")
@@ -97,7 +98,7 @@ func (d *decision) pruneDeskRuns() {
 func (d *decision) ownRun(run string) (*state.DeskRun, error) {
 	row := d.DeskRun(d.owner(), run)
 	if row == nil {
-		return nil, refuse(CodeNotFound, "you have not started the run %q here", run)
+		return nil, refuse(CodeNotFound, "you did not start run %q here", run)
 	}
 	return row, nil
 }
@@ -141,7 +142,7 @@ type RequestMail struct {
 
 func (r *RequestMail) decide(d *decision) (Answer, error) {
 	old, err := d.ownRun(r.Run)
-	if err != nil || old.Notice != "" {
+	if err != nil || old.NotificationID != "" {
 		return Answer{}, err
 	}
 	if old.Mail == "" {
@@ -164,8 +165,8 @@ func (d *decision) countMail() error {
 		end = k.ExpiresAt
 	}
 	if count >= maxDeskMails {
-		e := refuse(CodeRateLimited, "no more than %d mails an hour can be asked for with one login or link", maxDeskMails)
-		e.Hint = "the work goes on: look at this page again later"
+		e := refuse(CodeRateLimited, "at most %d emails per hour can be requested with one login or link", maxDeskMails)
+		e.Hint = "the run continues: check this page again later"
 		return e
 	}
 	d.Put(&state.Request{Kind: state.RequestMails, ID: d.creator(), Answer: strconv.Itoa(count + 1), ExpiresAt: end})
@@ -181,8 +182,8 @@ type DeskMail struct {
 	Link   string `json:"link"`
 }
 
-// createDeskMails creates the emails for the runs that have ended. Like those of alerts, they are
-// committed before they are sent.
+// createDeskMails creates the emails for the runs that have ended. Like alert notifications, they
+// are committed before they are sent.
 func (d *decision) createDeskMails() error {
 	for _, old := range slices.Collect(d.MailRequestedDeskRuns()) {
 		mail := DeskMail{To: old.Mail, Workflow: old.Target, Ending: "has ended", Link: old.Link} // nothing more is available for an archived run
@@ -197,7 +198,7 @@ func (d *decision) createDeskMails() error {
 			case state.ResultCancelled:
 				mail.Ending = "was stopped"
 			default:
-				mail.Ending = "did not work"
+				mail.Ending = "has failed"
 			}
 		}
 		content, err := json.Marshal(mail)
@@ -205,9 +206,9 @@ func (d *decision) createDeskMails() error {
 			return err
 		}
 		row := *old
-		row.Notice = d.newNotificationID()
+		row.NotificationID = d.newNotificationID()
 		d.Put(&row)
-		d.Put(&state.Notification{ID: row.Notice, Workspace: row.Workspace, Alert: DeskAlert, CreatedAt: d.now, Content: content})
+		d.Put(&state.Notification{ID: row.NotificationID, Workspace: row.Workspace, Alert: DeskAlert, CreatedAt: d.now, Content: content})
 	}
 	return nil
 }

@@ -15,20 +15,20 @@ func (r *rig) startAtDesk(by Principal, workspace string) Answer {
 	return r.ok(&Asked{by, &StartAtDesk{RequestID: submitRun(workspace, r.now).RequestID, Workspace: workspace, Module: "m", Target: "flow"}})
 }
 
-var colleague = Principal{User: "ann", Role: "desk:office", Workspaces: []string{Everywhere}}
+var colleague = Principal{User: "ann", Role: "desk:office", Workspaces: []string{AllWorkspaces}}
 
-// Older nodes look up a role in the same table, which lacks the desk roles there.
-func TestRolesOfTheDeskAllowNothingElse(t *testing.T) {
+// Older nodes look up a role in the same table, but their copy lacks the desk roles.
+func TestDeskRolesAllowNothingElse(t *testing.T) {
 	t.Parallel()
 	for role, valid := range map[string]bool{"desk:office": true, "desk:a,b": true, "link:a.b/c": true, "desk": false, "desk:": false, "desk:a,": false, "desk:*": false, "link:a": false} {
 		p := Principal{Role: role}
-		if roles[role] != nil || p.Allows(RoleDesk) != valid || len(allowed(role)) > 1 {
-			t.Errorf("%s allows %v", role, allowed(role))
+		if roles[role] != nil || p.Allows(RoleDesk) != valid || len(permissionsOf(role)) > 1 {
+			t.Errorf("%s allows %v", role, permissionsOf(role))
 		}
 	}
 	r := newRig(t)
 	token := func(role string, end int64) *CreateToken {
-		return &CreateToken{Hash: strings.Repeat("ab", 32), Role: role, Workspaces: []string{Everywhere}, ExpiresAt: end}
+		return &CreateToken{Hash: strings.Repeat("ab", 32), Role: role, Workspaces: []string{AllWorkspaces}, ExpiresAt: end}
 	}
 	r.refused(CodeBadRequest, token("link:m/flow", 0))
 	r.refused(CodeForbidden, &Asked{colleague, submitRun(r.workspace(), r.now)})
@@ -36,7 +36,7 @@ func TestRolesOfTheDeskAllowNothingElse(t *testing.T) {
 	r.refused(CodeUpgradeNeeded, token("desk:office", 0))
 }
 
-func TestTheDeskSendsOneMailWhenARunHasEnded(t *testing.T) {
+func TestDeskSendsOneEmailWhenRunEnds(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	run := r.startAtDesk(colleague, r.workspace()).RunID
@@ -44,42 +44,42 @@ func TestTheDeskSendsOneMailWhenARunHasEnded(t *testing.T) {
 	other.User = "bob"
 	r.refused(CodeNotFound, &Asked{other, &RequestMail{Run: run, To: "bob@example.com"}})
 	r.refused(CodeNotFound, &Asked{other, &StopAtDesk{Run: run}})
-	notices := func(to string) []*state.Notification {
+	notifications := func(to string) []*state.Notification {
 		r.ok(&Asked{colleague, &RequestMail{Run: run, To: to}})
 		r.ok(&EvaluateAlerts{})
 		return slices.Collect(r.store.View().Notifications())
 	}
-	if early := notices("typo@example.com"); len(early) > 0 {
-		t.Fatal("there is a mail before the end")
+	if early := notifications("typo@example.com"); len(early) > 0 {
+		t.Fatal("an email was sent before the run ended")
 	}
 	r.ok(&Asked{colleague, &StopAtDesk{Run: run}})
-	notices("ann@example.com")
+	notifications("ann@example.com")
 	var mail DeskMail
-	if all := notices("again@example.com"); len(all) != 1 || json.Unmarshal(all[0].Content, &mail) != nil || mail != (DeskMail{To: "ann@example.com", Workflow: "flow", Ending: "was stopped"}) {
-		t.Errorf("%d mails, %+v", len(all), mail)
+	if all := notifications("again@example.com"); len(all) != 1 || json.Unmarshal(all[0].Content, &mail) != nil || mail != (DeskMail{To: "ann@example.com", Workflow: "flow", Ending: "was stopped"}) {
+		t.Errorf("%d emails, %+v", len(all), mail)
 	}
 }
 
-func TestTheDeskForgetsOldRuns(t *testing.T) {
+func TestDeskPrunesOldRuns(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	w := r.workspace()
-	wished := r.startAtDesk(colleague, w).RunID
-	r.ok(&Asked{colleague, &RequestMail{Run: wished, To: "ann@example.com"}})
+	withMail := r.startAtDesk(colleague, w).RunID
+	r.ok(&Asked{colleague, &RequestMail{Run: withMail, To: "ann@example.com"}})
 	for range DeskRuns + 5 {
 		r.startAtDesk(colleague, w)
 	}
-	if own := DeskRunsOf(r.store.View(), colleague.Owner()); len(own) != DeskRuns+1 || own[DeskRuns].Run != wished {
-		t.Errorf("%d runs are remembered", len(own))
+	if own := DeskRunsOf(r.store.View(), colleague.Owner()); len(own) != DeskRuns+1 || own[DeskRuns].Run != withMail {
+		t.Errorf("%d runs are retained", len(own))
 	}
 	r.now += DeskRetention
 	r.startAtDesk(Unlimited("another"), w)
 	if own := DeskRunsOf(r.store.View(), colleague.Owner()); len(own) != 1 {
-		t.Errorf("%d old runs are remembered", len(own))
+		t.Errorf("%d old runs are retained", len(own))
 	}
 }
 
-func TestNobodyGetsTheResultOfOtherArgumentsAtTheDesk(t *testing.T) {
+func TestDeskNeverSharesResultsAcrossArguments(t *testing.T) {
 	t.Parallel()
 	for _, cache := range []state.Cache{{All: true}, {Params: []int{0}}} {
 		r := newRig(t)
@@ -93,19 +93,19 @@ func TestNobodyGetsTheResultOfOtherArgumentsAtTheDesk(t *testing.T) {
 	}
 }
 
-func TestTheHoldersOfALinkShareALimitOfMails(t *testing.T) {
+func TestLinkHoldersShareEmailRateLimit(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	w := r.workspace()
 	request := func(by Principal) *Asked {
 		return &Asked{by, &RequestMail{Run: r.startAtDesk(by, w).RunID, To: "ann@example.com"}}
 	}
-	holder := Principal{User: "adviser", Role: "link:m/flow", Workspaces: []string{Everywhere}}
+	holder := Principal{User: "adviser", Role: "link:m/flow", Workspaces: []string{AllWorkspaces}}
 	for range maxDeskMails {
 		holder.Visitor += "x"
 		first := request(holder)
 		r.ok(first)
-		r.ok(first) // a duplicate sends no second mail
+		r.ok(first) // a duplicate sends no second email
 	}
 	holder.Visitor = "new"
 	last := request(holder)

@@ -23,19 +23,19 @@ const (
 
 var (
 	deskRole  = regexp.MustCompile(`^(desk:[\w.-]{1,50}(,[\w.-]{1,50}){0,19}|link:[\w.]{1,200}/[\w-]{1,200})$`)
-	deskRoles = state.Format{Schema: 2, Release: "0.1.0", What: "a role of the desk"}
+	deskRoles = state.Format{Schema: 2, Release: "0.1.0", What: "a desk role"}
 )
 
-// allowed returns the permissions of a role, or none if the role does not exist.
-func allowed(role string) []string {
+// permissionsOf returns the permissions of a role, or none if the role does not exist.
+func permissionsOf(role string) []string {
 	if known := roles[role]; known != nil || !deskRole.MatchString(role) {
 		return known
 	}
 	return []string{RoleDesk}
 }
 
-// noRole is the error message for a role that does not exist.
-const noRole = "there is no role %q: use read, submit, worker, operate or admin, or desk:GROUP for the workflows with share=\"GROUP\""
+// unknownRoleMessage is the error message for a role that does not exist.
+const unknownRoleMessage = "unknown role %q: use read, submit, worker, operate or admin, or desk:GROUP for workflows with share=\"GROUP\""
 
 // allowRole refuses a desk role while older nodes would not support it.
 func (d *decision) allowRole(role string) error {

@@ -8,7 +8,7 @@ import (
 )
 
 // A draining session accepts calls that only it can run, if its node waits for the caller.
-func TestWhatADrainingSessionTakes(t *testing.T) {
+func TestCallsAcceptedByDrainingSession(t *testing.T) {
 	t.Parallel()
 	task := func(number int64) func(*SubmitStep) { return func(c *SubmitStep) { c.Number = number } }
 	onS1 := func(c *SubmitStep) { c.Requires = tagsOf("node:S1") }
@@ -18,14 +18,14 @@ func TestWhatADrainingSessionTakes(t *testing.T) {
 		call           func(c *SubmitStep)
 		want           string // its session, or part of the reason why it waits
 	}{
-		"another node can run it":            {call: task(1), want: "S2"},
-		"same_node=True":                     {call: func(c *SubmitStep) { c.SameNode = true }, want: "S1"},
-		"same_node=True in a durable run":    {durable: true, call: func(c *SubmitStep) { c.SameNode = true }, want: "S1"},
-		"it requires this node":              {call: onS1, want: "S1"},
-		"no slot is free there":              {before: func(r *rig, _ string) { r.occupy("S1", 8, 1) }, call: onS1, want: "it starts when a slot is free on S1"},
-		"no other node":                      {alone: true, call: task(1), want: "S1"},
-		"a durable caller can go on later":   {alone: true, durable: true, call: task(1), want: "are being stopped"},
-		"a durable caller that has a stream": {alone: true, durable: true, before: func(r *rig, root string) { r.openStreams("S1", root, 0) }, call: task(1), want: "S1"},
+		"another node can run it":           {call: task(1), want: "S2"},
+		"same_node=True":                    {call: func(c *SubmitStep) { c.SameNode = true }, want: "S1"},
+		"same_node=True in a durable run":   {durable: true, call: func(c *SubmitStep) { c.SameNode = true }, want: "S1"},
+		"requires this node":                {call: onS1, want: "S1"},
+		"no free slot on this node":         {before: func(r *rig, _ string) { r.occupy("S1", 8, 1) }, call: onS1, want: "it will start when a slot is free on S1"},
+		"no other node":                     {alone: true, call: task(1), want: "S1"},
+		"a durable caller can resume later": {alone: true, durable: true, call: task(1), want: "are being stopped"},
+		"a durable caller with a stream":    {alone: true, durable: true, before: func(r *rig, root string) { r.openStreams("S1", root, 0) }, call: task(1), want: "S1"},
 		"the workspace is paused": {alone: true, before: func(r *rig, root string) {
 			r.ok(&PauseWorkspace{Workspace: r.execution(root).Workspace, RequestID: ulidAt(r.now)})
 		}, call: task(1), want: "the workspace is paused"},
@@ -46,8 +46,8 @@ func TestWhatADrainingSessionTakes(t *testing.T) {
 	}
 }
 
-// drainingCaller starts a run on S1, which then drains. Unless it is alone, S2 could take what the
-// run calls.
+// drainingCaller starts a run on S1, which then drains. Unless alone is set, S2 is available for
+// the run's calls.
 func (r *rig) drainingCaller(durable, alone bool) (root string) {
 	r.Helper()
 	r.tagged("S1", "", "")
@@ -73,21 +73,21 @@ func (r *rig) where(id string) string {
 
 // A call that the node does not wait for stays in the queue, and does not block the calls behind
 // it.
-func TestWhatADrainingSessionLeaves(t *testing.T) {
+func TestCallsSkippedByDrainingSession(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.drainingCaller(false, false)
 	other := r.ok(submitRun(r.execution(root).Workspace, r.now)).ExecutionID // on S2
-	fromThere := call("S2", other, 1)
-	fromThere.Requires = tagsOf("node:S1")
-	left := r.ok(fromThere).ExecutionID
+	fromS2 := call("S2", other, 1)
+	fromS2.Requires = tagsOf("node:S1")
+	left := r.ok(fromS2).ExecutionID
 	if got := r.where(left); !strings.Contains(got, "are being stopped") {
-		t.Errorf("the call of a caller on another node: %q", got)
+		t.Errorf("a call from another node: %q", got)
 	}
 	r.now++
-	fromHere := call("S1", root, 1)
-	fromHere.Requires = tagsOf("node:S1")
-	if got := r.where(r.ok(fromHere).ExecutionID); got != "S1" {
+	fromS1 := call("S1", root, 1)
+	fromS1.Requires = tagsOf("node:S1")
+	if got := r.where(r.ok(fromS1).ExecutionID); got != "S1" {
 		t.Errorf("the call behind it: %q", got)
 	}
 	r.ok(&LoseSession{Session: "S2"})
@@ -100,13 +100,13 @@ func TestWhatADrainingSessionLeaves(t *testing.T) {
 	r.occupy("S1", 0, 0)
 	r.drain()
 	if got := r.where(late); !strings.Contains(got, "are being stopped") {
-		t.Errorf("the call of a caller that has returned: %q", got)
+		t.Errorf("a call whose caller has returned: %q", got)
 	}
 }
 
 // The node waits for a durable workflow that another of its executions waits for, so it also
 // accepts that workflow's calls.
-func TestADrainingSessionTakesTheCallsOfACalledWorkflow(t *testing.T) {
+func TestDrainingSessionAcceptsCallsFromCalledWorkflow(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.drainingCaller(false, true)
@@ -122,6 +122,6 @@ func TestADrainingSessionTakesTheCallsOfACalledWorkflow(t *testing.T) {
 		t.Fatalf("its next attempt: %q", got)
 	}
 	if got := r.where(r.ok(call("S1", called, 1)).ExecutionID); got != "S1" {
-		t.Errorf("what it calls: %q", got)
+		t.Errorf("its call: %q", got)
 	}
 }

@@ -29,7 +29,7 @@ func (r *DrainNode) decide(d *decision) (Answer, error) {
 		return Answer{}, nil
 	}
 	for _, old := range slices.Collect(d.Sessions()) {
-		if old.NodeName == name && old.Stays() {
+		if old.NodeName == name && old.OpenOrDrained() {
 			d.putOpen(*old)
 		}
 	}
@@ -68,12 +68,12 @@ func (d *decision) machineNamed(text string) (string, error) {
 		return text, nil
 	}
 	slices.Sort(names)
-	return "", refuse(CodeNotFound, "there is no node or worker %q, only %s", text, strings.Join(slices.Compact(names), ", "))
+	return "", refuse(CodeNotFound, "there is no node or worker %q; available: %s", text, strings.Join(slices.Compact(names), ", "))
 }
 
 // Busy returns the executions that would delay stopping the nodes and workers with the given name.
-// Durable executions that are waiting for others or for a person do not, because they resume
-// elsewhere.
+// Durable executions that are waiting for other executions or for user input do not, because they
+// resume elsewhere.
 func (y *Why) Busy(name string) (busy []*state.Execution) {
 	for s := range y.view.Sessions() {
 		if s.NodeName != name || s.State == state.SessionLost {
@@ -100,7 +100,7 @@ func (y *Why) Busy(name string) (busy []*state.Execution) {
 func drainedFor(v *state.View, e *state.Execution) *state.Session {
 	for range v.Drains() { // usually there are none
 		for caller := callerOf(v, e); caller != nil; caller = callerOf(v, caller) {
-			if s := v.Session(caller.Session); s != nil && s.Drained && s.Stays() && (caller.Result == nil || writesStreams(v, caller)) && onlyEligible(v, s, e) {
+			if s := v.Session(caller.Session); s != nil && s.Drained && s.OpenOrDrained() && (caller.Result == nil || writesStreams(v, caller)) && onlyEligible(v, s, e) {
 				return s
 			}
 		}
@@ -112,8 +112,8 @@ func drainedFor(v *state.View, e *state.Execution) *state.Session {
 // drainingReason explains why the sessions accept no new work, as the end of a sentence about their
 // nodes.
 func drainingReason(sessions []*state.Session) string {
-	if i := slices.IndexFunc(sessions, (*state.Session).Stays); i >= 0 {
-		return "are drained: 'coflux nodes back " + sessions[i].NodeName + "' ends that"
+	if i := slices.IndexFunc(sessions, (*state.Session).OpenOrDrained); i >= 0 {
+		return "are drained: run 'coflux nodes back " + sessions[i].NodeName + "' to end the drain"
 	}
 	return "are being stopped"
 }
@@ -132,13 +132,13 @@ func (p *placer) awaitedRuns(sessions []*candidate) func(run string) bool {
 	}
 	var awaited func(string) bool
 	awaited = func(id string) bool {
-		is, ok := known[id]
+		result, ok := known[id]
 		if !ok {
 			run := p.view.Run(id)
-			is = run != nil && run.Parent != "" && awaited(state.RunOf(run.Parent))
-			known[id] = is
+			result = run != nil && run.Parent != "" && awaited(state.RunOf(run.Parent))
+			known[id] = result
 		}
-		return is
+		return result
 	}
 	return awaited
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-func TestADrainedNodeTakesNoNewWorkUntilItIsBack(t *testing.T) {
+func TestDrainedNodeAcceptsNoWorkUntilUndrained(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	r.tagged("S1", "", "")
@@ -18,24 +18,24 @@ func TestADrainedNodeTakesNoNewWorkUntilItIsBack(t *testing.T) {
 	run := r.ok(submitRun(w, r.now)).ExecutionID
 	waits := func(when string) {
 		t.Helper()
-		if got := r.where(run); !strings.Contains(got, "are drained: 'coflux nodes back S1'") {
+		if got := r.where(run); !strings.Contains(got, "are drained: run 'coflux nodes back S1'") {
 			t.Fatalf("%s: %q", when, got)
 		}
 	}
-	waits("at first")
+	waits("initially")
 	targets := r.store.View().Session("S1").Targets
 	r.ok(&UpdateSession{Session: "S1", Targets: targets})
-	waits("after new code")
+	waits("after a code update")
 	r.ok(&OpenSession{Session: "S2", Project: "p", Workspace: "w", Node: "node-S1", NodeName: "S1", Boot: "2", Slots: 8, Schema: 2, Targets: targets})
 	r.ready("S2", w)
 	waits("after a restart")
 	r.ok(&DrainNode{Node: "S1", Back: true})
 	if got := r.where(run); got != "S2" {
-		t.Errorf("when it is back: %q", got)
+		t.Errorf("after the drain is lifted: %q", got)
 	}
 }
 
-func TestBackDoesNotOpenANodeThatStops(t *testing.T) {
+func TestUndrainDoesNotReopenStoppingNode(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	r.tagged("S1", "", "")
@@ -49,7 +49,7 @@ func TestBackDoesNotOpenANodeThatStops(t *testing.T) {
 
 // The agent of a drained node does not move durable workflows, so their calls must still run. They
 // do not count as busy while they wait.
-func TestADrainedNodeFinishesItsRuns(t *testing.T) {
+func TestDrainedNodeFinishesItsRuns(t *testing.T) {
 	t.Parallel()
 	for _, durable := range []bool{false, true} {
 		r := newRig(t)
@@ -64,27 +64,27 @@ func TestADrainedNodeFinishesItsRuns(t *testing.T) {
 		other.Arguments = []state.Value{{Data: []byte("2")}}
 		second := r.ok(other).ExecutionID
 		if a, b := r.where(first), r.where(second); a != "S1" || b != "S2" {
-			t.Errorf("durable %v: alone, its call is on %q, and beside another node on %q", durable, a, b)
+			t.Errorf("durable %v: the call is on %q without another node, and on %q with one", durable, a, b)
 		}
 		r.ok(valueOf("S1", first, "1"))
 		r.ok(&AddDependency{Session: "S1", Execution: root, On: []string{second}})
 		if got := len(NewWhy(r.store.View()).Busy("S1")); (got == 0) != durable {
-			t.Errorf("durable %v: it is busy with %d", durable, got)
+			t.Errorf("durable %v: the node is busy with %d", durable, got)
 		}
 	}
 }
 
 // A drain has no time limit, so the node also accepts calls that its runs wait for indirectly.
-func TestADrainedNodeTakesCallsFromFarBelow(t *testing.T) {
+func TestDrainedNodeAcceptsIndirectCalls(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	r.tagged("S1", "", "")
 	root := r.ok(submitRun(r.store.View().Session("S1").Workspace, r.now)).ExecutionID
 	r.tagged("S2", "", "")
 	r.ok(&DrainNode{Node: "S1"})
-	below := call("S2", r.ok(call("S1", root, 1)).ExecutionID, 1)
-	below.Requires = tagsOf("node:S1")
-	if got := r.where(r.ok(below).ExecutionID); got != "S1" {
+	indirect := call("S2", r.ok(call("S1", root, 1)).ExecutionID, 1)
+	indirect.Requires = tagsOf("node:S1")
+	if got := r.where(r.ok(indirect).ExecutionID); got != "S1" {
 		t.Error(got)
 	}
 }

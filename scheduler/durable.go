@@ -11,9 +11,9 @@ import (
 // them completing a step.
 const maxLosses = 3
 
-// restarts reports whether another attempt follows if the execution is lost with its node or its
-// process. The length of its lease depends on the same answer.
-func (d *decision) restarts(e *state.Execution) bool {
+// willRestart reports whether another attempt follows if the execution is lost with its node or its
+// process. The length of its lease also depends on this.
+func (d *decision) willRestart(e *state.Execution) bool {
 	step := d.Step(e.ID().StepID())
 	return !step.Once && (step.Durable || retriesLeft(step, e)) && !streamed(&d.View, e)
 }
@@ -42,12 +42,12 @@ func (d *decision) resume(e *state.Execution, result *state.Result) (next *state
 	}
 	if losses >= maxLosses {
 		*result = state.Result{Type: state.ResultError, Error: &state.Error{Type: "internal",
-			Message: fmt.Sprintf("lost %d times in a row without completing another step, the last time: %s", losses, lossReason(result))}}
+			Message: fmt.Sprintf("lost %d times in a row without completing another step; last reason: %s", losses, lossReason(result))}}
 		return nil, 0
 	}
 	next = d.newAttempt(step, e.Workspace, d.LatestAttempt(step.ID()).Attempt+1, e.Tier)
-	next.Failures, next.Losses, next.Lap = e.Failures, losses, e.Lap
-	replays(e, next)
+	next.Failures, next.Losses, next.RecurrenceStart = e.Failures, losses, e.RecurrenceStart
+	markReplay(e, next)
 	next.DeferKey = "" // already started, so a newer call does not supersede it
 	result.Retry = next.Attempt
 	return next, 0
@@ -83,8 +83,8 @@ func (d *decision) progressed(e *state.Execution) bool {
 // recurrence, and the number of equal calls that preceded this one. A later attempt therefore finds
 // the calls of an earlier one in any order, and equal calls remain distinct.
 func (d *decision) durableKey(parent *state.Execution, r *SubmitStep) string {
-	version := "durable " + strconv.Itoa(parent.Step) + " " + strconv.Itoa(parent.Lap) + " " + strconv.Itoa(r.Equal)
-	return argumentsKey(r.Module+":"+r.Target, version, Params{All: true}, d.byWriters(parent, r.Arguments))
+	version := "durable " + strconv.Itoa(parent.Step) + " " + strconv.Itoa(parent.RecurrenceStart) + " " + strconv.Itoa(r.Equal)
+	return argumentsKey(r.Module+":"+r.Target, version, Params{All: true}, d.keyStreamsByWriter(parent, r.Arguments))
 }
 
 // CallKey returns a key that is equal for calls with equal targets and arguments. Agents use it to

@@ -41,7 +41,7 @@ func TestDurableFindsItsSteps(t *testing.T) {
 	first := r.called(root, 1, "1", 0)
 	again := r.called(root, 2, "1", 1)
 	if first == again {
-		t.Fatal("two equal calls are one step")
+		t.Fatal("two equal calls share one step")
 	}
 	other := r.called(root, 3, "2", 0)
 	r.ok(valueOf("S1", first, `"a"`))
@@ -50,14 +50,14 @@ func TestDurableFindsItsSteps(t *testing.T) {
 	r.now += 10
 	r.ok(failed("S1", root, state.ResultAbandoned))
 	if got := r.execution(root).Result; got.Type != state.ResultAbandoned || got.Retry != 2 {
-		t.Fatalf("the loss is %+v", got)
+		t.Fatalf("the lost attempt has result %+v", got)
 	}
 	root = next(root, 1)
 	r.drain()
 	if e := r.execution(root); e.Failures != 0 || e.Session != "S1" {
 		t.Fatalf("the next attempt is %+v", e)
 	}
-	// In another order, and with other numbers.
+	// In a different order, and with different numbers.
 	if got := r.called(root, 1, "2", 0); got != other {
 		t.Error("a step that failed is called again")
 	}
@@ -73,17 +73,17 @@ func TestDurableFindsItsSteps(t *testing.T) {
 	// Calls made by its steps are not matched with the workflow's calls.
 	step := r.called(root, 5, "3", 0)
 	if got := r.called(step, 1, "1", 0); got == first {
-		t.Error("the call of a step is given the call of the workflow")
+		t.Error("a step's call was matched with the workflow's call")
 	}
 	// A call with explicit memo options.
 	c := call("S1", root, 6)
 	c.Arguments, c.Memo = []state.Value{{Data: []byte("1")}}, &Memo{Off: true}
 	if got := r.ok(c).ExecutionID; got == first || got == again {
-		t.Error("memo=False does not count")
+		t.Error("memo=False is ignored")
 	}
 }
 
-func TestWhatIsResumed(t *testing.T) {
+func TestWhichOutcomesAreResumed(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		report  *ReportResult
@@ -106,7 +106,7 @@ func TestWhatIsResumed(t *testing.T) {
 	}
 }
 
-func TestLossesWithoutProgressEndIt(t *testing.T) {
+func TestLossesWithoutProgressFailRun(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.durable()
@@ -135,13 +135,13 @@ func TestLossesWithoutProgressEndIt(t *testing.T) {
 	root = next(root, 1)
 	r.ok(vanished("S1", root))
 	e := r.execution(root)
-	if e.Result.Type != state.ResultError || e.Result.Retry != 0 || !strings.Contains(e.Result.Error.Message, "lost 3 times in a row without completing another step, the last time: EOF") {
+	if e.Result.Type != state.ResultError || e.Result.Retry != 0 || !strings.Contains(e.Result.Error.Message, "lost 3 times in a row without completing another step; last reason: EOF") {
 		t.Errorf("after the third loss without progress: %+v %+v", e.Result, e.Result.Error)
 	}
 }
 
 // A step of an earlier attempt that finishes during a later attempt also counts as progress.
-func TestProgressOfAnEarlierAttempt(t *testing.T) {
+func TestProgressFromEarlierAttempt(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.durable()
@@ -159,7 +159,7 @@ func TestProgressOfAnEarlierAttempt(t *testing.T) {
 	r.ok(valueOf("S1", step, "1"))
 	r.ok(failed("S1", root, state.ResultAbandoned))
 	if e := r.execution(root); e.Result.Type != state.ResultAbandoned || e.Result.Retry != 4 {
-		t.Errorf("the third loss ended it: %+v", e.Result)
+		t.Errorf("the third loss failed the run: %+v", e.Result)
 	}
 }
 
@@ -200,7 +200,7 @@ func TestDurableCall(t *testing.T) {
 	}
 	r.ok(failed("S1", root, state.ResultAbandoned))
 	if e := r.execution(root); e.Result.Retry != 0 {
-		t.Errorf("its caller is: %+v", e.Result)
+		t.Errorf("its caller is resumed: %+v", e.Result)
 	}
 }
 
@@ -216,7 +216,7 @@ func TestDurableRecurrence(t *testing.T) {
 	r.drain()
 	again := r.called(root, 1, "1", 0)
 	if again == step {
-		t.Fatal("the second time is given the step of the first")
+		t.Fatal("the second recurrence reused the step of the first")
 	}
 	r.ok(failed("S1", root, state.ResultAbandoned))
 	root = next(root, 1)
@@ -293,7 +293,7 @@ func TestDurableFindsAnOpenStepAfterManySuspensions(t *testing.T) {
 
 // A durable run that has started resumes where it stopped, even if an equal call is made in the
 // meantime. Before it starts, it may be deferred.
-func TestDurableIsNotDeferredOnceItHasBegun(t *testing.T) {
+func TestDurableIsNotDeferredOnceStarted(t *testing.T) {
 	t.Parallel()
 	later := func(q *SubmitRun) { q.Defer = &Params{All: true} }
 	lose := func(r *rig, root string) { r.ok(failed("S1", root, state.ResultAbandoned)) }
@@ -303,7 +303,7 @@ func TestDurableIsNotDeferredOnceItHasBegun(t *testing.T) {
 	}{
 		"lost":      {lose, "none"},
 		"suspended": {func(r *rig, root string) { r.ok(&Suspend{Session: "S1", Execution: root, Delay: 50}) }, "none"},
-		"run again": {func(r *rig, root string) {
+		"rerun": {func(r *rig, root string) {
 			e := r.execution(root)
 			r.ok(valueOf("S1", root, "1"))
 			r.ok(&RerunStep{RequestID: ulidAt(r.now), Workspace: e.Workspace, Step: e.ID().StepID().String()})
@@ -325,9 +325,9 @@ func TestDurableIsNotDeferredOnceItHasBegun(t *testing.T) {
 	}
 }
 
-// TestTheTaskOfADurableRunIsCalledAgain loses the node that runs a task of a durable run, while the
-// run's own node lives.
-func TestTheTaskOfADurableRunIsCalledAgain(t *testing.T) {
+// TestLostTaskOfDurableRunIsRetried loses the node that runs a task of a durable run, while the
+// run's own node stays up.
+func TestLostTaskOfDurableRunIsRetried(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.durable()
@@ -343,13 +343,13 @@ func TestTheTaskOfADurableRunIsCalledAgain(t *testing.T) {
 		}
 	}
 	if e := r.execution(task); e.Result.Type != state.ResultError || !strings.HasPrefix(e.Result.Error.Message, "lost 3 times in a row") {
-		t.Errorf("the third loss is %+v", e.Result)
+		t.Errorf("the result after the third loss is %+v", e.Result)
 	}
 }
 
-// TestWhatMayRunOnlyOnceIsNotCalledAgain loses a task that may run only once. Neither its run nor
-// its retries call it again, nor does the workflow when it is lost in turn.
-func TestWhatMayRunOnlyOnceIsNotCalledAgain(t *testing.T) {
+// TestAtMostOnceTaskIsNotRetried loses a task that may run only once. Neither its run nor its
+// retries call it again, nor does the workflow when it is lost in turn.
+func TestAtMostOnceTaskIsNotRetried(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.durable()
@@ -362,11 +362,11 @@ func TestWhatMayRunOnlyOnceIsNotCalledAgain(t *testing.T) {
 	task := pay(root)
 	r.ok(failed("S1", task, state.ResultAbandoned))
 	if e := r.execution(task); e.Result.Type != state.ResultAbandoned || e.Result.Retry != 0 {
-		t.Errorf("the loss is %+v", e.Result)
+		t.Errorf("the lost attempt has result %+v", e.Result)
 	}
 	r.ok(failed("S1", root, state.ResultAbandoned))
 	r.drain()
 	if got := pay(next(root, 1)); got != task {
-		t.Errorf("the workflow called it again: %s", got)
+		t.Errorf("the workflow called the task again: %s", got)
 	}
 }

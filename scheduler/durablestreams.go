@@ -21,9 +21,9 @@ func streamsIn(values []state.Value) (ids []string) {
 	return ids
 }
 
-// byWriters returns arguments with each stream identified by the call that writes it. A reader's
-// call therefore keeps its key after a lost stream has been rewritten.
-func (d *decision) byWriters(parent *state.Execution, arguments []state.Value) []state.Value {
+// keyStreamsByWriter returns arguments with each stream identified by the call that writes it. A
+// reader's call therefore keeps its key after a lost stream has been rewritten.
+func (d *decision) keyStreamsByWriter(parent *state.Execution, arguments []state.Value) []state.Value {
 	if len(streamsIn(arguments)) == 0 {
 		return arguments
 	}
@@ -36,7 +36,7 @@ func (d *decision) byWriters(parent *state.Execution, arguments []state.Value) [
 			if s == nil {
 				return found
 			}
-			key := d.callOf(id.StepID)
+			key := d.callMemoKey(id.StepID)
 			if key == "" && id.StepID == parent.ID().StepID() {
 				key = strconv.Itoa(id.Number)
 			}
@@ -49,9 +49,9 @@ func (d *decision) byWriters(parent *state.Execution, arguments []state.Value) [
 	return arguments
 }
 
-// callOf returns the memo key of the call that created a step, or "" if it has none. The root of a
-// called workflow has the key of its caller's step.
-func (d *decision) callOf(id state.StepID) string {
+// callMemoKey returns the memo key of the call that created a step, or "" if it has none. The root
+// of a called workflow has the key of its caller's step.
+func (d *decision) callMemoKey(id state.StepID) string {
 	step, run := d.Step(id), d.Run(id.Run)
 	if step == nil || run == nil || step.MemoKey != "" || step.Parent != "" || run.Parent == "" {
 		return cmp.Or(step, &state.Step{}).MemoKey

@@ -18,18 +18,18 @@ func (r *rig) streamed(root string) (task, value string) {
 }
 
 // A rerun rewrites a lost stream if a reader needs it, and the reader resumes from its checkpoints.
-func TestLostStreamsAreWrittenAgain(t *testing.T) {
+func TestLostStreamsAreRewritten(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		lose         func(r *rig, task string)
 		read, resume bool
 		again        bool
 	}{
-		"its node was lost":            {lose: func(r *rig, task string) { r.ok(&EndLease{Session: "S1", Execution: task, Reason: "node n1 was lost"}) }, again: true},
-		"its generator has failed":     {lose: func(r *rig, task string) { r.ok(write("S1", task, 0, 0, 1, StreamErrored)) }, again: true},
-		"it is complete":               {lose: func(r *rig, task string) { r.ok(write("S1", task, 0, 0, 1, StreamComplete)) }},
-		"its reader has not needed it": {lose: func(r *rig, task string) { r.ok(write("S1", task, 0, 0, 1, StreamErrored)) }, read: true},
-		"the run only resumes":         {lose: func(r *rig, task string) { r.ok(write("S1", task, 0, 0, 1, StreamErrored)) }, resume: true},
+		"its node was lost":          {lose: func(r *rig, task string) { r.ok(&EndLease{Session: "S1", Execution: task, Reason: "node n1 was lost"}) }, again: true},
+		"its generator failed":       {lose: func(r *rig, task string) { r.ok(write("S1", task, 0, 0, 1, StreamErrored)) }, again: true},
+		"it is complete":             {lose: func(r *rig, task string) { r.ok(write("S1", task, 0, 0, 1, StreamComplete)) }},
+		"its reader did not need it": {lose: func(r *rig, task string) { r.ok(write("S1", task, 0, 0, 1, StreamErrored)) }, read: true},
+		"the run only resumes":       {lose: func(r *rig, task string) { r.ok(write("S1", task, 0, 0, 1, StreamErrored)) }, resume: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -63,21 +63,21 @@ func TestLostStreamsAreWrittenAgain(t *testing.T) {
 				t.Errorf("the reader is the same: %v", found == reader)
 			}
 			if got := Checkpoints(r.store.View(), r.execution(found)); len(got) != 1 || string(got[0].Value.Data) != "10" {
-				t.Errorf("the reader begins with %+v", got)
+				t.Errorf("the reader starts with %+v", got)
 			}
 		})
 	}
 }
 
 // Readers are informed whose stream was lost, and how.
-func TestALostStreamNamesItsWriter(t *testing.T) {
+func TestLostStreamNamesItsWriter(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	task, _ := r.streamed(r.durable())
-	r.ok(&EndLease{Session: "S1", Execution: task, Reason: "node n1 has not been heard of for 5s"})
+	r.ok(&EndLease{Session: "S1", Execution: task, Reason: "node n1 has been unreachable for 5s"})
 	id := r.execution(task).ID().StepID()
 	ending := StreamEnding(r.store.View(), r.store.View().Stream(state.StreamID{StepID: id}))
-	if want := "(" + id.String() + ") has not finished its stream: node n1 has not been heard of for 5s"; !strings.HasSuffix(ending.Error.Message, want) {
-		t.Errorf("got %q, want the end %q", ending.Error.Message, want)
+	if want := "(" + id.String() + ") did not finish its stream: node n1 has been unreachable for 5s"; !strings.HasSuffix(ending.Error.Message, want) {
+		t.Errorf("got %q, want suffix %q", ending.Error.Message, want)
 	}
 }

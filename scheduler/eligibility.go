@@ -30,7 +30,7 @@ func onNodeOf(caller *state.Execution, tags state.Tags) state.Tags {
 // execution could suspend for them forever.
 func (d *decision) homeOf(e *state.Execution) string {
 	for {
-		before := retriedBy(&d.View, e)
+		before := predecessorOf(&d.View, e)
 		if before == nil || before.Result.Type != state.ResultSuspended {
 			return e.Node
 		}
@@ -58,7 +58,7 @@ func sameNodeSuffix(requires string) string {
 	if node, _ := callersNode(requires); node == "" {
 		return ""
 	}
-	return " (with same_node=True, only the node of its caller counts)"
+	return " (with same_node=True, only its caller's node is eligible)"
 }
 
 // lastSession returns the draining session that still accepts an execution, or nil. That is the
@@ -86,7 +86,7 @@ func lastSession(v *state.View, e *state.Execution) *state.Session {
 // onlyEligible reports whether s can run an execution that no open session can.
 func onlyEligible(v *state.View, s *state.Session, e *state.Execution) bool {
 	class := e.Class()
-	return s.Serves(class) && fits(s, state.ParseRequires(e.Requires)) && len(lacks(s, class)) == 0 && NoSession(v, class) != ""
+	return s.Serves(class) && fits(s, state.ParseRequires(e.Requires)) && len(missingResources(s, class)) == 0 && NoSession(v, class) != ""
 }
 
 // callerOf returns the latest attempt of the execution that called e, or nil if e was started
@@ -159,7 +159,7 @@ func NoSession(v *state.View, c state.Class) string {
 	}
 	node, tags := callersNode(c.Requires)
 	if node != "" && nodeGone(v, c.Workspace, node) {
-		return "it was to run on the node of its caller (same_node=True), and that is gone"
+		return "it must run on its caller's node (same_node=True), which is gone"
 	}
 	only := sameNodeSuffix(c.Requires)
 	c.Requires = tags
@@ -188,35 +188,35 @@ func noSession(v *state.View, c state.Class, node string) string {
 	required := state.ParseRequires(c.Requires)
 	unfit := func(s *state.Session) bool { return !fits(s, required) }
 	fitting := slices.DeleteFunc(slices.Clone(serving), unfit)
-	able := slices.DeleteFunc(slices.Clone(stopping), func(s *state.Session) bool { return unfit(s) || len(lacks(s, c)) > 0 })
+	eligible := slices.DeleteFunc(slices.Clone(stopping), func(s *state.Session) bool { return unfit(s) || len(missingResources(s, c)) > 0 })
 	switch {
-	case len(fitting) > 0 && (len(able) == 0 || tooSmall(fitting, c, what) == ""):
+	case len(fitting) > 0 && (len(eligible) == 0 || tooSmall(fitting, c, what) == ""):
 		return tooSmall(fitting, c, what)
 	case len(serving) == 0 && len(stopping) > 0:
 		return "the only nodes that serve " + what + " " + drainingReason(stopping)
-	case len(able) > 0:
-		return "the only nodes that can run " + what + " " + drainingReason(able)
+	case len(eligible) > 0:
+		return "the only nodes that can run " + what + " " + drainingReason(eligible)
 	case len(serving) == 0 && c.Code != "" && known:
 		return what + " is not in version " + versionText(v, c)
 	case len(serving) == 0 && c.Code != "":
-		return "no node has imported version " + versionText(v, c) + " yet: 'coflux deployments' says what holds it up"
+		return "no node has imported version " + versionText(v, c) + " yet: 'coflux deployments' shows what is blocking it"
 	case len(serving) == 0 && known:
-		return "no node serves " + what + ", though its module is served: 'coflux nodes' says which targets are refused, and the code may be older or newer"
+		return "no node serves " + what + ", although its module is served: 'coflux nodes' shows which targets are refused, and the code may be older or newer"
 	case len(serving) == 0:
-		return "no node serves " + what + " in this workspace: deploy it, or start one with --repo " + c.Module + ". If it has the module, 'coflux nodes' says why that cannot be imported"
+		return "no node serves " + what + " in this workspace: deploy it, or start a node with --repo " + c.Module + ". If a node has the module, 'coflux nodes' shows why it cannot be imported"
 	}
-	if reason := lacking(v, serving, c, what); reason != "" {
+	if reason := unmetRequirement(v, serving, c, what); reason != "" {
 		return reason
 	}
 	if len(required) == 0 {
-		return "the nodes that serve " + what + " accept only work that requires tags of theirs (--accepts), and this requires none"
+		return "the nodes that serve " + what + " accept only work that requires their tags (--accepts), but this requires none"
 	}
 	return "the nodes that serve " + what + " and provide " + tagsText(required) + " accept only work that requires other tags too (--accepts)"
 }
 
-// lacking describes the requirement of a class's target that none of the serving nodes meets. It
-// returns "" if one node meets them all.
-func lacking(v *state.View, serving []*state.Session, c state.Class, what string) string {
+// unmetRequirement describes the requirement of a class's target that none of the serving nodes
+// meets. It returns "" if one node meets them all.
+func unmetRequirement(v *state.View, serving []*state.Session, c state.Class, what string) string {
 	if len(serving) == 0 {
 		return ""
 	}
@@ -239,7 +239,7 @@ func lacking(v *state.View, serving []*state.Session, c state.Class, what string
 // counts those queued ahead of it.
 func (y *Why) slots(e *state.Execution) (reason string, holders []string, ahead int) {
 	var names, silent []string
-	var able []*state.Session
+	var eligible []*state.Session
 	required := state.ParseRequires(e.Requires)
 	for s := range y.view.SessionsByWorkspace(e.Workspace) {
 		switch {
@@ -247,26 +247,26 @@ func (y *Why) slots(e *state.Execution) (reason string, holders []string, ahead 
 		case s.SilentSince != 0:
 			silent = append(silent, s.NodeName)
 		default:
-			names, able = append(names, s.NodeName), append(able, s)
+			names, eligible = append(names, s.NodeName), append(eligible, s)
 		}
 	}
 	if len(names) == 0 {
-		return "the nodes that could take it are out of contact: " + strings.Join(silent, ", ") + sameNodeSuffix(e.Requires), nil, 0
+		return "the nodes that could run it are out of contact: " + strings.Join(silent, ", ") + sameNodeSuffix(e.Requires), nil, 0
 	}
 	slices.Sort(names)
-	return "it starts when a slot is free on " + strings.Join(slices.Compact(names), " or ") + sameNodeSuffix(e.Requires), y.running(able), y.ahead(e, able)
+	return "it will start when a slot is free on " + strings.Join(slices.Compact(names), " or ") + sameNodeSuffix(e.Requires), y.running(eligible), y.ahead(e, eligible)
 }
 
 // hasRoom reports whether a session has the resources for an execution now.
 func (y *Why) hasRoom(s *state.Session, e *state.Execution) bool {
-	if y.stock == nil {
-		y.stock = newCapacity(y.view, y.view.Time())
+	if y.capacity == nil {
+		y.capacity = newCapacity(y.view, y.view.Time())
 	}
 	needs, wants := needsOf(s)[e.Class().Untagged()], y.demand(e)
-	if _, ok := y.stock.room(s, needs); !ok || y.stock.fits(s, needs, wants) {
+	if _, ok := y.capacity.findGrant(s, needs); !ok || y.capacity.fits(s, needs, wants) {
 		return ok
 	}
-	last, _ := y.stock.lastResort(wants)
+	last, _ := y.capacity.lastResort(wants)
 	return last != nil && last.ID == s.ID
 }
 
@@ -277,7 +277,7 @@ func (y *Why) resourcesInUse(e *state.Execution) (reason string, holds func(*sta
 	needed, short := "", map[string][]string{} // by session
 	required := state.ParseRequires(e.Requires)
 	for s := range y.view.SessionsByWorkspace(e.Workspace) {
-		if !y.open(s, e) || !s.Serves(e.Class()) || !fits(s, required) || len(lacks(s, e.Class())) > 0 {
+		if !y.open(s, e) || !s.Serves(e.Class()) || !fits(s, required) || len(missingResources(s, e.Class())) > 0 {
 			continue
 		}
 		if y.hasRoom(s, e) {
@@ -285,19 +285,19 @@ func (y *Why) resourcesInUse(e *state.Execution) (reason string, holds func(*sta
 		}
 		needs := needsOf(s)[e.Class().Untagged()]
 		for _, name := range slices.Sorted(maps.Keys(needs)) {
-			used := y.stock.Used(s.ID, name)
-			if used+needs[name] > s.Resources[name] || name == state.ResourceGPU && y.stock.gpus(s, needs[name]) == nil {
+			used := y.capacity.Used(s.ID, name)
+			if used+needs[name] > s.Resources[name] || name == state.ResourceGPU && y.capacity.gpus(s, needs[name]) == nil {
 				short[s.ID] = append(short[s.ID], name)
-				_, of, _ := strings.Cut(state.AmountText(name, s.Resources[name]), "=")
-				parts = append(parts, fmt.Sprintf("%s of %s on %s", state.AmountText(name, used), of, s.NodeName))
+				_, total, _ := strings.Cut(state.AmountText(name, s.Resources[name]), "=")
+				parts = append(parts, fmt.Sprintf("%s of %s on %s", state.AmountText(name, used), total, s.NodeName))
 			}
 		}
 		needed = formatAmounts(needs, short[s.ID])
 	}
 	if len(parts) == 0 {
-		return y.shortOfMemory(e)
+		return y.memoryWaitReason(e)
 	}
-	return fmt.Sprintf("it needs %s, and others use %s%s", needed, strings.Join(parts, ", "), sameNodeSuffix(e.Requires)), func(h *state.Hold) bool {
+	return fmt.Sprintf("it needs %s, but other executions are using %s%s", needed, strings.Join(parts, ", "), sameNodeSuffix(e.Requires)), func(h *state.Hold) bool {
 		return slices.ContainsFunc(short[h.Session], func(name string) bool { return h.Uses[name] > 0 })
 	}
 }
@@ -330,7 +330,7 @@ func providedTagsSuffix(serving []*state.Session, wanted string) string {
 	if more := len(texts) - maxProvided; more > 0 {
 		texts = append(texts[:maxProvided], strconv.Itoa(more)+" more")
 	}
-	return "; there is " + strings.Join(texts, ", ")
+	return "; available: " + strings.Join(texts, ", ")
 }
 
 // withNodeNames returns a requirement with node names in place of node IDs.

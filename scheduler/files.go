@@ -17,7 +17,7 @@ func (d *decision) filesFor(e *state.Execution, s *state.Step) string {
 	if e.Code != "" {
 		return ""
 	}
-	for before := range earlier(&d.View, e) {
+	for before := range earlierAttempts(&d.View, e) {
 		return before.Files
 	}
 	id, called := state.ParseExecutionID(cmp.Or(s.Parent, d.Run(s.Run).Parent))

@@ -16,7 +16,7 @@ func (r *rig) openWithFiles(session, files string) {
 
 // During a rolling change of the nodes' files, a run stays on the files that it started with, as
 // long as a node has them.
-func TestARunPrefersItsFiles(t *testing.T) {
+func TestRunPrefersItsOriginalFiles(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	r.openWithFiles("S1", "old")
@@ -31,7 +31,7 @@ func TestARunPrefersItsFiles(t *testing.T) {
 	r.ok(&UpdateSession{Session: "S1", Targets: r.store.View().Session("S2").Targets}) // it reloads its files; the root's process has the old ones
 	after := r.ok(call("S1", root, 9)).ExecutionID
 	if e := r.execution(after); e.Files != "new" || !e.OtherFiles {
-		t.Errorf("with no node left that has the old files, it is %+v", e)
+		t.Errorf("with no node left that has the old files, the execution is %+v", e)
 	}
 	next := r.ok(submitRun(r.workspace(), r.now)).ExecutionID
 	if e := r.execution(next); e.Files != "new" || e.OtherFiles {

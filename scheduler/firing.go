@@ -39,7 +39,7 @@ func (b *batch) schedules() {
 		if !b.schedule(s, (*firing).startWaiting) {
 			return
 		}
-		if now := b.scratch.View().Schedule(s.Workspace, s.Name); now != nil && now.Startable() {
+		if current := b.scratch.View().Schedule(s.Workspace, s.Name); current != nil && current.Startable() {
 			b.out.More = true
 		}
 	}
@@ -53,7 +53,7 @@ func (b *batch) schedule(s *state.Schedule, apply func(*firing) error) bool {
 		why := asError(err).Message
 		err = b.try(func(d *decision) error {
 			return b.change(d, s, func(f *firing) error {
-				f.Paused, f.PausedAt, f.Reason, f.changed = true, d.now, "no run can be started: "+why, true
+				f.Paused, f.PausedAt, f.Reason, f.changed = true, d.now, "cannot start a run: "+why, true
 				return nil
 			})
 		})
@@ -108,8 +108,8 @@ func (f *firing) due() error {
 	}
 	late, all := latest-at > maxLateness, f.Plan.CatchUp == state.CatchUpAll
 	switch {
-	case f.started(at): // before log time moved backwards
-	case table.Free(at):
+	case f.started(at): // before log time moved backward
+	case table.IsNonWorking(at):
 		f.skip(at, 0, skippedFree)
 	case all && (late || len(f.Waiting) > 0):
 		f.wait(at)
@@ -147,7 +147,7 @@ func (f *firing) fire(at int64) error {
 	switch {
 	case f.Plan.Overlap == state.OverlapCancel:
 		for _, before := range f.Waiting {
-			f.skip(before, 0, "the next due time came before it could start")
+			f.skip(before, 0, "the next due time arrived before it could start")
 		}
 		f.Waiting = nil
 		for _, run := range f.Runs {
@@ -157,7 +157,7 @@ func (f *firing) fire(at int64) error {
 	case f.Plan.Overlap == state.OverlapQueue, freed, len(f.Waiting) == 0 && !f.unfinished():
 		f.wait(at)
 	default:
-		f.skip(at, 0, "the run before was not over")
+		f.skip(at, 0, "the previous run had not finished")
 	}
 	return nil
 }
@@ -173,7 +173,7 @@ func (f *firing) cancelRunOf(run, reason string) {
 // because there may be thousands.
 func (f *firing) startWaiting() error {
 	if f.Plan.Each != nil {
-		return f.startEach()
+		return f.advanceBackfill()
 	}
 	overlap := f.Plan.Overlap == state.OverlapAllow && f.Plan.CatchUp != state.CatchUpAll
 	if !overlap && f.busy() {
@@ -217,7 +217,7 @@ func (f *firing) skip(at, before int64, why string) {
 func (f *firing) recordOutcome(o state.Outcome) {
 	o.DecidedAt = f.now
 	f.Past = append(f.Past, o)
-	early := 0 // runs started before log time moved backwards
+	early := 0 // runs started before log time moved backward
 	for _, o := range f.Past {
 		if o.At > f.now {
 			early++
@@ -247,7 +247,7 @@ func (f *firing) busy() bool {
 
 func (f *firing) alive(run string) bool {
 	return f.anyExecution(run, func(e *state.Execution) bool {
-		return e.Result == nil || e.Session != "" && !gone(&f.View, f.soft, e)
+		return e.Result == nil || e.Session != "" && !processesGone(&f.View, f.soft, e)
 	})
 }
 
@@ -280,7 +280,7 @@ func (f *firing) anyExecution(run string, wanted func(*state.Execution) bool) bo
 func (f *firing) cancelOutdated() (cancelled bool) {
 	for _, run := range f.Runs {
 		if f.outdated(run) {
-			f.cancelRunOf(run, "it waited for something that no node had. Its code or its schedule was changed meanwhile, and the next run is due")
+			f.cancelRunOf(run, "it was waiting for a requirement that no node met. Its code or schedule has since changed, and the next run is due")
 			cancelled = true
 		}
 	}
@@ -290,7 +290,7 @@ func (f *firing) cancelOutdated() (cancelled bool) {
 func (f *firing) outdated(run string) bool {
 	why, root := NewWhy(&f.View), state.ExecutionID{Run: run, Step: 1, Attempt: 1}
 	if Outcome(&f.View, root) == nil { // usually something is running, so checking part of the run suffices
-		if waits, _ := why.Stranded(root.String()); waits == nil {
+		if waiting, _ := why.Stranded(root.String()); waiting == nil {
 			return false
 		}
 	}
@@ -300,23 +300,22 @@ func (f *firing) outdated(run string) bool {
 			ids = append(ids, e.ID().String())
 		}
 	}
-	waits, _ := why.Stranded(ids...)
-	if waits == nil || f.now-waitsSince(waits) < maxLateness || unmet(&f.View, waits.Class()) == "" {
+	waiting, _ := why.Stranded(ids...)
+	if waiting == nil || f.now-waitingSince(waiting) < maxLateness || unmet(&f.View, waiting.Class()) == "" {
 		return false // if nodes do not serve the target at all, the cause may be different
 	}
-	now := f.options(f.Workspace, f.Plan.Module, f.Plan.Target, state.Options{Requires: f.Plan.Requires}, nil)
-	return f.hasNewCode(waits) && !f.stillLacks(waits.Class()) || now.Requires.Text() != f.Run(run).Requires.Text()
+	current := f.options(f.Workspace, f.Plan.Module, f.Plan.Target, state.Options{Requires: f.Plan.Requires}, nil)
+	return f.hasNewCode(waiting) && !f.stillLacks(waiting.Class()) || current.Requires.Text() != f.Run(run).Requires.Text()
 }
 
 // stillLacks reports whether the current code of a target also has a requirement that no node
-// meets. If so, the next run would wait too, and cancelling this run would waste its completed
-// work.
+// meets. If so, the next run would wait too, and canceling this run would waste its completed work.
 func (f *firing) stillLacks(c state.Class) bool {
 	c = c.Untagged()
 	c.Code = f.CodeFor(c.Workspace, c.Module)
 	for s := range f.SessionsByWorkspace(c.Workspace) {
 		for _, t := range s.Targets {
-			if s.Stays() && t.Class(c.Workspace) == c {
+			if s.OpenOrDrained() && t.Class(c.Workspace) == c {
 				c.Requires = t.Requires.Text()
 				return unmet(&f.View, c) != ""
 			}
@@ -331,7 +330,7 @@ func (f *firing) hasNewCode(e *state.Execution) bool {
 		return true
 	}
 	for s := range f.SessionsByWorkspace(e.Workspace) {
-		if s.Stays() && s.FilesOf(e.Class()) == e.Files {
+		if s.OpenOrDrained() && s.FilesOf(e.Class()) == e.Files {
 			return false
 		}
 	}

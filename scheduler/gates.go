@@ -30,10 +30,10 @@ func (l *Limits) fingerprint(workspace string) int64 {
 		sum ^= xxhash.Sum64String(fmt.Sprint(kind, maxRunning, " ", FormatRate(rate), " ", name))
 	}
 	for _, d := range l.declared[workspace] {
-		add("declared ", d.Name, d.Most, d.Rate)
+		add("declared ", d.Name, d.Max, d.Rate)
 	}
 	for s := range l.view.Limits(workspace) {
-		add("set ", s.Name, s.Most, s.Rate)
+		add("set ", s.Name, s.Max, s.Rate)
 	}
 	l.fingerprints[workspace] = int64(sum >> 2)
 	return l.fingerprints[workspace]
@@ -41,9 +41,9 @@ func (l *Limits) fingerprint(workspace string) int64 {
 
 // gate returns the gate behind which executions of a target wait for the named limit.
 func (l *Limits) gate(c state.Class, name string) *state.Gate {
-	g := &state.Gate{Workspace: c.Workspace, Module: c.Module, Target: c.Target, Type: c.Type, Code: c.Code, Name: name, Under: l.fingerprint(c.Workspace)}
-	if g.Opens = max(l.Opens(c.Workspace, name), l.now); l.Bound(c.Workspace, name).Most == 0 {
-		g.Opens = math.MaxInt64 // until the limits change
+	g := &state.Gate{Workspace: c.Workspace, Module: c.Module, Target: c.Target, Type: c.Type, Code: c.Code, Name: name, LimitsVersion: l.fingerprint(c.Workspace)}
+	if g.OpensAt = max(l.NextStart(c.Workspace, name), l.now); l.Bound(c.Workspace, name).Most == 0 {
+		g.OpensAt = math.MaxInt64 // until the limits change
 	}
 	return g
 }
@@ -57,9 +57,9 @@ func (l *Limits) opensAt(at int64) {
 
 // waitAtGate queues an execution behind a gate until the gate's limit is no longer full.
 func (d *decision) waitAtGate(e *state.Execution, gate *state.Gate) error {
-	waits := *e
-	waits.Behind = gate.Name
-	d.Put(&waits)
+	queued := *e
+	queued.BlockedBy = gate.Name
+	d.Put(&queued)
 	if !d.HasGate(gate) {
 		d.Put(gate)
 	}
@@ -95,28 +95,28 @@ func (p *placer) openGates() {
 // openGate reports whether an execution behind the gate may be placed. If not, it updates or
 // removes the gate.
 func (p *placer) openGate(c state.Class, g *state.Gate) (opened bool) {
-	waits := false
-	for behind := range p.view.Behind(c, g.Name) {
-		waits = true
+	hasWaiters := false
+	for behind := range p.view.ClassesBlockedBy(c, g.Name) {
+		hasWaiters = true
 		if fit, _ := p.fitting(behind); len(fit) > 0 && !p.limits.closed(behind) {
 			p.add(behind, fit)
 			opened = true
 		}
 	}
-	now := p.limits.gate(c, g.Name)
+	current := p.limits.gate(c, g.Name)
 	switch {
-	case !waits:
+	case !hasWaiters:
 		p.gates = append(p.gates, func(d *decision) error { d.Delete(g); return nil })
-	case now.Opens > p.now:
-		p.limits.opensAt(now.Opens)
-		p.gates = append(p.gates, func(d *decision) error { d.Put(now); return nil })
+	case current.OpensAt > p.now:
+		p.limits.opensAt(current.OpensAt)
+		p.gates = append(p.gates, func(d *decision) error { d.Put(current); return nil })
 	}
 	return opened
 }
 
-// makeGates creates the gates of a target that are missing from state written by an earlier
-// version. The first gate is created last, so its presence implies that all exist.
-func (p *placer) makeGates(first state.Class) {
+// createMissingGates creates the gates of a target that are missing from state written by an
+// earlier version. The first gate is created last, so its presence implies that all exist.
+func (p *placer) createMissingGates(first state.Class) {
 	gateOf := func(c state.Class) *state.Gate {
 		return &state.Gate{Workspace: c.Workspace, Module: c.Module, Target: c.Target, Type: c.Type, Code: c.Code, Name: c.Behind}
 	}
@@ -135,7 +135,7 @@ func (p *placer) makeGates(first state.Class) {
 // so the queue is searched past its head for those.
 func (p *placer) add(c state.Class, fit []*candidate) {
 	queue := p.view.Queue(c)
-	if slices.ContainsFunc(fit, (*candidate).drains) {
+	if slices.ContainsFunc(fit, (*candidate).isDraining) {
 		awaited := p.awaitedRuns(fit)
 		if awaited == nil {
 			return

@@ -41,28 +41,28 @@ func (r *rig) gates() (n int) {
 
 // Limit names without free capacity cost nothing, however many there are. When their limits change,
 // all calls that wait for them start.
-func TestNamesWithoutRoomAreNotLookedAt(t *testing.T) { // not parallel: it counts allocations
-	customer := state.DeclaredLimit{Name: "customer:{id}", Most: 1, Params: []state.LimitParam{{Index: 0}}}
+func TestFullLimitNamesAreNotExamined(t *testing.T) { // not parallel: it counts allocations
+	customer := state.DeclaredLimit{Name: "customer:{id}", Max: 1, Params: []state.LimitParam{{Index: 0}}}
 	step := func(customers int) float64 {
 		r := newRig(t)
 		root := r.limited(9_999, customer)
 		w := r.execution(root).Workspace
 		r.ok(&SetLimit{Workspace: w, Name: customer.Name})
 		ids := r.callMany(root, customers)
-		if begun, gates := r.assignedIndexes(ids), r.gates(); len(begun) > 0 || gates != customers {
-			t.Fatalf("%d have begun, %d of %d stand behind gates", len(begun), gates, customers)
+		if started, gates := r.assignedIndexes(ids), r.gates(); len(started) > 0 || gates != customers {
+			t.Fatalf("%d have started, %d of %d are waiting behind gates", len(started), gates, customers)
 		}
 		allocs := testing.AllocsPerRun(20, func() {
 			Step(r.store.Scratch(), Input{Now: r.now, Random: r.ids, Soft: r.soft})
 		})
 		r.ok(&SetLimit{Workspace: w, Name: customer.Name, Clear: true})
 		r.drain()
-		if begun := r.assignedIndexes(ids); len(begun) != customers {
-			t.Errorf("%d of %d have begun after the limit was cleared", len(begun), customers)
+		if started := r.assignedIndexes(ids); len(started) != customers {
+			t.Errorf("%d of %d have started after the limit was cleared", len(started), customers)
 		}
 		r.drain()
 		if gates := r.gates(); gates > 0 {
-			t.Errorf("%d gates are left", gates)
+			t.Errorf("%d gates remain", gates)
 		}
 		return allocs
 	}
@@ -72,7 +72,7 @@ func TestNamesWithoutRoomAreNotLookedAt(t *testing.T) { // not parallel: it coun
 }
 
 // Each name opens at its own time, and the earliest of these is reported to the leader.
-func TestGatesOpenInTime(t *testing.T) {
+func TestGatesOpenOnTime(t *testing.T) {
 	t.Parallel()
 	customer := rated("customer:{id}", 1, 60_000)
 	customer.Params = []state.LimitParam{{Index: 0}}
@@ -84,20 +84,20 @@ func TestGatesOpenInTime(t *testing.T) {
 	r.drain()
 	for _, want := range []int{1, 2} {
 		if r.last.Again <= r.now {
-			t.Fatalf("the leader looks again at %d, it is %d", r.last.Again, r.now)
+			t.Fatalf("the leader's next wakeup is at %d, now is %d", r.last.Again, r.now)
 		}
 		r.now = r.last.Again
 		r.drain()
 		if got := len(r.assignedIndexes(first)) + len(r.assignedIndexes(second)); got != 2+want {
-			t.Errorf("%d have begun after %d ms, want %d", got, r.now-start, 2+want)
+			t.Errorf("%d have started after %d ms, want %d", got, r.now-start, 2+want)
 		}
 	}
 }
 
 // Earlier versions had no gates. Calls that have been waiting for names since then still start.
-func TestWhatWaitsWithoutAGate(t *testing.T) {
+func TestCallsWaitingWithoutGateStart(t *testing.T) {
 	t.Parallel()
-	customer := state.DeclaredLimit{Name: "customer:{id}", Most: 1, Params: []state.LimitParam{{Index: 0}}}
+	customer := state.DeclaredLimit{Name: "customer:{id}", Max: 1, Params: []state.LimitParam{{Index: 0}}}
 	r := newRig(t)
 	root := r.limited(9_999, customer)
 	w := r.execution(root).Workspace
@@ -120,8 +120,8 @@ func TestWhatWaitsWithoutAGate(t *testing.T) {
 	r.step()
 	r.ok(&SetLimit{Workspace: w, Name: customer.Name, Clear: true})
 	r.drain()
-	if begun := r.assignedIndexes(ids); len(begun) != len(ids) {
-		t.Errorf("%d of %d have begun", len(begun), len(ids))
+	if started := r.assignedIndexes(ids); len(started) != len(ids) {
+		t.Errorf("%d of %d have started", len(started), len(ids))
 	}
 }
 
@@ -129,7 +129,7 @@ func TestWhatWaitsWithoutAGate(t *testing.T) {
 func TestNamesTakeTurns(t *testing.T) {
 	t.Parallel()
 	const customers = maxGates + 50
-	customer := state.DeclaredLimit{Name: "customer:{id}", Most: 1, Params: []state.LimitParam{{Index: 0}}}
+	customer := state.DeclaredLimit{Name: "customer:{id}", Max: 1, Params: []state.LimitParam{{Index: 0}}}
 	r := newRig(t)
 	root := r.limited(9_999, customer)
 	w := r.execution(root).Workspace
@@ -153,17 +153,17 @@ func TestNamesTakeTurns(t *testing.T) {
 			}
 		}
 		if r.now > start+5_000 {
-			t.Fatal("nothing goes on")
+			t.Fatal("no progress")
 		}
 	}
 	if first := r.assignedIndexes(ids[:customers]); len(first) != customers {
-		t.Errorf("%d have begun, but only %d of the first %d", len(r.assignedIndexes(ids)), len(first), customers)
+		t.Errorf("%d have started, but only %d of the first %d", len(r.assignedIndexes(ids)), len(first), customers)
 	}
 }
 
-// After a change of limits every name is reexamined, but not all in one batch, before which nothing
-// could start.
-func TestAChangeOfLimitsIsFollowedInBatches(t *testing.T) {
+// After a limit changes, every name is reexamined, but not all in one batch, because nothing could
+// start until that batch finished.
+func TestLimitChangeIsAppliedInBatches(t *testing.T) {
 	t.Parallel()
 	customer := rated("customer:{id}", 1, 3_600_000)
 	customer.Params = []state.LimitParam{{Index: 0}}
@@ -175,7 +175,7 @@ func TestAChangeOfLimitsIsFollowedInBatches(t *testing.T) {
 		under := map[int64]int{}
 		for row := range r.store.View().Rows() {
 			if g, ok := row.(*state.Gate); ok {
-				under[g.Under]++
+				under[g.LimitsVersion]++
 				n = max(n, len(under))
 			}
 		}
@@ -186,7 +186,7 @@ func TestAChangeOfLimitsIsFollowedInBatches(t *testing.T) {
 	}
 	r.ok(&SetLimit{Workspace: r.execution(root).Workspace, Name: "other", Most: 1})
 	if examined() != 2 || !r.last.More {
-		t.Error("all names were looked at in one batch")
+		t.Error("all names were examined in one batch")
 	}
 	if r.drain(); examined() != 1 || r.gates() != 3*maxGates {
 		t.Errorf("%d gates, found under %d different limits", r.gates(), examined())
@@ -196,15 +196,15 @@ func TestAChangeOfLimitsIsFollowedInBatches(t *testing.T) {
 func TestArchivedWorkspacesHaveNoGates(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.limited(9, state.DeclaredLimit{Name: "customer:{id}", Most: 1, Params: []state.LimitParam{{Index: 0}}})
+	root := r.limited(9, state.DeclaredLimit{Name: "customer:{id}", Max: 1, Params: []state.LimitParam{{Index: 0}}})
 	w := r.execution(root).Workspace
 	r.calls(root, 1, 1, 1)
 	if r.gates() == 0 {
-		t.Fatal("nothing waits")
+		t.Fatal("no call is waiting")
 	}
 	r.ok(&ArchiveWorkspace{Workspace: w})
 	r.drain()
 	if left := r.gates(); left != 0 {
-		t.Errorf("%d are left", left)
+		t.Errorf("%d gates remain", left)
 	}
 }

@@ -44,8 +44,8 @@ func HistoryOf(v *state.View, e *state.Execution) *History {
 		return nil
 	}
 	if v.Schema() < historyFormat.Schema {
-		if late := outdatedNodes(v, historyFormat.Schema); len(late) > 0 {
-			return &History{Unavailable: upgradeNeeded(historyFormat.What, historyFormat.Release, late).Message}
+		if outdated := outdatedNodes(v, historyFormat.Schema); len(outdated) > 0 {
+			return &History{Unavailable: upgradeNeeded(historyFormat.What, historyFormat.Release, outdated).Message}
 		}
 	}
 	if e.Attempt == 1 {
@@ -85,7 +85,7 @@ type placedCall struct {
 	at position
 }
 
-// first returns the execution that the call was answered with.
+// first returns the execution that was returned for the call.
 func (c placedCall) first() string {
 	return state.ExecutionID{Run: c.Run, Step: c.Number, Attempt: 1}.String()
 }
@@ -117,7 +117,7 @@ func replayFor(v *state.View, e *state.Execution) *replay {
 	r := &replay{v: v, strict: v.Run(e.Run).Strict, workflow: e.Step == 1, skipped: map[int64]bool{}, skippedBy: map[int64]string{}, asOf: math.MaxInt64}
 	attempts := []*state.Execution{e}
 	for before := range v.AttemptsBefore(e.ID()) {
-		if before.Lap != e.Lap {
+		if before.RecurrenceStart != e.RecurrenceStart {
 			break
 		}
 		if v.Inherits(attempts[len(attempts)-1].Workspace, before.Workspace) {
@@ -222,7 +222,7 @@ func (r *replay) restart(before, next *state.Execution) {
 	}
 }
 
-// timedOut reports whether an attempt has raised Python's TimeoutError, or that of asyncio.
+// timedOut reports whether an attempt has raised Python's or asyncio's TimeoutError.
 func timedOut(e *state.Execution) bool {
 	return e.Result != nil && e.Result.Error != nil && strings.HasSuffix(e.Result.Error.Type, "TimeoutError")
 }
@@ -238,7 +238,7 @@ func (r *replay) forget(drop func(placedObservation) bool) {
 // keep, failures stay if calls were made after them. With timeout, the last empty poll or timer
 // counts as a failure if there is no other.
 func (r *replay) retry(keep, timeout bool) {
-	losers := map[string]bool{} // cancelling them was a decision, not a failure
+	losers := map[string]bool{} // canceling them was intentional, not a failure
 	uncaught := map[string]bool{}
 	r.forget(func(o placedObservation) bool {
 		if o.Kind == state.ObservedUncaught {
@@ -246,7 +246,7 @@ func (r *replay) retry(keep, timeout bool) {
 			return true
 		}
 		if o.Kind == state.ObservedLoser {
-			losers[o.Key] = r.outcome(o.Key) == state.ResultCancelled && !ranAgain(r.v, o.Key, r.asOf)
+			losers[o.Key] = r.outcome(o.Key) == state.ResultCancelled && !wasRerun(r.v, o.Key, r.asOf)
 			return !losers[o.Key]
 		}
 		return o.Kind == state.ObservedCall
@@ -259,7 +259,7 @@ func (r *replay) retry(keep, timeout bool) {
 	}
 	cut := slices.IndexFunc(r.observed, func(o placedObservation) bool {
 		handle := o.handle()
-		return r.unsuccessful(handle) && !losers[handle] && !(keep && handled[handle] && !ranAgain(r.v, handle, r.asOf))
+		return r.unsuccessful(handle) && !losers[handle] && !(keep && handled[handle] && !wasRerun(r.v, handle, r.asOf))
 	})
 	for i := len(r.observed) - 1; i >= 0 && cut < 0 && timeout && !keep; i-- {
 		if o := r.observed[i]; o.Kind == state.ObservedEmpty || o.Kind == state.ObservedTimer {
@@ -333,7 +333,7 @@ func (r *replay) influenced(o placedObservation) bool {
 
 // describe returns a description of the failure in an observation and of the calls made after it.
 func (r *replay) describe(o placedObservation) string {
-	text := "the stream " + o.Key
+	text := "stream " + o.Key
 	if _, stream := state.ParseStreamID(o.Key); !stream {
 		text = "a wait"
 	}
@@ -344,22 +344,22 @@ func (r *replay) describe(o placedObservation) string {
 		}
 	}
 	if o.Kind == state.ObservedEmpty || o.Kind == state.ObservedTimer {
-		text += " did not end in time, and the workflow went on"
+		text += " did not finish in time, and the workflow continued"
 	} else {
-		text += " did not succeed, and the workflow went on"
+		text += " did not succeed, and the workflow continued"
 	}
 	later := map[string]int{}
 	for _, c := range r.calls[r.callsBefore(o.at):] {
 		later[c.Target]++
 	}
 	if len(later) > 0 {
-		text += " to call " + formatCounts(later)
+		text += " and called " + formatCounts(later)
 	}
 	return text
 }
 
-// ranAgain reports whether the step of an execution was rerun or repaired afterwards, up to a time.
-func ranAgain(v *state.View, execution string, until int64) bool {
+// wasRerun reports whether the step of an execution was rerun or repaired afterward, up to a time.
+func wasRerun(v *state.View, execution string, until int64) bool {
 	id, _ := state.ParseExecutionID(execution)
 	e := v.Execution(id)
 	if e == nil {
@@ -382,7 +382,7 @@ func (r *replay) history() *History {
 		latest[c.MemoKey] = c.Number
 	}
 	for _, c := range r.calls {
-		if ranAgain(r.v, c.first(), r.asOf) {
+		if wasRerun(r.v, c.first(), r.asOf) {
 			break // it may have another result now, which leads to other calls
 		}
 		// With same_node=True, the key names the node.

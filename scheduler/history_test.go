@@ -36,7 +36,7 @@ func (r *rig) historyOf(execution string) (*History, string) {
 	return h, strings.Join(kinds, " ")
 }
 
-func TestWhatAnAttemptReplays(t *testing.T) {
+func TestObservationsReplayedByNextAttempt(t *testing.T) {
 	t.Parallel()
 	rerun := func(keep *bool) func(*rig, string) {
 		return func(r *rig, root string) {
@@ -61,7 +61,7 @@ func TestWhatAnAttemptReplays(t *testing.T) {
 		{"a rerun", false, rerun(nil), "done now", 1, true},
 		{"a rerun that keeps failures", false, rerun(new(true)), "done now failure sleep", 2, false},
 		{"a strict rerun", true, rerun(nil), "done now failure sleep", 2, false},
-		{"a strict rerun that forgets", true, rerun(new(false)), "done now", 1, true},
+		{"a strict rerun that discards failures", true, rerun(new(false)), "done now", 1, true},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
@@ -86,7 +86,7 @@ func TestWhatAnAttemptReplays(t *testing.T) {
 }
 
 // The records of a completed turn must not count unless its checkpoint was committed too.
-func TestAnIncompleteBatchOfObservationsIsIgnored(t *testing.T) {
+func TestIncompleteObservationBatchIsIgnored(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.durable()
@@ -113,15 +113,15 @@ func TestOnlyRecordedRefusesNewCalls(t *testing.T) {
 	held.Replay.OnlyRecorded, again.Replay.OnlyRecorded = true, true
 	r.refused(CodeNewCall, held)
 	if got := r.ok(again); got.ExecutionID != old || got.New {
-		t.Errorf("the recorded call is answered with %+v, want %s", got, old)
+		t.Errorf("the recorded call returned %+v, want %s", got, old)
 	}
 	held.Replay.OnlyRecorded = false
 	if got := r.ok(held); !got.New {
-		t.Errorf("the released call is answered with %+v, want a new step", got)
+		t.Errorf("the released call returned %+v, want a new step", got)
 	}
 }
 
-func TestARerunContinuesATaskThatHasMadeCalls(t *testing.T) {
+func TestRerunResumesTaskThatMadeCalls(t *testing.T) {
 	t.Parallel()
 	for _, compensates := range []bool{false, true} {
 		r := newRig(t)

@@ -35,8 +35,9 @@ type SubmitInput struct {
 	// Ordinal is set for a question whose answer is not shared: it is the n-th with this Key that
 	// Execution asks, from 1. Only other attempts of the same step and recurrence find it.
 	Ordinal int `codec:",omitempty"`
-	// Reused is the id of an input whose answer Execution has consumed twice. Such a request asks
-	// nothing. Answer.Repeated reports whether another execution did so first: the run warns once.
+	// Reused is the ID of an input whose answer Execution has consumed twice. Such a request
+	// creates no input. Answer.Repeated reports whether another execution did so first, so that the
+	// run warns only once.
 	Reused string `codec:",omitempty"`
 
 	Template     string
@@ -52,7 +53,7 @@ func (r *SubmitInput) session() *string { return &r.Session }
 
 func (r *SubmitInput) decide(d *decision) (Answer, error) {
 	if r.Number < 1 {
-		return Answer{}, refuse(CodeBadRequest, "requests of an execution are numbered from 1, not %d", r.Number)
+		return Answer{}, refuse(CodeBadRequest, "an execution's requests are numbered from 1, not %d", r.Number)
 	}
 	by, err := d.live(r.Session, r.Execution)
 	if by == nil {
@@ -68,7 +69,7 @@ func (r *SubmitInput) decide(d *decision) (Answer, error) {
 		return Answer{}, err
 	}
 	if r.Reused != "" {
-		return d.noteReuse(by, r.Reused)
+		return d.recordReuse(by, r.Reused)
 	}
 	if err := r.check(); err != nil {
 		return Answer{}, err
@@ -81,7 +82,7 @@ func (r *SubmitInput) decide(d *decision) (Answer, error) {
 	}
 	key := r.Key
 	if r.Ordinal > 0 {
-		key = fmt.Sprintf("%s (step %d, recurrence %d, ask %d)", key, by.Step, by.Lap, r.Ordinal)
+		key = fmt.Sprintf("%s (step %d, recurrence %d, ask %d)", key, by.Step, by.RecurrenceStart, r.Ordinal)
 	}
 	alias := d.inputAlias(by, r)
 	found := d.findInput(by, key, d.InputByKey)
@@ -91,7 +92,7 @@ func (r *SubmitInput) decide(d *decision) (Answer, error) {
 	}
 	if found != nil {
 		if !former && !r.matches(found, placeholders) {
-			return Answer{}, refuse(CodeInputMismatch, "the run has another question under the key %q, input %s: template, placeholders, schema or requires differ",
+			return Answer{}, refuse(CodeInputMismatch, "the run already has a different question with key %q, input %s: the template, placeholders, schema or requires differ",
 				r.Key, found.ID())
 		}
 		d.Put(&state.Hit{Parent: by.ID().String(), Request: r.Number, Input: found.ID().String()})
@@ -107,17 +108,17 @@ func (r *SubmitInput) decide(d *decision) (Answer, error) {
 	return Answer{InputID: in.ID().String()}, nil
 }
 
-// noteReuse records that a step has consumed the answer of an input twice.
-func (d *decision) noteReuse(by *state.Execution, input string) (Answer, error) {
+// recordReuse records that a step has consumed the answer of an input twice.
+func (d *decision) recordReuse(by *state.Execution, input string) (Answer, error) {
 	in := VisibleInput(&d.View, by.Workspace, input)
 	if in == nil {
 		return Answer{}, refuse(CodeNotFound, "input %s does not exist", input)
 	}
 	if in.ReusedBy == "" {
-		noted := *in
-		noted.ReusedBy = by.ID().String()
-		d.Put(&noted)
-		in = &noted
+		updated := *in
+		updated.ReusedBy = by.ID().String()
+		d.Put(&updated)
+		in = &updated
 	}
 	return Answer{InputID: input, Repeated: in.ReusedBy != by.ID().String()}, nil
 }
@@ -133,17 +134,17 @@ func (r *SubmitInput) check() error {
 	}
 	switch {
 	case r.Template == "":
-		return refuse(CodeBadRequest, "a prompt needs a template")
+		return refuse(CodeBadRequest, "a prompt requires a template")
 	case size > maxInputText:
-		return refuse(CodeTooLarge, "the texts of a prompt have %d bytes together: at most %d", size, maxInputText)
+		return refuse(CodeTooLarge, "the prompt's text fields total %d bytes: the maximum is %d", size, maxInputText)
 	case len(r.Placeholders) > maxPlaceholders:
-		return refuse(CodeTooLarge, "a prompt has at most %d placeholders, not %d", maxPlaceholders, len(r.Placeholders))
+		return refuse(CodeTooLarge, "a prompt can have at most %d placeholders, not %d", maxPlaceholders, len(r.Placeholders))
 	case values > maxPlaceholderBytes:
-		return refuse(CodeTooLarge, "the placeholders of a prompt have %d bytes together: at most %d", values, maxPlaceholderBytes)
+		return refuse(CodeTooLarge, "the prompt's placeholders total %d bytes: the maximum is %d", values, maxPlaceholderBytes)
 	case strings.ContainsRune(r.Key, 0):
-		return refuse(CodeBadRequest, "the key of a prompt may not contain NUL")
+		return refuse(CodeBadRequest, "a prompt key must not contain NUL")
 	case len(r.Actions) != 0 && len(r.Actions) != 2:
-		return refuse(CodeBadRequest, "the actions of a prompt are two labels, to respond and to dismiss")
+		return refuse(CodeBadRequest, "a prompt's actions must be two labels, one to respond and one to dismiss")
 	}
 	if err := CheckTags(r.Requires); err != nil {
 		return refuse(CodeBadRequest, "requires: %s", err)
@@ -228,7 +229,7 @@ func (d *decision) respond(requestID, input string, response *state.Response) (A
 		return Answer{}, alreadyResponded(in)
 	}
 	if in.Response == nil {
-		if _, err := d.seen(requestID); err != nil {
+		if _, err := d.recordedAnswer(requestID); err != nil {
 			return Answer{}, err
 		}
 		response.RequestID, response.CreatedBy = requestID, d.creator()
@@ -238,9 +239,9 @@ func (d *decision) respond(requestID, input string, response *state.Response) (A
 }
 
 func alreadyResponded(in *state.Input) *Error {
-	how := map[state.ResponseType]string{state.ResponseValue: "was answered", state.ResponseDismissed: "was dismissed",
-		state.ResponseCancelled: "was cancelled"}[in.Response.Type]
-	return refuse(CodeAlreadyResponded, "input %s %s already", in.ID(), how)
+	how := map[state.ResponseType]string{state.ResponseValue: "was already answered", state.ResponseDismissed: "was already dismissed",
+		state.ResponseCancelled: "was already cancelled"}[in.Response.Type]
+	return refuse(CodeAlreadyResponded, "input %s %s", in.ID(), how)
 }
 
 // endInput records the input's only response.

@@ -8,7 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// question returns a request by which a running execution asks for an input.
+// question returns a request for an input from a running execution.
 func question(session, execution string, number int64, key string) *SubmitInput {
 	return &SubmitInput{Session: session, Execution: execution, Number: number, Key: key, Template: "Go on, {who}?",
 		Placeholders: []state.Placeholder{{Name: "who", Value: state.Value{Data: []byte(`"Joe"`)}}}, Schema: `{"type":"boolean"}`}
@@ -28,7 +28,7 @@ func (r *rig) input(id string) *state.Input {
 	return in
 }
 
-func TestInputsAreNumberedAndARepeatIsRecognised(t *testing.T) {
+func TestInputsAreNumberedAndDeduplicated(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
@@ -36,10 +36,10 @@ func TestInputsAreNumberedAndARepeatIsRecognised(t *testing.T) {
 	first := r.ok(question("S1", root, 1, ""))
 	second := r.ok(question("S1", root, 2, ""))
 	if first.InputID != run+"/i1" || second.InputID != run+"/i2" {
-		t.Errorf("made %s and %s", first.InputID, second.InputID)
+		t.Errorf("created %s and %s", first.InputID, second.InputID)
 	}
 	if again := r.ok(question("S1", root, 1, "")); again != first {
-		t.Errorf("a repeat is answered %+v, want %+v", again, first)
+		t.Errorf("a duplicate request returned %+v, want %+v", again, first)
 	}
 	if n := r.store.View().Run(run).Inputs; n != 2 {
 		t.Errorf("%d inputs, want 2", n)
@@ -48,13 +48,13 @@ func TestInputsAreNumberedAndARepeatIsRecognised(t *testing.T) {
 	r.ok(valueOf("S1", root, "1"))
 	r.refused(CodeFenced, question("S1", root, 3, ""))
 	if again := r.ok(question("S1", root, 2, "")); again != second {
-		t.Errorf("a repeat after the end is answered %+v, want %+v", again, second)
+		t.Errorf("a duplicate request after the execution ended returned %+v, want %+v", again, second)
 	}
 }
 
 // A durable run that asked under the first storage format, in which questions had a different key,
 // does not ask again.
-func TestAQuestionIsFoundUnderItsFormerKey(t *testing.T) {
+func TestQuestionIsFoundByFormerKey(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
@@ -65,11 +65,11 @@ func TestAQuestionIsFoundUnderItsFormerKey(t *testing.T) {
 	}
 	other := question("S1", root, 3, "today")
 	if other.FormerKey = "another"; r.ok(other) == first {
-		t.Error("another question was taken for the first one")
+		t.Error("a different question was mistaken for the first one")
 	}
 }
 
-func TestEqualKeysAreOneQuestion(t *testing.T) {
+func TestEqualKeysShareOneQuestion(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
@@ -81,7 +81,7 @@ func TestEqualKeysAreOneQuestion(t *testing.T) {
 		q := question("S1", root, number, "k")
 		change(q)
 		if same := r.ok(q); same != first {
-			t.Errorf("request %d is answered %+v, want %+v", number, same, first)
+			t.Errorf("request %d returned %+v, want %+v", number, same, first)
 		}
 	}
 	for i, change := range []func(*SubmitInput){
@@ -97,11 +97,11 @@ func TestEqualKeysAreOneQuestion(t *testing.T) {
 		r.refused(CodeInputMismatch, q)
 	}
 	if other := r.ok(question("S1", root, 20, "l")); other == first {
-		t.Error("another key gives the same input")
+		t.Error("a different key returns the same input")
 	}
 	r.ok(&DismissInput{RequestID: ulidAt(start), Input: first.InputID})
 	if same := r.ok(question("S1", root, 21, "k")); same != first {
-		t.Errorf("after its end answered %+v, want %+v", same, first)
+		t.Errorf("after the dismissal got %+v, want %+v", same, first)
 	}
 	id, _ := state.ParseExecutionID(root)
 	hits := 0
@@ -115,7 +115,7 @@ func TestEqualKeysAreOneQuestion(t *testing.T) {
 	}
 }
 
-func TestAKeyIsInheritedFromTheBaseAlone(t *testing.T) {
+func TestKeyIsInheritedOnlyFromBase(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
@@ -123,21 +123,21 @@ func TestAKeyIsInheritedFromTheBaseAlone(t *testing.T) {
 	derived := r.ok(&CreateWorkspace{Project: "p", Name: "derived", Base: r.workspace()}).WorkspaceID
 	r.ok(&OpenSession{Session: "S2", Project: "p", Workspace: "derived", Node: "node-S2", NodeName: "S2", Boot: "1", Slots: 8})
 	r.ready("S2", derived)
-	there := r.ok(&RerunStep{RequestID: ulidAt(start), Workspace: derived, Step: step}).ExecutionID
+	inDerived := r.ok(&RerunStep{RequestID: ulidAt(start), Workspace: derived, Step: step}).ExecutionID
 	base := r.ok(question("S1", root, 1, "k"))
-	own := r.ok(question("S2", there, 1, "own"))
-	if got := r.ok(question("S2", there, 2, "k")); got != base {
-		t.Errorf("the derived workspace is given %+v, want %+v", got, base)
+	own := r.ok(question("S2", inDerived, 1, "own"))
+	if got := r.ok(question("S2", inDerived, 2, "k")); got != base {
+		t.Errorf("the derived workspace got %+v, want %+v", got, base)
 	}
 	if got := r.ok(question("S1", root, 2, "own")); got == own {
-		t.Error("the base is given what a derived workspace asks")
+		t.Error("the base got a derived workspace's input")
 	}
-	if got := r.ok(question("S2", there, 3, "own")); got != own {
-		t.Errorf("the nearer one is %+v, want %+v", got, own)
+	if got := r.ok(question("S2", inDerived, 3, "own")); got != own {
+		t.Errorf("the nearest input is %+v, want %+v", got, own)
 	}
 }
 
-func TestTheFirstResponseWins(t *testing.T) {
+func TestFirstResponseWins(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		name  string
@@ -167,7 +167,7 @@ func TestTheFirstResponseWins(t *testing.T) {
 				t.Errorf("events %+v", r.last.Events)
 			}
 			if reply := r.step(first)[0]; reply.Err != nil {
-				t.Errorf("a repeat is refused: %v", reply.Err)
+				t.Errorf("a duplicate request was refused: %v", reply.Err)
 			}
 			r.refused(CodeAlreadyResponded, answerTo(in, "1"))
 			r.refused(CodeAlreadyResponded, &DismissInput{RequestID: ulidAt(start), Input: in})
@@ -179,7 +179,7 @@ func TestTheFirstResponseWins(t *testing.T) {
 	}
 }
 
-func TestResponsesThatAreRefused(t *testing.T) {
+func TestResponseRefusals(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
@@ -194,11 +194,11 @@ func TestResponsesThatAreRefused(t *testing.T) {
 	late.RequestID = "x"
 	r.refused(CodeBadRequest, late)
 	if r.input(in).Response != nil {
-		t.Error("a refused answer counts")
+		t.Error("a refused answer was recorded")
 	}
 }
 
-func TestQuestionsThatAreRefused(t *testing.T) {
+func TestQuestionRefusals(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
@@ -226,7 +226,7 @@ func TestQuestionsThatAreRefused(t *testing.T) {
 	}
 }
 
-func TestInputsCanBePassedOnWithinTheProject(t *testing.T) {
+func TestInputsCanBePassedWithinProject(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
@@ -243,22 +243,22 @@ func TestInputsCanBePassedOnWithinTheProject(t *testing.T) {
 	r.ok(&ReportResult{Session: "S1", Execution: child, Result: state.Result{Type: state.ResultValue, Value: &value}})
 
 	r.ok(&OpenSession{Session: "S9", Project: "other", Workspace: "w", Node: "node-S9", NodeName: "S9", Boot: "1", Slots: 8})
-	abroad := r.store.View().WorkspaceByName("other", "w").ID
-	r.ready("S9", abroad)
-	stranger := r.ok(submitRun(abroad, r.now)).ExecutionID
-	given = call("S9", stranger, 1)
+	otherWorkspace := r.store.View().WorkspaceByName("other", "w").ID
+	r.ready("S9", otherWorkspace)
+	otherRoot := r.ok(submitRun(otherWorkspace, r.now)).ExecutionID
+	given = call("S9", otherRoot, 1)
 	given.Arguments = with(in)
 	r.refused(CodeNotFound, given)
-	r.ok(&CancelHandles{Session: "S9", Execution: stranger, Handles: []string{in}})
-	r.ok(&AddDependency{Session: "S9", Execution: stranger, On: []string{in}})
+	r.ok(&CancelHandles{Session: "S9", Execution: otherRoot, Handles: []string{in}})
+	r.ok(&AddDependency{Session: "S9", Execution: otherRoot, On: []string{in}})
 	if r.input(in).Response != nil || Awaited(r.store.View(), r.input(in).ID()) {
-		t.Error("another project reaches the input")
+		t.Error("another project can access the input")
 	}
 	value = with(in)[0]
-	r.refused(CodeNotFound, &ReportResult{Session: "S9", Execution: stranger, Result: state.Result{Type: state.ResultValue, Value: &value}})
+	r.refused(CodeNotFound, &ReportResult{Session: "S9", Execution: otherRoot, Result: state.Result{Type: state.ResultValue, Value: &value}})
 }
 
-func TestAnInputIsAwaitedWhileWhoAskedForItLives(t *testing.T) {
+func TestInputIsAwaitedWhileRequesterIsActive(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	limit := 1
@@ -270,7 +270,7 @@ func TestAnInputIsAwaitedWhileWhoAskedForItLives(t *testing.T) {
 	in := r.ok(question("S1", root, 1, "k")).InputID
 	awaited := func() bool { return Awaited(r.store.View(), r.input(in).ID()) }
 	if awaited() {
-		t.Error("awaited before anybody asked for it")
+		t.Error("awaited before any execution depended on it")
 	}
 	r.ok(&AddDependency{Session: "S1", Execution: root, On: []string{in}})
 	if !awaited() {
@@ -285,7 +285,7 @@ func TestAnInputIsAwaitedWhileWhoAskedForItLives(t *testing.T) {
 	failed.Execution = strings.TrimSuffix(root, "1") + "2"
 	r.ok(failed)
 	if awaited() {
-		t.Error("awaited by what is over")
+		t.Error("awaited by a finished execution")
 	}
 	var open []string
 	for x := range r.store.View().OpenInputs(w) {
@@ -297,7 +297,7 @@ func TestAnInputIsAwaitedWhileWhoAskedForItLives(t *testing.T) {
 }
 
 // The largest question that is accepted can be answered.
-func TestTheLargestInputThatIsAcceptedCanBeAnswered(t *testing.T) {
+func TestLargestAcceptedInputCanBeAnswered(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
@@ -317,11 +317,11 @@ func TestTheLargestInputThatIsAcceptedCanBeAnswered(t *testing.T) {
 // attempts that asked for it.
 func TestAwaitedIsLinear(t *testing.T) { // not parallel: it counts allocations
 	costs := map[int]float64{}
-	for _, many := range []int{50, 400} {
+	for _, attempts := range []int{50, 400} {
 		r := newRig(t)
 		root := r.running()
 		in := r.ok(question("S1", root, 1, "k")).InputID
-		for range many {
+		for range attempts {
 			r.now++
 			r.ok(&AddDependency{Session: "S1", Execution: root, On: []string{in}})
 			r.ok(suspend("S1", root))
@@ -329,13 +329,13 @@ func TestAwaitedIsLinear(t *testing.T) { // not parallel: it counts allocations
 		}
 		id, _ := state.ParseInputID(in)
 		if !Awaited(r.store.View(), id) {
-			t.Fatal("the last attempt does not count")
+			t.Fatal("the last attempt is not counted")
 		}
 		r.ok(valueOf("S1", root, "1"))
 		if Awaited(r.store.View(), id) {
-			t.Fatal("nobody waits any more")
+			t.Fatal("still awaited although nothing waits for it")
 		}
-		costs[many] = testing.AllocsPerRun(1, func() { Awaited(r.store.View(), id) })
+		costs[attempts] = testing.AllocsPerRun(1, func() { Awaited(r.store.View(), id) })
 	}
 	if costs[400] > 16*costs[50] {
 		t.Errorf("with 50 and 400 attempts: %v allocations", costs)
@@ -375,7 +375,7 @@ func TestUnsharedQuestionsBelongToTheirStepAndRecurrence(t *testing.T) {
 	r.step()
 	for i, want := range []state.ResponseType{state.ResponseDismissed, state.ResponseCancelled} {
 		if got := r.ok(unshared(next(child, 1), int64(i+1), i+1)).InputID; got != asked[i] || r.input(got).Response.Type != want {
-			t.Errorf("after a suspension, ask %d finds %s, want %s (%s)", i+1, got, asked[i], want)
+			t.Errorf("after a suspension, question %d finds %s, want %s (%s)", i+1, got, asked[i], want)
 		}
 	}
 	fresh(unshared(next(child, 1), 3, 3))
@@ -385,7 +385,7 @@ func TestUnsharedQuestionsBelongToTheirStepAndRecurrence(t *testing.T) {
 	fresh(unshared(next(child, 2), 1, 1))
 }
 
-func TestOnlyTheFirstExecutionWarnsAboutAReusedAnswer(t *testing.T) {
+func TestOnlyFirstExecutionWarnsAboutReusedAnswer(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()

@@ -36,12 +36,12 @@ func (r *AddIssuer) decide(d *decision) (Answer, error) {
 		if r.matches(old) {
 			return Answer{}, nil
 		}
-		e := refuse(CodeBadRequest, "the mesh accepts tokens of %s already", r.URL)
-		e.Hint, e.Details = "to change what its users may do, remove it first; they log in again afterwards", map[string]string{"url": "exists"}
+		e := refuse(CodeBadRequest, "the mesh already accepts tokens from %s", r.URL)
+		e.Hint, e.Details = "to change its users' permissions, remove it first; they will have to log in again", map[string]string{"url": "exists"}
 		return Answer{}, e
 	}
 	if n := len(slices.Collect(d.Issuers())); n >= maxIssuers {
-		return Answer{}, refuse(CodeBadRequest, "there are %d issuers already: remove one first", n)
+		return Answer{}, refuse(CodeBadRequest, "there are already %d issuers: remove one first", n)
 	}
 	d.Put(&state.Issuer{ID: d.newID("I", 6, func(id string) bool { return d.Issuer(id) != nil }), URL: r.URL, Project: r.Project, ClientID: r.ClientID,
 		ClientSecret: r.ClientSecret, Audiences: r.Audiences, Grants: r.Grants, Keys: r.Keys, Fixed: r.Fixed, CreatedAt: d.now})
@@ -63,22 +63,22 @@ func (r *AddIssuer) check() error {
 	}
 	switch {
 	case len(r.Audiences) == 0 && r.ClientID == "":
-		return invalid("audiences", "say which tokens are meant for this mesh: the audience for which the provider makes them, or the client id with which people log in on the page")
+		return invalid("audiences", "specify which tokens are intended for this mesh: the audience that the provider issues them for, or the client ID that users log in to the web UI with")
 	case len(r.Audiences) > maxPatterns || slices.Contains(r.Audiences, ""):
-		return invalid("audiences", "an issuer has at most %d audiences, and none of them is empty", maxPatterns)
+		return invalid("audiences", "an issuer can have at most %d audiences, and none may be empty", maxPatterns)
 	case len(r.Grants) == 0 || len(r.Grants) > maxGrants:
-		return invalid("grants", "say what the users of the provider may do, with 1 to %d grants", maxGrants)
+		return invalid("grants", "specify the permissions of the provider's users with 1 to %d grants", maxGrants)
 	}
 	for _, g := range r.Grants {
-		if allowed(g.Role) == nil || (Principal{Role: g.Role}).IsLink() {
-			return invalid("grants", noRole, g.Role)
+		if permissionsOf(g.Role) == nil || (Principal{Role: g.Role}).IsLink() {
+			return invalid("grants", unknownRoleMessage, g.Role)
 		}
 		if len(g.Workspaces) == 0 || len(g.Workspaces) > maxPatterns {
-			return invalid("grants", "a grant is for 1 to %d patterns of workspaces", maxPatterns)
+			return invalid("grants", "a grant must have 1 to %d workspace patterns", maxPatterns)
 		}
 		for _, p := range g.Workspaces {
 			if _, claimed := claimOf(p); !claimed && !validPattern(p) {
-				return invalid("grants", "%q is no pattern of workspaces: write NAME for one, PREFIX/* for those below a prefix, * for all, {CLAIM} for those that a claim lists", p)
+				return invalid("grants", "%q is not a valid workspace pattern: use NAME for one workspace, PREFIX/* for all under a prefix, * for all, or {CLAIM} for the workspaces listed in a claim", p)
 			}
 		}
 	}
@@ -88,9 +88,9 @@ func (r *AddIssuer) check() error {
 // claimOf returns the claim named by a workspace pattern of the form {CLAIM}, which lists the
 // workspaces of a grant.
 func claimOf(pattern string) (claim string, ok bool) {
-	inner, begins := strings.CutPrefix(pattern, "{")
-	claim, ends := strings.CutSuffix(inner, "}")
-	return claim, begins && ends && claim != ""
+	inner, hasOpen := strings.CutPrefix(pattern, "{")
+	claim, hasClose := strings.CutSuffix(inner, "}")
+	return claim, hasOpen && hasClose && claim != ""
 }
 
 // RemoveIssuer revokes the access of all users that an issuer has authenticated. It is idempotent.
@@ -137,23 +137,23 @@ func (r *RenewIssuerKeys) decide(d *decision) (Answer, error) {
 
 // PrincipalFromClaims returns the principal for a user authenticated by an issuer. claims returns
 // the values of a claim and whether the claim is present.
-func PrincipalFromClaims(i *state.Issuer, user, name string, claims func(string) (values []string, there bool)) (Principal, error) {
+func PrincipalFromClaims(i *state.Issuer, user, name string, claims func(string) (values []string, present bool)) (Principal, error) {
 	p := Principal{Issuer: i.ID, User: user, Name: name, Project: i.Project}
 	for _, g := range i.Grants {
 		if values, _ := claims(g.Claim); g.Claim != "" && !slices.Contains(values, g.Value) {
 			continue
 		}
-		fits := false
+		matched := false
 		for _, pattern := range g.Workspaces {
 			claim, claimed := claimOf(pattern)
 			if !claimed {
-				p.Workspaces, fits = append(p.Workspaces, pattern), true
+				p.Workspaces, matched = append(p.Workspaces, pattern), true
 				continue
 			}
 			listed, present := claims(claim)
-			p.Workspaces, fits = append(p.Workspaces, listed...), fits || present
+			p.Workspaces, matched = append(p.Workspaces, listed...), matched || present
 		}
-		if !fits {
+		if !matched {
 			continue // the token lacks the claim; another grant may cover that case
 		}
 		if p.Workspaces = slices.DeleteFunc(p.Workspaces, func(w string) bool { return !validPattern(w) }); len(p.Workspaces) == 0 {
@@ -162,7 +162,7 @@ func PrincipalFromClaims(i *state.Issuer, user, name string, claims func(string)
 		p.Role = g.Role
 		return p, nil
 	}
-	e := refuse(CodeForbidden, "%s is known to %s, but may do nothing here", p, i.URL)
-	e.Hint = "an administrator of the mesh says with 'coflux issuers add --grant' who may do what"
+	e := refuse(CodeForbidden, "%s is authenticated by %s, but has no permissions here", p, i.URL)
+	e.Hint = "a mesh administrator can grant permissions with 'coflux issuers add --grant'"
 	return Principal{}, e
 }

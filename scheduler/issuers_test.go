@@ -11,16 +11,16 @@ import (
 func TestIssuers(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	everybody := []state.Grant{{Role: RoleRead, Workspaces: []string{Everywhere}}}
-	add := &AddIssuer{URL: "https://a.example.com", ClientID: "c", ClientSecret: []byte("s"), Grants: everybody}
+	everyone := []state.Grant{{Role: RoleRead, Workspaces: []string{AllWorkspaces}}}
+	add := &AddIssuer{URL: "https://a.example.com", ClientID: "c", ClientSecret: []byte("s"), Grants: everyone}
 	r.ok(add)
 	r.ok(add)
-	other := &AddIssuer{URL: add.URL, ClientID: "c", ClientSecret: []byte("s"), Grants: []state.Grant{{Role: RoleAdmin, Workspaces: []string{Everywhere}}}}
+	other := &AddIssuer{URL: add.URL, ClientID: "c", ClientSecret: []byte("s"), Grants: []state.Grant{{Role: RoleAdmin, Workspaces: []string{AllWorkspaces}}}}
 	r.refused(CodeBadRequest, other)
-	r.refused(CodeBadRequest, &AddIssuer{URL: add.URL, Project: "p", ClientID: "c", ClientSecret: []byte("s"), Grants: everybody})
-	r.refused(CodeBadRequest, &AddIssuer{URL: add.URL, ClientID: "c", ClientSecret: []byte("s"), Grants: everybody, Keys: []byte("{}"), Fixed: true})
+	r.refused(CodeBadRequest, &AddIssuer{URL: add.URL, Project: "p", ClientID: "c", ClientSecret: []byte("s"), Grants: everyone})
+	r.refused(CodeBadRequest, &AddIssuer{URL: add.URL, ClientID: "c", ClientSecret: []byte("s"), Grants: everyone, Keys: []byte("{}"), Fixed: true})
 	for _, bad := range []*AddIssuer{
-		{URL: "https://b.example.com", Grants: everybody},
+		{URL: "https://b.example.com", Grants: everyone},
 		{URL: "https://b.example.com", ClientID: "c"},
 		{URL: "https://b.example.com", ClientID: "c", Grants: []state.Grant{{Role: "root", Workspaces: []string{"*"}}}},
 		{URL: "https://b.example.com", ClientID: "c", Grants: []state.Grant{{Role: RoleRead, Workspaces: []string{"{}"}}}},
@@ -30,11 +30,11 @@ func TestIssuers(t *testing.T) {
 	}
 	issuer := r.store.View().IssuerByURL(add.URL).ID
 	login := func(expires int64) string {
-		q := r.newToken(RoleRead, "", Everywhere)
+		q := r.newToken(RoleRead, "", AllWorkspaces)
 		q.Issuer, q.User, q.ExpiresAt = issuer, "ann", expires
 		return r.ok(q).TokenID
 	}
-	byHand := r.token(nil, RoleRead, "", Everywhere)
+	manual := r.token(nil, RoleRead, "", AllWorkspaces)
 	first := login(0)
 	by := Holder(r.store.View().Token(first))
 	if by.Creator() != "user:ann" {
@@ -43,15 +43,15 @@ func TestIssuers(t *testing.T) {
 	r.ok(&RevokeToken{Token: first})
 	second := login(0)
 	if r.store.View().Token(first) != nil {
-		t.Error("a login that has ended is still there after the next one")
+		t.Error("a revoked login still exists after the next login")
 	}
 	r.ok(&RemoveIssuer{URL: add.URL})
 	r.ok(&RemoveIssuer{URL: add.URL})
-	if v := r.store.View(); v.Token(second) != nil || v.Token(byHand.Token) == nil {
-		t.Error("the wrong tokens have ended with the issuer")
+	if v := r.store.View(); v.Token(second) != nil || v.Token(manual.Token) == nil {
+		t.Error("removing the issuer deleted the wrong tokens")
 	}
-	q := r.newToken(RoleRead, "", Everywhere)
+	q := r.newToken(RoleRead, "", AllWorkspaces)
 	q.Issuer = issuer
 	r.refused(CodeUnauthorized, q)
-	r.refused(CodeUnauthorized, &Asked{Principal{Issuer: issuer, User: "ann", Role: RoleAdmin, Workspaces: []string{Everywhere}}, &CreateWorkspace{Project: "p", Name: "w"}})
+	r.refused(CodeUnauthorized, &Asked{Principal{Issuer: issuer, User: "ann", Role: RoleAdmin, Workspaces: []string{AllWorkspaces}}, &CreateWorkspace{Project: "p", Name: "w"}})
 }

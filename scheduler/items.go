@@ -24,8 +24,8 @@ type ItemCall struct {
 	Index int
 	// Failure is how the item ended in the batch. It is nil for a retry, which always runs.
 	Failure *state.Result `codec:",omitempty"`
-	// Unrecorded requests that no step be created while the failure stands. The answer then names
-	// the batch.
+	// Unrecorded requests that no step be created while the failure still applies. The answer then
+	// names the batch.
 	Unrecorded bool `codec:",omitempty"`
 }
 
@@ -47,7 +47,7 @@ func (d *decision) itemOf(parent *state.Execution, r *SubmitStep) (*SubmitStep, 
 		return nil, nil, refuse(CodeBadRequest, "%q is not a batch of run %s", r.Item.Batch, parent.Run)
 	}
 	if f := r.Item.Failure; (f != nil) != (r.Type == TypeItem) || f != nil && !f.Type.Failed() {
-		return nil, nil, refuse(CodeBadRequest, "a call has the type %q exactly if its item has failed", TypeItem)
+		return nil, nil, refuse(CodeBadRequest, "a call must have type %q if and only if its item has failed", TypeItem)
 	}
 	task := *r
 	task.Type = state.TypeTask
@@ -88,7 +88,7 @@ func (d *decision) formerKey(parent *state.Execution, r *SubmitStep, item *batch
 		return ""
 	}
 	run, settings := d.Run(parent.Run), timeoutSetting.ReplaceAll(r.Arguments[1].Data, nil)
-	for e := range earlier(&d.View, parent) {
+	for e := range earlierAttempts(&d.View, parent) {
 		if e.Code == parent.Code && e.Files == parent.Files {
 			continue // so a mere resume searches nothing
 		}
@@ -107,15 +107,15 @@ func (d *decision) formerKey(parent *state.Execution, r *SubmitStep, item *batch
 	return ""
 }
 
-// failureStands reports whether an item's failure is the answer for its caller. It is not if the
+// failureApplies reports whether an item's failure is the result for its caller. It is not if the
 // caller was retried, rerun or repaired after the batch had ended, or has called suspend(): then
-// the item runs again, like any step that has failed.
-func (d *decision) failureStands(i *batchItem, parent *state.Execution) bool {
+// the item is rerun, like any step that has failed.
+func (d *decision) failureApplies(i *batchItem, parent *state.Execution) bool {
 	if !i.failed() {
 		return false
 	}
 	since := parent
-	for before := retriedBy(&d.View, since); before != nil; before = retriedBy(&d.View, since) {
+	for before := predecessorOf(&d.View, since); before != nil; before = predecessorOf(&d.View, since) {
 		if since.ReplaysFrom == 0 && !(before.Result.Lost() && d.Step(since.ID().StepID()).Durable) {
 			break
 		}
@@ -141,10 +141,10 @@ func (d *decision) recordFailure(i *batchItem, e *state.Execution) {
 	d.end(e, &result, nil, 0)
 }
 
-// keepOutOfBatches tells the next attempts of a caller that does not find its batches again to
-// call a repaired item on its own, because only such a call finds the repaired step. The indexes
-// are in a checkpoint, which pyexec/sdk/coflux/_parallel/_failed_items.py reads.
-func (d *decision) keepOutOfBatches(s *state.Step) {
+// excludeFromBatches makes the next attempts of a caller that does not reuse its batches call a
+// repaired item individually, because only such a call finds the repaired step. The indexes are in
+// a checkpoint, which pyexec/sdk/coflux/_parallel/_failed_items.py reads.
+func (d *decision) excludeFromBatches(s *state.Step) {
 	if s.Item == nil || !wasRepaired(s) {
 		return
 	}

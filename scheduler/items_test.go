@@ -41,7 +41,7 @@ func (r *rig) rerunAfterFailure(root string) string {
 	return r.ok(&RerunStep{RequestID: q.RequestID, Workspace: q.Workspace, Step: q.Step}).ExecutionID
 }
 
-func TestAFailedItemRunsAgainOnlyAfterARerun(t *testing.T) {
+func TestFailedItemRunsAgainOnlyAfterRerun(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.durable()
@@ -56,7 +56,7 @@ func TestAFailedItemRunsAgainOnlyAfterARerun(t *testing.T) {
 	root = next(root, 1)
 	for index := range 2 { // one failure is known, and one is new
 		if _, ran := r.runs(itemCall(root, int64(index+1), batch, index)); ran {
-			t.Errorf("item %d has run again after a crash", index)
+			t.Errorf("item %d ran again after a crash", index)
 		}
 	}
 	root = r.rerunAfterFailure(root)
@@ -64,25 +64,25 @@ func TestAFailedItemRunsAgainOnlyAfterARerun(t *testing.T) {
 	for index := range 3 { // the items are equal, and the last one has no step yet
 		id, ran := r.runs(itemCall(root, int64(index+1), batch, index))
 		if steps = append(steps, id); !ran || r.execution(id).Result != nil {
-			t.Fatalf("item %d has not run again after a rerun", index)
+			t.Fatalf("item %d did not run again after a rerun", index)
 		}
 		r.ok(valueOf("S1", id, "1"))
 	}
 	if own := r.called(root, 4, "7", 0); own == steps[0] {
-		t.Error("the workflow's own call was answered with an item")
+		t.Error("the workflow's own call was matched with an item")
 	}
 	root = r.rerunAfterFailure(root)
 	retried := itemCall(root, 2, batch, 2) // the task has since been given retries
 	retried.Type, retried.Item.Failure, retried.Equal = state.TypeTask, nil, 1
 	if a, b := r.ok(itemCall(root, 1, batch, 1)).ExecutionID, r.ok(retried).ExecutionID; a != steps[1] || b != steps[2] {
-		t.Errorf("items that have succeeded as %v are now %s and %s", steps[1:], a, b)
+		t.Errorf("items that succeeded as %v are now %s and %s", steps[1:], a, b)
 	}
 	if schema := r.store.View().Schema(); schema > state.Released {
-		t.Errorf("failed items have raised the schema to %d", schema)
+		t.Errorf("failed items raised the schema to %d", schema)
 	}
 }
 
-func TestAnItemThatFailsAfterTheRerunBeganDoesNotRunAgain(t *testing.T) {
+func TestItemFailingAfterRerunStartedIsNotRerun(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.durable()
@@ -91,11 +91,11 @@ func TestAnItemThatFailsAfterTheRerunBeganDoesNotRunAgain(t *testing.T) {
 	r.now++
 	r.ok(valueOf("S1", batch, "{}"))
 	if _, ran := r.runs(itemCall(root, 1, batch, 0)); ran {
-		t.Error("the item has run twice")
+		t.Error("the item ran twice")
 	}
 }
 
-func TestAnUnrecordedItemHasAStepOnlyIfItRuns(t *testing.T) {
+func TestUnrecordedItemHasStepOnlyIfItRuns(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.durable()
@@ -103,11 +103,11 @@ func TestAnUnrecordedItemHasAStepOnlyIfItRuns(t *testing.T) {
 	c := itemCall(root, 2, batch, 0)
 	c.Item.Unrecorded = true
 	if got := r.ok(c).ExecutionID; got != batch {
-		t.Errorf("the answer is %s", got)
+		t.Errorf("the call returned %s", got)
 	}
 	c.Parent = r.rerunAfterFailure(root)
 	if id, ran := r.runs(c); id == batch || !ran {
-		t.Errorf("after a rerun, the answer is %s", id)
+		t.Errorf("after a rerun, the call returned %s", id)
 	}
 }
 
@@ -116,7 +116,7 @@ func TestBadItemCallsAreRefused(t *testing.T) {
 	r := newRig(t)
 	root := r.durable()
 	batch := r.finishedBatch(root, 1)
-	for _, spoil := range []func(*SubmitStep){
+	for _, corrupt := range []func(*SubmitStep){
 		func(c *SubmitStep) { c.Item = nil }, // as an older node reads the request
 		func(c *SubmitStep) { c.Item.Batch = root },
 		func(c *SubmitStep) { c.Item.Batch = "nonsense" },
@@ -124,12 +124,12 @@ func TestBadItemCallsAreRefused(t *testing.T) {
 		func(c *SubmitStep) { c.Item.Failure.Type = state.ResultValue },
 	} {
 		c := itemCall(root, 2, batch, 0)
-		spoil(c)
+		corrupt(c)
 		r.refused(CodeBadRequest, c)
 	}
 }
 
-func TestARepairedItemIsFound(t *testing.T) {
+func TestRepairedItemIsFound(t *testing.T) {
 	t.Parallel()
 	for _, durable := range []bool{true, false} {
 		r := newRig(t)
@@ -147,7 +147,7 @@ func TestARepairedItemIsFound(t *testing.T) {
 		r.wantValue(r.ok(itemCall(root, 2, r.finishedBatch(root, 1), 1)).ExecutionID, "70")
 		got := Checkpoints(r.store.View(), r.execution(root))
 		if durable && len(got) > 0 || !durable && (len(got) != 1 || got[0].Name != "_repaired:m/task" || string(got[0].Value.Data) != "[1]") {
-			t.Errorf("durable %v: the caller has the checkpoints %+v", durable, got)
+			t.Errorf("durable %v: the caller has checkpoints %+v", durable, got)
 		}
 	}
 }

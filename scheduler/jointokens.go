@@ -25,9 +25,9 @@ const (
 func (r *CreateJoinToken) decide(d *decision) (Answer, error) {
 	switch {
 	case r.Uses < 1 || r.Uses > maxJoinUses:
-		return Answer{}, refuse(CodeBadRequest, "a join token is for 1 to %d machines, not for %d", maxJoinUses, r.Uses)
+		return Answer{}, refuse(CodeBadRequest, "a join token must allow 1 to %d machines, not %d", maxJoinUses, r.Uses)
 	case r.For < time.Second.Milliseconds() || r.For > maxJoinLifetime.Milliseconds():
-		return Answer{}, refuse(CodeBadRequest, "a join token is valid for a second to 30 days")
+		return Answer{}, refuse(CodeBadRequest, "a join token's lifetime must be between 1 second and 30 days")
 	}
 	for _, old := range d.JoinTokens() {
 		if old.ExpiresAt < d.now {
@@ -58,7 +58,7 @@ func (r *UseJoinToken) decide(d *decision) (Answer, error) {
 	case slices.Contains(old.Machines, r.Machine):
 		return Answer{}, nil
 	case len(old.Machines) >= old.Uses:
-		return Answer{}, refuse(CodeExpired, "as many machines have joined with the join token as it is for: %d", old.Uses)
+		return Answer{}, refuse(CodeExpired, "the join token has already been used by its maximum number of machines: %d", old.Uses)
 	}
 	t := *old
 	t.Machines = append(slices.Clone(old.Machines), r.Machine)

@@ -21,7 +21,7 @@ const maxParams = 100
 // checkParams refuses indexes that no call can have.
 func checkParams(option string, p Params) error {
 	if len(p.Indexes) > maxParams || slices.ContainsFunc(p.Indexes, func(i int) bool { return i < 0 || i >= maxParams }) {
-		return refuse(CodeBadRequest, "%s: arguments are named by at most %d indexes of 0 to %d", option, maxParams, maxParams-1)
+		return refuse(CodeBadRequest, "%s: arguments must be selected by at most %d indexes from 0 to %d", option, maxParams, maxParams-1)
 	}
 	return nil
 }

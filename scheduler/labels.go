@@ -25,14 +25,14 @@ var unicodeName = sync.OnceValue(func() *regexp.Regexp {
 // CheckLabels returns an error if labels are invalid.
 func CheckLabels(labels state.Labels) error {
 	if len(labels) > maxLabels {
-		return refuse(CodeBadRequest, "a run has at most %d labels, not %d", maxLabels, len(labels))
+		return refuse(CodeBadRequest, "a run can have at most %d labels, not %d", maxLabels, len(labels))
 	}
 	for name, value := range labels.Sorted() {
 		if !unicodeName().MatchString(name) {
-			return refuse(CodeBadRequest, "%q cannot be the name of a label: it is letters, digits, _, - and dots, at most 64", name)
+			return refuse(CodeBadRequest, "%q is not a valid label name: use at most 64 letters, digits, _, - and dots", name)
 		}
 		if len(value) > maxLabelValue || value != strings.TrimSpace(value) || strings.ContainsFunc(value, unicode.IsControl) {
-			return refuse(CodeBadRequest, "the label %s has a value that is too long or has spaces around it or line breaks: give one line of at most %d bytes", name, maxLabelValue)
+			return refuse(CodeBadRequest, "the value of label %s is too long, or has surrounding spaces or line breaks: use a single line of at most %d bytes", name, maxLabelValue)
 		}
 	}
 	return nil

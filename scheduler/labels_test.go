@@ -11,7 +11,7 @@ import (
 
 // A run's labels come from its submission and its tasks, and are inherited by the runs that it
 // calls.
-func TestLabelsOfARun(t *testing.T) {
+func TestRunLabels(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	w := r.workspace()
@@ -19,15 +19,15 @@ func TestLabelsOfARun(t *testing.T) {
 	submission := submitRun(w, r.now)
 	submission.Labels = state.Labels{"customer": "4711", "region": "eu", "nothing": ""}
 	a := r.ok(submission)
-	has := func(run string, want state.Labels) {
+	wantLabels := func(run string, want state.Labels) {
 		t.Helper()
 		if got := r.store.View().Run(run).Labels; !maps.Equal(got, want) {
-			t.Errorf("run %s has the labels %v, want %v", run, got, want)
+			t.Errorf("run %s has labels %v, want %v", run, got, want)
 		}
 	}
-	has(a.RunID, state.Labels{"customer": "4711", "region": "eu"})
+	wantLabels(a.RunID, state.Labels{"customer": "4711", "region": "eu"})
 	r.ok(&LabelRun{Session: "S1", Execution: a.ExecutionID, Labels: state.Labels{"region": "", "größe": "XL", "customer": "4712"}})
-	has(a.RunID, state.Labels{"customer": "4712", "größe": "XL"})
+	wantLabels(a.RunID, state.Labels{"customer": "4712", "größe": "XL"})
 	many := state.Labels{}
 	for i := range maxLabels {
 		many[fmt.Sprint("n", i)] = "1"
@@ -35,15 +35,15 @@ func TestLabelsOfARun(t *testing.T) {
 	for _, labels := range []state.Labels{many, {"a=b": "1"}, {"a": "two\nlines"}, {"a": " b"}, {"a": strings.Repeat("x", maxLabelValue+1)}} {
 		r.refused(CodeBadRequest, &LabelRun{Session: "S1", Execution: a.ExecutionID, Labels: labels})
 	}
-	has(a.RunID, state.Labels{"customer": "4712", "größe": "XL"})
+	wantLabels(a.RunID, state.Labels{"customer": "4712", "größe": "XL"})
 	nested := call("S1", a.ExecutionID, 1)
 	nested.Target, nested.Type = "flow", state.TypeWorkflow
-	has(state.RunOf(r.execution(r.ok(nested).ExecutionID).Result.Link), state.Labels{"customer": "4712", "größe": "XL"})
+	wantLabels(state.RunOf(r.execution(r.ok(nested).ExecutionID).Result.Link), state.Labels{"customer": "4712", "größe": "XL"})
 	r.refused(CodeFenced, &LabelRun{Session: "S2", Execution: a.ExecutionID, Labels: state.Labels{"a": "b"}})
 }
 
 // A schedule's labels are applied to its runs.
-func TestLabelsOfASchedule(t *testing.T) {
+func TestScheduleLabels(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	w := r.workspace()
@@ -52,9 +52,9 @@ func TestLabelsOfASchedule(t *testing.T) {
 	r.ok(&RunSchedule{RequestID: ulidAt(r.now), Workspace: w, Name: "nightly"})
 	for run := range r.store.View().RunsByWorkspace(w, 0, "") {
 		if run.Labels["team"] != "sales" {
-			t.Errorf("the run of the schedule has the labels %v", run.Labels)
+			t.Errorf("the schedule's run has labels %v", run.Labels)
 		}
 		return
 	}
-	t.Error("the schedule has started nothing")
+	t.Error("the schedule started no run")
 }

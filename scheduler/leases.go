@@ -48,10 +48,10 @@ func (r *ExtendLease) decide(d *decision) (Answer, error) {
 // entitledLease returns the lease that an execution should have: the one its task requests, or else
 // a short one if its loss is followed by another attempt, so that the next attempt starts soon.
 func (d *decision) entitledLease(e *state.Execution) int64 {
-	if asked := d.Step(e.ID().StepID()).Lease; asked > 0 {
-		return asked
+	if requested := d.Step(e.ID().StepID()).Lease; requested > 0 {
+		return requested
 	}
-	if d.restarts(e) {
+	if d.willRestart(e) {
 		return 0
 	}
 	return d.Setting(state.SettingLease, LongLease)
@@ -75,7 +75,7 @@ func (r *EndLease) decide(d *decision) (Answer, error) {
 		return Answer{}, nil
 	}
 	switch e := d.withUsage(old, r.Used); {
-	case e.Lease != state.LeaseOver && (e.Result == nil || e.Lease != 0):
+	case e.Lease != state.LeaseEnded && (e.Result == nil || e.Lease != 0):
 		d.endLease(e, r.Reason)
 	case e != old:
 		d.Put(e)
@@ -87,14 +87,14 @@ func (r *EndLease) decide(d *decision) (Answer, error) {
 // no result.
 func (d *decision) endLease(old *state.Execution, reason string) {
 	e := *old
-	e.Lease = state.LeaseOver
+	e.Lease = state.LeaseEnded
 	if e.Result != nil {
 		d.endStreams(&e, &state.Ending{Reason: StreamAbandoned, Error: streamError(reason)})
 		d.Put(&e)
 		return
 	}
 	result := &state.Result{Type: state.ResultAbandoned, Reason: reason}
-	if d.underCancel(&e) {
+	if d.isBeingCanceled(&e) {
 		result = &state.Result{Type: state.ResultCancelled, Reason: "an ancestor was cancelled"}
 	}
 	d.finish(&e, result)
@@ -124,8 +124,8 @@ func (r *NoteContact) decide(d *decision) (Answer, error) {
 	return Answer{}, nil
 }
 
-// silent reports whether the session of an execution is out of contact.
-func (d *decision) silent(e *state.Execution) bool {
+// isOutOfContact reports whether the session of an execution is out of contact.
+func (d *decision) isOutOfContact(e *state.Execution) bool {
 	s := d.Session(e.Session)
 	return s != nil && s.SilentSince != 0
 }
@@ -143,7 +143,7 @@ func (r *LoseNode) decide(d *decision) (Answer, error) {
 		switch {
 		case s.Node != r.Node && s.NodeName != r.Node || s.State == state.SessionLost:
 		case s.SilentSince == 0:
-			e := refuse(CodeInContact, "node %s is in contact, or was a moment ago, so what it runs may be alive", r.Node)
+			e := refuse(CodeInContact, "node %s is in contact, or was a moment ago, so its executions may still be running", r.Node)
 			e.Hint = "stop it, or wait until 'coflux nodes' shows it as out of contact"
 			return Answer{}, e
 		default:
@@ -154,7 +154,7 @@ func (r *LoseNode) decide(d *decision) (Answer, error) {
 		return Answer{}, refuse(CodeNotFound, "there is no node %s that is out of contact and was running anything", r.Node)
 	}
 	for _, s := range silent {
-		d.lose(s, "node "+s.NodeName+" was declared lost")
+		d.loseSession(s, "node "+s.NodeName+" was declared lost")
 	}
 	return Answer{}, nil
 }

@@ -24,26 +24,26 @@ func TestExtendLease(t *testing.T) {
 		change func(*SubmitStep)
 		want   int64
 	}{
-		"without retries":           {func(*SubmitStep) {}, LongLease},
-		"with retries":              {func(s *SubmitStep) { s.Retries = &state.Retries{} }, 0},
-		"with retries, as asked":    {func(s *SubmitStep) { s.Retries, s.Lease = &state.Retries{}, 60_000 }, 60_000},
-		"as asked":                  {func(s *SubmitStep) { s.Lease = 60_000 }, 60_000},
-		"shorter than the shortest": {func(s *SubmitStep) { s.Lease = 1 }, 0},
+		"without retries":            {func(*SubmitStep) {}, LongLease},
+		"with retries":               {func(s *SubmitStep) { s.Retries = &state.Retries{} }, 0},
+		"with retries, as requested": {func(s *SubmitStep) { s.Retries, s.Lease = &state.Retries{}, 60_000 }, 60_000},
+		"as requested":               {func(s *SubmitStep) { s.Lease = 60_000 }, 60_000},
+		"shorter than the minimum":   {func(s *SubmitStep) { s.Lease = 1 }, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r := newRig(t)
 			id := r.leased(c.change)
 			if e := r.execution(id); e.Lease != 0 {
-				t.Errorf("it begins with %d", e.Lease)
+				t.Errorf("the initial lease is %d", e.Lease)
 			}
-			ask := &ExtendLease{Session: "S1", Execution: id}
-			if a := r.ok(ask); a.Lease != c.want || r.execution(id).Lease != c.want {
-				t.Errorf("answered %d, the row has %d, want %d", a.Lease, r.execution(id).Lease, c.want)
+			extend := &ExtendLease{Session: "S1", Execution: id}
+			if a := r.ok(extend); a.Lease != c.want || r.execution(id).Lease != c.want {
+				t.Errorf("returned %d, the row has %d, want %d", a.Lease, r.execution(id).Lease, c.want)
 			}
 			r.ok(&PutSetting{Name: state.SettingLease, Value: 5_000})
-			if a := r.ok(ask); a.Lease != c.want || r.execution(id).Lease != c.want {
-				t.Errorf("after the setting has changed: answered %d, the row has %d, want %d", a.Lease, r.execution(id).Lease, c.want)
+			if a := r.ok(extend); a.Lease != c.want || r.execution(id).Lease != c.want {
+				t.Errorf("after the setting changed: returned %d, the row has %d, want %d", a.Lease, r.execution(id).Lease, c.want)
 			}
 		})
 	}
@@ -68,10 +68,10 @@ func TestSuccessorsWaitForALease(t *testing.T) {
 	}
 	again := rerun(id)
 	if e := r.execution(rerun(short)); e.Session != "S2" {
-		t.Errorf("the successor of one with a short lease waits: %+v", e)
+		t.Errorf("the successor of an attempt with a short lease waits: %+v", e)
 	}
 	if e := r.execution(again); e.Session != "" {
-		t.Errorf("the successor of one with a long lease does not wait: %+v", e)
+		t.Errorf("the successor of an attempt with a long lease does not wait: %+v", e)
 	}
 	silence = LongLease
 	r.step()
@@ -95,14 +95,14 @@ func TestEndLease(t *testing.T) {
 	r.ok(&EndLease{Session: "S1", Execution: id, Reason: "silence"})
 	parsed.Attempt = 2
 	if got, next := r.result(id), r.execution(parsed.String()); got != "abandoned" || next.Session != "S2" {
-		t.Errorf("it is %s, the next attempt is %+v", got, next)
+		t.Errorf("the result is %s, the next attempt is %+v", got, next)
 	}
 	if got := r.result(state.ExecutionID{Run: parsed.Run, Step: 1, Attempt: 1}.String()); got != "none" {
-		t.Errorf("the other one is %s", got)
+		t.Errorf("the other execution has result %s", got)
 	}
 	r.ok(valueOf("S1", id, "1"))
 	if got := r.result(id); got != "abandoned" {
-		t.Errorf("a late result counts: %s", got)
+		t.Errorf("a late result was accepted: %s", got)
 	}
 }
 
@@ -124,12 +124,12 @@ func TestLoseNode(t *testing.T) {
 	r.ok(&LoseNode{Node: "S1"})
 	r.drain()
 	if got := r.result(id); got != "abandoned" {
-		t.Errorf("it is %s", got)
+		t.Errorf("the result is %s", got)
 	}
 }
 
 // No new call waits for an unreachable node.
-func TestSilentExecutionsTakeNoCacheHits(t *testing.T) {
+func TestUnreachableExecutionsAreNotCacheHits(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	cached := func(s *SubmitStep) { s.Cache = &state.Cache{All: true} }
@@ -142,24 +142,24 @@ func TestSilentExecutionsTakeNoCacheHits(t *testing.T) {
 		return r.execution(r.ok(c).ExecutionID)
 	}
 	if e := ask(2); e.Result == nil || e.Result.Link != id {
-		t.Errorf("no hit while it is in contact: %+v", e.Result)
+		t.Errorf("no hit while the node is reachable: %+v", e.Result)
 	}
 	r.ok(&NoteContact{Session: "S1", Silent: ShortLease})
 	if e := ask(3); e.Result != nil {
-		t.Errorf("a hit while it is out of contact: %+v", e.Result)
+		t.Errorf("a hit while the node is unreachable: %+v", e.Result)
 	}
 }
 
 // If no option for handling losses was set, the reason names the options.
-func TestLossSaysWhatWouldHaveHelped(t *testing.T) {
+func TestLossReasonSuggestsOptions(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		change func(*SubmitStep)
 		want   string
 	}{
-		"nothing said": {func(*SubmitStep) {}, "node c died; retries=, or durable=True of the workflow, would have had it tried again"},
-		"retries":      {func(s *SubmitStep) { s.Retries = &state.Retries{} }, "node c died"},
-		"no restart":   {func(s *SubmitStep) { s.Once = true }, "node c died"},
+		"no options": {func(*SubmitStep) {}, "node c died; with retries=, or durable=True on the workflow, it would have been retried"},
+		"retries":    {func(s *SubmitStep) { s.Retries = &state.Retries{} }, "node c died"},
+		"no restart": {func(s *SubmitStep) { s.Once = true }, "node c died"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -71,7 +71,7 @@ func NewLimits(v *state.View, now int64) *Limits {
 func (l *Limits) declare(c state.Class, limits []state.DeclaredLimit) {
 	for _, d := range limits {
 		same := func(other state.DeclaredLimit) bool {
-			return other.Name == d.Name && other.Most == d.Most && sameRate(other.Rate, d.Rate)
+			return other.Name == d.Name && other.Max == d.Max && sameRate(other.Rate, d.Rate)
 		}
 		if !slices.ContainsFunc(l.targets[c], same) {
 			l.targets[c] = append(l.targets[c], d)
@@ -95,11 +95,11 @@ func (l *Limits) take(workspace string, names []string) {
 // Bound returns the effective limit for a name: the one that a user has set for the name or for a
 // matching template, or else the lowest that any target declares.
 func (l *Limits) Bound(workspace, name string) *Bound {
-	of := limitKey{workspace, name}
-	if _, known := l.bounds[of]; !known {
-		l.bounds[of] = l.find(workspace, name)
+	key := limitKey{workspace, name}
+	if _, known := l.bounds[key]; !known {
+		l.bounds[key] = l.find(workspace, name)
 	}
-	return l.bounds[of]
+	return l.bounds[key]
 }
 
 func (l *Limits) find(workspace, name string) *Bound {
@@ -122,30 +122,30 @@ func (l *Limits) find(workspace, name string) *Bound {
 
 // or returns a copy of b with its unset fields taken from other.
 func (b *Bound) or(other *Bound) *Bound {
-	both := *b
-	if both.Most == math.MaxInt {
-		both.Most = other.Most
+	merged := *b
+	if merged.Most == math.MaxInt {
+		merged.Most = other.Most
 	}
-	both.Rate = cmp.Or(both.Rate, other.Rate)
-	return &both
+	merged.Rate = cmp.Or(merged.Rate, other.Rate)
+	return &merged
 }
 
 // DeclaredConcurrency returns the concurrency limit that a target declares, or math.MaxInt if it is
 // unlimited.
 func DeclaredConcurrency(d state.DeclaredLimit) int {
-	if d.Most == 0 && d.Rate != nil {
+	if d.Max == 0 && d.Rate != nil {
 		return math.MaxInt
 	}
-	return d.Most
+	return d.Max
 }
 
 // ConfiguredConcurrency returns the concurrency limit that a user has set, or math.MaxInt if only a
 // rate was set.
 func ConfiguredConcurrency(s *state.Limit) int {
-	if s.Most == state.MostNotSet {
+	if s.Max == state.MaxNotSet {
 		return math.MaxInt
 	}
-	return s.Most
+	return s.Max
 }
 
 // Full reports whether the named limit prevents another execution from starting now.
@@ -153,15 +153,15 @@ func (l *Limits) Full(workspace, name string) bool {
 	if l.running[limitKey{workspace, name}] >= l.Bound(workspace, name).Most {
 		return true
 	}
-	at := l.Opens(workspace, name)
+	at := l.NextStart(workspace, name)
 	if at > 0 {
 		l.opensAt(at)
 	}
 	return at > 0
 }
 
-// Of returns the distinct names of the limits that apply to an execution.
-func (l *Limits) Of(e *state.Execution) (names []string) {
+// NamesFor returns the distinct names of the limits that apply to an execution.
+func (l *Limits) NamesFor(e *state.Execution) (names []string) {
 	var step *state.Step
 	for _, d := range l.targets[e.Class().Untagged()] {
 		name := d.Name
@@ -263,7 +263,7 @@ func (b *batch) release() {
 		if e == nil { // archived or deleted
 			e = &state.Execution{Run: id.Run, Step: id.Step, Attempt: id.Attempt, Session: h.Session, Result: &state.Result{}}
 		}
-		if e.Result == nil || !gone(v, b.Soft, e) {
+		if e.Result == nil || !processesGone(v, b.Soft, e) {
 			continue
 		}
 		if b.try(func(d *decision) error { d.Delete(h); return nil }) != nil {
@@ -295,9 +295,9 @@ const maxLimitName = 200
 func (r *SetLimit) Check() error {
 	switch {
 	case r.Name == "" || len(r.Name) > maxLimitName || strings.ContainsFunc(r.Name, unicode.IsControl):
-		return refuse(CodeBadRequest, "the name of a limit has 1 to %d characters, and none of them ends a line", maxLimitName)
+		return refuse(CodeBadRequest, "a limit name must be 1 to %d characters long and contain no line breaks", maxLimitName)
 	case r.Most < 0:
-		return refuse(CodeBadRequest, "a limit is 0 or more, not %d: with 0 nothing that needs %s starts", r.Most, r.Name)
+		return refuse(CodeBadRequest, "a limit must be 0 or more, not %d: with 0, nothing that needs %s starts", r.Most, r.Name)
 	}
 	return CheckRate(r.Rate)
 }
@@ -327,14 +327,14 @@ func (r *SetLimit) decide(d *decision) (Answer, error) {
 
 // set returns the limit with either its concurrency or its rate updated.
 func (r *SetLimit) set(old *state.Limit, now int64) *state.Limit {
-	l := &state.Limit{Workspace: r.Workspace, Name: r.Name, Most: state.MostNotSet}
+	l := &state.Limit{Workspace: r.Workspace, Name: r.Name, Max: state.MaxNotSet}
 	if old != nil {
 		*l = *old
 	}
 	if l.SetAt, l.SetBy = now, r.By; r.Rate != nil {
 		l.Rate = r.Rate
 	} else {
-		l.Most = r.Most
+		l.Max = r.Most
 	}
 	return l
 }

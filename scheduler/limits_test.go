@@ -28,7 +28,7 @@ func (r *rig) declare(session string, slots int, limits ...state.DeclaredLimit) 
 
 func number(n int) []state.Value { return []state.Value{{Data: fmt.Append(nil, n)}} }
 
-// callEach calls the task from root once per argument, and returns the execution IDs.
+// calls calls the task from root once per argument, and returns the execution IDs.
 func (r *rig) calls(root string, from int64, arguments ...int) (ids []string) {
 	r.Helper()
 	for i, a := range arguments {
@@ -52,20 +52,20 @@ func (r *rig) assignedIndexes(ids []string) (out []int) {
 
 func TestLimits(t *testing.T) {
 	t.Parallel()
-	customer := state.DeclaredLimit{Name: "customer:{id}", Most: 1, Params: []state.LimitParam{{Index: 0}}}
+	customer := state.DeclaredLimit{Name: "customer:{id}", Max: 1, Params: []state.LimitParam{{Index: 0}}}
 	for name, c := range map[string]struct {
 		limits    []state.DeclaredLimit
 		arguments []int
 		want      []int
 	}{
 		"none":              {nil, []int{1, 1, 1}, []int{0, 1, 2}},
-		"of the target":     {[]state.DeclaredLimit{{Name: "db", Most: 2}}, []int{1, 2, 3, 4}, []int{0, 1}},
+		"per target":        {[]state.DeclaredLimit{{Name: "db", Max: 2}}, []int{1, 2, 3, 4}, []int{0, 1}},
 		"nothing may start": {[]state.DeclaredLimit{{Name: "db"}}, []int{1}, nil},
-		"by an argument":    {[]state.DeclaredLimit{customer}, []int{1, 1, 2, 1, 3}, []int{0, 2, 4}},
-		"both":              {[]state.DeclaredLimit{customer, {Name: "db", Most: 2}}, []int{1, 1, 2, 1, 3}, []int{0, 2}},
-		"an argument that is not given has its default": {[]state.DeclaredLimit{{Name: "{x}", Most: 1, Params: []state.LimitParam{{Index: 1, Default: `"a"`}}}},
+		"per argument":      {[]state.DeclaredLimit{customer}, []int{1, 1, 2, 1, 3}, []int{0, 2, 4}},
+		"both":              {[]state.DeclaredLimit{customer, {Name: "db", Max: 2}}, []int{1, 1, 2, 1, 3}, []int{0, 2}},
+		"an omitted argument uses its default": {[]state.DeclaredLimit{{Name: "{x}", Max: 1, Params: []state.LimitParam{{Index: 1, Default: `"a"`}}}},
 			[]int{1, 2}, []int{0}},
-		"an argument that is empty": {[]state.DeclaredLimit{{Name: "{x}", Most: 1, Params: []state.LimitParam{{Index: 1, Default: `""`}}}}, []int{1, 2}, []int{0}},
+		"an empty argument": {[]state.DeclaredLimit{{Name: "{x}", Max: 1, Params: []state.LimitParam{{Index: 1, Default: `""`}}}}, []int{1, 2}, []int{0}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -79,47 +79,47 @@ func TestLimits(t *testing.T) {
 }
 
 // An execution holds its limits until its process is gone, not until its result is known.
-func TestALimitIsHeldByProcesses(t *testing.T) {
+func TestLimitIsHeldUntilProcessExits(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.limited(9, state.DeclaredLimit{Name: "db", Most: 1})
+	root := r.limited(9, state.DeclaredLimit{Name: "db", Max: 1})
 	ids := r.calls(root, 1, 1, 2, 3)
 	alive := map[string]bool{ids[0]: true}
 	r.soft.Holds = func(_, execution string) bool { return alive[execution] }
 	r.ok(valueOf("S1", ids[0], "1"))
 	if got := r.assignedIndexes(ids); len(got) != 1 {
-		t.Errorf("begun are %v although the process of the first lives", got)
+		t.Errorf("started %v although the first call's process is alive", got)
 	}
 	delete(alive, ids[0])
 	r.step()
 	if got := r.assignedIndexes(ids); len(got) != 2 {
-		t.Errorf("begun are %v after the process of the first has ended", got)
+		t.Errorf("started %v after the first call's process exited", got)
 	}
 	// A leader that has had no contact with the agent waits for the leases of its executions to
 	// expire.
 	silence := int64(0)
 	r.soft.Sessions, r.soft.Silence = map[string]SoftSession{}, func(string) int64 { return silence }
 	r.ok(valueOf("S1", ids[1], "1"))
-	r.declare("S2", 9, state.DeclaredLimit{Name: "db", Most: 1})
+	r.declare("S2", 9, state.DeclaredLimit{Name: "db", Max: 1})
 	r.ready("S2", r.execution(root).Workspace)
 	r.step()
 	if got := r.assignedIndexes(ids); len(got) != 2 {
-		t.Errorf("begun are %v although the process of the second may live", got)
+		t.Errorf("started %v although the second call's process may be alive", got)
 	}
 	silence = ShortLease
 	r.step()
 	if got := r.assignedIndexes(ids); len(got) != 3 {
-		t.Errorf("begun are %v after the lease of the second", got)
+		t.Errorf("started %v after the second call's lease expired", got)
 	}
 }
 
 // The lowest of several declared limits applies, unless a user has set another.
-func TestWhichLimitHolds(t *testing.T) {
+func TestLimitPrecedence(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.limited(99, state.DeclaredLimit{Name: "db", Most: 4})
+	root := r.limited(99, state.DeclaredLimit{Name: "db", Max: 4})
 	w := r.execution(root).Workspace
-	r.declare("S2", 9, state.DeclaredLimit{Name: "db", Most: 2})
+	r.declare("S2", 9, state.DeclaredLimit{Name: "db", Max: 2})
 	ids := r.calls(root, 1, 1, 2, 3, 4, 5, 6, 7, 8, 9)
 	for _, c := range []struct {
 		change Request
@@ -130,11 +130,11 @@ func TestWhichLimitHolds(t *testing.T) {
 		{&SetLimit{Workspace: w, Name: "db", Clear: true}, 9},
 	} {
 		if c.want == 3 && len(r.assignedIndexes(ids)) < 2 {
-			t.Fatalf("%d have begun, want the lowest declared number", len(r.assignedIndexes(ids)))
+			t.Fatalf("%d have started, want the lowest declared limit", len(r.assignedIndexes(ids)))
 		}
 		r.ok(c.change)
 		if got := len(r.assignedIndexes(ids)); got != c.want {
-			t.Errorf("%d have begun after %+v, want %d", got, c.change, c.want)
+			t.Errorf("%d have started after %+v, want %d", got, c.change, c.want)
 		}
 	}
 	r.refused(CodeNotFound, &SetLimit{Workspace: w, Name: "db", Clear: true})
@@ -163,7 +163,7 @@ func TestCovers(t *testing.T) {
 	}
 }
 
-func TestWordOf(t *testing.T) {
+func TestLimitNamePart(t *testing.T) {
 	t.Parallel()
 	long := `"` + string(slices.Repeat([]byte("a"), 99)) + `"`
 	for data, want := range map[string]string{`"a b"`: "a b", "1": "1", "null": "null", `[1,"a"]`: `[1,"a"]`, `"a\nb"`: "", long: ""} {
@@ -175,10 +175,10 @@ func TestWordOf(t *testing.T) {
 }
 
 // Other work is placed immediately, however large the backlog behind a full limit.
-func TestABacklogBehindALimitHoldsUpNothing(t *testing.T) {
+func TestBacklogBehindLimitBlocksNothing(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.limited(9, state.DeclaredLimit{Name: "customer:{id}", Most: 1, Params: []state.LimitParam{{Index: 0}}})
+	root := r.limited(9, state.DeclaredLimit{Name: "customer:{id}", Max: 1, Params: []state.LimitParam{{Index: 0}}})
 	var batch []Request
 	for n := range 2000 {
 		c := call("S1", root, int64(n+1))
@@ -199,11 +199,11 @@ func TestABacklogBehindALimitHoldsUpNothing(t *testing.T) {
 	v := r.store.View()
 	behind := 0
 	for e := range v.Unfinished(r.execution(root).Workspace) {
-		if e.Behind == "customer:7" {
+		if e.BlockedBy == "customer:7" {
 			behind++
 		}
 	}
 	if behind != 1999 {
-		t.Errorf("%d stand behind the limit, want all but the one that runs", behind)
+		t.Errorf("%d are waiting behind the limit, want all but the running call", behind)
 	}
 }

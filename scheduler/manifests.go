@@ -41,7 +41,7 @@ type WorkflowDefinition struct {
 	// Trigger is the trigger declared in the code, or nil.
 	Trigger *state.Source `codec:",omitempty"`
 	// Watch holds the alert settings declared in the code, or nil.
-	Watch *state.Watched `codec:",omitempty"`
+	Watch *state.AlertSettings `codec:",omitempty"`
 }
 
 func (r *RegisterManifests) session() *string { return &r.Session }
@@ -54,18 +54,18 @@ func (r *RegisterManifests) decide(d *decision) (Answer, error) {
 	if r.Session != "" {
 		s := d.Session(r.Session)
 		if s == nil || s.State == state.SessionLost || d.archived(s.Workspace) {
-			return Answer{}, refuse(CodeFenced, "session %s was lost: it registers nothing", r.Session)
+			return Answer{}, refuse(CodeFenced, "session %s was lost and cannot register anything", r.Session)
 		}
 		workspace, node = s.Workspace, s.Node
 	}
-	in, err := d.workspace(workspace)
+	ws, err := d.workspace(workspace)
 	if err != nil {
 		return Answer{}, err
 	}
-	if err := d.notDeployed(workspace, r.Modules); err != nil {
+	if err := d.checkNotDeployed(workspace, r.Modules); err != nil {
 		return Answer{}, err
 	}
-	if err := d.registerAll(workspace, r.Modules, registration{node: node, paused: r.PauseSchedules || in.Base != ""}); err != nil {
+	if err := d.registerAll(workspace, r.Modules, registration{node: node, paused: r.PauseSchedules || ws.Base != ""}); err != nil {
 		return Answer{}, err
 	}
 	d.storeAnswer(r.RequestID, workspace)
@@ -74,23 +74,23 @@ func (r *RegisterManifests) decide(d *decision) (Answer, error) {
 
 // registerAll registers modules, along with the schedules, triggers and alerts of their newest
 // versions.
-func (d *decision) registerAll(workspace string, modules []ModuleManifest, how registration) error {
+func (d *decision) registerAll(workspace string, modules []ModuleManifest, opts registration) error {
 	var newest []ModuleManifest
 	for _, m := range modules {
 		d.register(workspace, m)
-		if !d.newest(workspace, m, how.node) {
+		if !d.isNewestVersion(workspace, m, opts.node) {
 			continue
 		}
 		d.declareAlerts(workspace, m)
-		if err := d.declareSchedules(workspace, m, how.paused); err != nil {
+		if err := d.declareSchedules(workspace, m, opts.paused); err != nil {
 			return err
 		}
 		newest = append(newest, m)
 	}
-	if err := d.declareTriggers(workspace, newest, how); err != nil {
+	if err := d.declareTriggers(workspace, newest, opts); err != nil {
 		return err
 	}
-	if how.node != "" { // a node registers modules one at a time, so the next may remove a cycle
+	if opts.node != "" { // a node registers modules one at a time, so the next may remove a cycle
 		return nil
 	}
 	return d.checkTriggerCycles(workspace, modules)

@@ -32,7 +32,7 @@ func TestRegisterManifests(t *testing.T) {
 	r := newRig(t)
 	w, other := r.newWorkspace("p", "w", ""), r.newWorkspace("p", "other", "")
 	register := func(modules ...ModuleManifest) { r.ok(&RegisterManifests{Workspace: w, Modules: modules}) }
-	see := func(want map[string]string) {
+	wantRegistered := func(want map[string]string) {
 		t.Helper()
 		if diff := cmp.Diff(want, r.registered(w)); diff != "" {
 			t.Error(diff)
@@ -40,35 +40,35 @@ func TestRegisterManifests(t *testing.T) {
 	}
 	register(module("m", "a 1", "b 1"), module("m.sub", "a 1"), module("n", "a 1"))
 	all := map[string]string{"m/a": "1", "m/b": "1", "m.sub/a": "1", "n/a": "1"}
-	see(all)
+	wantRegistered(all)
 	register(module("m", "a 1", "b 1"))
 	if r.entry > 200 {
-		t.Errorf("registering what is registered writes %d bytes", r.entry)
+		t.Errorf("re-registering unchanged workflows writes %d bytes", r.entry)
 	}
 	at := r.store.View().Workflow(w, "m", "a").RegisteredAt
 	r.now += 10
 	register(module("m", "a 1", "c 2"))
 	maps.DeleteFunc(all, func(name, _ string) bool { return name == "m/b" })
 	all["m/c"] = "2"
-	see(all)
+	wantRegistered(all)
 	if got := r.store.View().Workflow(w, "m", "a").RegisteredAt; got != at {
-		t.Error("what stayed as it was was registered anew")
+		t.Error("an unchanged workflow was registered again")
 	}
 	r.ok(&ArchiveModule{Workspace: w, Module: "m"})
 	r.ok(&ArchiveModule{Workspace: w, Module: "unknown"})
-	see(map[string]string{"m.sub/a": "1", "n/a": "1"})
+	wantRegistered(map[string]string{"m.sub/a": "1", "n/a": "1"})
 	if got := r.registered(other); len(got) != 0 {
-		t.Errorf("in the other workspace is registered %v", got)
+		t.Errorf("registered in the other workspace: %v", got)
 	}
 	r.refused(CodeNotFound, &RegisterManifests{Workspace: "Wnone"})
 	r.refused(CodeNotFound, &ArchiveModule{Workspace: "Wnone", Module: "m"})
 	r.refused(CodeTooLarge, &RegisterManifests{Workspace: w, Modules: []ModuleManifest{module("n", "a "+strings.Repeat("x", state.MaxEntry))}})
-	see(map[string]string{"m.sub/a": "1", "n/a": "1"})
+	wantRegistered(map[string]string{"m.sub/a": "1", "n/a": "1"})
 }
 
 // The first storage format had no options, and alerts were added later still. Registering adds them
 // even if the code has not changed.
-func TestRegisteringAddsWhatIsNotStored(t *testing.T) {
+func TestRegisteringAddsMissingFields(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	w := r.newWorkspace("p", "w", "")
@@ -76,18 +76,18 @@ func TestRegisteringAddsWhatIsNotStored(t *testing.T) {
 	r.ok(&RegisterManifests{Workspace: w, Modules: []ModuleManifest{m}})
 	at := r.store.View().Workflow(w, "m", "a").RegisteredAt
 	r.now += 10
-	m.Workflows[0].Options, m.Workflows[0].Watch = state.Options{Durable: true, WaitFor: []int{}}, &state.Watched{Deadline: 5}
+	m.Workflows[0].Options, m.Workflows[0].Watch = state.Options{Durable: true, WaitFor: []int{}}, &state.AlertSettings{Deadline: 5}
 	r.ok(&RegisterManifests{Workspace: w, Modules: []ModuleManifest{m}})
 	if got := r.store.View().Workflow(w, "m", "a"); !got.Options.Durable || got.Watch == nil || got.RegisteredAt != at {
-		t.Errorf("registered is %+v", got)
+		t.Errorf("registered workflow: %+v", got)
 	}
 	r.ok(&RegisterManifests{Workspace: w, Modules: []ModuleManifest{m}})
 	if r.entry > 200 {
-		t.Errorf("registering what is registered writes %d bytes", r.entry)
+		t.Errorf("re-registering unchanged workflows writes %d bytes", r.entry)
 	}
 }
 
-func TestRegisterManifestsOfASession(t *testing.T) {
+func TestRegisterManifestsFromSession(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	w := r.workspace()
@@ -99,11 +99,11 @@ func TestRegisterManifestsOfASession(t *testing.T) {
 	r.ok(&LoseSession{Session: "S1"})
 	r.refused(CodeFenced, q)
 	if len(r.registered(w)) != 1 {
-		t.Error("the loss of a session ended what it had registered")
+		t.Error("losing a session removed the workflows it had registered")
 	}
 	r.ok(&ArchiveWorkspace{Workspace: w})
 	r.drain()
 	if len(r.registered(w)) != 0 {
-		t.Error("something is registered in an archived workspace")
+		t.Error("workflows are still registered in an archived workspace")
 	}
 }

@@ -29,7 +29,7 @@ func (r *SeeMember) decide(d *decision) (Answer, error) {
 		return Answer{}, nil
 	}
 	if old.Removed {
-		return Answer{}, refuse(CodeFenced, "node %s was removed from the mesh: a removed id never comes back", r.ID)
+		return Answer{}, refuse(CodeFenced, "node %s was removed from the mesh: a removed ID cannot rejoin", r.ID)
 	}
 	m := *old
 	if r.Away {
@@ -92,8 +92,8 @@ func (r *KeepMember) decide(d *decision) (Answer, error) {
 		return Answer{}, refuse(CodeNotFound, "no node %s has ever belonged to the mesh", r.ID)
 	}
 	if old.Removed {
-		e := refuse(CodeBadRequest, "node %s has left the mesh already", old.Name)
-		e.Hint = "to use its machine again, start it with an empty data directory and --join"
+		e := refuse(CodeBadRequest, "node %s has already left the mesh", old.Name)
+		e.Hint = "to reuse its machine, start it with an empty data directory and --join"
 		return Answer{}, e
 	}
 	if old.LeavingAt > 0 {
@@ -107,7 +107,7 @@ func (r *KeepMember) decide(d *decision) (Answer, error) {
 // loseNode fences all sessions of a node.
 func (d *decision) loseNode(id, reason string) {
 	for _, s := range slices.Collect(d.SessionsByNode(id)) {
-		d.lose(s, reason)
+		d.loseSession(s, reason)
 	}
 }
 

@@ -9,7 +9,7 @@ import (
 
 // Work that requires a node's ID does not run on another node with the same name. Once that ID is
 // permanently gone, the name is used instead.
-func TestTheNodeOfASchedule(t *testing.T) {
+func TestSchedulePinnedToNodeID(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	open := func(id string) {
@@ -25,13 +25,13 @@ func TestTheNodeOfASchedule(t *testing.T) {
 		submit := submitRun(workspace, r.now)
 		submit.Requires = state.Tags{"node": {"node-" + id}}
 		if e := r.execution(r.ok(submit).ExecutionID); e.Session != id {
-			t.Errorf("what belongs to %s runs on %q", id, e.Session)
+			t.Errorf("work pinned to %s runs on %q", id, e.Session)
 		}
 	}
 	r.ok(&PutSchedule{Workspace: workspace, Name: "nightly", Create: true, Plan: state.Plan{Module: "m", Target: "flow", Every: 1000, Requires: state.Tags{"node": {"x", "node-A"}}}})
 	r.ok(&SeeMember{ID: "old", Name: "old", Schema: 1})
 	if r.store.View().Schema() != nodesByID.Schema {
-		t.Error("a node of an older version may still join, and would start nothing there")
+		t.Error("a node of an older version can still join, and would start nothing on the pinned node")
 	}
 	r.step(&LoseSession{Session: "A"})
 	submit := submitRun(workspace, r.now)

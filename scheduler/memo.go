@@ -2,15 +2,15 @@ package scheduler
 
 import "github.com/coflux-mesh/coflux/consensus/state"
 
-// Memo specifies whether a call is memoised within its run, and by which arguments. A nil Memo uses
-// the run's setting: all arguments if the run is memoised.
+// Memo specifies whether a call is memoized within its run, and by which arguments. A nil Memo uses
+// the run's setting: all arguments if the run is memoized.
 type Memo struct {
-	// Off disables memoisation regardless of the run's setting.
+	// Off disables memoization regardless of the run's setting.
 	Off bool
 	Params
 }
 
-// memoKey returns the memo key of a call, or "" if it is not memoised.
+// memoKey returns the memo key of a call, or "" if it is not memoized.
 func (d *decision) memoKey(run *state.Run, parent *state.Execution, r *SubmitStep) string {
 	var params Params
 	switch {
@@ -26,14 +26,14 @@ func (d *decision) memoKey(run *state.Run, parent *state.Execution, r *SubmitSte
 	return argumentsKey(r.Module+":"+r.Target, "", params, r.Arguments)
 }
 
-// memoised returns the newest execution with the memo key in the caller's run, from the caller's
-// workspace or one that it inherits from. The execution's outcome must be pending or a value, and
-// waiting for it must not block the caller forever. It returns nil if there is none. If the key
-// identifies one of the caller's own calls (durableKey), the execution was created by an earlier
-// attempt of the caller.
-func (d *decision) memoised(by *state.Execution, key string, own bool, arguments []state.Value) (newest *state.Execution) {
+// findMemoized returns the newest execution with the memo key in the caller's run, from the
+// caller's workspace or one that it inherits from. The execution's outcome must be pending or a
+// value, and waiting for it must not block the caller forever. It returns nil if there is none. If
+// the key identifies one of the caller's own calls (durableKey), the execution was created by an
+// earlier attempt of the caller.
+func (d *decision) findMemoized(by *state.Execution, key string, own bool, arguments []state.Value) (newest *state.Execution) {
 	for w := range d.Lineage(by.Workspace) {
-		for e := range d.Memoised(by.Run, w.ID, key) {
+		for e := range d.Memoized(by.Run, w.ID, key) {
 			if d.canReuse(e, by, own) && (!own || d.readsSameStreams(e, arguments)) {
 				if newest == nil || e.CreatedAt > newest.CreatedAt {
 					newest = e
@@ -46,9 +46,9 @@ func (d *decision) memoised(by *state.Execution, key string, own bool, arguments
 }
 
 // canReuse reports whether e may answer a call made by the execution by: its outcome is pending or
-// a value, it is not being cancelled, and it does not wait for the caller. For the caller's own
-// call (own), the loss of a call that must not be repeated is reused too. The caller's own earlier
-// calls do not wait for it, so that search is skipped for them.
+// a value, it is not being canceled, and it does not wait for the caller. For the caller's own call
+// (own), the loss of a call that must not be repeated is reused too. The caller's own earlier calls
+// do not wait for it, so that search is skipped for them.
 func (d *decision) canReuse(e, by *state.Execution, own bool) bool {
 	last := Last(&d.View, e.ID())
 	switch {
@@ -60,7 +60,7 @@ func (d *decision) canReuse(e, by *state.Execution, own bool) bool {
 		return false
 	case last.Result != nil && last.Result.Type != state.ResultValue:
 		return false
-	case last.Result == nil && (d.underCancel(last) || !own && d.waitsFor(last, by)):
+	case last.Result == nil && (d.isBeingCanceled(last) || !own && d.waitsFor(last, by)):
 		return false
 	}
 	return true

@@ -20,7 +20,7 @@ func valuesFromStrings(data ...string) (out []state.Value) {
 	return out
 }
 
-func TestAnEqualCallIsGivenWhatIsThere(t *testing.T) {
+func TestEqualCallReusesExecution(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
@@ -28,19 +28,19 @@ func TestAnEqualCallIsGivenWhatIsThere(t *testing.T) {
 	steps := func() int { return r.store.View().Run(first.RunID).Steps }
 	same := r.ok(memoised("S1", root, 2, `"a"`)) // while it is unfinished
 	if same != first || steps() != 2 {
-		t.Errorf("answered %+v, want %+v", same, first)
+		t.Errorf("got %+v, want %+v", same, first)
 	}
 	r.ok(valueOf("S1", first.ExecutionID, "1"))
 	if same := r.ok(memoised("S1", root, 3, `"a"`)); same != first || steps() != 2 {
-		t.Errorf("after its value answered %+v, want %+v", same, first)
+		t.Errorf("after it returned a value: got %+v, want %+v", same, first)
 	}
 	if other := r.ok(memoised("S1", root, 4, `"b"`)); other == first {
-		t.Error("other arguments are given the same")
+		t.Error("a call with different arguments got the same execution")
 	}
 	plain := call("S1", root, 5)
 	plain.Arguments = valuesFromStrings(`"a"`)
 	if other := r.ok(plain); other == first {
-		t.Error("a call without memo was given a memoised one")
+		t.Error("a call without memo got a memoized execution")
 	}
 	v := r.store.View()
 	id, _ := state.ParseExecutionID(root)
@@ -56,7 +56,7 @@ func TestAnEqualCallIsGivenWhatIsThere(t *testing.T) {
 	}
 }
 
-func TestARepeatOfAHitIsAnsweredAlike(t *testing.T) {
+func TestDuplicateHitGetsSameAnswer(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
@@ -64,15 +64,15 @@ func TestARepeatOfAHitIsAnsweredAlike(t *testing.T) {
 	r.ok(memoised("S1", root, 2, `1`))
 	r.ok(&ReportResult{Session: "S1", Execution: first.ExecutionID, Result: state.Result{Type: state.ResultError, Error: &state.Error{Type: "E"}}})
 	if again := r.ok(memoised("S1", root, 2, `1`)); again != first {
-		t.Errorf("the repeat was answered %+v, want %+v", again, first)
+		t.Errorf("the duplicate request returned %+v, want %+v", again, first)
 	}
 	if fresh := r.ok(memoised("S1", root, 3, `1`)); fresh == first {
-		t.Error("a new call was given what has failed")
+		t.Error("a new call got a failed execution")
 	}
 	r.ok(valueOf("S1", root, "1"))
 	r.step(memoised("S1", root, 2, `1`))
 	if reply := r.step(memoised("S1", root, 2, `1`))[0]; reply.Answer != first {
-		t.Errorf("after the caller's end the repeat was answered %+v %v", reply.Answer, reply.Err)
+		t.Errorf("after the caller ended, the duplicate request returned %+v %v", reply.Answer, reply.Err)
 	}
 	r.refused(CodeFenced, memoised("S9", root, 2, `1`))
 }
@@ -105,17 +105,17 @@ func TestWhichExecutionIsFound(t *testing.T) {
 			if got, want := second == first, name == "open" || name == "value"; got != want {
 				t.Errorf("found %v, want %v", got, want)
 			}
-			// A re-run of the step is the newest execution.
+			// A rerun of the step is the newest execution.
 			r.now++
 			again := r.ok(&RerunStep{RequestID: ulidAt(r.now), Workspace: r.execution(root).Workspace, Step: first.StepID})
 			if third := r.ok(memoised("S1", root, 3, `1`)); third.ExecutionID != again.ExecutionID {
-				t.Errorf("found %s, want the re-run %s", third.ExecutionID, again.ExecutionID)
+				t.Errorf("found %s, want the rerun %s", third.ExecutionID, again.ExecutionID)
 			}
 		})
 	}
 }
 
-func TestARerunOfTheCallerFindsWhatItsFirstAttemptCalled(t *testing.T) {
+func TestCallerRerunFindsCallsOfFirstAttempt(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
@@ -130,7 +130,7 @@ func TestARerunOfTheCallerFindsWhatItsFirstAttemptCalled(t *testing.T) {
 	}
 }
 
-func TestADerivedWorkspaceFindsWhatItsBaseCalled(t *testing.T) {
+func TestDerivedWorkspaceFindsCallsOfBase(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
@@ -149,7 +149,7 @@ func TestADerivedWorkspaceFindsWhatItsBaseCalled(t *testing.T) {
 
 // An execution is not reused once its cancellation is committed, whether or not the sweep has
 // reached it.
-func TestNobodyIsGivenWhatIsBeingCancelled(t *testing.T) {
+func TestCancelledExecutionIsNotMemoHit(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
@@ -177,7 +177,7 @@ func TestCancellationFollowsTheFirstCaller(t *testing.T) {
 	r.ok(&Cancel{Workspace: r.execution(root).Workspace, Execution: two})
 	r.drain()
 	if got := r.result(shared.ExecutionID); got != "none" {
-		t.Errorf("%s with its second caller", got)
+		t.Errorf("%s after its second caller was cancelled", got)
 	}
 	r.ok(&Cancel{Workspace: r.execution(root).Workspace, Execution: one})
 	r.drain()
@@ -186,7 +186,7 @@ func TestCancellationFollowsTheFirstCaller(t *testing.T) {
 	}
 }
 
-func TestTheRunsMemoAndTheCallsOwn(t *testing.T) {
+func TestRunMemoAndCallMemo(t *testing.T) {
 	t.Parallel()
 	all, off, first := &Memo{Params: Params{All: true}}, &Memo{Off: true}, &Memo{Params: Params{Indexes: []int{0}}}
 	for name, c := range map[string]struct {
@@ -195,20 +195,20 @@ func TestTheRunsMemoAndTheCallsOwn(t *testing.T) {
 		arguments  []string
 		found      bool
 	}{
-		"neither":                      {false, nil, nil, []string{"1", "2"}, false},
-		"the run's":                    {true, nil, nil, []string{"1", "2"}, true},
-		"the run's, other arguments":   {true, nil, nil, []string{"1", "3"}, false},
-		"off wins":                     {true, off, off, []string{"1", "2"}, false},
-		"off does not look":            {true, nil, off, []string{"1", "2"}, false},
-		"off is not found":             {true, off, nil, []string{"1", "2"}, false},
-		"its own":                      {false, all, all, []string{"1", "2"}, true},
-		"all of them are the run's":    {true, all, nil, []string{"1", "2"}, true},
-		"by the first":                 {false, first, first, []string{"1", "3"}, true},
-		"by the first, another":        {false, first, first, []string{"2", "2"}, false},
-		"by the first, in such a run":  {true, first, first, []string{"1", "3"}, true},
-		"fewer arguments":              {true, nil, nil, []string{"1"}, false},
-		"fewer arguments that count":   {false, first, first, []string{"1"}, true},
-		"without the one that matters": {false, first, first, []string{}, false},
+		"neither":                       {false, nil, nil, []string{"1", "2"}, false},
+		"run memo":                      {true, nil, nil, []string{"1", "2"}, true},
+		"run memo, different arguments": {true, nil, nil, []string{"1", "3"}, false},
+		"off wins":                      {true, off, off, []string{"1", "2"}, false},
+		"off does not look up":          {true, nil, off, []string{"1", "2"}, false},
+		"off is not found":              {true, off, nil, []string{"1", "2"}, false},
+		"call memo":                     {false, all, all, []string{"1", "2"}, true},
+		"call memo on all arguments matches run memo": {true, all, nil, []string{"1", "2"}, true},
+		"by the first argument":                       {false, first, first, []string{"1", "3"}, true},
+		"by the first argument, different value":      {false, first, first, []string{"2", "2"}, false},
+		"by the first argument, with run memo":        {true, first, first, []string{"1", "3"}, true},
+		"fewer arguments":                             {true, nil, nil, []string{"1"}, false},
+		"fewer arguments, selected one present":       {false, first, first, []string{"1"}, true},
+		"without the selected argument":               {false, first, first, []string{}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -313,7 +313,7 @@ func TestArgumentsKey(t *testing.T) {
 
 // The log entry for a hit does not grow with the number of calls, and a hit does not read earlier
 // hits.
-func TestAHitCostsTheSameWhateverWentBefore(t *testing.T) { // not parallel: it counts allocations
+func TestMemoHitCostIsConstant(t *testing.T) { // not parallel: it counts allocations
 	r := newRig(t)
 	root := r.running()
 	r.ok(memoised("S1", root, 1, `1`))
@@ -336,9 +336,9 @@ func TestAHitCostsTheSameWhateverWentBefore(t *testing.T) { // not parallel: it 
 		r.step(batch...)
 	}
 	if many := cost(); many > 2*few || sizes[len(sizes)-1] > sizes[0]+8 {
-		t.Errorf("a hit takes %.0f allocations and %d bytes, at first %.0f and %d", many, sizes[len(sizes)-1], few, sizes[0])
+		t.Errorf("a hit takes %.0f allocations and %d bytes, initially %.0f and %d", many, sizes[len(sizes)-1], few, sizes[0])
 	}
 	if steps := r.store.View().Run(r.execution(root).Run).Steps; steps != 2 {
-		t.Errorf("%d steps were made", steps)
+		t.Errorf("%d steps were created", steps)
 	}
 }

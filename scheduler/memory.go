@@ -60,47 +60,47 @@ func ExpectedMemory(target state.Served) int64 {
 // for its target. If e was OOM-killed, all that is known is that it needs more than it had.
 func expectedMemoryAfter(e *state.Execution) int64 {
 	if e.Used != nil && e.Used.OOMKilled {
-		return max(e.Expects, 2*e.Used.Memory)
+		return max(e.ExpectedMemory, 2*e.Used.Memory)
 	}
-	return e.Expects
+	return e.ExpectedMemory
 }
 
-// shortOfMemory returns the reason why an execution waits because of estimated memory use, and a
+// memoryWaitReason returns the reason why an execution waits because of estimated memory use, and a
 // predicate that matches the holds it waits for. The reason is "" if it does not wait for memory.
-func (y *Why) shortOfMemory(e *state.Execution) (reason string, holds func(*state.Hold) bool) {
-	m, able := y.demand(e), eligibleSessions(y.view, e)
-	if len(able) == 0 || slices.ContainsFunc(able, func(s *state.Session) bool { return y.hasRoom(s, e) }) {
+func (y *Why) memoryWaitReason(e *state.Execution) (reason string, holds func(*state.Hold) bool) {
+	m, eligible := y.demand(e), eligibleSessions(y.view, e)
+	if len(eligible) == 0 || slices.ContainsFunc(eligible, func(s *state.Session) bool { return y.hasRoom(s, e) }) {
 		return "", nil
 	}
-	bytes, expected := m.on(needsOf(able[0])[e.Class().Untagged()])
-	large := slices.DeleteFunc(slices.Clone(able), func(s *state.Session) bool { return allocatableMemory(s) < bytes })
+	bytes, expected := m.on(needsOf(eligible[0])[e.Class().Untagged()])
+	large := slices.DeleteFunc(slices.Clone(eligible), func(s *state.Session) bool { return allocatableMemory(s) < bytes })
 	switch {
 	case !expected:
 		reason = "it needs " + state.SizeText(bytes) + " of memory"
-	case bytes == e.Expects:
+	case bytes == e.ExpectedMemory:
 		reason = "an earlier attempt ran out of memory, so it is expected to need " + state.SizeText(bytes)
 	default:
 		reason = "calls of this " + string(e.Type) + " have needed " + state.SizeText(bytes) + " of memory before"
 	}
 	switch {
 	case len(large) == 0:
-		large = []*state.Session{slices.MaxFunc(able, func(a, b *state.Session) int { return cmp.Compare(allocatableMemory(a), allocatableMemory(b)) })}
-		reason += ", and no node has so much to spare, so it will run alone"
-	case len(large) == 1 && len(able) > 1:
-		reason += ", and only " + large[0].NodeName + " has that"
+		large = []*state.Session{slices.MaxFunc(eligible, func(a, b *state.Session) int { return cmp.Compare(allocatableMemory(a), allocatableMemory(b)) })}
+		reason += ", and no node has that much available, so it will run alone"
+	case len(large) == 1 && len(eligible) > 1:
+		reason += ", and only " + large[0].NodeName + " has that much"
 	}
 	var parts []string
 	for _, s := range large[:min(3, len(large))] {
-		held := y.stock.memory(s.ID)
-		if other := y.stock.reservedAgainst(s, m); other != nil && held+bytes <= allocatableMemory(s) {
-			return fmt.Sprintf("%s, and %s keeps its memory for %s, which has waited long for it", reason, s.NodeName, other.ID().StepID()), nil
+		held := y.capacity.memory(s.ID)
+		if other := y.capacity.reservedAgainst(s, m); other != nil && held+bytes <= allocatableMemory(s) {
+			return fmt.Sprintf("%s, and %s is reserving its memory for %s, which has been waiting a long time", reason, s.NodeName, other.ID().StepID()), nil
 		}
-		parts = append(parts, fmt.Sprintf("%s of the %s that tasks may fill on %s", state.SizeText(held), state.SizeText(allocatableMemory(s)), s.NodeName))
+		parts = append(parts, fmt.Sprintf("%s of the %s available to tasks on %s", state.SizeText(held), state.SizeText(allocatableMemory(s)), s.NodeName))
 	}
 	if more := len(large) - len(parts); more > 0 {
 		parts = append(parts, fmt.Sprintf("too much on %d more", more))
 	}
-	return reason + ". Others are expected to use " + strings.Join(parts, ", ") + sameNodeSuffix(e.Requires), func(h *state.Hold) bool {
+	return reason + ". Other executions are expected to use " + strings.Join(parts, ", ") + sameNodeSuffix(e.Requires), func(h *state.Hold) bool {
 		return h.Memory() > 0 && slices.ContainsFunc(large, func(s *state.Session) bool { return s.ID == h.Session })
 	}
 }
@@ -111,10 +111,10 @@ func (y *Why) demand(e *state.Execution) demand {
 
 // oomMessage describes how much memory an execution had when it ran out, and what the user can do.
 func oomMessage(v *state.View, e *state.Execution) string {
-	here := v.Session(e.Session)
-	has := here.Resources[state.ResourceMemory] / state.One
-	text := fmt.Sprintf("It had %s of the %s of %s when the memory ran out", state.SizeText(e.Used.Memory), state.SizeText(has), here.NodeName)
-	largest, name := has+has/20, ""
+	session := v.Session(e.Session)
+	total := session.Resources[state.ResourceMemory] / state.One
+	text := fmt.Sprintf("It was using %s of the %s on %s when the node ran out of memory", state.SizeText(e.Used.Memory), state.SizeText(total), session.NodeName)
+	largest, name := total+total/20, ""
 	for s := range v.SessionsByWorkspace(e.Workspace) {
 		if n := s.Resources[state.ResourceMemory] / state.One; s.State == state.SessionOpen && n > largest && s.Serves(e.Class()) && fits(s, state.ParseRequires(e.Requires)) {
 			largest, name = n, s.NodeName
@@ -126,7 +126,7 @@ func oomMessage(v *state.View, e *state.Execution) string {
 		text += fmt.Sprintf(". %s has %s.", name, state.SizeText(largest))
 	}
 	if v.Step(e.ID().StepID()).Retries == nil {
-		text += " With retries=, it would have been tried again with more room."
+		text += " With retries=, it would have been retried with more memory."
 	}
 	return text
 }

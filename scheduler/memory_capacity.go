@@ -34,7 +34,7 @@ type demandKind struct {
 }
 
 func demandOf(v *state.View, e *state.Execution, target state.Served) demand {
-	m := demand{e, demandKind{max(e.Expects, ExpectedMemory(target)), e.Tier != state.TierRoot || e.Attempt > 1}}
+	m := demand{e, demandKind{max(e.ExpectedMemory, ExpectedMemory(target)), e.Tier != state.TierRoot || e.Attempt > 1}}
 	if !m.awaited && e.CacheKey != "" {
 		for range v.Linked(e.ID()) {
 			m.awaited = true
@@ -88,12 +88,12 @@ func (r *capacity) fits(s *state.Session, needs state.Amounts, m demand) bool {
 // memoryForecast describes a session's memory from the perspective of an execution that does not
 // fit.
 type memoryForecast struct {
-	session *state.Session
-	wants   int64
-	// later is the memory available to the execution once the session's executions that do not
+	session  *state.Session
+	required int64
+	// eventual is the memory available to the execution once the session's executions that do not
 	// depend on the queue have ended. working is the memory of those executions, and longRunning
-	// that of the old ones among them.
-	later, working, longRunning int64
+	// the memory of the long-running ones among them.
+	eventual, working, longRunning int64
 	// crowded reports that a new run would also have to wait for executions that depend on the
 	// queue.
 	crowded bool
@@ -104,8 +104,8 @@ type memoryForecast struct {
 func (r *capacity) forecasts(m demand) (all []memoryForecast) {
 	for _, s := range eligibleSessions(r.view, m.Execution) {
 		needs, stuck := needsOf(s)[m.Class().Untagged()], Allocations{}
-		o := memoryForecast{session: s, later: allocatableMemory(s)}
-		o.wants, _ = m.on(needs)
+		o := memoryForecast{session: s, eventual: allocatableMemory(s)}
+		o.required, _ = m.on(needs)
 		for _, h := range r.holds(s.ID) {
 			id, _ := state.ParseExecutionID(h.Execution)
 			switch e := r.view.Execution(id); {
@@ -114,13 +114,13 @@ func (r *capacity) forecasts(m demand) (all []memoryForecast) {
 					o.longRunning += h.Memory()
 				}
 			case m.awaited:
-				o.later -= h.Memory()
+				o.eventual -= h.Memory()
 				stuck.take(h)
 			default:
 				o.crowded = o.crowded || h.Memory() > allocatableMemory(s)/10
 			}
 		}
-		if _, ok := stuck.room(s, needs); ok {
+		if _, ok := stuck.findGrant(s, needs); ok {
 			all = append(all, o)
 		}
 	}
@@ -135,12 +135,12 @@ func (r *capacity) forecasts(m demand) (all []memoryForecast) {
 // memory. shared reports that waiting executions hold memory on that session.
 func (r *capacity) lastResort(m demand) (s *state.Session, shared bool) {
 	all := r.forecasts(m)
-	if slices.ContainsFunc(all, func(o memoryForecast) bool { return o.wants <= o.later }) {
+	if slices.ContainsFunc(all, func(o memoryForecast) bool { return o.required <= o.eventual }) {
 		return nil, false
 	}
 	for _, o := range closest(all) {
 		if !o.crowded && o.working <= allocatableMemory(o.session)/10 {
-			return o.session, o.later < allocatableMemory(o.session)
+			return o.session, o.eventual < allocatableMemory(o.session)
 		}
 	}
 	return nil, false
@@ -150,7 +150,7 @@ func (r *capacity) lastResort(m demand) (s *state.Session, shared bool) {
 // identical machines report.
 func closest(all []memoryForecast) []memoryForecast {
 	return slices.DeleteFunc(slices.Clone(all), func(o memoryForecast) bool {
-		return slices.ContainsFunc(all, func(other memoryForecast) bool { return other.later > o.later+allocatableMemory(o.session)/20 })
+		return slices.ContainsFunc(all, func(other memoryForecast) bool { return other.eventual > o.eventual+allocatableMemory(o.session)/20 })
 	})
 }
 
@@ -182,8 +182,8 @@ func (r *capacity) findOverdue() {
 		}
 		for e := range r.view.Queue(c) {
 			target := r.view.Served(c.Workspace, c.Module, c.Target)
-			since := waitsSince(e)
-			if e.Expects == 0 { // otherwise the executions that were served have overtaken it
+			since := waitingSince(e)
+			if e.ExpectedMemory == 0 { // otherwise the executions that were served have overtaken it
 				since = max(since, target.At)
 			}
 			if m := demandOf(r.view, e, target); m.expected > 0 && r.now-since >= overdueAfter {
@@ -203,11 +203,11 @@ func (r *capacity) findOverdue() {
 // other than memory.
 func (r *capacity) reserveFor(m demand) {
 	all := r.forecasts(m)
-	if slices.ContainsFunc(all, func(o memoryForecast) bool { return r.memory(o.session.ID)+o.wants <= allocatableMemory(o.session) }) {
+	if slices.ContainsFunc(all, func(o memoryForecast) bool { return r.memory(o.session.ID)+o.required <= allocatableMemory(o.session) }) {
 		return
 	}
-	if slices.ContainsFunc(all, func(o memoryForecast) bool { return o.wants <= o.later }) {
-		all = slices.DeleteFunc(all, func(o memoryForecast) bool { return o.wants > o.later-o.longRunning })
+	if slices.ContainsFunc(all, func(o memoryForecast) bool { return o.required <= o.eventual }) {
+		all = slices.DeleteFunc(all, func(o memoryForecast) bool { return o.required > o.eventual-o.longRunning })
 	} else {
 		all = slices.DeleteFunc(closest(all), func(o memoryForecast) bool { return o.longRunning > allocatableMemory(o.session)/10 })
 	}
@@ -230,16 +230,16 @@ func (r *capacity) waitsForQueue(first *state.Execution) (waits bool) {
 	}
 	defer func() { r.waits[name] = waits }()
 	v, visited := r.view, 0
-	open, seen := []*state.Execution{first}, map[state.ExecutionID]bool{}
+	queue, seen := []*state.Execution{first}, map[state.ExecutionID]bool{}
 	follow := func(id state.ExecutionID) (found bool) {
 		e := Last(v, id)
 		if visited++; e != nil && e.Result == nil && !seen[e.ID()] {
-			seen[e.ID()], open = true, append(open, e)
+			seen[e.ID()], queue = true, append(queue, e)
 		}
 		return visited > maxCallsVisited || e != nil && e.Result == nil && e.Session == ""
 	}
-	for ; len(open) > 0; open = open[1:] {
-		e := open[0]
+	for ; len(queue) > 0; queue = queue[1:] {
+		e := queue[0]
 		if writesStreams(v, e) {
 			return true
 		}
@@ -272,15 +272,15 @@ func (r *capacity) waitsForQueue(first *state.Execution) (waits bool) {
 }
 
 // eligibleSessions returns the sessions that could run an execution if they were idle.
-func eligibleSessions(v *state.View, e *state.Execution) (able []*state.Session) {
+func eligibleSessions(v *state.View, e *state.Execution) (eligible []*state.Session) {
 	if last := lastSession(v, e); last != nil {
 		return []*state.Session{last}
 	}
 	class, required := e.Class(), state.ParseRequires(e.Requires)
 	for s := range v.SessionsByWorkspace(e.Workspace) {
-		if s.State == state.SessionOpen && s.SilentSince == 0 && s.Serves(class) && fits(s, required) && len(lacks(s, class)) == 0 {
-			able = append(able, s)
+		if s.State == state.SessionOpen && s.SilentSince == 0 && s.Serves(class) && fits(s, required) && len(missingResources(s, class)) == 0 {
+			eligible = append(eligible, s)
 		}
 	}
-	return able
+	return eligible
 }

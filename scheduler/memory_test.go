@@ -57,20 +57,20 @@ func TestExpectedMemory(t *testing.T) {
 		return append(all, more...)
 	}
 	for name, c := range map[string]struct {
-		needs  state.Amounts
-		before []int64
-		begin  int    // how many of five calls start
-		why    string // why the others wait
+		needs   state.Amounts
+		before  []int64
+		started int    // how many of five calls start
+		why     string // why the others wait
 	}{
-		"nothing is known":          {begin: 5},
-		"once says nothing":         {before: repeat(1, 3*gib), begin: 5},
-		"what fits runs at once":    {before: repeat(2, gib), begin: 5},
-		"two fit":                   {before: []int64{3 * gib, gib}, begin: 2, why: "calls of this task have needed 3 GiB of memory before. Others are expected to use 6 GiB of the 7.2 GiB that tasks may fill on S1"},
-		"a tenth stays free":        {before: repeat(2, 4*gib), begin: 1},
-		"too large runs alone":      {before: repeat(2, 11*gib), begin: 1, why: "no node has so much to spare, so it will run alone"},
-		"one exception of many":     {before: repeat(9, gib, 7*gib), begin: 5},
-		"old peaks are forgotten":   {before: append(repeat(5, 7*gib), repeat(19, 1<<20)...), begin: 5},
-		"what the code says counts": {needs: state.Amounts{state.ResourceMemory: 2 * gib * state.One}, before: repeat(2, 7*gib), begin: 4, why: "it needs memory=2G"},
+		"no history":                       {started: 5},
+		"one sample is not enough":         {before: repeat(1, 3*gib), started: 5},
+		"calls that fit start immediately": {before: repeat(2, gib), started: 5},
+		"two fit":                          {before: []int64{3 * gib, gib}, started: 2, why: "calls of this task have needed 3 GiB of memory before. Other executions are expected to use 6 GiB of the 7.2 GiB available to tasks on S1"},
+		"a tenth stays free":               {before: repeat(2, 4*gib), started: 1},
+		"too large runs alone":             {before: repeat(2, 11*gib), started: 1, why: "no node has that much available, so it will run alone"},
+		"one outlier among many":           {before: repeat(9, gib, 7*gib), started: 5},
+		"old peaks are forgotten":          {before: append(repeat(5, 7*gib), repeat(19, 1<<20)...), started: 5},
+		"what the code says counts":        {needs: state.Amounts{state.ResourceMemory: 2 * gib * state.One}, before: repeat(2, 7*gib), started: 4, why: "declared memory takes precedence"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -81,11 +81,11 @@ func TestExpectedMemory(t *testing.T) {
 				r.finishUsing(next(), peak)
 			}
 			ids := []string{next(), next(), next(), next(), next()}
-			if got := r.assignedIndexes(ids); len(got) != c.begin {
-				t.Fatalf("%d have begun, not %d", len(got), c.begin)
+			if got := r.assignedIndexes(ids); len(got) != c.started {
+				t.Fatalf("%d have started, want %d", len(got), c.started)
 			}
 			if got := r.where(ids[4]); !strings.Contains(got, c.why) {
-				t.Errorf("the last one: %s", got)
+				t.Errorf("the last call: %s", got)
 			}
 			for _, id := range ids { // each starts once the earlier ones have finished
 				r.finishUsing(id, 0)
@@ -104,13 +104,13 @@ func TestSmallTasksLeaveNoTrace(t *testing.T) {
 	}
 	e := r.execution(next())
 	if v := r.store.View(); v.Hold(e) != nil || v.Served(e.Workspace, "m", "task").Peaks != nil {
-		t.Error("something is held or remembered")
+		t.Error("memory is reserved or a peak is recorded")
 	}
 }
 
 // Programs that used to work must not deadlock: a caller that uses a lot of memory does not block
 // its own calls. It does block new runs.
-func TestACallerDoesNotHoldUpItsCalls(t *testing.T) {
+func TestCallerDoesNotBlockItsCalls(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	r.machine("S1", 8, nil)
@@ -123,7 +123,7 @@ func TestACallerDoesNotHoldUpItsCalls(t *testing.T) {
 	first, second := next(), next()
 	other, _ := r.caller()
 	if got := r.assignedIndexes([]string{first, second, other}); len(got) != 1 || r.where(first) != "S1" {
-		t.Fatalf("begun are %v", got)
+		t.Fatalf("started: %v", got)
 	}
 	r.finishUsing(first, 5*gib)
 	r.finishUsing(second, 5*gib)
@@ -136,7 +136,7 @@ func TestACallerDoesNotHoldUpItsCalls(t *testing.T) {
 	}
 }
 
-func TestOutOfMemoryIsTriedAgainWithMoreRoom(t *testing.T) {
+func TestOOMIsRetriedWithMoreMemory(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	r.machine("alpha", 4, nil)
@@ -145,7 +145,7 @@ func TestOutOfMemoryIsTriedAgainWithMoreRoom(t *testing.T) {
 	retried, plain := next(func(c *SubmitStep) { c.Retries = &state.Retries{Limit: &two} }), next()
 	r.machine("beta", 16, nil)
 	r.oomKill(plain, 3*gib)
-	want := "killed. It had 3 GiB of the 4 GiB of alpha when the memory ran out. beta has 16 GiB. With retries=, it would have been tried again with more room."
+	want := "killed. It was using 3 GiB of the 4 GiB on alpha when the node ran out of memory. beta has 16 GiB. With retries=, it would have been retried with more memory."
 	if got := r.execution(plain).Result.Error.Message; got != want {
 		t.Errorf("without retries: %s", got)
 	}
@@ -164,7 +164,7 @@ func TestOutOfMemoryIsTriedAgainWithMoreRoom(t *testing.T) {
 	r.finishUsing(others[0], gib)
 	r.finishUsing(others[1], gib)
 	if got := r.where(again); got != "beta" {
-		t.Errorf("when there is room: %s", got)
+		t.Errorf("once memory is free: %s", got)
 	}
 }
 
@@ -196,7 +196,7 @@ func (r *rig) withMemoryHistory(memory int64) (root string, next func(...func(*S
 
 // Tasks that have requested a result that is available or on its way finish on their own, so other
 // tasks wait for them.
-func TestWhoCountsAsWaiting(t *testing.T) {
+func TestWhichTasksCountAsWaiting(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	r.machine("S1", 8, nil)
@@ -208,7 +208,7 @@ func TestWhoCountsAsWaiting(t *testing.T) {
 	r.ok(&AddDependency{Session: "S1", Execution: ids[0], On: []string{done}})
 	r.ok(&AddDependency{Session: "S1", Execution: ids[1], On: []string{running}})
 	if got := r.assignedIndexes(ids); len(got) != 2 {
-		t.Errorf("begun are %v", got)
+		t.Errorf("started: %v", got)
 	}
 	r.ok(&AddDependency{Session: "S1", Execution: ids[0], On: ids[2:]})
 	r.ok(&AddDependency{Session: "S1", Execution: ids[1], On: ids[2:]})
@@ -217,7 +217,7 @@ func TestWhoCountsAsWaiting(t *testing.T) {
 	}
 }
 
-func TestMemoryIsKeptForWhatIsOverdue(t *testing.T) {
+func TestMemoryIsReservedForOverdueCalls(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	r.machine("S1", 8, nil)
@@ -231,23 +231,23 @@ func TestMemoryIsKeptForWhatIsOverdue(t *testing.T) {
 	r.finishUsing(first, gib)
 	r.now += overdueAfter
 	third := next()
-	if got := r.where(third); !strings.Contains(got, "S1 keeps its memory for "+large[:len(large)-2]) || r.last.Again == 0 {
-		t.Errorf("beside an overdue one: %s", got)
+	if got := r.where(third); !strings.Contains(got, "S1 is reserving its memory for "+large[:len(large)-2]) || r.last.Again == 0 {
+		t.Errorf("while another call is overdue: %s", got)
 	}
 	r.now += longRunningAfter
 	if r.step(); r.where(third) != "S1" {
-		t.Errorf("when what is in the way has lasted long: %s", r.where(third))
+		t.Errorf("when the blocking call is long-running: %s", r.where(third))
 	}
 	r.finishUsing(second, gib)
 	fourth := next()
 	r.finishUsing(third, gib)
 	if a, b := r.where(large), r.where(fourth); a != "S1" || b == "S1" {
-		t.Errorf("the overdue one: %s; the one after it: %s", a, b)
+		t.Errorf("the overdue call: %s; the call after it: %s", a, b)
 	}
 }
 
 // The larger machine will never have capacity, because the caller holds its GPU.
-func TestExpectedMemoryBesideAGPU(t *testing.T) {
+func TestExpectedMemoryWithGPU(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	gpu := state.Amounts{state.ResourceGPU: state.One}
@@ -280,10 +280,10 @@ func TestOvercommitWaitsForThePreviousAttempt(t *testing.T) {
 	r.soft.Sessions["S1"].Serves[state.Class{Workspace: r.workspace(), Module: "m", Target: "inner", Type: state.TypeTask}] = true
 	_, next := r.withMemoryHistory(5 * gib)
 	inner := func(c *SubmitStep) { c.Target = "inner" }
-	below := call("S1", next(), 1)
-	inner(below)
-	below.Retries = &state.Retries{}
-	first := r.ok(below).ExecutionID // reserves no memory, as the target has no history yet
+	nested := call("S1", next(), 1)
+	inner(nested)
+	nested.Retries = &state.Retries{}
+	first := r.ok(nested).ExecutionID // reserves no memory, as the target has no history yet
 	r.finishUsing(next(inner), 4*gib)
 	r.finishUsing(next(inner), 4*gib)
 
@@ -317,12 +317,12 @@ func TestCallsComeBeforeMoreCallers(t *testing.T) {
 		r.finishUsing(next(inner), size)
 		callers := []string{next(), next(), next()}
 		r.now++
-		below := call("S1", callers[0], 1)
-		inner(below)
-		id := r.ok(below).ExecutionID
+		nested := call("S1", callers[0], 1)
+		inner(nested)
+		id := r.ok(nested).ExecutionID
 		r.drain()
 		if got := r.assignedIndexes(callers); len(got) != 1 || r.where(id) != "S1" {
-			t.Errorf("calls of %d GiB: begun are %v, and the call: %s", size/gib, got, r.where(id))
+			t.Errorf("calls of %d GiB: started callers %v, and the call: %s", size/gib, got, r.where(id))
 		}
 	}
 }

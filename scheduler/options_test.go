@@ -8,7 +8,7 @@ import (
 )
 
 // The caller refers to the workflow by name only.
-func TestACalledWorkflowHasItsRegisteredOptions(t *testing.T) {
+func TestCalledWorkflowUsesRegisteredOptions(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
@@ -17,7 +17,7 @@ func TestACalledWorkflowHasItsRegisteredOptions(t *testing.T) {
 	r.ok(&RegisterManifests{Workspace: r.execution(root).Workspace, Modules: []ModuleManifest{
 		{Module: "m", Workflows: []WorkflowDefinition{{Name: "flow", Definition: []byte(`{}`), Options: registered}}}}})
 	number := int64(0)
-	become := func(change func(*SubmitStep)) (*state.Run, *state.Step) {
+	callWorkflow := func(change func(*SubmitStep)) (*state.Run, *state.Step) {
 		t.Helper()
 		number++
 		q := call("S1", root, number)
@@ -26,14 +26,14 @@ func TestACalledWorkflowHasItsRegisteredOptions(t *testing.T) {
 		link, _ := state.ParseExecutionID(r.execution(r.ok(q).ExecutionID).Result.Link)
 		return r.store.View().Run(link.Run), r.store.View().Step(link.StepID())
 	}
-	run, step := become(func(*SubmitStep) {})
+	run, step := callWorkflow(func(*SubmitStep) {})
 	if !run.Durable || !run.Memo || !step.Durable || step.Timeout != 7 || cmp.Diff(registered.Retries, step.Retries) != "" {
-		t.Errorf("without options of its own it became %+v %+v", run, step)
+		t.Errorf("without call options: got %+v %+v", run, step)
 	}
-	run, step = become(func(q *SubmitStep) {
+	run, step = callWorkflow(func(q *SubmitStep) {
 		q.Timeout, q.Memo, q.Given = 8, &Memo{Off: true}, []string{"Durable", "Memo", "Retries", "Timeout"}
 	})
 	if run.Durable || run.Memo || step.Durable || step.Timeout != 8 || step.Retries != nil {
-		t.Errorf("with options of its own it became %+v %+v", run, step)
+		t.Errorf("with call options: got %+v %+v", run, step)
 	}
 }

@@ -44,14 +44,14 @@ func Outcome(v *state.View, id state.ExecutionID) *state.Result {
 	return nil
 }
 
-// Chain yields the execution and then, walking backwards, all executions that lead to it through
+// Chain yields the execution and then, walking backward, all executions that lead to it through
 // retries and links. They share its outcome.
 func Chain(v *state.View, id state.ExecutionID) iter.Seq[*state.Execution] {
 	return func(yield func(*state.Execution) bool) {
-		open := []*state.Execution{v.Execution(id)}
-		for len(open) > 0 {
-			e := open[len(open)-1]
-			open = open[:len(open)-1]
+		stack := []*state.Execution{v.Execution(id)}
+		for len(stack) > 0 {
+			e := stack[len(stack)-1]
+			stack = stack[:len(stack)-1]
 			if e == nil {
 				continue
 			}
@@ -59,9 +59,9 @@ func Chain(v *state.View, id state.ExecutionID) iter.Seq[*state.Execution] {
 				return
 			}
 			for linked := range v.Linked(e.ID()) {
-				open = append(open, linked)
+				stack = append(stack, linked)
 			}
-			open = append(open, retriedBy(v, e))
+			stack = append(stack, predecessorOf(v, e))
 		}
 	}
 }

@@ -68,7 +68,7 @@ func (r *PackRuns) decide(d *decision) (Answer, error) {
 	pack := r.File.row(r.Workspace)
 	if old := d.Pack(pack.ID); old != nil {
 		if old.BlobKey != pack.BlobKey || old.Workspace != pack.Workspace {
-			return Answer{}, refuse(CodeBadRequest, "pack %s is another one", pack.ID)
+			return Answer{}, refuse(CodeBadRequest, "a different pack already has ID %s", pack.ID)
 		}
 		*pack = *old
 	}
@@ -93,7 +93,7 @@ func (r *PackRuns) decide(d *decision) (Answer, error) {
 		ids = append(ids, run.ID)
 	}
 	for range r.Evict {
-		for k := range d.OldestKept() {
+		for k := range d.OldestCachedValues() {
 			d.Delete(k)
 			break
 		}
@@ -118,12 +118,12 @@ func (r *PackRuns) packable(d *decision) (out []PackedRun) {
 			together[run.ID] = true
 		}
 	}
-	for again := true; again; {
-		again = false
+	for changed := true; changed; {
+		changed = false
 		for run := range together {
 			if !Packable(&d.View, run, r.Before, together) {
 				delete(together, run)
-				again = true
+				changed = true
 			}
 		}
 	}
@@ -208,8 +208,8 @@ func (d *decision) sweepErase(s *state.Sweep, limit int) (used int, done bool) {
 // keep makes a value available under its cache key, unless a value that was created and completed
 // later exists. It replaces values that were created and completed earlier.
 func (d *decision) keep(k *KeptValue) {
-	var older []*state.Kept
-	for old := range d.Kept(k.Workspace, k.Key) {
+	var older []*state.CachedValue
+	for old := range d.CachedValues(k.Workspace, k.Key) {
 		switch {
 		case old.CreatedAt >= k.CreatedAt && old.CompletedAt >= k.CompletedAt:
 			return
@@ -220,13 +220,13 @@ func (d *decision) keep(k *KeptValue) {
 	for _, old := range older {
 		d.Delete(old)
 	}
-	d.Put(&state.Kept{Workspace: k.Workspace, Key: k.Key, Execution: k.Execution, CreatedAt: k.CreatedAt, CompletedAt: k.CompletedAt, Value: k.Value})
+	d.Put(&state.CachedValue{Workspace: k.Workspace, Key: k.Key, Execution: k.Execution, CreatedAt: k.CreatedAt, CompletedAt: k.CompletedAt, Value: k.Value})
 }
 
 // kept returns the newest kept value of a packed execution that a first attempt can use, or nil.
-func (d *decision) kept(e *state.Execution, key string, age *int64) (newest *state.Kept) {
+func (d *decision) kept(e *state.Execution, key string, age *int64) (newest *state.CachedValue) {
 	for w := range d.Lineage(e.Workspace) {
-		for k := range d.Kept(w.ID, key) {
+		for k := range d.CachedValues(w.ID, key) {
 			if age != nil && (*age == 0 || d.now-k.CompletedAt > *age) || d.unreadable(k) {
 				continue
 			}
@@ -243,7 +243,7 @@ var streamValuePattern = regexp.MustCompile(`"type"\s*:\s*"stream"`)
 
 // unreadable reports whether a kept value refers to a stream whose items were removed with their
 // run.
-func (d *decision) unreadable(k *state.Kept) bool {
+func (d *decision) unreadable(k *state.CachedValue) bool {
 	if !streamValuePattern.Match(k.Value.Data) {
 		return false
 	}
@@ -267,19 +267,19 @@ func (r *ForgetRuns) decide(d *decision) (Answer, error) {
 	for _, run := range r.Runs {
 		gone[run] = old.Has(run)
 	}
-	var stay, removed []string
+	var remaining, removed []string
 	for run := range old.List() {
 		if gone[run] {
 			removed = append(removed, run)
 		} else {
-			stay = append(stay, run)
+			remaining = append(remaining, run)
 		}
 	}
 	if len(removed) == 0 {
 		return Answer{}, nil
 	}
 	pack := *old
-	pack.Runs, pack.Removed = state.Lines(stay...), state.Lines(append(removed, old.RemovedRuns()...)...)
+	pack.Runs, pack.Removed = state.Lines(remaining...), state.Lines(append(removed, old.RemovedRuns()...)...)
 	d.putPack(&pack)
 	return Answer{}, nil
 }
@@ -307,7 +307,7 @@ func (r *MergePacks) decide(d *decision) (Answer, error) {
 	for _, from := range r.From {
 		old := d.Pack(from.Pack)
 		if old == nil || pack.Workspace != "" && old.Workspace != pack.Workspace {
-			return Answer{}, refuse(CodeBadRequest, "pack %s is not there to be merged", from.Pack)
+			return Answer{}, refuse(CodeBadRequest, "pack %s is not available to merge", from.Pack)
 		}
 		has := map[string]bool{} // a run may have moved to another of the packs, as a different version
 		for _, run := range from.Runs {
@@ -316,7 +316,7 @@ func (r *MergePacks) decide(d *decision) (Answer, error) {
 		pack.Workspace = old.Workspace
 		for run := range old.List() {
 			if !has[run] {
-				return Answer{}, refuse(CodeBadRequest, "run %s of pack %s is not in the new one", run, from.Pack)
+				return Answer{}, refuse(CodeBadRequest, "run %s of pack %s is missing from the new pack", run, from.Pack)
 			}
 			runs = append(runs, run)
 		}

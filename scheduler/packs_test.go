@@ -63,7 +63,7 @@ func rowsOf(v *state.View, run string) (n int) {
 	return n
 }
 
-func TestARunLeavesAndReturnsAsItWas(t *testing.T) {
+func TestPackUnpackRoundTrip(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	r.workspace()
@@ -74,23 +74,23 @@ func TestARunLeavesAndReturnsAsItWas(t *testing.T) {
 	r.ok(r.packRequest("P1", other))
 	v := r.store.View()
 	if v.Run(run) != nil || rowsOf(v, run)+rowsOf(v, other) != 0 || r.packed(run) != "P1" || r.packed(other) != "P1" || r.packed("Rnone") != "" {
-		t.Errorf("%d rows stay, packed in %q", rowsOf(v, run), r.packed(run))
+		t.Errorf("%d rows remain, packed in %q", rowsOf(v, run), r.packed(run))
 	}
 	r.refused(CodePacked, &RerunStep{RequestID: ulidAt(r.now), Workspace: r.workspace(), Step: run + ":2"})
 	r.refused(CodePacked, &Cancel{Workspace: r.workspace(), Execution: run + ":1:1"})
 	r.refused(CodePacked, &RespondInput{RequestID: ulidAt(r.now), Input: run + "/i1"})
 	unpack := &UnpackRuns{Runs: []UnpackedRun{{Run: run, Pack: "P1", Rows: rows[run], Digest: state.RowsDigest(rows[run])}}}
 	r.ok(unpack)
-	r.ok(unpack) // a repeat
+	r.ok(unpack) // a duplicate request
 	if diff := cmp.Diff(rows[run], r.rowsToPack(run)[run], encoded); diff != "" || r.packed(run) != "" || r.packed(other) != "P1" {
-		t.Errorf("it came back changed: %s", diff)
+		t.Errorf("the run changed after unpacking: %s", diff)
 	}
 	if again := r.ok(&RerunStep{RequestID: ulidAt(r.now), Workspace: r.workspace(), Step: run + ":2"}); again.ExecutionID != run+":2:2" {
-		t.Errorf("run again as %s", again.ExecutionID)
+		t.Errorf("rerun as %s", again.ExecutionID)
 	}
 }
 
-func TestWhatIsNeededStays(t *testing.T) {
+func TestNeededRunsAreNotPacked(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	w := r.workspace()
@@ -103,7 +103,7 @@ func TestWhatIsNeededStays(t *testing.T) {
 	r.ok(valueOf("S1", child, "1"))
 	r.ok(r.packRequest("P1", state.RunOf(root), state.RunOf(child)))
 	if r.packed(state.RunOf(root)) != "" || r.packed(state.RunOf(child)) != "" {
-		t.Error("a run that goes on was packed, or one that has its outcome")
+		t.Error("an unfinished run was packed, or the run that holds its outcome")
 	}
 	r.ok(valueOf("S1", root, "2"))
 	early := r.packRequest("P1", state.RunOf(root), state.RunOf(child))
@@ -113,12 +113,12 @@ func TestWhatIsNeededStays(t *testing.T) {
 	changed.Runs[0].Digest++
 	r.ok(changed)
 	if r.packed(state.RunOf(root)) != "" {
-		t.Error("a run was packed too early, or as it is no more")
+		t.Error("a run was packed too early, or in an outdated state")
 	}
 	rows := r.rowsToPack(state.RunOf(root), state.RunOf(child))
 	r.ok(r.packRequest("P1", state.RunOf(child), state.RunOf(root)))
 	if r.packed(state.RunOf(root)) != "P1" || r.packed(state.RunOf(child)) != "P1" {
-		t.Error("two runs that need each other only were not packed")
+		t.Error("two runs that only need each other were not packed")
 	}
 	one := func(run string) UnpackedRun {
 		return UnpackedRun{Run: run, Pack: "P1", Rows: rows[run], Digest: state.RowsDigest(rows[run])}
@@ -126,11 +126,11 @@ func TestWhatIsNeededStays(t *testing.T) {
 	r.refused(CodePacked, &UnpackRuns{Runs: []UnpackedRun{one(state.RunOf(root))}}) // its link would dangle
 	r.ok(&UnpackRuns{Runs: []UnpackedRun{one(state.RunOf(root)), one(state.RunOf(child))}})
 	if r.store.View().Pack("P1") != nil {
-		t.Error("an empty pack stays")
+		t.Error("an empty pack remains")
 	}
 }
 
-func TestALargeRunIsErasedBitByBit(t *testing.T) {
+func TestLargeRunIsErasedIncrementally(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	w := r.workspace()
@@ -161,17 +161,17 @@ func TestALargeRunIsErasedBitByBit(t *testing.T) {
 	r.ok(&EraseLeftovers{}) // a new leader takes over
 	r.drain()
 	if left := rowsOf(r.store.View(), run); left != 0 {
-		t.Fatalf("%d rows of a run that is packed are left", left)
+		t.Fatalf("%d rows of a packed run are left", left)
 	}
 	r.ok(&UnpackRuns{Runs: []UnpackedRun{part}})
 	rest.Rows = rows[100:]
 	r.ok(&UnpackRuns{Runs: []UnpackedRun{rest}})
 	if diff := cmp.Diff(rows, r.rowsToPack(run)[run], encoded); diff != "" || r.store.View().Sweep(eraseSweepID(run)) != nil {
-		t.Errorf("it came back changed: %s", diff)
+		t.Errorf("the run changed after unpacking: %s", diff)
 	}
 }
 
-func TestPackedValuesStandIn(t *testing.T) {
+func TestPackedValuesServeCacheHits(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
@@ -201,7 +201,7 @@ func TestPackedValuesStandIn(t *testing.T) {
 	}
 	evict := &PackRuns{File: PackFile{ID: "P1", BlobKey: "key of P1"}, Workspace: r.workspace(), Evict: 3}
 	r.ok(evict)
-	for range r.store.View().OldestKept() {
+	for range r.store.View().OldestCachedValues() {
 		t.Error("a value was not evicted")
 	}
 }
@@ -221,15 +221,15 @@ func TestKeptStreamsNeedTheirRun(t *testing.T) {
 	pack.Runs[0].Kept = []KeptValue{{Workspace: e.Workspace, Key: e.CacheKey, Execution: first, CreatedAt: e.CreatedAt, CompletedAt: e.CompletedAt, Value: *e.Result.Value}}
 	r.ok(pack)
 	if hit := r.cached(root, 1, cached, "1"); r.result(hit) != "cached" {
-		t.Errorf("an archived stream is not used again: %s", r.result(hit))
+		t.Errorf("an archived stream is not reused: %s", r.result(hit))
 	}
 	r.ok(&ForgetRuns{Pack: "P1", Runs: []string{state.RunOf(source)}})
 	if miss := r.cached(root, 2, cached, "1"); r.result(miss) != "none" {
-		t.Errorf("a stream whose items were removed is given away: %s", r.links(miss)[0])
+		t.Errorf("a stream whose items were removed is reused: %s", r.links(miss)[0])
 	}
 }
 
-func TestOnlyValuesThatMayBeUsedAreKept(t *testing.T) {
+func TestOnlyUsableValuesAreKept(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	w := r.workspace()
@@ -264,7 +264,7 @@ func TestOnlyValuesThatMayBeUsedAreKept(t *testing.T) {
 	} {
 		keep(fmt.Sprint(i), step.created, step.completed)
 		var names []string
-		for k := range r.store.View().Kept(w, "k") {
+		for k := range r.store.View().CachedValues(w, "k") {
 			names = append(names, k.Execution)
 		}
 		if got := strings.Join(names, " "); got != step.want {
@@ -307,7 +307,7 @@ func TestForgottenRunsAndMergedPacks(t *testing.T) {
 	}
 }
 
-func TestARepeatedSubmissionKnowsAPackedRun(t *testing.T) {
+func TestDuplicateSubmissionFindsPackedRun(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	w := r.workspace()
@@ -319,7 +319,7 @@ func TestARepeatedSubmissionKnowsAPackedRun(t *testing.T) {
 	r.refused(CodePacked, q)
 	r.ok(&ForgetRuns{Pack: "P1", Runs: []string{state.RunOf(root)}})
 	if answer := r.ok(q); answer.RunID != state.RunOf(root) {
-		t.Errorf("a removed run is run again as %s", answer.RunID)
+		t.Errorf("a removed run was resubmitted as %s", answer.RunID)
 	}
 }
 

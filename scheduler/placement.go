@@ -21,7 +21,7 @@ func (b *batch) place() {
 		if p.limits != nil {
 			b.out.Again = p.limits.reopens
 		}
-		if p.stock != nil && len(p.stock.reserved) > 0 && (b.out.Again == 0 || b.out.Again > b.Now+reservationRecheckInterval) {
+		if p.capacity != nil && len(p.capacity.reserved) > 0 && (b.out.Again == 0 || b.out.Again > b.Now+reservationRecheckInterval) {
 			b.out.Again = b.Now + reservationRecheckInterval
 		}
 	}()
@@ -52,7 +52,7 @@ func (b *batch) place() {
 			return
 		}
 		if err == nil && m.gate == nil {
-			p.taken(m)
+			p.recordMove(m)
 		}
 	}
 }
@@ -65,13 +65,13 @@ const reservationRecheckInterval = 60_000
 // of its processes is alive.
 func (d *decision) assign(m move) error {
 	e, s := m.execution, m.to.session
-	if d.underCancel(e) {
+	if d.isBeingCanceled(e) {
 		return refuse(CodeCancelled, "execution %s is being cancelled", e.ID())
 	}
-	given := *e
-	given.Session, given.Node, given.AssignedAt = s.ID, s.Node, d.now
-	recordFiles(&given, s)
-	d.Put(&given)
+	assigned := *e
+	assigned.Session, assigned.Node, assigned.AssignedAt = s.ID, s.Node, d.now
+	recordFiles(&assigned, s)
+	d.Put(&assigned)
 	tally := &state.Tally{Session: s.ID, Executions: 1}
 	if before := d.Tally(s.ID); before != nil {
 		tally.Executions += before.Executions
@@ -102,9 +102,9 @@ type candidate struct {
 
 func (c *candidate) free() bool { return c.soft.Running < c.session.Slots }
 
-func (c *candidate) drains() bool { return c.session.State == state.SessionDraining }
+func (c *candidate) isDraining() bool { return c.session.State == state.SessionDraining }
 
-func (c *candidate) takes(e *state.Execution) bool {
+func (c *candidate) canTake(e *state.Execution) bool {
 	return c.free() && (e.Tier != state.TierRoot || c.soft.Roots < RootsPerSlot*c.session.Slots)
 }
 
@@ -123,9 +123,9 @@ type placer struct {
 	candidates map[string][]*candidate // by workspace, sorted by session ID
 	open       []string                // workspaces in which something may be placed, sorted
 	limits     *Limits
-	stock      *capacity // nil until something needs a resource or is expected to use much memory
+	capacity   *capacity // nil until something needs a resource or is expected to use much memory
 	heads      queueHeap
-	left       []unplaced // the first of each kind
+	unplaced   []unplaced // the first of each kind
 	more       bool       // work remains for the next batch
 	// gates holds the pending changes to the gates that were checked. gated reports that more gates
 	// may open once something has been placed.
@@ -159,8 +159,8 @@ func newPlacer(v *state.View, soft Soft, now int64) *placer {
 		if s := v.Session(id); s != nil && s.State != state.SessionLost {
 			c := &candidate{s, soft.Sessions[id], needsOf(s)}
 			p.candidates[s.Workspace] = append(p.candidates[s.Workspace], c)
-			if c.needs != nil && p.stock == nil {
-				p.stock = newCapacity(v, now)
+			if c.needs != nil && p.capacity == nil {
+				p.capacity = newCapacity(v, now)
 			}
 		}
 	}
@@ -196,13 +196,13 @@ func (p *placer) openWorkspaces() (ids []string) {
 
 // classFrom returns the first class at or after a queue position that is in an open workspace, or
 // false if there is none. The queues of other workspaces are skipped with one seek.
-func (p *placer) classFrom(place string) (state.Class, bool) {
-	c, ok := p.view.ClassFrom(place)
+func (p *placer) classFrom(from string) (state.Class, bool) {
+	c, ok := p.view.ClassFrom(from)
 	for ok {
 		n, open := slices.BinarySearch(p.open, c.Workspace)
 		switch {
 		case open && c.Behind != "": // handled by openGates
-			p.makeGates(c)
+			p.createMissingGates(c)
 			c, ok = p.view.ClassFrom(c.Past(""))
 			continue
 		case open:
@@ -218,7 +218,7 @@ func (p *placer) classFrom(place string) (state.Class, bool) {
 // fitting returns the free agents that may run a class, and the queue position after the class. If
 // there are no such agents, the position is after all classes that fail for the same reason, so
 // that any number of requirement sets with a tag that no agent has cost one seek.
-func (p *placer) fitting(c state.Class) (fit []*candidate, past string) {
+func (p *placer) fitting(c state.Class) (fit []*candidate, after string) {
 	var serving []*candidate
 	for _, a := range p.candidates[c.Workspace] {
 		if a.free() && a.soft.Serves[c.Untagged()] {
@@ -247,8 +247,8 @@ func (p *placer) fitting(c state.Class) (fit []*candidate, past string) {
 			fit = append(fit, a)
 		}
 	}
-	if slices.ContainsFunc(fit, (*candidate).drains) && NoSession(p.view, c) == "" {
-		fit = slices.DeleteFunc(fit, (*candidate).drains)
+	if slices.ContainsFunc(fit, (*candidate).isDraining) && NoSession(p.view, c) == "" {
+		fit = slices.DeleteFunc(fit, (*candidate).isDraining)
 	}
 	return fit, c.Next()
 }
@@ -258,7 +258,7 @@ func (p *placer) fitting(c state.Class) (fit []*candidate, past string) {
 func (d *decision) abandonClass(c state.Class) {
 	ended := 0
 	for e := range d.Queue(c) {
-		d.end(e, &state.Result{Type: state.ResultAbandoned, Reason: "the node of its caller was lost before it could start there (same_node=True)"}, nil, 0)
+		d.end(e, &state.Result{Type: state.ResultAbandoned, Reason: "its caller's node was lost before it could start there (same_node=True)"}, nil, 0)
 		if ended++; ended == maxBehind {
 			return
 		}
@@ -282,21 +282,21 @@ func (p *placer) next() (m move, ok bool) {
 		short := slices.Contains(h.short, wants.demandKind)
 		if !short {
 			if a, short = p.choose(h.fit, wants, false); short {
-				h.short, p.left = append(h.short, wants.demandKind), append(p.left, unplaced{wants, h.fit})
+				h.short, p.unplaced = append(h.short, wants.demandKind), append(p.unplaced, unplaced{wants, h.fit})
 			}
 		}
 		// A root that is held back by the cap is followed only by roots, because a queue is ordered
 		// by tier first. An execution that is short of memory may be followed by one that needs
 		// less, or that others wait for.
-		passed := short && h.passed < maxBehind
-		if a == nil && !passed || p.limits.closed(e.Class()) || h.moved == maxBehind {
+		skipped := short && h.skipped < maxBehind
+		if a == nil && !skipped || p.limits.closed(e.Class()) || h.moved == maxBehind {
 			p.more = p.more || h.moved == maxBehind
 			h.stop()
 			heap.Pop(&p.heads)
 			continue
 		}
-		if passed {
-			h.passed++
+		if skipped {
+			h.skipped++
 		} else {
 			p.serve(e)
 		}
@@ -306,7 +306,7 @@ func (p *placer) next() (m move, ok bool) {
 		} else {
 			heap.Pop(&p.heads)
 		}
-		if passed || !p.earlierAttemptsGone(e) {
+		if skipped || !p.earlierAttemptsGone(e) {
 			continue
 		}
 		if m = p.moveOf(wants, a); m.gate != nil {
@@ -321,14 +321,14 @@ func (p *placer) next() (m move, ok bool) {
 // there is not enough memory. It comes after all executions that fit. The newest comes first
 // because a caller is older than its calls; if callers came first, they would pile up.
 func (p *placer) nextOvercommitted() (m move, ok bool) {
-	slices.SortStableFunc(p.left, func(a, b unplaced) int {
-		return cmp.Or(cmp.Compare(waitsSince(b.Execution), waitsSince(a.Execution)), cmp.Compare(b.Step, a.Step))
+	slices.SortStableFunc(p.unplaced, func(a, b unplaced) int {
+		return cmp.Or(cmp.Compare(waitingSince(b.Execution), waitingSince(a.Execution)), cmp.Compare(b.Step, a.Step))
 	})
-	for _, one := range p.left {
-		if a, _ := p.choose(one.fit, one.demand, true); a != nil && !p.limits.closed(one.Class()) && p.earlierAttemptsGone(one.Execution) {
-			p.left, p.more = nil, true // others may be next, on other nodes
-			p.serve(one.Execution)
-			return p.moveOf(one.demand, a), true
+	for _, u := range p.unplaced {
+		if a, _ := p.choose(u.fit, u.demand, true); a != nil && !p.limits.closed(u.Class()) && p.earlierAttemptsGone(u.Execution) {
+			p.unplaced, p.more = nil, true // others may be next, on other nodes
+			p.serve(u.Execution)
+			return p.moveOf(u.demand, a), true
 		}
 	}
 	return move{}, false
@@ -344,22 +344,22 @@ type unplaced struct {
 // of its limits is full.
 func (p *placer) moveOf(wants demand, a *candidate) move {
 	e := wants.Execution
-	m := move{execution: e, to: a, names: p.limits.Of(e)}
-	var given grant
-	if p.stock != nil {
-		given, _ = p.stock.room(a.session, a.needsOf(e))
+	m := move{execution: e, to: a, names: p.limits.NamesFor(e)}
+	var granted grant
+	if p.capacity != nil {
+		granted, _ = p.capacity.findGrant(a.session, a.needsOf(e))
 	}
 	if bytes, expected := wants.on(a.needsOf(e)); expected {
-		given.expects = bytes
+		granted.expects = bytes
 	}
-	m.hold = given.hold(e, a.session.ID, m.names)
+	m.hold = granted.hold(e, a.session.ID, m.names)
 	if name := p.limits.firstFull(e.Workspace, m.names); name != "" {
 		m.gate = p.limits.gate(e.Class().Untagged(), name)
 		return m
 	}
 	m.starts = p.limits.start(e.Workspace, m.names)
-	if e.Behind != "" {
-		m.served = p.limits.gate(e.Class().Untagged(), e.Behind)
+	if e.BlockedBy != "" {
+		m.served = p.limits.gate(e.Class().Untagged(), e.BlockedBy)
 	}
 	return m
 }
@@ -375,7 +375,7 @@ func (p *placer) target(e *state.Execution) *state.Served {
 }
 
 // turn returns the sort key of an execution relative to those of other classes.
-func (p *placer) turn(e *state.Execution) int64 { return e.Turn(p.target(e).At) }
+func (p *placer) turn(e *state.Execution) int64 { return e.SortKey(p.target(e).At) }
 
 // serve records that a target has had its turn, so that other targets come first next time.
 func (p *placer) serve(e *state.Execution) {
@@ -390,21 +390,21 @@ func (p *placer) earlierAttemptsGone(e *state.Execution) bool {
 	if e.Attempt == 1 {
 		return true
 	}
-	for before := range earlier(p.view, e) {
+	for before := range earlierAttempts(p.view, e) {
 		if before.Session == "" {
 			continue // it never ran
 		}
 		// Checking the latest attempt that ran suffices: it was placed only after those before it
 		// were gone.
-		return gone(p.view, p.soft, before)
+		return processesGone(p.view, p.soft, before)
 	}
 	return true
 }
 
-// gone reports whether no process of an assigned execution can still be alive.
-func gone(v *state.View, soft Soft, e *state.Execution) bool {
+// processesGone reports whether no process of an assigned execution can still be alive.
+func processesGone(v *state.View, soft Soft, e *state.Execution) bool {
 	session := v.Session(e.Session)
-	if session == nil || e.Lease == state.LeaseOver {
+	if session == nil || e.Lease == state.LeaseEnded {
 		return true
 	}
 	if _, reachable := soft.Sessions[e.Session]; reachable {
@@ -419,32 +419,32 @@ func gone(v *state.View, soft Soft, e *state.Execution) bool {
 // such agent, noMemory reports whether memory is the reason. If overcommit is set, choose may
 // return an agent whose memory is held by waiting executions.
 func (p *placer) choose(among []*candidate, wants demand, overcommit bool) (best *candidate, noMemory bool) {
-	if wants.expected > 0 && p.stock == nil {
-		p.stock = newCapacity(p.view, p.now)
+	if wants.expected > 0 && p.capacity == nil {
+		p.capacity = newCapacity(p.view, p.now)
 	}
 	e, avoid := wants.Execution, ""
-	for before := range earlier(p.view, e) {
+	for before := range earlierAttempts(p.view, e) {
 		if before.Result != nil && before.Result.Type.Failed() {
 			avoid = before.Node
 		}
 		break
 	}
-	var short []*candidate // of memory
+	var short []*candidate // candidates that lack memory
 	for _, c := range p.filterByVisibility(among, e) {
-		if !c.takes(e) || best != nil && !c.before(best, e, avoid) {
+		if !c.canTake(e) || best != nil && !c.preferredTo(best, e, avoid) {
 			continue
 		}
-		if c.drains() {
+		if c.isDraining() {
 			if last := lastSession(p.view, e); last == nil || last.ID != c.session.ID {
 				continue
 			}
 		}
-		if p.stock == nil {
+		if p.capacity == nil {
 			best = c
 			continue
 		}
-		switch _, ok := p.stock.room(c.session, c.needsOf(e)); {
-		case ok && p.stock.fits(c.session, c.needsOf(e), wants):
+		switch _, ok := p.capacity.findGrant(c.session, c.needsOf(e)); {
+		case ok && p.capacity.fits(c.session, c.needsOf(e), wants):
 			best = c
 		case ok:
 			short = append(short, c)
@@ -453,7 +453,7 @@ func (p *placer) choose(among []*candidate, wants demand, overcommit bool) (best
 	if best != nil || len(short) == 0 {
 		return best, false
 	}
-	last, shared := p.stock.lastResort(wants)
+	last, shared := p.capacity.lastResort(wants)
 	if shared && !overcommit {
 		return nil, true
 	}
@@ -463,7 +463,7 @@ func (p *placer) choose(among []*candidate, wants demand, overcommit bool) (best
 	return nil, true
 }
 
-func (c *candidate) before(other *candidate, e *state.Execution, avoid string) bool {
+func (c *candidate) preferredTo(other *candidate, e *state.Execution, avoid string) bool {
 	if same := c.hasFiles(e); same != other.hasFiles(e) {
 		return same
 	}
@@ -477,16 +477,16 @@ func (c *candidate) before(other *candidate, e *state.Execution, avoid string) b
 	return rendezvous(e, c.session.ID) > rendezvous(e, other.session.ID)
 }
 
-func (p *placer) taken(m move) {
+func (p *placer) recordMove(m move) {
 	m.to.soft.Running++
 	if m.execution.Tier == state.TierRoot {
 		m.to.soft.Roots++
 	}
 	p.limits.take(m.execution.Workspace, m.names)
-	if p.stock != nil {
-		p.stock.take(m.hold)
-		p.stock.reserved = nil // the overdue one may have started
-		clear(p.stock.waits)
+	if p.capacity != nil {
+		p.capacity.take(m.hold)
+		p.capacity.reserved = nil // the overdue one may have started
+		clear(p.capacity.waits)
 	}
 	for _, s := range m.starts {
 		p.limits.starts[limitKey{s.Workspace, s.Name}] = s
@@ -502,10 +502,10 @@ type queueHead struct {
 	stop func()
 	// moved is the number of executions of the class that were moved behind a limit.
 	moved int
-	// passed is the number of executions left in the queue for lack of memory, and short holds
+	// skipped is the number of executions left in the queue for lack of memory, and short holds
 	// their kinds.
-	passed int
-	short  []demandKind
+	skipped int
+	short   []demandKind
 }
 
 type queueHeap []*queueHead
@@ -523,7 +523,7 @@ func (h queueHeap) Less(i, j int) bool {
 	a, b := h[i].head, h[j].head // turns as of when these reached the head
 	return cmp.Or(
 		cmp.Compare(h[i].turn, h[j].turn),
-		cmp.Compare(a.Turn(0), b.Turn(0)), // within one target
+		cmp.Compare(a.SortKey(0), b.SortKey(0)), // within one target
 		cmp.Compare(a.Order, b.Order),
 		cmp.Compare(a.Run, b.Run), cmp.Compare(a.Step, b.Step), cmp.Compare(a.Attempt, b.Attempt),
 	) < 0

@@ -43,7 +43,7 @@ func TestOneSlotRunsARecursion50Deep(t *testing.T) {
 		r.occupy("S1", 0, 1) // the caller waits
 		r.step()
 		if e := r.execution(child); e.Session != "S1" {
-			t.Fatalf("depth %d: stands still", depth)
+			t.Fatalf("depth %d: no progress", depth)
 		}
 		running = child
 	}
@@ -82,7 +82,7 @@ func TestChildrenComeBeforeRootsThenTheOldest(t *testing.T) {
 	}
 }
 
-func TestADelayedExecutionStandsInTheQueueFromItsDueTime(t *testing.T) {
+func TestDelayedExecutionIsQueuedByDueTime(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
@@ -100,7 +100,7 @@ func TestADelayedExecutionStandsInTheQueueFromItsDueTime(t *testing.T) {
 	}
 }
 
-func TestTheRootCapNeverBindsDescendants(t *testing.T) {
+func TestRootCapDoesNotApplyToDescendants(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
@@ -124,7 +124,7 @@ func TestTheRootCapNeverBindsDescendants(t *testing.T) {
 	r.session("S2", 1) // another agent is not bound by the cap of the first
 	r.step()
 	if e := r.execution(second); e.Session != "S2" {
-		t.Errorf("the second root is with %q", e.Session)
+		t.Errorf("the second root is assigned to %q", e.Session)
 	}
 }
 
@@ -180,21 +180,21 @@ func TestOnlyReadySessionsThatServeTheTarget(t *testing.T) {
 		change func(r *rig)
 		placed bool
 	}{
-		"ready":                         {func(*rig) {}, true},
-		"row without a stream":          {func(r *rig) { delete(r.soft.Sessions, "S1") }, false},
-		"stream without a row":          {func(r *rig) { r.soft.Sessions["S9"] = r.soft.Sessions["S1"]; delete(r.soft.Sessions, "S1") }, false},
-		"lost":                          {func(r *rig) { r.step(&LoseSession{Session: "S1"}) }, false},
-		"draining":                      {func(r *rig) { r.step(&UpdateSession{Session: "S1", Draining: true}) }, false},
-		"no free slot":                  {func(r *rig) { r.occupy("S1", 2, 0) }, false},
-		"over its slots":                {func(r *rig) { r.occupy("S1", 3, 0) }, false},
-		"one free slot":                 {func(r *rig) { r.occupy("S1", 1, 0) }, true},
-		"serves nothing":                {func(r *rig) { r.soft.Sessions["S1"] = SoftSession{} }, false},
-		"serves it in another room":     {func(r *rig) { r.ready("S1", "Wother") }, false},
-		"serves it as another type":     {func(r *rig) { r.serveOnly(state.Class{Module: "m", Target: "flow", Type: state.TypeTask}) }, false},
-		"serves another target":         {func(r *rig) { r.serveOnly(state.Class{Module: "m", Target: "x", Type: state.TypeWorkflow}) }, false},
-		"serves it in another module":   {func(r *rig) { r.serveOnly(state.Class{Module: "x", Target: "flow", Type: state.TypeWorkflow}) }, false},
-		"serves this and nothing else":  {func(r *rig) { r.serveOnly(state.Class{Module: "m", Target: "flow", Type: state.TypeWorkflow}) }, true},
-		"two streams, one of them lost": {func(r *rig) { r.session("S2", 1); r.step(&LoseSession{Session: "S1"}) }, true},
+		"ready":                          {func(*rig) {}, true},
+		"row without a stream":           {func(r *rig) { delete(r.soft.Sessions, "S1") }, false},
+		"stream without a row":           {func(r *rig) { r.soft.Sessions["S9"] = r.soft.Sessions["S1"]; delete(r.soft.Sessions, "S1") }, false},
+		"lost":                           {func(r *rig) { r.step(&LoseSession{Session: "S1"}) }, false},
+		"draining":                       {func(r *rig) { r.step(&UpdateSession{Session: "S1", Draining: true}) }, false},
+		"no free slot":                   {func(r *rig) { r.occupy("S1", 2, 0) }, false},
+		"over its slots":                 {func(r *rig) { r.occupy("S1", 3, 0) }, false},
+		"one free slot":                  {func(r *rig) { r.occupy("S1", 1, 0) }, true},
+		"serves nothing":                 {func(r *rig) { r.soft.Sessions["S1"] = SoftSession{} }, false},
+		"serves it in another workspace": {func(r *rig) { r.ready("S1", "Wother") }, false},
+		"serves it as another type":      {func(r *rig) { r.serveOnly(state.Class{Module: "m", Target: "flow", Type: state.TypeTask}) }, false},
+		"serves another target":          {func(r *rig) { r.serveOnly(state.Class{Module: "m", Target: "x", Type: state.TypeWorkflow}) }, false},
+		"serves it in another module":    {func(r *rig) { r.serveOnly(state.Class{Module: "x", Target: "flow", Type: state.TypeWorkflow}) }, false},
+		"serves this and nothing else":   {func(r *rig) { r.serveOnly(state.Class{Module: "m", Target: "flow", Type: state.TypeWorkflow}) }, true},
+		"two streams, one of them lost":  {func(r *rig) { r.session("S2", 1); r.step(&LoseSession{Session: "S1"}) }, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -251,7 +251,7 @@ func TestPlacementDoesNotReadTheBacklog(t *testing.T) { // not parallel: it coun
 	}
 }
 
-func TestPlacementOfMuchIsSpreadOverBatches(t *testing.T) {
+func TestLargePlacementIsSpreadOverBatches(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
@@ -286,12 +286,12 @@ func TestPriorities(t *testing.T) {
 		runs []run
 		want string // start order, as indexes into runs
 	}{
-		"the oldest first":                   {[]run{{"flow", 5, 0}, {"flow", 5, 1}, {"flow", 5, 2}}, "012"},
-		"by priority":                        {[]run{{"flow", 0, 0}, {"flow", 5, 1}, {"flow", 9, 2}}, "210"},
-		"what waits for long comes forward":  {[]run{{"flow", 4, 0}, {"flow", 5, 11 * minute}}, "01"},
-		"not what waits for less":            {[]run{{"flow", 4, 0}, {"flow", 5, 9 * minute}}, "10"},
-		"many of one do not hold up another": {[]run{{"flow", 5, 0}, {"flow", 5, 1}, {"flow", 5, 2}, {"other", 5, 5 * minute}, {"other", 5, 6 * minute}}, "03142"},
-		"priority holds between workflows":   {[]run{{"flow", 9, 0}, {"flow", 9, 1}, {"other", 5, 0}}, "012"},
+		"oldest first":                {[]run{{"flow", 5, 0}, {"flow", 5, 1}, {"flow", 5, 2}}, "012"},
+		"by priority":                 {[]run{{"flow", 0, 0}, {"flow", 5, 1}, {"flow", 9, 2}}, "210"},
+		"a long wait raises priority": {[]run{{"flow", 4, 0}, {"flow", 5, 11 * minute}}, "01"},
+		"a shorter wait does not":     {[]run{{"flow", 4, 0}, {"flow", 5, 9 * minute}}, "10"},
+		"many runs of one workflow do not block another": {[]run{{"flow", 5, 0}, {"flow", 5, 1}, {"flow", 5, 2}, {"other", 5, 5 * minute}, {"other", 5, 6 * minute}}, "03142"},
+		"priority applies across workflows":              {[]run{{"flow", 9, 0}, {"flow", 9, 1}, {"other", 5, 0}}, "012"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -330,7 +330,7 @@ func TestPriorities(t *testing.T) {
 }
 
 // A new run yields to the calls of other runs, but not forever, and not if its priority is higher.
-func TestManyCallsDoNotKeepOutANewRun(t *testing.T) {
+func TestManyCallsDoNotStarveNewRun(t *testing.T) {
 	t.Parallel()
 	for priority, want := range map[int]int{state.NormalPriority: state.NewRunsWait / 10_000, state.NormalPriority + 1: 0} {
 		r := newRig(t)
@@ -352,14 +352,14 @@ func TestManyCallsDoNotKeepOutANewRun(t *testing.T) {
 			r.now += 10_000
 		}
 		if before-1 < want || before-1 > want+2 {
-			t.Errorf("a run of priority %d began after %d calls, want about %d", priority, before-1, want)
+			t.Errorf("a run of priority %d started after %d calls, want about %d", priority, before-1, want)
 		}
 	}
 }
 
 // A run takes its priority from its submission or schedule, or else from its workflow. Its calls
 // inherit that priority.
-func TestWherePrioritiesComeFrom(t *testing.T) {
+func TestPriorityInheritance(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	w, eight, one := r.workspace(), 8, 1
@@ -376,7 +376,7 @@ func TestWherePrioritiesComeFrom(t *testing.T) {
 	q := submitRun(w, r.now)
 	q.Priority = &one
 	low := r.ok(q).ExecutionID
-	want("a run with another", low, 1)
+	want("a run with an explicit priority", low, 1)
 	want("its step", r.ok(call("S1", low, 1)).ExecutionID, 1)
 	c := call("S1", low, 2)
 	c.Target, c.Type = "flow", state.TypeWorkflow

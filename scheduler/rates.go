@@ -27,7 +27,7 @@ const maxPeriod = 31 * 86_400_000
 func ParseRate(text string) (*state.Rate, error) {
 	parts := ratePattern.FindStringSubmatch(text)
 	if parts == nil {
-		return nil, refuse(CodeBadRequest, "%q is not a rate: write a number and a time, such as 10/m or 100/15m. The units are s, m, h and d", text)
+		return nil, refuse(CodeBadRequest, "%q is not a valid rate: use a count and a period, such as 10/m or 100/15m. The units are s, m, h and d", text)
 	}
 	r := &state.Rate{}
 	r.Count, _ = strconv.Atoi(parts[1])
@@ -45,9 +45,9 @@ func CheckRate(r *state.Rate) error {
 	switch {
 	case r == nil:
 	case r.Count < 1:
-		return refuse(CodeBadRequest, "a rate allows at least one start: to stop all, set the limit to 0")
+		return refuse(CodeBadRequest, "a rate must allow at least one start: to stop all starts, set the limit to 0")
 	case r.Period < 1000 || r.Period > maxPeriod:
-		return refuse(CodeBadRequest, "the time of a rate is between one second and 31 days")
+		return refuse(CodeBadRequest, "a rate's period must be between one second and 31 days")
 	}
 	return nil
 }
@@ -129,16 +129,16 @@ func (l *Limits) start(workspace string, names []string) (rows []*state.Starts) 
 }
 
 func (l *Limits) startsOf(workspace, name string) *state.Starts {
-	of := limitKey{workspace, name}
-	if _, known := l.starts[of]; !known {
-		l.starts[of] = l.view.Starts(workspace, name)
+	key := limitKey{workspace, name}
+	if _, known := l.starts[key]; !known {
+		l.starts[key] = l.view.Starts(workspace, name)
 	}
-	return l.starts[of]
+	return l.starts[key]
 }
 
-// Opens returns the log time from which the named rate limit allows another start, or 0 if it
+// NextStart returns the log time from which the named rate limit allows another start, or 0 if it
 // allows one now.
-func (l *Limits) Opens(workspace, name string) int64 {
+func (l *Limits) NextStart(workspace, name string) int64 {
 	return nextAllowedStart(l.startsOf(workspace, name), l.Bound(workspace, name).Rate, l.now)
 }
 
@@ -146,7 +146,7 @@ func (l *Limits) Opens(workspace, name string) int64 {
 func (b *batch) expireStarts() {
 	_ = b.try(func(d *decision) error {
 		n := 0
-		for s := range d.OldStarts() {
+		for s := range d.StartsByExpiry() {
 			if s.Until > d.now || n == maxPlace {
 				break
 			}
@@ -167,12 +167,12 @@ func (l *Limits) waiting(workspace, name string) (n int) {
 			continue
 		}
 		for _, behind := range []string{"", name} {
-			for class := range l.view.Behind(c, behind) {
+			for class := range l.view.ClassesBlockedBy(c, behind) {
 				for e := range l.view.Queue(class) {
 					if n == maxCounted {
 						return n
 					}
-					if slices.Contains(l.Of(e), name) {
+					if slices.Contains(l.NamesFor(e), name) {
 						n++
 					}
 				}
@@ -182,11 +182,11 @@ func (l *Limits) waiting(workspace, name string) (n int) {
 	return n
 }
 
-// starts describes when the next execution that waits for a rate limit will start, and when the
-// last one will if nothing else delays them.
-func (y *Why) starts(workspace, name string) string {
-	of := limitKey{workspace, name}
-	if text, known := y.started[of]; known {
+// describeStarts describes when the next execution that waits for a rate limit will start, and when
+// the last one will if nothing else delays them.
+func (y *Why) describeStarts(workspace, name string) string {
+	key := limitKey{workspace, name}
+	if text, known := y.started[key]; known {
 		return text
 	}
 	l := y.limits
@@ -197,9 +197,9 @@ func (y *Why) starts(workspace, name string) string {
 			at = max(at, nextAllowedStart(s, rate, at))
 			s = withStart(s, rate, at)
 		}
-		text += fmt.Sprintf(", and the last of the %d that wait at about %s", n, timeText(at))
+		text += fmt.Sprintf(", and the last of the %d waiting at about %s", n, timeText(at))
 	}
-	y.started[of] = text
+	y.started[key] = text
 	return text
 }
 

@@ -26,14 +26,14 @@ func TestParseRate(t *testing.T) {
 			continue
 		}
 		if diff := cmp.Diff(want, r); diff != "" || err != nil || FormatRate(r) != text {
-			t.Errorf("%q: %v %v, written as %q", text, diff, err, FormatRate(r))
+			t.Errorf("%q: %v %v, formatted as %q", text, diff, err, FormatRate(r))
 		}
 	}
 }
 
 // After any sequence of starts, the next one is allowed as soon as the rate limit permits, to
 // within a hundredth of the period, and never earlier.
-func TestRatesLookBackOnePeriod(t *testing.T) {
+func TestRateLimitSlidingWindow(t *testing.T) {
 	t.Parallel()
 	r := &state.Rate{Count: 3, Period: 1000}
 	s, now, times := &state.Starts{}, int64(100_000), []int64{}
@@ -71,34 +71,34 @@ func TestRates(t *testing.T) {
 		want      []int // immediately
 		later     []int // after a minute
 	}{
-		"of the target":       {[]state.DeclaredLimit{rated("api", 2, 60_000)}, []int{1, 2, 3, 4, 5}, []int{0, 1}, []int{0, 1, 2, 3}},
-		"by an argument":      {[]state.DeclaredLimit{customer}, []int{1, 1, 2, 1, 3}, []int{0, 2, 4}, []int{0, 1, 2, 4}},
+		"per target":          {[]state.DeclaredLimit{rated("api", 2, 60_000)}, []int{1, 2, 3, 4, 5}, []int{0, 1}, []int{0, 1, 2, 3}},
+		"per argument":        {[]state.DeclaredLimit{customer}, []int{1, 1, 2, 1, 3}, []int{0, 2, 4}, []int{0, 1, 2, 4}},
 		"the lowest":          {[]state.DeclaredLimit{rated("api", 2, 60_000), rated("api", 60, 3_600_000)}, []int{1, 2, 3}, []int{0, 1, 2}, []int{0, 1, 2}},
-		"with a number":       {[]state.DeclaredLimit{rated("api", 2, 60_000), {Name: "api", Most: 1}}, []int{1, 2, 3}, []int{0}, []int{0}},
+		"with a number":       {[]state.DeclaredLimit{rated("api", 2, 60_000), {Name: "api", Max: 1}}, []int{1, 2, 3}, []int{0}, []int{0}},
 		"for a longer period": {[]state.DeclaredLimit{rated("api", 1, 120_000)}, []int{1, 2}, []int{0}, []int{0}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r := newRig(t)
 			root := r.limited(9, c.limits...)
-			began := r.now
+			startedAt := r.now
 			ids := r.calls(root, 1, c.arguments...)
 			if diff := cmp.Diff(c.want, r.assignedIndexes(ids)); diff != "" {
-				t.Error("at once:", diff)
+				t.Error("immediately:", diff)
 			}
 			if len(c.want) == len(ids) || name == "with a number" {
 				return
 			}
 			r.drain()
-			if r.last.Again <= began {
-				t.Fatalf("the leader looks again at %d, it is %d", r.last.Again, r.now)
+			if r.last.Again <= startedAt {
+				t.Fatalf("the leader's next wakeup is at %d, now is %d", r.last.Again, r.now)
 			}
-			r.now = began + 59_000
+			r.now = startedAt + 59_000
 			r.step()
 			if diff := cmp.Diff(c.want, r.assignedIndexes(ids)); diff != "" {
 				t.Error("after less than a minute:", diff)
 			}
-			r.now = began + 61_000
+			r.now = startedAt + 61_000
 			r.step()
 			if diff := cmp.Diff(c.later, r.assignedIndexes(ids)); diff != "" {
 				t.Error("after a minute:", diff)
@@ -112,7 +112,7 @@ func TestRates(t *testing.T) {
 func TestSetRate(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.limited(99, rated("api", 1, 3_600_000), state.DeclaredLimit{Name: "api", Most: 4})
+	root := r.limited(99, rated("api", 1, 3_600_000), state.DeclaredLimit{Name: "api", Max: 4})
 	w := r.execution(root).Workspace
 	ids := r.calls(root, 1, 1, 2, 3, 4, 5, 6, 7, 8, 9)
 	for _, c := range []struct {
@@ -129,7 +129,7 @@ func TestSetRate(t *testing.T) {
 			r.ok(&c.change)
 		}
 		if got := len(r.assignedIndexes(ids)); got != c.want {
-			t.Errorf("%d have begun after %+v, want %d", got, c.change, c.want)
+			t.Errorf("%d have started after %+v, want %d", got, c.change, c.want)
 		}
 	}
 	r.refused(CodeBadRequest, &SetLimit{Workspace: w, Name: "api", Rate: &state.Rate{Period: 1000}})
@@ -137,12 +137,12 @@ func TestSetRate(t *testing.T) {
 }
 
 // Starts that are outside the window of every rate limit are deleted.
-func TestStartsAreForgotten(t *testing.T) {
+func TestOldStartsAreDeleted(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	r.calls(r.limited(9, rated("api", 5, 1000)), 1, 1, 2)
 	left := func() (n int) {
-		for range r.store.View().OldStarts() {
+		for range r.store.View().StartsByExpiry() {
 			n++
 		}
 		return n

@@ -12,7 +12,7 @@ import (
 type Readers int
 
 const (
-	// ReadersNone means that nothing refers to the stream any more.
+	// ReadersNone means that nothing refers to the stream anymore.
 	ReadersNone Readers = iota
 	// ReadersClients means that a run has returned the stream, so clients may read it.
 	ReadersClients
@@ -30,8 +30,8 @@ func ReadersOf(v *state.View, writer *state.Execution) Readers {
 			h.names = append(h.names, []byte(s.ID().String()))
 		}
 	}
-	for h.open = []*state.Execution{writer}; len(h.open) > 0; h.open = h.open[1:] {
-		e := h.open[0]
+	for h.queue = []*state.Execution{writer}; len(h.queue) > 0; h.queue = h.queue[1:] {
+		e := h.queue[0]
 		if e == nil || h.seen[e.ID()] {
 			continue
 		}
@@ -49,9 +49,9 @@ func ReadersOf(v *state.View, writer *state.Execution) Readers {
 type holders struct {
 	view     *state.View
 	writer   *state.Execution
-	names    [][]byte        // of the streams
+	names    [][]byte        // stream names
 	results  map[string]bool // executions whose results refer to them
-	open     []*state.Execution
+	queue    []*state.Execution
 	seen     map[state.ExecutionID]bool
 	returned bool // to a client
 }
@@ -78,13 +78,13 @@ func (h *holders) follow(e *state.Execution) (reads bool) {
 		}
 	}
 	if named {
-		h.returns(last)
+		h.recordReceivers(last)
 	}
 	for _, step := range steps {
 		for attempt := range h.view.Attempts(step) {
 			for call := range h.view.Children(attempt.ID()) {
 				if slices.ContainsFunc(call.Arguments, func(a state.Value) bool { return h.mayRefer(&a) }) {
-					h.open = append(h.open, h.view.LatestAttempt(call.ID()))
+					h.queue = append(h.queue, h.view.LatestAttempt(call.ID()))
 				}
 			}
 		}
@@ -92,16 +92,16 @@ func (h *holders) follow(e *state.Execution) (reads bool) {
 	return false
 }
 
-// returns records which executions have received the result of last.
-func (h *holders) returns(last *state.Execution) {
+// recordReceivers records which executions have received the result of last.
+func (h *holders) recordReceivers(last *state.Execution) {
 	for e := range Chain(h.view, last.ID()) {
 		h.results[e.ID().String()] = true
 		parent := parentOf(h.view, e.ID().StepID())
 		h.returned = h.returned || parent == nil
-		h.open = append(h.open, parent)
+		h.queue = append(h.queue, parent)
 		for hit := range h.view.HitsOf(e.ID()) {
 			id, _ := state.ParseExecutionID(hit.Parent)
-			h.open = append(h.open, h.view.Execution(id))
+			h.queue = append(h.queue, h.view.Execution(id))
 		}
 	}
 }

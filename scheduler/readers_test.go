@@ -14,31 +14,31 @@ func TestReadersOf(t *testing.T) {
 		then func(r *rig, root, handle string)
 		want Readers
 	}{
-		"the caller runs":                 {func(*rig, string, string) {}, ReadersTasks},
-		"the run has returned something":  {func(r *rig, root, _ string) { r.ok(valueOf("S1", root, other)) }, ReadersNone},
-		"the run has returned the stream": {func(r *rig, root, handle string) { r.ok(valueOf("S1", root, "["+handle+"]")) }, ReadersClients},
+		"the caller is running":               {func(*rig, string, string) {}, ReadersTasks},
+		"the run has returned something else": {func(r *rig, root, _ string) { r.ok(valueOf("S1", root, other)) }, ReadersNone},
+		"the run has returned the stream":     {func(r *rig, root, handle string) { r.ok(valueOf("S1", root, "["+handle+"]")) }, ReadersClients},
 		"the run has returned a blob": {func(r *rig, root, _ string) {
 			r.ok(&ReportResult{Session: "S1", Execution: root, Result: state.Result{Type: state.ResultValue, Value: &state.Value{BlobKey: "ab", Size: 3}}})
 		}, ReadersClients},
 		"the run has failed": {func(r *rig, root, _ string) {
 			r.ok(&ReportResult{Session: "S1", Execution: root, Result: state.Result{Type: state.ResultError, Error: &state.Error{Type: "E"}}})
 		}, ReadersNone},
-		"another call has it": {func(r *rig, root, handle string) { r.callWithArgument(root, handle); r.ok(valueOf("S1", root, "1")) }, ReadersTasks},
-		"another call has another": {func(r *rig, root, _ string) {
+		"another call has the stream": {func(r *rig, root, handle string) { r.callWithArgument(root, handle); r.ok(valueOf("S1", root, "1")) }, ReadersTasks},
+		"another call has a different stream": {func(r *rig, root, _ string) {
 			r.callWithArgument(root, other)
 			r.ok(valueOf("S1", root, "1"))
 		}, ReadersNone},
-		"another call had it": {func(r *rig, root, handle string) {
+		"a finished call had the stream": {func(r *rig, root, handle string) {
 			r.ok(valueOf("S1", r.callWithArgument(root, handle), "1"))
 			r.ok(valueOf("S1", root, "1"))
 		}, ReadersNone},
-		"another call makes a stream of it": {func(r *rig, root, handle string) {
+		"another call derives a stream from it": {func(r *rig, root, handle string) {
 			next := r.callWithArgument(root, handle)
 			r.openStreams("S1", next, 0)
 			r.ok(valueOf("S1", next, other))
 			r.ok(valueOf("S1", root, "1"))
 		}, ReadersTasks},
-		"another call has the call": {func(r *rig, root, _ string) {
+		"another call has the writer's handle": {func(r *rig, root, _ string) {
 			q := call("S1", root, 2)
 			q.Arguments = []state.Value{{Data: []byte(`{"type":"ref","index":0}`), References: []state.Reference{{Kind: state.KindExecution, ID: r.firstChild(root)}}}}
 			r.ok(q)
@@ -61,7 +61,7 @@ func TestReadersOf(t *testing.T) {
 }
 
 // A caller, which may run for years, cannot read a stream that the called workflow did not return.
-func TestReadersBeyondACalledWorkflow(t *testing.T) {
+func TestReadersOutsideCalledWorkflow(t *testing.T) {
 	t.Parallel()
 	for result, want := range map[string]Readers{"1": ReadersNone, "": ReadersTasks} {
 		r := newRig(t)

@@ -58,7 +58,7 @@ func TestSeeMember(t *testing.T) {
 	_, before := r.store.Digest()
 	r.ok(&SeeMember{ID: "N1", Name: "b"})
 	if _, after := r.store.Digest(); after != before {
-		t.Error("nothing new, and the state changed")
+		t.Error("the state changed although nothing was new")
 	}
 }
 
@@ -78,7 +78,7 @@ func TestMemberIsAway(t *testing.T) {
 	}
 	r.ok(&SeeMember{ID: "N1", Name: "a"})
 	if away() != 0 {
-		t.Errorf("it is back, and away since %d", away())
+		t.Errorf("the member is back, but still marked away since %d", away())
 	}
 }
 
@@ -139,7 +139,7 @@ func TestRemoveMember(t *testing.T) {
 	_, before := r.store.Digest()
 	r.ok(&RemoveMember{ID: "N1"})
 	if _, after := r.store.Digest(); after != before {
-		t.Error("nothing new, and the state changed")
+		t.Error("the state changed although nothing was new")
 	}
 	r.refused(CodeFenced, &SeeMember{ID: "N1", Name: "a"})
 }

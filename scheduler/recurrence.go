@@ -19,11 +19,11 @@ func (d *decision) recur(e *state.Execution, result *state.Result) (next *state.
 		return nil, 0
 	}
 	if root := d.LatestAttempt(state.StepID{Run: e.Run, Number: 1}); root.Result != nil && root.Result.Type.Failed() {
-		*result = state.Result{Type: state.ResultCancelled, Reason: "its run has failed, so it is called no more"} // otherwise it could recur forever
+		*result = state.Result{Type: state.ResultCancelled, Reason: "its run has failed, so it no longer recurs"} // otherwise it could recur forever
 		return nil, 0
 	}
 	next = d.newAttempt(step, e.Workspace, d.LatestAttempt(step.ID()).Attempt+1, e.Tier)
-	next.Lap = next.Attempt
+	next.RecurrenceStart = next.Attempt
 	d.useCurrentCode(next) // each recurrence uses the version current at that time
 	*result = state.Result{Type: state.ResultRecurred, Retry: next.Attempt}
 	return next, step.Delay

@@ -36,7 +36,7 @@ func TestNullIsFollowedByAnotherAttemptAfterTheDelay(t *testing.T) {
 			t.Errorf("%+v follows at %d", following, r.now)
 		}
 		if got := r.outcome(first); got != "none" {
-			t.Errorf("whoever waits is told of %s", got)
+			t.Errorf("waiters see outcome %s", got)
 		}
 		id = next(id, 1)
 	}
@@ -50,7 +50,7 @@ func TestNullIsFollowedByAnotherAttemptAfterTheDelay(t *testing.T) {
 
 // Nothing can use the value of a recurrent call whose run has failed, and the call would otherwise
 // recur forever.
-func TestARecurrenceEndsWithItsFailedRun(t *testing.T) {
+func TestRecurrenceEndsWhenRunFails(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		root state.Result
@@ -65,12 +65,12 @@ func TestARecurrenceEndsWithItsFailedRun(t *testing.T) {
 		r.ok(&ReportResult{Session: "S1", Execution: root, Result: c.root})
 		r.ok(valueOf("S1", id, "null"))
 		if got := r.execution(id).Result.Type.String(); got != c.want {
-			t.Errorf("after a run that has %s, the round ended as %s", name, got)
+			t.Errorf("after the run %s, the recurrence ended as %s", name, got)
 		}
 	}
 }
 
-func TestWhatEndsARecurrence(t *testing.T) {
+func TestResultsThatEndRecurrence(t *testing.T) {
 	t.Parallel()
 	handle := state.Value{Data: []byte("null"), References: []state.Reference{{Kind: "execution", ID: "R:1:1"}}}
 	value := func(v *state.Value) state.Result { return state.Result{Type: state.ResultValue, Value: v} }
@@ -78,19 +78,19 @@ func TestWhatEndsARecurrence(t *testing.T) {
 		result state.Result
 		want   string
 	}{
-		"null":                      {value(&state.Value{Data: []byte("null")}), "none"},
-		"null with blanks":          {value(&state.Value{Data: []byte(" null\n")}), "none"},
-		"no value":                  {value(nil), "none"},
-		"false":                     {value(&state.Value{Data: []byte("false")}), "value"},
-		"zero":                      {value(&state.Value{Data: []byte("0")}), "value"},
-		"an empty text":             {value(&state.Value{Data: []byte(`""`)}), "value"},
-		"a list of null":            {value(&state.Value{Data: []byte("[null]")}), "value"},
-		"null that refers to":       {value(&handle), "value"},
-		"a blob":                    {value(&state.Value{BlobKey: "ab", Size: 4}), "value"},
-		"an error":                  {state.Result{Type: state.ResultError, Error: &state.Error{Type: "E"}}, "error"},
-		"a timeout":                 {state.Result{Type: state.ResultTimeout}, "timeout"},
-		"abandoned":                 {state.Result{Type: state.ResultAbandoned}, "abandoned"},
-		"cancelled, says the agent": {state.Result{Type: state.ResultCancelled}, "cancelled"},
+		"null":                             {value(&state.Value{Data: []byte("null")}), "none"},
+		"null with whitespace":             {value(&state.Value{Data: []byte(" null\n")}), "none"},
+		"no value":                         {value(nil), "none"},
+		"false":                            {value(&state.Value{Data: []byte("false")}), "value"},
+		"zero":                             {value(&state.Value{Data: []byte("0")}), "value"},
+		"an empty string":                  {value(&state.Value{Data: []byte(`""`)}), "value"},
+		"a list of null":                   {value(&state.Value{Data: []byte("[null]")}), "value"},
+		"null with references":             {value(&handle), "value"},
+		"a blob":                           {value(&state.Value{BlobKey: "ab", Size: 4}), "value"},
+		"an error":                         {state.Result{Type: state.ResultError, Error: &state.Error{Type: "E"}}, "error"},
+		"a timeout":                        {state.Result{Type: state.ResultTimeout}, "timeout"},
+		"abandoned":                        {state.Result{Type: state.ResultAbandoned}, "abandoned"},
+		"cancelled, reported by the agent": {state.Result{Type: state.ResultCancelled}, "cancelled"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -107,7 +107,7 @@ func TestWhatEndsARecurrence(t *testing.T) {
 	plain := r.ok(call("S1", root, 1)).ExecutionID
 	r.ok(valueOf("S1", plain, "null"))
 	if got := r.outcome(plain); got != "value" {
-		t.Errorf("null of what is not recurrent: %s", got)
+		t.Errorf("null from a non-recurrent call: %s", got)
 	}
 	r.refused(CodeBadRequest, &ReportResult{Session: "S1", Execution: root, Result: state.Result{Type: state.ResultRecurred}})
 }
@@ -142,7 +142,7 @@ func TestCancellingEndsARecurrence(t *testing.T) {
 }
 
 // A failure is retried first; each recurrence resets the count of consecutive failures.
-func TestRetriesOfARecurrence(t *testing.T) {
+func TestRecurrenceRetries(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	c := call("S1", r.running(), 1)
@@ -167,8 +167,8 @@ func TestRetriesOfARecurrence(t *testing.T) {
 	}
 }
 
-// A whole run may recur, and so does a manual re-run.
-func TestARecurrentRoot(t *testing.T) {
+// A whole run may recur, and so does a manual rerun.
+func TestRecurrentRoot(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	w := r.workspace()
@@ -187,6 +187,6 @@ func TestARecurrentRoot(t *testing.T) {
 	r.step()
 	r.ok(valueOf("S1", again, "null"))
 	if e := r.execution(next(again, 1)); e.Tier != state.TierRoot || e.Session != "S1" {
-		t.Errorf("the re-run does not recur: %+v", e)
+		t.Errorf("the rerun does not recur: %+v", e)
 	}
 }

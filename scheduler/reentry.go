@@ -11,7 +11,7 @@ import (
 // succeeded. It returns nil if the call needs a new step.
 func (d *decision) reenter(parent *state.Execution, r *SubmitStep, number int, requires state.Tags) (*state.Execution, error) {
 	call := d.LatestAttempt(state.StepID{Run: parent.Run, Number: number})
-	if call == nil || r.Replay.Call == "" || call.Workspace != parent.Workspace || d.underCancel(call) {
+	if call == nil || r.Replay.Call == "" || call.Workspace != parent.Workspace || d.isBeingCanceled(call) {
 		return nil, nil
 	}
 	step := *d.Step(call.ID().StepID())
@@ -25,16 +25,16 @@ func (d *decision) reenter(parent *state.Execution, r *SubmitStep, number int, r
 	if inner.Workspace != parent.Workspace || !d.Run(inner.Run).Durable || !d.hasCalled(inner) {
 		return nil, nil
 	}
-	begun := d.Execution(state.ExecutionID{Run: parent.Run, Step: parent.Step, Attempt: cmp.Or(parent.ReplaysFrom, parent.Attempt)})
-	keep := begun.KeepsFailures || d.Run(parent.Run).Strict && !begun.ForgetsFailures
+	first := d.Execution(state.ExecutionID{Run: parent.Run, Step: parent.Step, Attempt: cmp.Or(parent.ReplaysFrom, parent.Attempt)})
+	keep := first.KeepsFailures || d.Run(parent.Run).Strict && !first.ForgetsFailures
 	switch {
 	case !compensated(&d.View, inner):
 	case keep:
 		d.record(parent, &Observed{Warning: step.Target + " made calls after the failure that ended it, and that failure is kept, so it will fail again. " +
-			"'coflux runs rerun --keep-failures=false' starts it afresh."})
+			"'coflux runs rerun --keep-failures=false' restarts it from scratch."})
 	default:
 		d.record(parent, &Observed{Warning: step.Target + " made calls after the failure that ended it, perhaps to undo its work. " +
-			"So it starts afresh, and its completed calls run again."})
+			"It therefore restarts from scratch, and its completed calls are rerun."})
 		return nil, nil
 	}
 	if err := setOptions(&step, r.Options); err != nil {
@@ -44,13 +44,13 @@ func (d *decision) reenter(parent *state.Execution, r *SubmitStep, number int, r
 	d.Put(&step)
 	next := d.attemptFor(parent, &step, call)
 	if inner == call {
-		next.KeepsFailures, next.ForgetsFailures = keep, begun.ForgetsFailures
+		next.KeepsFailures, next.ForgetsFailures = keep, first.ForgetsFailures
 		d.queue(next, step.Delay)
 		return next, nil
 	}
 	if outcome := Outcome(&d.View, inner.ID()); outcome != nil && outcome.Type != state.ResultValue { // else a user has already rerun it
 		inner = d.attemptFor(parent, d.Step(inner.ID().StepID()), inner)
-		inner.KeepsFailures, inner.ForgetsFailures = keep, begun.ForgetsFailures
+		inner.KeepsFailures, inner.ForgetsFailures = keep, first.ForgetsFailures
 		d.queue(inner, step.Delay)
 	}
 	next.Wait = state.WaitNone
@@ -62,7 +62,7 @@ func (d *decision) reenter(parent *state.Execution, r *SubmitStep, number int, r
 // get.
 func (d *decision) attemptFor(caller *state.Execution, s *state.Step, latest *state.Execution) *state.Execution {
 	e := d.newAttempt(s, latest.Workspace, latest.Attempt+1, latest.Tier)
-	e.Lap, e.Expects = latest.Lap, expectedMemoryAfter(latest)
+	e.RecurrenceStart, e.ExpectedMemory = latest.RecurrenceStart, expectedMemoryAfter(latest)
 	if d.useCurrentCode(e); d.codeHasModule(caller, s.Module) {
 		e.Code = caller.Code
 	}
@@ -82,8 +82,8 @@ func (d *decision) hasCalled(e *state.Execution) bool {
 	return false
 }
 
-// compensated reports whether a step went on to make calls after the last failure that it saw, and
-// all of those succeeded: it has cleaned up and then raised.
+// compensated reports whether a step made further calls after the last failure that it saw, and all
+// of those succeeded: it has cleaned up and then raised.
 func compensated(v *state.View, e *state.Execution) bool {
 	r := replayFor(v, e)
 	r.add(e)

@@ -17,10 +17,10 @@ const (
 	maxNodes = 100
 )
 
-// newest reports whether a manifest is the most recently introduced version of its module, which
-// determines the module's schedules (RULES.md 7). A version is introduced by its first
+// isNewestVersion reports whether a manifest is the most recently introduced version of its module,
+// which determines the module's schedules (RULES.md 7). A version is introduced by its first
 // registration, by a node that switches to it from the newest version, or by a user (node "").
-func (d *decision) newest(workspace string, m ModuleManifest, node string) bool {
+func (d *decision) isNewestVersion(workspace string, m ModuleManifest, node string) bool {
 	version := versionOf(m)
 	r := &state.Release{Workspace: workspace, Module: m.Module}
 	if old := d.Release(workspace, m.Module); old != nil {

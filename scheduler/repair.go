@@ -49,7 +49,7 @@ func (r *RepairStep) manual() bool { return len(r.Arguments) > 0 || r.Result != 
 // decide answers with the new attempt and the outermost run that continues, or "" if no workflow
 // was rerun.
 func (r *RepairStep) decide(d *decision) (Answer, error) {
-	if known, err := d.seen(r.RequestID); known != "" || err != nil {
+	if known, err := d.recordedAnswer(r.RequestID); known != "" || err != nil {
 		execution, run, _ := strings.Cut(known, " ")
 		return Answer{ExecutionID: execution, RunID: run}, err
 	}
@@ -71,7 +71,7 @@ func (r *RepairStep) decide(d *decision) (Answer, error) {
 		if i == 0 {
 			r.dropAdded(d, &step, old)
 			repair = r.applyTo(&step)
-			d.keepOutOfBatches(&step)
+			d.excludeFromBatches(&step)
 		}
 		d.Put(&step)
 		e := d.newManualAttempt(&step, old)
@@ -94,7 +94,7 @@ func (r *RepairStep) decide(d *decision) (Answer, error) {
 			answer.RunID = e.Run
 		}
 	}
-	d.remember(r.RequestID, answer.ExecutionID+" "+answer.RunID)
+	d.recordAnswer(r.RequestID, answer.ExecutionID+" "+answer.RunID)
 	return answer, nil
 }
 
@@ -102,7 +102,7 @@ func (r *RepairStep) decide(d *decision) (Answer, error) {
 func (r *RepairStep) chain(d *decision) ([]*state.Execution, error) {
 	id, ok := state.ParseStepID(r.Step)
 	if !ok {
-		return nil, &Error{Code: CodeBadRequest, Message: strconv.Quote(r.Step) + " is not the id of a step", Details: map[string]string{"stepId": "invalid"}}
+		return nil, &Error{Code: CodeBadRequest, Message: strconv.Quote(r.Step) + " is not a valid step ID", Details: map[string]string{"stepId": "invalid"}}
 	}
 	if err := d.requireUnpacked(r.Workspace, id.Run); err != nil {
 		return nil, err
@@ -117,7 +117,7 @@ func (r *RepairStep) chain(d *decision) ([]*state.Execution, error) {
 	var chain []*state.Execution
 	for {
 		if e.Workspace != r.Workspace {
-			return nil, refuse(CodeBadRequest, "step %s was last run in another workspace: run it again in this one first", e.ID().StepID())
+			return nil, refuse(CodeBadRequest, "step %s was last run in another workspace: rerun it in this one first", e.ID().StepID())
 		}
 		chain = append(chain, e)
 		if e.Step == 1 {
@@ -134,7 +134,7 @@ func (r *RepairStep) chain(d *decision) ([]*state.Execution, error) {
 			break
 		}
 		if len(chain) > maxCallers {
-			return nil, refuse(CodeTooLarge, "step %s has more than %d callers above it: repair one that is further up", r.Step, maxCallers)
+			return nil, refuse(CodeTooLarge, "step %s has more than %d callers above it: repair a step further up", r.Step, maxCallers)
 		}
 	}
 	if !r.manual() && len(chain) > 1 && chain[0].Step != 1 && chain[0].Result != nil {
@@ -148,33 +148,33 @@ func (r *RepairStep) check(d *decision, chain []*state.Execution) error {
 	step := d.Step(first.ID().StepID())
 	switch called := d.spawned(first); {
 	case len(r.Arguments) > 0 && r.Result != nil:
-		return refuse(CodeBadRequest, "give either other arguments or a result")
+		return refuse(CodeBadRequest, "specify either new arguments or a result, not both")
 	case utf8.RuneCountInString(r.Note) > maxNote:
-		return refuse(CodeBadRequest, "a note has at most %d characters", maxNote)
+		return refuse(CodeBadRequest, "a note must be at most %d characters", maxNote)
 	case r.manual() && step.Items > 0:
-		return &Error{Code: CodeBadRequest, Message: fmt.Sprintf("step %s is a batch of %d calls, which cannot be given arguments or a result by hand", r.Step, step.Items),
-			Hint: "an item that has failed in it has a step of its own: repair that one"}
+		return &Error{Code: CodeBadRequest, Message: fmt.Sprintf("step %s is a batch of %d calls, whose arguments or result cannot be set manually", r.Step, step.Items),
+			Hint: "each failed item in the batch has its own step: repair that step instead"}
 	case called != nil && Outcome(&d.View, first.ID()) == nil:
-		return refuse(CodeBadRequest, "step %s goes on as run %s: repair %[2]s:1 instead", r.Step, called.Run)
+		return refuse(CodeBadRequest, "step %s continues as run %s: repair %[2]s:1 instead", r.Step, called.Run)
 	}
 	count := len(step.Arguments)
 	for _, a := range r.Arguments {
 		if a.Index < 0 || a.Index > count {
-			return refuse(CodeBadRequest, "step %s has %d arguments, so there is no place for argument %d", r.Step, len(step.Arguments), a.Index+1)
+			return refuse(CodeBadRequest, "step %s has %d arguments, so argument %d is out of range", r.Step, len(step.Arguments), a.Index+1)
 		}
 		count = max(count, a.Index+1)
 	}
 	for i, e := range chain {
-		if caller := parentOf(&d.View, e.ID().StepID()); caller != nil && d.underCancel(caller) {
-			return refuse(CodeCancelled, "step %s is being cancelled through an ancestor: repair it when that is done", r.Step)
+		if caller := parentOf(&d.View, e.ID().StepID()); caller != nil && d.isBeingCanceled(caller) {
+			return refuse(CodeCancelled, "step %s is being cancelled through an ancestor: repair it once the cancellation has finished", r.Step)
 		}
 		if s := d.Step(e.ID().StepID()); r.manual() && (i < len(chain)-1 || r.Alone) && s.Parent != "" && (s.MemoKey == "" || wasRepaired(s)) && refersToCalls(s) {
 			return &Error{Code: CodeBadRequest, Message: "the workflow is not durable, and has passed handles to step " + s.ID().String() + ", so it would not find the repaired step again",
 				Hint: "repair a step above it, such as the workflow itself, " + s.Run + ":1"}
 		}
 	}
-	if again := r.repeated(d, chain); len(again) > 0 && !r.Repeat {
-		return &Error{Code: CodeWouldRepeat, Message: "these steps have succeeded and would run again, because they were neither durable nor memoised when they ran, which no change of the code can make up for: " + formatCounts(again)}
+	if repeats := r.repeated(d, chain); len(repeats) > 0 && !r.Repeat {
+		return &Error{Code: CodeWouldRepeat, Message: "these steps have succeeded and would run again, because they were neither durable nor memoized when they ran, which no code change can fix: " + formatCounts(repeats)}
 	}
 	return nil
 }
@@ -182,7 +182,7 @@ func (r *RepairStep) check(d *decision, chain []*state.Execution) error {
 // repeated counts, by target, the calls made by the chain that have succeeded or still may, and
 // that its next attempts would not reuse.
 func (r *RepairStep) repeated(d *decision, chain []*state.Execution) map[string]int {
-	again, inChain := map[string]int{}, map[state.StepID]bool{}
+	counts, inChain := map[string]int{}, map[state.StepID]bool{}
 	for _, e := range chain {
 		inChain[e.ID().StepID()] = true
 	}
@@ -193,23 +193,23 @@ func (r *RepairStep) repeated(d *decision, chain []*state.Execution) map[string]
 		if called := d.spawned(e); i == 0 && called != nil { // it becomes a new run, which reuses nothing
 			for s := range d.Steps(called.Run) {
 				if last := d.LatestAttempt(s.ID()); last != nil && last.Result != nil && last.Result.Type == state.ResultValue {
-					again[s.Target] += max(s.Items, 1)
+					counts[s.Target] += max(s.Items, 1)
 				}
 			}
 		}
 		if e.Result == nil && e.Session == "" { // waiting for a retry; it has made no calls itself
-			if before := retriedBy(&d.View, e); before != nil {
+			if before := predecessorOf(&d.View, e); before != nil {
 				e = before
 			}
 		}
 		for s := range d.Children(e.ID()) {
 			outcome := Outcome(&d.View, d.LatestAttempt(s.ID()).ID())
 			if !inChain[s.ID()] && s.MemoKey == "" && (outcome == nil || outcome.Type == state.ResultValue) {
-				again[s.Target] += max(s.Items, 1)
+				counts[s.Target] += max(s.Items, 1)
 			}
 		}
 	}
-	return again
+	return counts
 }
 
 // formatCounts formats names with their counts, as in "fetch (3 times), mail".
@@ -229,7 +229,7 @@ func formatCounts(counts map[string]int) string {
 }
 
 // dropAdded removes the arguments that earlier repairs added to a failed step, unless they are
-// given again. Otherwise a surplus argument could never be removed.
+// passed again. Otherwise a surplus argument could never be removed.
 func (r *RepairStep) dropAdded(d *decision, s *state.Step, latest *state.Execution) {
 	if outcome := Outcome(&d.View, latest.ID()); len(r.Arguments) == 0 || outcome == nil || outcome.Type == state.ResultValue {
 		return
@@ -253,7 +253,7 @@ func (r *RepairStep) dropAdded(d *decision, s *state.Step, latest *state.Executi
 
 // applyTo sets the new arguments of a step and returns a record of the repair.
 func (r *RepairStep) applyTo(s *state.Step) *state.Repair {
-	repair := &state.Repair{Note: r.Note, HandedIn: r.Result != nil}
+	repair := &state.Repair{Note: r.Note, ResultProvided: r.Result != nil}
 	s.Arguments = slices.Clone(s.Arguments)
 	for _, a := range r.Arguments {
 		former := state.Argument{Index: a.Index}
@@ -271,7 +271,7 @@ func (r *RepairStep) applyTo(s *state.Step) *state.Repair {
 // newManualAttempt creates an attempt that a user has requested, with the current code.
 func (d *decision) newManualAttempt(s *state.Step, latest *state.Execution) *state.Execution {
 	e := d.newAttempt(s, latest.Workspace, latest.Attempt+1, latest.Tier)
-	e.Lap, e.CreatedBy, e.Expects = latest.Lap, d.creator(), expectedMemoryAfter(latest)
+	e.RecurrenceStart, e.CreatedBy, e.ExpectedMemory = latest.RecurrenceStart, d.creator(), expectedMemoryAfter(latest)
 	d.useCurrentCode(e)
 	if latest.Result == nil {
 		e.Failures = latest.Failures
@@ -289,8 +289,8 @@ func (d *decision) supersede(old, next *state.Execution) {
 		return
 	}
 	d.end(old, &state.Result{Type: state.ResultAbandoned, Reason: "the step was repaired", Retry: next.Attempt}, nil, 0)
-	if next.Repair != nil && next.Repair.HandedIn {
-		d.cancelBelow(d.resumedFrom(old).ID(), old.Attempt)
+	if next.Repair != nil && next.Repair.ResultProvided {
+		d.cancelDescendants(d.resumedFrom(old).ID(), old.Attempt)
 	}
 }
 
@@ -313,7 +313,7 @@ func refersToCalls(s *state.Step) bool {
 }
 
 // repairedFor returns the execution of the repaired step that substitutes for a call that is not
-// memoised, or nil.
+// memoized, or nil.
 func (d *decision) repairedFor(parent *state.Execution, r *SubmitStep, arguments []state.Value) *state.Execution {
 	if parent.Attempt == 1 {
 		return nil
@@ -322,7 +322,7 @@ func (d *decision) repairedFor(parent *state.Execution, r *SubmitStep, arguments
 	if failed := d.failedRepair(parent, key); failed != nil {
 		return failed
 	}
-	for e := range d.Memoised(parent.Run, parent.Workspace, key) {
+	for e := range d.Memoized(parent.Run, parent.Workspace, key) {
 		if d.canReuse(e, parent, false) && d.substitutes(e, parent) {
 			return e
 		}
@@ -338,8 +338,8 @@ func (d *decision) failedRepair(parent *state.Execution, key string) *state.Exec
 		return nil
 	}
 	since := d.resumedFrom(parent).CreatedAt
-	// A workflow call counts as memoised even if its run has failed.
-	for _, newestFirst := range []iter.Seq[*state.Execution]{d.Failed(parent.Run, parent.Workspace, key), d.Memoised(parent.Run, parent.Workspace, key)} {
+	// A workflow call counts as memoized even if its run has failed.
+	for _, newestFirst := range []iter.Seq[*state.Execution]{d.Failed(parent.Run, parent.Workspace, key), d.Memoized(parent.Run, parent.Workspace, key)} {
 		for e := range newestFirst {
 			if e.CreatedAt < since {
 				break
@@ -356,7 +356,7 @@ func (d *decision) failedRepair(parent *state.Execution, key string) *state.Exec
 // after since.
 func (d *decision) repairedSince(e *state.Execution, since int64) bool {
 	for e != nil && e.Attempt > 1 && e.CreatedAt >= since {
-		before := retriedBy(&d.View, e)
+		before := predecessorOf(&d.View, e)
 		if before == nil || e.Repair != nil {
 			return true
 		}
@@ -370,7 +370,7 @@ func (d *decision) repairedSince(e *state.Execution, since int64) bool {
 func (d *decision) substitutes(e, parent *state.Execution) bool {
 	step := e.ID().StepID()
 	caller := parentOf(&d.View, step)
-	if caller == nil || caller.Step != parent.Step || caller.Lap != parent.Lap || caller.Attempt == parent.Attempt || d.LatestAttempt(step).Attempt != lastAttempt(&d.View, e).Attempt {
+	if caller == nil || caller.Step != parent.Step || caller.RecurrenceStart != parent.RecurrenceStart || caller.Attempt == parent.Attempt || d.LatestAttempt(step).Attempt != lastAttempt(&d.View, e).Attempt {
 		return false
 	}
 	for h := range d.Hits(parent.ID()) {

@@ -33,7 +33,7 @@ func (r *rig) wantValue(execution, want string) {
 	}
 }
 
-func TestADurableRunGoesOnWithAResultThatWasHandedIn(t *testing.T) {
+func TestDurableRunResumesWithProvidedResult(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.durable()
@@ -43,24 +43,24 @@ func TestADurableRunGoesOnWithAResultThatWasHandedIn(t *testing.T) {
 	r.fails(bad, middle, root)
 	q := r.repair(bad, "30")
 	q.Note = "by phone"
-	token := r.ok(&CreateToken{Hash: strings.Repeat("a", 64), Role: RoleSubmit, Workspaces: []string{Everywhere}}).TokenID
+	token := r.ok(&CreateToken{Hash: strings.Repeat("a", 64), Role: RoleSubmit, Workspaces: []string{AllWorkspaces}}).TokenID
 	r.refused(CodeForbidden, &Asked{Principal{Token: token}, q})
-	token = r.ok(&CreateToken{Hash: strings.Repeat("b", 64), Role: RoleOperate, Workspaces: []string{Everywhere}}).TokenID
+	token = r.ok(&CreateToken{Hash: strings.Repeat("b", 64), Role: RoleOperate, Workspaces: []string{AllWorkspaces}}).TokenID
 	answer := r.ok(&Asked{Principal{Token: token}, q})
-	if e := r.execution(answer.ExecutionID); answer.RunID != e.Run || e.CreatedBy != token || !e.Repair.HandedIn || e.Repair.Note != "by phone" || e.Session != "" {
+	if e := r.execution(answer.ExecutionID); answer.RunID != e.Run || e.CreatedBy != token || !e.Repair.ResultProvided || e.Repair.Note != "by phone" || e.Session != "" {
 		t.Errorf("%+v: %+v", answer, e)
 	}
 	if again := r.ok(q); again != answer {
-		t.Errorf("a repeat gave %+v", again)
+		t.Errorf("a duplicate request returned %+v", again)
 	}
 	root, middle = next(root, 1), next(middle, 1)
 	if got := r.called(root, 1, "1", 0) + " " + r.called(root, 2, "2", 0); got != good+" "+middle {
-		t.Errorf("the workflow has found %s", got)
+		t.Errorf("the workflow found %s", got)
 	}
 	r.wantValue(r.called(middle, 1, "3", 0), "30")
 }
 
-func TestAnOrdinaryRunFindsARepairedStepOnce(t *testing.T) {
+func TestOrdinaryRunFindsRepairedStepOnce(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
@@ -72,7 +72,7 @@ func TestAnOrdinaryRunFindsARepairedStepOnce(t *testing.T) {
 	r.refused(CodeWouldRepeat, q)
 	q.Repeat, q.Check = true, true
 	if r.ok(q); r.store.View().LatestAttempt(r.execution(bad).ID().StepID()).Attempt != 1 {
-		t.Fatal("a check has changed something")
+		t.Fatal("a check changed the state")
 	}
 	q.Check = false
 	e := r.execution(r.ok(q).ExecutionID)
@@ -81,30 +81,30 @@ func TestAnOrdinaryRunFindsARepairedStepOnce(t *testing.T) {
 	}
 	root = next(root, 1)
 	if got := r.called(root, 1, "1", 0); got == good {
-		t.Error("a step that is not memoised was found")
+		t.Error("a step that is not memoized was found")
 	}
 	if first, second := r.called(root, 2, "2", 0), r.called(root, 3, "2", 0); first != e.ID().String() || second == first {
-		t.Errorf("two equal calls gave %s and %s", first, second)
+		t.Errorf("two equal calls returned %s and %s", first, second)
 	}
 }
 
-func TestACallerThatWaitsGetsTheRepairedOutcome(t *testing.T) {
+func TestWaitingCallerGetsRepairedOutcome(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
 	stuck := r.called(root, 1, "1", 0)
-	below := r.called(stuck, 1, "2", 0)
+	nested := r.called(stuck, 1, "2", 0)
 	if answer := r.ok(r.repair(stuck, "5")); answer.RunID != "" {
-		t.Errorf("the workflow was run again: %+v", answer)
+		t.Errorf("the workflow was rerun: %+v", answer)
 	}
 	r.ok(valueOf("S1", stuck, "6")) // its process was too late
 	r.drain()
-	if r.wantValue(stuck, "5"); r.execution(root).Result != nil || r.execution(below).Result.Type != state.ResultCancelled {
-		t.Errorf("the workflow has %+v, and the call of the step %+v", r.execution(root).Result, r.execution(below).Result)
+	if r.wantValue(stuck, "5"); r.execution(root).Result != nil || r.execution(nested).Result.Type != state.ResultCancelled {
+		t.Errorf("the workflow has %+v, and the step's call has %+v", r.execution(root).Result, r.execution(nested).Result)
 	}
 }
 
-func TestARepairGoesOnInTheRunThatHasCalled(t *testing.T) {
+func TestRepairResumesCallingRun(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	outer := r.durable()
@@ -124,7 +124,7 @@ func TestARepairGoesOnInTheRunThatHasCalled(t *testing.T) {
 	r.wantValue(calling, "9")
 }
 
-func TestRepairsAloneAndTheCache(t *testing.T) {
+func TestStepOnlyRepairIsNotCached(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.durable()
@@ -138,16 +138,16 @@ func TestRepairsAloneAndTheCache(t *testing.T) {
 	q = r.repair(bad, "1")
 	q.Alone = true
 	if answer := r.ok(q); answer.RunID != "" {
-		t.Errorf("the workflow was run again: %+v", answer)
+		t.Errorf("the workflow was rerun: %+v", answer)
 	}
 	r.now++
 	c.Parent = r.ok(submitRun(q.Workspace, r.now)).ExecutionID
 	if got := r.execution(r.ok(c).ExecutionID).Result; got != nil {
-		t.Errorf("another run has got %+v", got)
+		t.Errorf("another run got %+v", got)
 	}
 }
 
-func TestACallerGetsTheFailureOfARepairThatEndedBeforeItAsked(t *testing.T) {
+func TestCallerSeesRepairThatAlreadyFailed(t *testing.T) {
 	t.Parallel()
 	for name, start := range map[string]func(*rig) string{"durable": func(r *rig) string { return r.durable() }, "ordinary": func(r *rig) string { return r.running() }} {
 		t.Run(name, func(t *testing.T) {
@@ -165,17 +165,17 @@ func TestACallerGetsTheFailureOfARepairThatEndedBeforeItAsked(t *testing.T) {
 				}
 				r.fails(bad)
 				if got := r.called(middle, 1, "2", 0); got != bad {
-					t.Fatalf("the task has got %s, want %s", got, bad)
+					t.Fatalf("the task got %s, want %s", got, bad)
 				}
 				r.fails(middle)
 				if got := r.called(root, 1, "1", 0); got != middle {
-					t.Fatalf("the workflow has got %s, want %s", got, middle)
+					t.Fatalf("the workflow got %s, want %s", got, middle)
 				}
 				r.fails(root)
 			}
 			e := r.execution(r.ok(r.repair(bad, "")).ExecutionID) // the code was fixed
 			if got := r.execution(r.called(e.ID().String(), 1, "2", 0)); got.Attempt != 1 || got.Result != nil || e.Repair == nil {
-				t.Errorf("%+v has got %+v", e, got)
+				t.Errorf("%+v got %+v", e, got)
 			}
 		})
 	}

@@ -23,8 +23,8 @@ type Replay struct {
 	OnlyRecorded bool `codec:"o,omitempty"`
 }
 
-// replays marks next as an attempt that sees what e has seen, failures included.
-func replays(e, next *state.Execution) {
+// markReplay marks next as an attempt that sees what e has seen, failures included.
+func markReplay(e, next *state.Execution) {
 	next.ReplaysFrom = cmp.Or(e.ReplaysFrom, e.Attempt)
 }
 
@@ -33,7 +33,8 @@ func replays(e, next *state.Execution) {
 // is none.
 func (d *decision) replayed(parent *state.Execution, r *SubmitStep, key string, own bool, requires state.Tags) *state.Execution {
 	if id, ok := state.ParseExecutionID(r.Replay.Answer); ok && id.Run == parent.Run {
-		// A call with same_node=True is made again on another node, because its files stay behind.
+		// A call with same_node=True is made again on another node, because its files remain on the
+		// old one.
 		if s := d.Step(id.StepID()); s != nil && (!r.SameNode || r.Once || s.Requires.Text() == requires.Text()) {
 			return d.Execution(id)
 		}
@@ -45,7 +46,7 @@ func (d *decision) replayed(parent *state.Execution, r *SubmitStep, key string, 
 		if outcome := Outcome(&d.View, e.ID()); outcome == nil || outcome.Type == state.ResultValue {
 			continue
 		}
-		if first := firstAttempt(&d.View, e); d.answeredSince(first, parent) && !ranAgain(&d.View, first.ID().String(), d.now) {
+		if first := firstAttempt(&d.View, e); d.answeredSince(first, parent) && !wasRerun(&d.View, first.ID().String(), d.now) {
 			return first
 		}
 	}
@@ -56,7 +57,7 @@ func (d *decision) replayed(parent *state.Execution, r *SubmitStep, key string, 
 func (d *decision) calledWith(parent *state.Execution, key string) iter.Seq[*state.Execution] {
 	return func(yield func(*state.Execution) bool) {
 		for w := range d.Lineage(parent.Workspace) {
-			for _, newestFirst := range []iter.Seq[*state.Execution]{d.Failed(parent.Run, w.ID, key), d.Memoised(parent.Run, w.ID, key)} {
+			for _, newestFirst := range []iter.Seq[*state.Execution]{d.Failed(parent.Run, w.ID, key), d.Memoized(parent.Run, w.ID, key)} {
 				for e := range newestFirst {
 					if !yield(e) {
 						return
@@ -120,9 +121,9 @@ type Observed struct {
 	Warning string `codec:"w,omitempty"`
 }
 
-// maxWarnings is the maximum number of warnings per execution, and maxWarning the maximum length of
-// each, in bytes.
-const maxWarnings, maxWarning = 5, 2000
+// maxWarnings is the maximum number of warnings per execution, and maxWarningLen the maximum length
+// of each, in bytes.
+const maxWarnings, maxWarningLen = 5, 2000
 
 // record adds a batch to the history of a step. A duplicate writes the same row.
 func (d *decision) record(e *state.Execution, o *Observed) {
@@ -136,7 +137,7 @@ func (d *decision) record(e *state.Execution, o *Observed) {
 		run.Strict = *o.Strict
 		d.Put(&run)
 	}
-	if text := strings.ToValidUTF8(o.Warning[:min(len(o.Warning), maxWarning)], ""); text != "" && len(e.Warnings) < maxWarnings && !slices.Contains(e.Warnings, text) {
+	if text := strings.ToValidUTF8(o.Warning[:min(len(o.Warning), maxWarningLen)], ""); text != "" && len(e.Warnings) < maxWarnings && !slices.Contains(e.Warnings, text) {
 		warned := *e
 		warned.Warnings = append(slices.Clip(e.Warnings), text)
 		d.Put(&warned)

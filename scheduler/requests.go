@@ -113,7 +113,7 @@ var kinds = []struct {
 
 // Name returns the name of a request, for logs.
 func Name(r Request) string {
-	r = bare(r)
+	r = unwrapRequest(r)
 	for _, k := range kinds {
 		if sameType(k.empty(), r) {
 			return k.name
@@ -308,7 +308,7 @@ func DecodeRequest(data []byte) (Request, error) {
 		}
 		return r, nil
 	}
-	return nil, fmt.Errorf("decode request: kind %d is not known to this version", e.Kind)
+	return nil, fmt.Errorf("decode request: kind %d is unknown to this version", e.Kind)
 }
 
 // validType reports whether requests may use a target type.

@@ -15,7 +15,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-var update = flag.Bool("update", false, "write golden files anew")
+var update = flag.Bool("update", false, "regenerate golden files")
 
 // samples returns one request of each kind with every field set.
 func samples() []Request {
@@ -119,8 +119,8 @@ func samples() []Request {
 		&SetCalendar{RequestID: "r", Name: "bank", Country: new("DE"), Weekend: []int{0}, NoWeekend: true, Forget: []string{"12-31"}, Days: []state.CalendarDay{{Date: "12-24"}},
 			Import: &state.CalendarImport{File: "a.ics"}},
 		&DeleteCalendar{RequestID: "r", Name: "bank"},
-		&AddWebhook{RequestID: "q", Workspace: "W", Name: "n", Terms: state.WebhookTerms{Module: "m", Target: "t", PerMinute: 1, MaxSize: 2}, Sealed: []byte{1}},
-		&ChangeWebhook{RequestID: "q", Workspace: "W", Name: "n", Terms: &state.WebhookTerms{Module: "m", Target: "t"}, Sealed: []byte{1}, Paused: new(false)},
+		&AddWebhook{RequestID: "q", Workspace: "W", Name: "n", Terms: state.WebhookConfig{Module: "m", Target: "t", PerMinute: 1, MaxSize: 2}, Sealed: []byte{1}},
+		&ChangeWebhook{RequestID: "q", Workspace: "W", Name: "n", Terms: &state.WebhookConfig{Module: "m", Target: "t"}, Sealed: []byte{1}, Paused: new(false)},
 		&RemoveWebhook{RequestID: "q", Workspace: "W", Name: "n"},
 		&CallWebhook{RequestID: "q", Webhook: "H", Sealed: []byte{1}, Delivery: "d", Ping: true, Module: "m", Target: "t", Arguments: []state.Value{{Data: []byte("1")}}},
 		&NoteRefusal{Webhook: "H", Why: "why", Proven: true},
@@ -133,7 +133,7 @@ func samples() []Request {
 	}
 }
 
-func TestEveryKindOfRequestSurvivesTheWire(t *testing.T) {
+func TestEveryRequestKindRoundTrips(t *testing.T) {
 	t.Parallel()
 	seen := map[string]bool{}
 	for _, r := range samples() {
@@ -146,11 +146,11 @@ func TestEveryKindOfRequestSurvivesTheWire(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		back, err := DecodeRequest(data)
+		decoded, err := DecodeRequest(data)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if diff := cmp.Diff(r, back, encoded); diff != "" {
+		if diff := cmp.Diff(r, decoded, encoded); diff != "" {
 			t.Errorf("%s: %s", Name(r), diff)
 		}
 		seen[Name(r)] = true
@@ -169,16 +169,16 @@ func TestEveryKindOfRequestSurvivesTheWire(t *testing.T) {
 func TestGoldenRequests(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join("testdata", "requests.golden")
-	var now strings.Builder
+	var current strings.Builder
 	for _, r := range samples() {
 		data, err := EncodeRequest(r)
 		if err != nil {
 			t.Fatal(err)
 		}
-		fmt.Fprintf(&now, "%s %s\n", Name(r), hex.EncodeToString(data))
+		fmt.Fprintf(&current, "%s %s\n", Name(r), hex.EncodeToString(data))
 	}
 	if *update {
-		if err := os.WriteFile(path, []byte(now.String()), 0o644); err != nil {
+		if err := os.WriteFile(path, []byte(current.String()), 0o644); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -186,8 +186,8 @@ func TestGoldenRequests(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if diff := cmp.Diff(string(golden), now.String()); diff != "" {
-		t.Errorf("encodings changed: a node of another version can not read them\n%s", diff)
+	if diff := cmp.Diff(string(golden), current.String()); diff != "" {
+		t.Errorf("encodings changed: a node of another version cannot read them\n%s", diff)
 	}
 	for i, line := range strings.Split(strings.TrimSpace(string(golden)), "\n") {
 		_, text, _ := strings.Cut(line, " ")
@@ -202,14 +202,14 @@ func TestGoldenRequests(t *testing.T) {
 	}
 }
 
-func TestDecodeRequestRefusesWhatItDoesNotKnow(t *testing.T) {
+func TestDecodeRequestRefusesUnknownInput(t *testing.T) {
 	t.Parallel()
 	for name, text := range map[string]string{
 		"nothing": "", "garbage": "c1c1", "unknown kind": "82a16bccffa162c0", "kind without body": "81a16b01",
 	} {
 		data, _ := hex.DecodeString(text)
 		if r, err := DecodeRequest(data); err == nil {
-			t.Errorf("%s: read as %+v", name, r)
+			t.Errorf("%s: decoded as %+v", name, r)
 		}
 	}
 	if _, err := EncodeRequest(&broken{}); err == nil {
@@ -234,11 +234,11 @@ func FuzzDecodeRequest(f *testing.F) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		back, err := DecodeRequest(again)
+		decoded, err := DecodeRequest(again)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if diff := cmp.Diff(r, back, encoded); diff != "" {
+		if diff := cmp.Diff(r, decoded, encoded); diff != "" {
 			t.Error(diff)
 		}
 		// Any request is either decided or refused; none may trigger a bug.

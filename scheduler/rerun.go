@@ -8,10 +8,10 @@ import (
 
 // RerunStep creates a new attempt of a step, regardless of the outcome of earlier ones. It may run
 // in the workspace of the step's caller (of the run, for a root step) or in one that inherits from
-// it. Unfinished attempts in the same workspace are cancelled first, with their descendants.
-// Handles held by callers keep their existing outcome.
+// it. Unfinished attempts in the same workspace are canceled first, with their descendants. Handles
+// held by callers keep their existing outcome.
 type RerunStep struct {
-	// RequestID is a ULID. A duplicate request with the same ID is answered with the same attempt.
+	// RequestID is a ULID. A duplicate request with the same ID returns the same attempt.
 	RequestID       string
 	Workspace, Step string
 	// SameVersion reuses the deployed code of the latest attempt instead of the current version.
@@ -24,9 +24,9 @@ type RerunStep struct {
 func (r *RerunStep) decide(d *decision) (Answer, error) {
 	id, ok := state.ParseStepID(r.Step)
 	if !ok {
-		return Answer{}, &Error{Code: CodeBadRequest, Message: strconv.Quote(r.Step) + " is not the id of a step", Details: map[string]string{"stepId": "invalid"}}
+		return Answer{}, &Error{Code: CodeBadRequest, Message: strconv.Quote(r.Step) + " is not a valid step ID", Details: map[string]string{"stepId": "invalid"}}
 	}
-	if known, err := d.seen(r.RequestID); known != "" || err != nil {
+	if known, err := d.recordedAnswer(r.RequestID); known != "" || err != nil {
 		return Answer{RunID: id.Run, StepID: r.Step, ExecutionID: known}, err
 	}
 	if err := d.requireUnpacked(r.Workspace, id.Run); err != nil {
@@ -43,19 +43,19 @@ func (r *RerunStep) decide(d *decision) (Answer, error) {
 	if w := d.Workspace(r.Workspace); w == nil || !w.Live() || !d.Inherits(w.ID, home) {
 		return Answer{}, refuse(CodeNotFound, "step %s does not exist in this workspace", r.Step)
 	}
-	if parent != nil && home == r.Workspace && d.underCancel(parent) {
+	if parent != nil && home == r.Workspace && d.isBeingCanceled(parent) {
 		// Whether the sweep would cancel the new attempt depends on how far it has progressed.
-		return Answer{}, refuse(CodeCancelled, "step %s is being cancelled through an ancestor: run it again when that is done", r.Step)
+		return Answer{}, refuse(CodeCancelled, "step %s is being cancelled through an ancestor: rerun it once the cancellation has finished", r.Step)
 	}
 	for e := range d.Attempts(id) {
 		if e.Workspace == r.Workspace && (e.Result == nil || d.spawned(e) != nil && Outcome(&d.View, e.ID()) == nil) {
-			d.cancel(e, "the step was run again")
+			d.cancel(e, "the step was rerun")
 		} else if e.Workspace == r.Workspace {
-			d.cancelStreams(e, "the step was run again")
+			d.cancelStreams(e, "the step was rerun")
 		}
 	}
 	e := d.newAttempt(step, r.Workspace, latest.Attempt+1, latest.Tier)
-	e.Lap, e.CreatedBy, e.Expects = latest.Lap, d.creator(), expectedMemoryAfter(latest)
+	e.RecurrenceStart, e.CreatedBy, e.ExpectedMemory = latest.RecurrenceStart, d.creator(), expectedMemoryAfter(latest)
 	if r.KeepFailures != nil {
 		e.KeepsFailures, e.ForgetsFailures = *r.KeepFailures, !*r.KeepFailures
 	}
@@ -64,11 +64,11 @@ func (r *RerunStep) decide(d *decision) (Answer, error) {
 	} else if err := d.reactivateCode(e); err != nil {
 		return Answer{}, err
 	}
-	for before := range earlier(&d.View, e) { // with its current result
+	for before := range earlierAttempts(&d.View, e) { // with its current result
 		e.Failures = failuresAfter(before)
 		break
 	}
 	d.queue(e, 0) // a rerun starts immediately
-	d.remember(r.RequestID, e.ID().String())
+	d.recordAnswer(r.RequestID, e.ID().String())
 	return Answer{RunID: id.Run, StepID: r.Step, ExecutionID: e.ID().String(), Module: step.Module, Target: step.Target}, nil
 }

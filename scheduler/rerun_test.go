@@ -10,7 +10,7 @@ func (r *rig) rerun(step string) *RerunStep {
 	return &RerunStep{RequestID: ulidAt(r.now), Workspace: r.workspace(), Step: step}
 }
 
-func TestRerunMakesOneNewAttempt(t *testing.T) {
+func TestRerunCreatesOneNewAttempt(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
@@ -20,7 +20,7 @@ func TestRerunMakesOneNewAttempt(t *testing.T) {
 	again := r.rerun(id.StepID().String())
 	first := r.ok(again).ExecutionID
 	if second := r.ok(again).ExecutionID; second != first {
-		t.Errorf("a repeat made %s beside %s", second, first)
+		t.Errorf("a duplicate request created %s in addition to %s", second, first)
 	}
 	if want := id.StepID().String() + ":2"; first != want {
 		t.Errorf("attempt %s, want %s", first, want)
@@ -35,7 +35,7 @@ func TestRerunMakesOneNewAttempt(t *testing.T) {
 	r.refused(CodeNotFound, other)
 }
 
-func TestRerunCancelsWhatIsUnfinishedAndWaitsUntilItIsGone(t *testing.T) {
+func TestRerunCancelsUnfinishedAttemptAndWaitsForExit(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
@@ -56,7 +56,7 @@ func TestRerunCancelsWhatIsUnfinishedAndWaitsUntilItIsGone(t *testing.T) {
 	r.soft.Sessions = map[string]SoftSession{}
 	r.session("S2", 8) // S1 is unreachable, so its process may still be alive
 	if placed() {
-		t.Fatal("placed while nobody knows of the earlier attempt")
+		t.Fatal("placed while the state of the earlier attempt is unknown")
 	}
 	r.soft.Sessions = soft
 	alive = nil
@@ -65,7 +65,7 @@ func TestRerunCancelsWhatIsUnfinishedAndWaitsUntilItIsGone(t *testing.T) {
 	}
 }
 
-func TestRerunStartsOnceTheSessionOfTheEarlierAttemptIsLost(t *testing.T) {
+func TestRerunStartsOncePreviousSessionIsLost(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()

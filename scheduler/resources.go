@@ -38,7 +38,7 @@ func (g grant) hold(e *state.Execution, session string, names []string) *state.H
 	if len(names)+len(g.uses) == 0 && g.expects == 0 {
 		return nil
 	}
-	return &state.Hold{Workspace: e.Workspace, Execution: e.ID().String(), Session: session, Names: strings.Join(names, "\n"), Uses: g.uses, GPUs: g.gpus, Expects: g.expects}
+	return &state.Hold{Workspace: e.Workspace, Execution: e.ID().String(), Session: session, Names: strings.Join(names, "\n"), Uses: g.uses, GPUs: g.gpus, ExpectedMemory: g.expects}
 }
 
 // NewAllocations returns the resources that are in use in v.
@@ -51,7 +51,7 @@ func NewAllocations(v *state.View) Allocations {
 }
 
 func (s Allocations) take(h *state.Hold) {
-	if h == nil || len(h.Uses) == 0 && h.Expects == 0 {
+	if h == nil || len(h.Uses) == 0 && h.ExpectedMemory == 0 {
 		return
 	}
 	used := s[h.Session]
@@ -65,7 +65,7 @@ func (s Allocations) take(h *state.Hold) {
 	for _, gpu := range h.GPUs {
 		used.gpus[gpu] += min(h.Uses[state.ResourceGPU], state.One)
 	}
-	used.expects, used.holds = used.expects+h.Expects, append(used.holds, h)
+	used.expects, used.holds = used.expects+h.ExpectedMemory, append(used.holds, h)
 }
 
 // Expected returns the number of bytes of memory that the executions of a session are expected to
@@ -98,9 +98,9 @@ func (s Allocations) Used(session, name string) int64 {
 	return 0
 }
 
-// room returns the grant that an execution would get from a session now, or false if too few
+// findGrant returns the grant that an execution would get from a session now, or false if too few
 // resources are free.
-func (s Allocations) room(session *state.Session, needs state.Amounts) (g grant, ok bool) {
+func (s Allocations) findGrant(session *state.Session, needs state.Amounts) (g grant, ok bool) {
 	for name, n := range needs {
 		if s.Used(session.ID, name)+n > session.Resources[name] {
 			return grant{}, false
@@ -118,8 +118,8 @@ func (s Allocations) room(session *state.Session, needs state.Amounts) (g grant,
 // GPU that has room, so that whole ones stay free. It returns nil if there are too few.
 func (s Allocations) gpus(session *state.Session, n int64) (picked []int) {
 	var used map[int]int64
-	if of := s[session.ID]; of != nil {
-		used = of.gpus
+	if held := s[session.ID]; held != nil {
+		used = held.gpus
 	}
 	all := int(session.Resources[state.ResourceGPU] / state.One)
 	if n < state.One {
@@ -160,9 +160,9 @@ func needsOf(s *state.Session) (needs map[state.Class]state.Amounts) {
 	return needs
 }
 
-// lacks returns the names of the resources of which a session's capacity is less than a class
-// needs, regardless of current use.
-func lacks(s *state.Session, c state.Class) (names []string) {
+// missingResources returns the names of the resources for which a session's capacity is less than a
+// class needs, regardless of current use.
+func missingResources(s *state.Session, c state.Class) (names []string) {
 	needs := needsOf(s)[c.Untagged()]
 	for _, name := range slices.Sorted(maps.Keys(needs)) {
 		if s.Resources[name] < needs[name] {
@@ -178,7 +178,7 @@ func tooSmall(sessions []*state.Session, c state.Class, what string) string {
 	needed, unknown := "", []string{}
 	var parts []string
 	for _, s := range sessions {
-		names := lacks(s, c)
+		names := missingResources(s, c)
 		if len(names) == 0 {
 			return ""
 		}
@@ -193,7 +193,7 @@ func tooSmall(sessions []*state.Session, c state.Class, what string) string {
 		parts = append(parts[:maxListed], fmt.Sprintf("%d more have too little", more))
 	}
 	text := fmt.Sprintf("no node that serves %s has %s, which it needs: %s", what, needed, strings.Join(parts, ", "))
-	if len(unknown) > 0 { // the name may be misspelt
+	if len(unknown) > 0 { // the name may be misspelled
 		all := map[string]bool{}
 		for _, s := range sessions {
 			for name, n := range s.Resources {
@@ -202,7 +202,7 @@ func tooSmall(sessions []*state.Session, c state.Class, what string) string {
 		}
 		maps.DeleteFunc(all, func(_ string, some bool) bool { return !some })
 		if len(all) > 0 {
-			text += "; there is " + strings.Join(slices.Sorted(maps.Keys(all)), ", ")
+			text += "; available: " + strings.Join(slices.Sorted(maps.Keys(all)), ", ")
 		}
 	}
 	return text
@@ -226,7 +226,7 @@ func ParseResources(items []string) (state.Amounts, error) {
 		name, text, _ := strings.Cut(strings.TrimSpace(item), "=")
 		n, err := parseAmount(name, text)
 		if err != nil {
-			return nil, fmt.Errorf("%q cannot be a resource: %w; write for example memory=64G,gpu=2,licence=1", item, err)
+			return nil, fmt.Errorf("invalid resource %q: %w; for example, use memory=64G,gpu=2,licence=1", item, err)
 		}
 		a[name] = n
 	}
@@ -239,20 +239,20 @@ const maxAmount = math.MaxInt64 / state.One / 2
 
 func parseAmount(name, text string) (int64, error) {
 	if !tagName.MatchString(name) {
-		return 0, errors.New("its name needs 1 to 20 letters, digits, _ and -")
+		return 0, errors.New("the name must be 1 to 20 letters, digits, _ and -")
 	}
 	shift := 0
 	if name == state.ResourceMemory {
 		digits := strings.TrimRight(text, "KMGT")
-		by, known := map[string]int{"": 0, "K": 10, "M": 20, "G": 30, "T": 40}[text[len(digits):]]
+		bits, known := map[string]int{"": 0, "K": 10, "M": 20, "G": 30, "T": 40}[text[len(digits):]]
 		if !known {
 			return 0, fmt.Errorf("%q is not a size such as 512M or 64G", text)
 		}
-		text, shift = digits, by
+		text, shift = digits, bits
 	}
 	n, err := strconv.ParseInt(text, 10, 64)
 	if err != nil || n < 0 || n > maxAmount>>shift {
-		return 0, fmt.Errorf("%q is not a whole number from 0", text)
+		return 0, fmt.Errorf("%q is not a non-negative integer", text)
 	}
 	return n << shift * state.One, nil
 }

@@ -35,17 +35,17 @@ func TestResources(t *testing.T) {
 		needs  state.Amounts
 		want   [][]int // GPUs of each of the five calls that has started
 	}{
-		"nothing is needed":      {nil, nil, [][]int{nil, nil, nil, nil, nil}},
-		"one of several":         {[]string{"gpu=3"}, state.Amounts{"gpu": state.One}, [][]int{{0}, {1}, {2}}},
-		"two at a time":          {[]string{"gpu=3"}, state.Amounts{"gpu": 2 * state.One}, [][]int{{0, 1}}},
-		"halves share one":       {[]string{"gpu=2"}, state.Amounts{"gpu": half}, [][]int{{0}, {0}, {1}, {1}}},
-		"a part spans no two":    {[]string{"gpu=2"}, state.Amounts{"gpu": 2 * state.One / 3}, [][]int{{0}, {1}}},
-		"none is there":          {nil, state.Amounts{"gpu": 1}, nil},
-		"another resource":       {[]string{"licence=2"}, state.Amounts{"licence": state.One}, [][]int{nil, nil}},
-		"the scarcest decides":   {[]string{"memory=10G", "gpu=9"}, state.Amounts{"memory": 4 << 30 * state.One, "gpu": state.One}, [][]int{{0}, {1}}},
-		"more than there is":     {[]string{"gpu=2"}, state.Amounts{"gpu": 3 * state.One}, nil},
-		"exactly what there is":  {[]string{"memory=1G"}, state.Amounts{"memory": 1 << 30 * state.One}, [][]int{nil}},
-		"what others would need": {[]string{"gpu=1"}, state.Amounts{"licence": state.One}, nil},
+		"nothing is needed":                {nil, nil, [][]int{nil, nil, nil, nil, nil}},
+		"one of several":                   {[]string{"gpu=3"}, state.Amounts{"gpu": state.One}, [][]int{{0}, {1}, {2}}},
+		"two at a time":                    {[]string{"gpu=3"}, state.Amounts{"gpu": 2 * state.One}, [][]int{{0, 1}}},
+		"halves share one":                 {[]string{"gpu=2"}, state.Amounts{"gpu": half}, [][]int{{0}, {0}, {1}, {1}}},
+		"a fraction never spans two GPUs":  {[]string{"gpu=2"}, state.Amounts{"gpu": 2 * state.One / 3}, [][]int{{0}, {1}}},
+		"none available":                   {nil, state.Amounts{"gpu": 1}, nil},
+		"another resource":                 {[]string{"licence=2"}, state.Amounts{"licence": state.One}, [][]int{nil, nil}},
+		"limited by the scarcest resource": {[]string{"memory=10G", "gpu=9"}, state.Amounts{"memory": 4 << 30 * state.One, "gpu": state.One}, [][]int{{0}, {1}}},
+		"more than available":              {[]string{"gpu=2"}, state.Amounts{"gpu": 3 * state.One}, nil},
+		"exactly the available amount":     {[]string{"memory=1G"}, state.Amounts{"memory": 1 << 30 * state.One}, [][]int{nil}},
+		"a resource that is not offered":   {[]string{"gpu=1"}, state.Amounts{"licence": state.One}, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -75,7 +75,7 @@ func TestResources(t *testing.T) {
 }
 
 // Resources stay in use until the process exits, and a fractional GPU leaves whole GPUs free.
-func TestResourcesComeBack(t *testing.T) {
+func TestResourcesAreReleased(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	r.offering("S1", amounts(t, "gpu=1"), state.Amounts{"gpu": state.One})
@@ -83,22 +83,22 @@ func TestResourcesComeBack(t *testing.T) {
 	ids := r.calls(root, 1, 1, 2)
 	r.ok(valueOf("S1", ids[0], "1"))
 	if got := r.assignedIndexes(ids); len(got) != 1 {
-		t.Errorf("begun are %v although the process of the first lives", got)
+		t.Errorf("started %v although the first call's process is alive", got)
 	}
 	r.soft.Holds = func(_, id string) bool { return id != ids[0] }
 	r.step()
 	if got := r.assignedIndexes(ids); len(got) != 2 {
-		t.Errorf("begun are %v after the process of the first has ended", got)
+		t.Errorf("started %v after the first call's process exited", got)
 	}
 	// Another node takes the work that does not fit on this one.
 	more := r.calls(root, 10, 3)
 	if len(r.assignedIndexes(more)) != 0 {
-		t.Error("a third has begun on one GPU")
+		t.Error("a third call started on one GPU")
 	}
 	r.offering("S2", amounts(t, "gpu=1"), state.Amounts{"gpu": state.One})
 	r.step()
 	if e := r.execution(more[0]); e.Session != "S2" {
-		t.Errorf("the third is with %q", e.Session)
+		t.Errorf("the third call is assigned to %q", e.Session)
 	}
 }
 
@@ -110,12 +110,12 @@ func TestParseResources(t *testing.T) {
 	}
 	for _, item := range []string{"", "gpu", "gpu=", "gpu=-1", "gpu=0.5", "gpu=2G", "a b=1", "memory=lots", "memory=9999999T", "memory=1GG", "licence=99999999999999999"} {
 		if a, err := ParseResources([]string{item}); err == nil {
-			t.Errorf("%q is %v", item, a)
+			t.Errorf("%q parsed as %v", item, a)
 		}
 	}
 	for want, a := range map[string][2]any{"gpu=0.5": {"gpu", 500}, "memory=64G": {"memory", 64 << 30 * state.One}, "memory=1.5G": {"memory", 3 << 29 * state.One}, "memory=12": {"memory", 12 * state.One}} {
 		if got := state.AmountText(a[0].(string), int64(a[1].(int))); got != want {
-			t.Errorf("%s is written %s", want, got)
+			t.Errorf("%s is formatted as %s", want, got)
 		}
 	}
 }

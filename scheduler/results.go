@@ -24,8 +24,8 @@ func (r *ReportResult) decide(d *decision) (Answer, error) {
 	}
 	e = d.withUsage(e, r.Used)
 	if err != nil {
-		// An ancestor was cancelled, and its sweep has not reached this execution yet. A result
-		// that arrives after the cancellation is ignored.
+		// An ancestor was canceled, and its sweep has not reached this execution yet. A result that
+		// arrives after the cancellation is ignored.
 		d.finish(e, &state.Result{Type: state.ResultCancelled, Reason: "an ancestor was cancelled"})
 		return Answer{}, nil
 	}
@@ -36,7 +36,7 @@ func (r *ReportResult) decide(d *decision) (Answer, error) {
 	result := r.Result
 	result.Link, result.Retry = "", 0 // only the scheduler sets these
 	if result.Type == state.ResultNone || result.Type > state.ResultCancelled {
-		return Answer{}, refuse(CodeBadRequest, "%d is not the type of a result", result.Type)
+		return Answer{}, refuse(CodeBadRequest, "%d is not a valid result type", result.Type)
 	}
 	if result.Value != nil {
 		value, err := d.resolve(e.Workspace, *result.Value)
@@ -52,7 +52,7 @@ func (r *ReportResult) decide(d *decision) (Answer, error) {
 	}
 	d.finish(e, &result)
 	if result.Type == state.ResultTimeout || result.Type == state.ResultCancelled {
-		d.cancelBelow(d.resumedFrom(e).ID(), e.Attempt) // other results do not affect the children
+		d.cancelDescendants(d.resumedFrom(e).ID(), e.Attempt) // other results do not affect the children
 	}
 	return Answer{}, nil
 }
@@ -76,7 +76,7 @@ func (d *decision) withUsage(e *state.Execution, used *state.Usage) *state.Execu
 func (d *decision) resumedFrom(e *state.Execution) *state.Execution {
 	durable := d.Step(e.ID().StepID()).Durable
 	for {
-		before := retriedBy(&d.View, e)
+		before := predecessorOf(&d.View, e)
 		if before == nil || before.Result.Type != state.ResultSuspended && !(durable && before.Result.Lost()) {
 			return e
 		}
@@ -86,9 +86,9 @@ func (d *decision) resumedFrom(e *state.Execution) *state.Execution {
 
 // finish records the only result of an execution and queues the next attempt, if any.
 func (d *decision) finish(e *state.Execution, result *state.Result) {
-	given := result.Type
+	reported := result.Type
 	if result.Type == state.ResultAbandoned && result.Reason != "" && d.unprotected(e) {
-		result.Reason += "; retries=, or durable=True of the workflow, would have had it tried again"
+		result.Reason += "; with retries=, or durable=True on the workflow, it would have been retried"
 	}
 	if result.Lost() && d.Step(e.ID().StepID()).Durable && e.Step == 1 && streamed(&d.View, e) {
 		const why = "; the workflow is not resumed, because it has opened a stream. Open streams in tasks"
@@ -102,17 +102,17 @@ func (d *decision) finish(e *state.Execution, result *state.Result) {
 	}
 	next, delay := d.follow(e, result)
 	if next != nil && result.Type != state.ResultRecurred {
-		next.Expects = expectedMemoryAfter(e)
+		next.ExpectedMemory = expectedMemoryAfter(e)
 	}
 	d.end(e, result, next, delay)
-	if given == state.ResultAbandoned && result.Type != given && e.Session != "" { // it is an error now
+	if reported == state.ResultAbandoned && result.Type != reported && e.Session != "" { // it is an error now
 		d.emit(EventAbort, e.Session, e.ID())
 	}
 }
 
 // follow creates the attempt that follows a result. It returns nil if none does.
 func (d *decision) follow(e *state.Execution, result *state.Result) (next *state.Execution, delay int64) {
-	if result.Lost() && !d.restarts(e) {
+	if result.Lost() && !d.willRestart(e) {
 		return nil, 0
 	}
 	if next, delay = d.resume(e, result); next == nil {
@@ -125,11 +125,11 @@ func (d *decision) follow(e *state.Execution, result *state.Result) (next *state
 }
 
 // end records the only result of an execution and queues next, if non-nil, with a delay in
-// milliseconds. An assigned execution that did not end by itself is killed.
+// milliseconds. An assigned execution that did not end on its own is killed.
 func (d *decision) end(e *state.Execution, result *state.Result, next *state.Execution, delay int64) {
 	done := *e
 	done.Result, done.CompletedAt = result, d.now
-	d.streamsAfter(&done)
+	d.settleStreams(&done)
 	d.Put(&done)
 	d.emit(EventFinished, "", e.ID())
 	if e.Session != "" {

@@ -7,7 +7,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-func TestTheFirstResultWins(t *testing.T) {
+func TestFirstResultWins(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
@@ -20,7 +20,7 @@ func TestTheFirstResultWins(t *testing.T) {
 	r.ok(valueOf("S1", root, "2")) // accepted silently, so the agent can discard it
 	r.ok(&ReportResult{Session: "S1", Execution: root, Result: state.Result{Type: state.ResultError}})
 	if len(r.last.Events) != 0 {
-		t.Errorf("a second result told %v", r.events())
+		t.Errorf("a second result emitted %v", r.events())
 	}
 	e := r.execution(root)
 	if string(e.Result.Value.Data) != "1" || e.CompletedAt != start+5 {
@@ -48,7 +48,7 @@ func TestResultRefusals(t *testing.T) {
 	}
 }
 
-func TestHowAParentEndsAndItsChildren(t *testing.T) {
+func TestEffectOfParentResultOnChildren(t *testing.T) {
 	t.Parallel()
 	for result, want := range map[state.ResultType]string{
 		state.ResultValue: "none", state.ResultError: "none", state.ResultAbandoned: "none",

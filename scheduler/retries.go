@@ -20,11 +20,11 @@ func normalizeRetries(r *state.Retries) (*state.Retries, error) {
 		return nil, nil
 	}
 	if r.Limit != nil && (*r.Limit < 0 || *r.Limit > maxRetries) {
-		return nil, refuse(CodeBadRequest, "the limit of retries is %d: give a number from 0 on, or none for any number of retries", *r.Limit)
+		return nil, refuse(CodeBadRequest, "the retry limit is %d: use a non-negative number, or omit it for unlimited retries", *r.Limit)
 	}
 	for _, ms := range []int64{r.BackoffMin, r.BackoffMax} {
 		if ms < 0 || ms > maxBackoff {
-			return nil, refuse(CodeBadRequest, "the backoff of retries is %d ms: give at least 0 and at most a hundred years", ms)
+			return nil, refuse(CodeBadRequest, "the retry backoff is %d ms: it must be between 0 and 100 years", ms)
 		}
 	}
 	if r.Limit != nil && *r.Limit == 0 {
@@ -46,7 +46,7 @@ func (d *decision) retry(e *state.Execution, result *state.Result) (next *state.
 	}
 	next = d.newAttempt(step, e.Workspace, d.LatestAttempt(step.ID()).Attempt+1, e.Tier)
 	next.Failures = e.Failures + 1
-	next.Lap = e.Lap
+	next.RecurrenceStart = e.RecurrenceStart
 	next.ExecuteAfter = d.now // shown even if the retry has no delay
 	jitter := 0.0
 	if step.Retries.Limit == nil {
@@ -82,9 +82,9 @@ func failuresAfter(e *state.Execution) int {
 	return e.Failures + 1
 }
 
-// earlier yields the attempts before e in its workspace, newest first. Attempts in other workspaces
-// neither count nor block it.
-func earlier(v *state.View, e *state.Execution) iter.Seq[*state.Execution] {
+// earlierAttempts yields the attempts before e in its workspace, newest first. Attempts in other
+// workspaces neither count nor block it.
+func earlierAttempts(v *state.View, e *state.Execution) iter.Seq[*state.Execution] {
 	return func(yield func(*state.Execution) bool) {
 		for before := range v.AttemptsBefore(e.ID()) {
 			if before.Workspace == e.Workspace && !yield(before) {
@@ -109,14 +109,14 @@ func lastAttempt(v *state.View, e *state.Execution) *state.Execution {
 
 // firstAttempt returns the first attempt that e follows from, or e itself.
 func firstAttempt(v *state.View, e *state.Execution) *state.Execution {
-	for before := retriedBy(v, e); before != nil; before = retriedBy(v, e) {
+	for before := predecessorOf(v, e); before != nil; before = predecessorOf(v, e) {
 		e = before
 	}
 	return e
 }
 
-// retriedBy returns the attempt that e follows, or nil if it follows none.
-func retriedBy(v *state.View, e *state.Execution) *state.Execution {
+// predecessorOf returns the attempt that e follows, or nil if it follows none.
+func predecessorOf(v *state.View, e *state.Execution) *state.Execution {
 	for before := range v.AttemptsBefore(e.ID()) {
 		if before.Result != nil && before.Result.Retry == e.Attempt {
 			return before

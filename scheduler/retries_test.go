@@ -32,7 +32,7 @@ func failed(session, execution string, kind state.ResultType) *ReportResult {
 	return &ReportResult{Session: session, Execution: execution, Result: result}
 }
 
-// next returns the ID of the attempt that comes by attempts after id.
+// next returns id with its attempt number increased by the given amount.
 func next(id string, by int) string {
 	e, _ := state.ParseExecutionID(id)
 	e.Attempt += by
@@ -51,7 +51,7 @@ func TestRetryDelays(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		retries *state.Retries
-		luck    float64
+		random  float64
 		want    []int64
 	}{
 		{limited(5, 300_000, 600_000), 0, []int64{300_000, 375_000, 450_000, 525_000, 600_000}},
@@ -67,18 +67,18 @@ func TestRetryDelays(t *testing.T) {
 	} {
 		var got []int64
 		for failures := range c.want {
-			got = append(got, retryDelay(c.retries, failures, c.luck))
+			got = append(got, retryDelay(c.retries, failures, c.random))
 		}
 		if diff := cmp.Diff(c.want, got); diff != "" {
-			t.Errorf("%+v luck %v: %s", c.retries, c.luck, diff)
+			t.Errorf("%+v random %v: %s", c.retries, c.random, diff)
 		}
 	}
 }
 
-func TestWhichEndsAreRetried(t *testing.T) {
+func TestWhichResultsAreRetried(t *testing.T) {
 	t.Parallel()
 	yes, no := true, false
-	refusing := func(retryable *bool) *ReportResult {
+	errorWith := func(retryable *bool) *ReportResult {
 		q := failed("", "", state.ResultError)
 		q.Result.Error.Retryable = retryable
 		return q
@@ -89,7 +89,7 @@ func TestWhichEndsAreRetried(t *testing.T) {
 	}{
 		"error": {failed("", "", state.ResultError), true}, "timeout": {failed("", "", state.ResultTimeout), true},
 		"abandoned": {failed("", "", state.ResultAbandoned), true}, "cancelled": {failed("", "", state.ResultCancelled), false},
-		"value": {valueOf("", "", "1"), false}, "retryable": {refusing(&yes), true}, "not retryable": {refusing(&no), false},
+		"value": {valueOf("", "", "1"), false}, "retryable": {errorWith(&yes), true}, "not retryable": {errorWith(&no), false},
 	} {
 		r := newRig(t)
 		id := r.retried(r.running(), 1, limited(1))
@@ -113,12 +113,12 @@ func TestWhichEndsAreRetried(t *testing.T) {
 		}
 		r.ok(failed("S1", next(id, 1), c.report.Result.Type))
 		if e := r.execution(next(id, 1)); e.Result.Retry != 0 {
-			t.Errorf("%s: a limit of 1 gave a third attempt", name)
+			t.Errorf("%s: a limit of 1 allowed a third attempt", name)
 		}
 	}
 }
 
-func TestUnlimitedRetriesNeverEndAndStayWithinTheirBounds(t *testing.T) {
+func TestUnlimitedRetriesStayWithinBackoffBounds(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	id := r.retried(r.running(), 1, &state.Retries{BackoffMin: 100, BackoffMax: 300})
@@ -134,15 +134,15 @@ func TestUnlimitedRetriesNeverEndAndStayWithinTheirBounds(t *testing.T) {
 		seen[wait] = true
 		r.now += wait - 1
 		if r.step(); r.execution(id).Session != "" {
-			t.Fatal("started before its time")
+			t.Fatal("started before it was due")
 		}
 		r.now++
 		if r.drain(); r.execution(id).Session != "S1" {
-			t.Fatal("not started at its time")
+			t.Fatal("not started when due")
 		}
 	}
 	if len(seen) < 20 {
-		t.Errorf("only %d different waits of 50", len(seen))
+		t.Errorf("only %d distinct delays out of 50", len(seen))
 	}
 }
 
@@ -162,7 +162,7 @@ func TestRerunsAndRetries(t *testing.T) {
 	again := r.ok(r.rerun(step.String())).ExecutionID
 	r.ok(failed("S1", again, state.ResultError))
 	if e := r.execution(again); e.Result.Retry != 0 {
-		t.Error("a re-run after exhausted retries was retried")
+		t.Error("a rerun after exhausted retries was retried")
 	}
 	good := r.ok(r.rerun(step.String())).ExecutionID
 	r.ok(valueOf("S1", good, "1"))
@@ -173,11 +173,11 @@ func TestRerunsAndRetries(t *testing.T) {
 	}
 	r.ok(r.rerun(step.String())) // ends the retry
 	if r.result(next(fresh, 1)) != "cancelled" || r.outcome(fresh) != "cancelled" || r.outcome(id) != "error" {
-		t.Errorf("retry %s, outcome %s, of the old handle %s", r.result(next(fresh, 1)), r.outcome(fresh), r.outcome(id))
+		t.Errorf("retry %s, outcome %s, outcome of the old handle %s", r.result(next(fresh, 1)), r.outcome(fresh), r.outcome(id))
 	}
 }
 
-func TestALostSessionsWorkIsRetriedElsewhere(t *testing.T) {
+func TestWorkOfLostSessionIsRetriedElsewhere(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	w := r.workspace()
@@ -193,11 +193,11 @@ func TestALostSessionsWorkIsRetriedElsewhere(t *testing.T) {
 	}
 	r.ok(valueOf("S2", next(root, 1), "1"))
 	if r.outcome(root) != "value" {
-		t.Errorf("whoever waits sees %s", r.outcome(root))
+		t.Errorf("waiters see %s", r.outcome(root))
 	}
 }
 
-func TestARetryGoesToAnotherNodeFirst(t *testing.T) {
+func TestRetryPrefersAnotherNode(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
@@ -229,7 +229,7 @@ func TestCancellingAnyAttemptEndsTheCall(t *testing.T) {
 		r.ok(failed("S1", id, state.ResultError))
 		late := r.ok(call("S1", next(id, 1), 1)).ExecutionID
 		if r.result(early) != "none" {
-			t.Fatalf("%s: an error ended what its execution had called", name)
+			t.Fatalf("%s: an error cancelled the calls made by its execution", name)
 		}
 		r.ok(r.cancel(next(id, pick)))
 		r.refused(CodeFenced, call("S1", next(id, 1), 2))
@@ -240,13 +240,13 @@ func TestCancellingAnyAttemptEndsTheCall(t *testing.T) {
 		}
 		for e := range r.store.View().Attempts(r.execution(id).ID().StepID()) {
 			if e.Attempt > 2 {
-				t.Errorf("%s: a cancelled call went on with attempt %d", name, e.Attempt)
+				t.Errorf("%s: a cancelled call continued with attempt %d", name, e.Attempt)
 			}
 		}
 	}
 }
 
-func TestATimeoutEndsWhatThatAttemptCalledAlone(t *testing.T) {
+func TestTimeoutCancelsOnlyCallsOfThatAttempt(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	id := r.retried(r.running(), 1, limited(1))
@@ -278,11 +278,11 @@ func TestChain(t *testing.T) {
 		}
 	}
 	if Last(r.store.View(), state.ExecutionID{Run: "Rnone", Step: 1, Attempt: 1}) != nil {
-		t.Error("what does not exist has a last attempt")
+		t.Error("a nonexistent execution has a last attempt")
 	}
 }
 
-func TestRetriesThatMakeNoSense(t *testing.T) {
+func TestInvalidRetries(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
@@ -296,6 +296,6 @@ func TestRetriesThatMakeNoSense(t *testing.T) {
 	}
 	id := r.retried(root, 9, limited(0, 1, 2))
 	if s := r.store.View().Step(r.execution(id).ID().StepID()); s.Retries != nil {
-		t.Errorf("no retries are kept as %+v", s.Retries)
+		t.Errorf("zero retries are stored as %+v", s.Retries)
 	}
 }

@@ -63,10 +63,10 @@ func (r *rig) refused(code string, request Request) {
 	r.Helper()
 	reply := r.step(request)[0]
 	if reply.Err == nil || reply.Err.Code != code {
-		r.Errorf("%s answered %+v %v, want refusal %s", Name(request), reply.Answer, reply.Err, code)
+		r.Errorf("%s returned %+v %v, want refusal %s", Name(request), reply.Answer, reply.Err, code)
 	}
 	if reply.Answer != (Answer{}) {
-		r.Errorf("%s was refused and answered: %+v", Name(request), reply.Answer)
+		r.Errorf("%s was refused but has an answer: %+v", Name(request), reply.Answer)
 	}
 }
 
@@ -112,7 +112,7 @@ func (r *rig) running() string {
 	return root
 }
 
-// call returns a request by which a running execution calls a task.
+// call returns a task call request from a running execution.
 func call(session, parent string, number int64) *SubmitStep {
 	return &SubmitStep{Session: session, Parent: parent, Number: number, Module: "m", Target: "task", Type: state.TypeTask}
 }
@@ -151,7 +151,7 @@ func (r *rig) drain() {
 			return
 		}
 	}
-	r.Fatal("there is always more to do")
+	r.Fatal("the scheduler never runs out of work")
 }
 
 // events returns the events of the latest step as strings.

@@ -9,7 +9,7 @@ import (
 
 // Deduplication windows for external requests, in milliseconds of log time.
 const (
-	// RequestWindow is how long a request's ULID is recognised. An older one is refused as expired
+	// RequestWindow is how long a request's ULID is recognized. An older one is refused as expired
 	// (RULES.md 2).
 	RequestWindow = 10 * 60 * 1000
 	// IdempotencyWindow is how long an idempotency key maps to the run that it created.
@@ -18,7 +18,7 @@ const (
 
 // SubmitRun is an external request that starts a run.
 type SubmitRun struct {
-	// RequestID is a ULID. A duplicate request with the same ID is answered with the same run.
+	// RequestID is a ULID. A duplicate request with the same ID returns the same run.
 	RequestID      string
 	Workspace      string
 	Module, Target string
@@ -37,11 +37,11 @@ type SubmitRun struct {
 }
 
 func (r *SubmitRun) decide(d *decision) (Answer, error) {
-	if id, err := r.known(d); id != "" || err != nil {
-		return d.knownAnswer(r.Workspace, id, err)
+	if id, err := r.existingRun(d); id != "" || err != nil {
+		return d.existingRunAnswer(r.Workspace, id, err)
 	}
 	if r.At < 0 || r.At > d.now+maxAhead {
-		return Answer{}, refuse(CodeBadRequest, "a run starts within the next hundred years, or at once")
+		return Answer{}, refuse(CodeBadRequest, "a run must start immediately or within the next 100 years")
 	}
 	if err := CheckPriority(r.Priority); err != nil {
 		return Answer{}, err
@@ -53,14 +53,14 @@ func (r *SubmitRun) decide(d *decision) (Answer, error) {
 	if err != nil {
 		return Answer{}, err
 	}
-	r.remember(d, run)
+	r.recordRun(d, run)
 	return rootAnswer(run, r.Module, r.Target), nil
 }
 
 // CheckPriority returns an error if a priority is invalid. A nil priority is valid.
 func CheckPriority(p *int) error {
 	if p != nil && (*p < 0 || *p > state.MaxPriority) {
-		return refuse(CodeBadRequest, "a priority is a number from 0 to %d, not %d", state.MaxPriority, *p)
+		return refuse(CodeBadRequest, "a priority must be from 0 to %d, not %d", state.MaxPriority, *p)
 	}
 	return nil
 }
@@ -112,9 +112,9 @@ func (r *SubmitRun) start(d *decision, by *state.Schedule) (string, error) {
 	return run.ID, nil
 }
 
-// known returns the run that the request or its idempotency key has already created.
-func (r *SubmitRun) known(d *decision) (run string, err error) {
-	if run, err = d.seen(r.RequestID); run != "" || err != nil || r.IdempotencyKey == "" {
+// existingRun returns the run that the request or its idempotency key has already created.
+func (r *SubmitRun) existingRun(d *decision) (run string, err error) {
+	if run, err = d.recordedAnswer(r.RequestID); run != "" || err != nil || r.IdempotencyKey == "" {
 		return run, err
 	}
 	if k := d.Request(state.RequestIdempotency, r.Workspace, r.IdempotencyKey); k != nil && k.ExpiresAt > d.now {
@@ -123,34 +123,34 @@ func (r *SubmitRun) known(d *decision) (run string, err error) {
 	return "", nil
 }
 
-func (r *SubmitRun) remember(d *decision, run string) {
-	d.remember(r.RequestID, run)
+func (r *SubmitRun) recordRun(d *decision, run string) {
+	d.recordAnswer(r.RequestID, run)
 	if r.IdempotencyKey != "" {
 		d.Put(&state.Request{Kind: state.RequestIdempotency, Workspace: r.Workspace, ID: r.IdempotencyKey, Answer: run,
 			ExpiresAt: d.now + IdempotencyWindow})
 	}
 }
 
-// seen returns the previous answer to an external request, or "" if the request is new. A request
-// older than the deduplication window is refused.
-func (d *decision) seen(requestID string) (answer string, err error) {
+// recordedAnswer returns the previous answer to an external request, or "" if the request is new. A
+// request older than the deduplication window is refused.
+func (d *decision) recordedAnswer(requestID string) (answer string, err error) {
 	id, perr := ulid.ParseStrict(requestID)
 	if perr != nil {
-		return "", refuse(CodeBadRequest, "request id %q is not a ULID", requestID)
+		return "", refuse(CodeBadRequest, "request ID %q is not a ULID", requestID)
 	}
 	if k := d.Request(state.RequestULID, "", requestID); k != nil {
 		return k.Answer, nil
 	}
 	if at := int64(id.Time()); at <= d.now-RequestWindow || at > d.now+RequestWindow {
-		return "", &Error{Code: CodeExpired, Message: "the request's id is older than is remembered, so it was not executed",
-			Hint:    "submit it anew with a fresh id; if the id was fresh, the clock of the asking machine is off by more than ten minutes",
+		return "", &Error{Code: CodeExpired, Message: "the request ID is older than the deduplication window, so the request was not executed",
+			Hint:    "resubmit it with a new ID; if the ID was new, the client's clock is off by more than ten minutes",
 			Details: map[string]string{"logTime": strconv.FormatInt(d.now, 10)}}
 	}
 	return "", nil
 }
 
-// remember stores the answer to a request until its ID would be refused as expired.
-func (d *decision) remember(requestID, answer string) {
+// recordAnswer stores the answer to a request until its ID would be refused as expired.
+func (d *decision) recordAnswer(requestID, answer string) {
 	id, _ := ulid.ParseStrict(requestID)
 	d.Put(&state.Request{Kind: state.RequestULID, ID: requestID, Answer: answer,
 		ExpiresAt: max(d.now, int64(id.Time())) + RequestWindow})
@@ -161,9 +161,9 @@ func rootAnswer(run, module, target string) Answer {
 	return Answer{RunID: run, StepID: step.String(), ExecutionID: step.String() + ":1", Module: module, Target: target}
 }
 
-// knownAnswer returns an answer that names the run created by an earlier request, regardless of
-// what this request asked for.
-func (d *decision) knownAnswer(workspace, run string, err error) (Answer, error) {
+// existingRunAnswer returns an answer that names the run created by an earlier request, regardless
+// of what this request asked for.
+func (d *decision) existingRunAnswer(workspace, run string, err error) (Answer, error) {
 	if err != nil {
 		return Answer{}, err
 	}
@@ -203,7 +203,7 @@ func (d *decision) queue(e *state.Execution, delay int64) {
 	if e.DeferKey != "" {
 		d.collapse(e)
 	}
-	d.nowDue(e.ID())
+	d.onDue(e.ID())
 }
 
 // alphabet holds the characters of IDs. It has no vowels and no easily confused characters.

@@ -9,7 +9,7 @@ import (
 
 const hour = 60 * 60 * 1000
 
-func TestSubmitRunMakesRunStepAndExecution(t *testing.T) {
+func TestSubmitRunCreatesRunStepAndExecution(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	w := r.workspace()
@@ -33,7 +33,7 @@ func TestSubmitRunMakesRunStepAndExecution(t *testing.T) {
 	}
 }
 
-func TestSubmitRunRepeats(t *testing.T) {
+func TestSubmitRunDeduplication(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		later    int64 // after the first submission
@@ -44,19 +44,19 @@ func TestSubmitRunRepeats(t *testing.T) {
 		same     bool   // both yield the same run
 		code     string
 	}{
-		"same id at once":                     {sameID: true, same: true},
-		"same id, other target":               {sameID: true, target: "other", same: true},
-		"same id just inside the window":      {later: RequestWindow - 1, sameID: true, same: true},
-		"same id when it is forgotten":        {later: RequestWindow, sameID: true, code: CodeExpired},
-		"same id a day later":                 {later: 24 * hour, sameID: true, code: CodeExpired},
-		"another id":                          {},
-		"same key":                            {key: "k", otherKey: "k", same: true},
-		"same key, other target":              {key: "k", otherKey: "k", target: "other", same: true},
-		"same key just inside 24 h":           {later: 24*hour - 1, key: "k", otherKey: "k", same: true},
-		"same key after 24 h":                 {later: 24 * hour, key: "k", otherKey: "k"},
-		"another key":                         {key: "k", otherKey: "l"},
-		"no key":                              {key: "k"},
-		"same id although the key is another": {sameID: true, key: "k", otherKey: "l", same: true},
+		"same id immediately":            {sameID: true, same: true},
+		"same id, other target":          {sameID: true, target: "other", same: true},
+		"same id just inside the window": {later: RequestWindow - 1, sameID: true, same: true},
+		"same id after it has expired":   {later: RequestWindow, sameID: true, code: CodeExpired},
+		"same id a day later":            {later: 24 * hour, sameID: true, code: CodeExpired},
+		"another id":                     {},
+		"same key":                       {key: "k", otherKey: "k", same: true},
+		"same key, other target":         {key: "k", otherKey: "k", target: "other", same: true},
+		"same key just inside 24 h":      {later: 24*hour - 1, key: "k", otherKey: "k", same: true},
+		"same key after 24 h":            {later: 24 * hour, key: "k", otherKey: "k"},
+		"another key":                    {key: "k", otherKey: "l"},
+		"no key":                         {key: "k"},
+		"same id, different key":         {sameID: true, key: "k", otherKey: "l", same: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -80,7 +80,7 @@ func TestSubmitRunRepeats(t *testing.T) {
 			}
 			b := r.ok(second)
 			if (a == b) != c.same {
-				t.Errorf("answers %+v and %+v, want the same: %v", a, b, c.same)
+				t.Errorf("got %+v and %+v, want equal: %v", a, b, c.same)
 			}
 		})
 	}
@@ -98,7 +98,7 @@ func TestSubmitRunWithOneKeyTwiceInABatch(t *testing.T) {
 	}
 }
 
-func TestIdempotencyKeyBelongsToAWorkspace(t *testing.T) {
+func TestIdempotencyKeyIsScopedToWorkspace(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	a := submitRun(r.workspace(), r.now)
@@ -130,7 +130,7 @@ func TestSubmitRunRefusals(t *testing.T) {
 	}
 }
 
-func TestARequestFromTheFutureIsRemembered(t *testing.T) {
+func TestFutureDatedRequestIsDeduplicated(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	s := submitRun(r.workspace(), r.now+RequestWindow)
@@ -138,11 +138,11 @@ func TestARequestFromTheFutureIsRemembered(t *testing.T) {
 	r.now += 2*RequestWindow - 1 // its id is 10 minutes old now
 	r.step()
 	if b := r.ok(s); a != b {
-		t.Errorf("repeat answered %+v, want %+v", b, a)
+		t.Errorf("the duplicate request returned %+v, want %+v", b, a)
 	}
 }
 
-func TestForgettingIsSpreadOverBatches(t *testing.T) {
+func TestRequestExpiryIsSpreadOverBatches(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	w := r.workspace()
@@ -159,7 +159,7 @@ func TestForgettingIsSpreadOverBatches(t *testing.T) {
 	for _, want := range []int{70, 20, 0} {
 		r.step()
 		if n := left(); n != want {
-			t.Errorf("%d requests remembered, want %d", n, want)
+			t.Errorf("%d requests retained, want %d", n, want)
 		}
 	}
 }

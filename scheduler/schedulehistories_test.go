@@ -13,7 +13,7 @@ import (
 type simSchedule struct {
 	*rig
 	workspace, name string
-	begin           int64 // its first due time
+	firstDue        int64 // its first due time
 	seen            state.Outcome
 	outcomes        map[int64]string // by due time
 	runs            []string         // runs that were alive at the last check
@@ -30,7 +30,7 @@ func TestScheduleHistories(t *testing.T) {
 }
 
 func scheduleHistory(t *testing.T, rng *rand.Rand) {
-	pick := func(of ...string) string { return of[rng.IntN(len(of))] }
+	pick := func(choices ...string) string { return choices[rng.IntN(len(choices))] }
 	r := newRig(t)
 	w := r.workspace()
 	r.session("S1", 1000)
@@ -41,9 +41,9 @@ func scheduleHistory(t *testing.T, rng *rand.Rand) {
 		plan := state.Plan{Module: "m", Target: "flow", Cron: pick("*/20 * * * *", "30 2 * * *", "0 */3 * * *"), Zone: pick("", "Europe/Berlin"), Overlap: pick("skip", "queue", "cancel", "allow"),
 			CatchUp: []int64{0, hour, 6 * hour, state.CatchUpAll}[rng.IntN(4)], Jitter: []int64{0, 0, 10 * minute}[rng.IntN(3)]}
 		r.ok(&PutSchedule{Workspace: w, Name: name, Create: true, Plan: plan})
-		all = append(all, &simSchedule{rig: r, workspace: w, name: name, begin: r.store.View().Schedule(w, name).Due, outcomes: map[int64]string{}, held: held})
+		all = append(all, &simSchedule{rig: r, workspace: w, name: name, firstDue: r.store.View().Schedule(w, name).Due, outcomes: map[int64]string{}, held: held})
 	}
-	look := func() {
+	observe := func() {
 		for e := range r.store.View().Assigned("S1") {
 			held[e.ID().String()] = true
 		}
@@ -65,14 +65,14 @@ func scheduleHistory(t *testing.T, rng *rand.Rand) {
 		default:
 			r.step()
 		}
-		look()
+		observe()
 	}
 	for range 2000 {
 		waits := false
 		for _, s := range all {
 			r.step(&PauseSchedule{Workspace: w, Name: s.name, Resume: true})
 			s.end(true)
-			look()
+			observe()
 			row := r.store.View().Schedule(w, s.name)
 			waits = waits || len(row.Waiting) > 0 || row.Due+row.Delay() <= r.now
 		}
@@ -105,7 +105,7 @@ func (s *simSchedule) recordOutcomes() {
 	row := s.store.View().Schedule(s.workspace, s.name)
 	from := slices.Index(row.Past, s.seen) + 1
 	if from == 0 && s.seen != (state.Outcome{}) {
-		s.Fatalf("%s: more outcomes at once than are remembered: %+v", s.name, row.Past)
+		s.Fatalf("%s: more new outcomes than the schedule retains: %+v", s.name, row.Past)
 	}
 	table, err := timetable(row.Plan, nil)
 	if err != nil {
@@ -115,7 +115,7 @@ func (s *simSchedule) recordOutcomes() {
 		s.seen = o
 		for at := o.At; at == o.At || at < o.Before; at = table.Next(at) {
 			if was, again := s.outcomes[at]; again || table.Next(at-1) != at {
-				s.Fatalf("%s: %d has the outcome %+v, before that %s", s.name, at, o, was)
+				s.Fatalf("%s: %d has outcome %+v, previously %s", s.name, at, o, was)
 			}
 			s.outcomes[at] = o.Run + o.Skipped
 		}
@@ -143,7 +143,7 @@ func (s *simSchedule) checkComplete() {
 		s.Fatal(err)
 	}
 	runs := 0
-	for at := s.begin; at < row.Due; at = table.Next(at) {
+	for at := s.firstDue; at < row.Due; at = table.Next(at) {
 		outcome, decided := s.outcomes[at]
 		if !decided {
 			s.Fatalf("%s: %d has no outcome: %+v", s.name, at, row)
@@ -151,7 +151,7 @@ func (s *simSchedule) checkComplete() {
 		if run := s.store.View().Run(outcome); run != nil {
 			runs++
 			if run.ScheduledAt != at {
-				s.Errorf("the run of %d is %+v", at, run)
+				s.Errorf("the run for %d is %+v", at, run)
 			}
 		}
 	}
@@ -161,6 +161,6 @@ func (s *simSchedule) checkComplete() {
 		}
 	}
 	if runs != 0 || len(row.Waiting) > 0 || row.Due+row.Delay() <= s.now {
-		s.Errorf("%s: %d runs too few, at the end it is %+v", s.name, runs, row)
+		s.Errorf("%s: %d runs missing, final state %+v", s.name, runs, row)
 	}
 }

@@ -40,7 +40,7 @@ func (r *PutSchedule) decide(d *decision) (Answer, error) {
 		case r.Create && old != nil:
 			return "", scheduleNameTaken(old, &r.Plan)
 		case r.Create && !scheduleName.MatchString(r.Name):
-			return "", &Error{Code: CodeBadRequest, Message: "a schedule's name is letters, digits, _, - and dots, at most 100", Details: map[string]string{"name": "invalid"}}
+			return "", &Error{Code: CodeBadRequest, Message: "a schedule's name must be at most 100 letters, digits, _, - and dots", Details: map[string]string{"name": "invalid"}}
 		case !r.Create && old == nil:
 			return "", noSchedule(r.Name)
 		case !r.Create && old.Declared:
@@ -74,10 +74,10 @@ func (d *decision) plan(s, old *state.Schedule) error {
 		p.Overlap = state.OverlapSkip
 	}
 	if !slices.Contains([]string{state.OverlapSkip, state.OverlapQueue, state.OverlapCancel, state.OverlapAllow}, p.Overlap) {
-		return refuse(CodeBadRequest, "overlap is skip, queue, cancel or allow, not %q", p.Overlap)
+		return refuse(CodeBadRequest, "overlap must be skip, queue, cancel or allow, not %q", p.Overlap)
 	}
 	if p.CatchUp < state.CatchUpAll || p.Jitter < 0 {
-		return refuse(CodeBadRequest, "times cannot be negative")
+		return refuse(CodeBadRequest, "durations cannot be negative")
 	}
 	if err := CheckTags(p.Requires); err != nil {
 		return refuse(CodeBadRequest, "requires: %s", err)
@@ -89,7 +89,7 @@ func (d *decision) plan(s, old *state.Schedule) error {
 		return err
 	}
 	if p.Each != nil {
-		err := checkEach(p)
+		err := checkBackfill(p)
 		d.Put(s)
 		return err
 	}
@@ -106,7 +106,7 @@ func (d *decision) planTimes(s, old *state.Schedule) error {
 		d.Put(s)
 		return nil
 	}
-	if err == nil && table.InWords() {
+	if err == nil && table.IsPhrase() {
 		err = d.allow(workingDayFormat)
 	}
 	if err != nil {
@@ -118,9 +118,9 @@ func (d *decision) planTimes(s, old *state.Schedule) error {
 		s.Local = table.Local(s.Due)
 		switch {
 		case s.Due == 0 && p.Calendar == "":
-			return refuse(CodeBadRequest, "the schedule %q never comes true", p.Cron)
+			return refuse(CodeBadRequest, "the schedule %q never fires", p.Cron)
 		case s.Due == 0 && !s.Declared:
-			return &Error{Code: CodeBadRequest, Message: "the schedule would never start: " + neverDue(*p), Hint: "let it run before or after free days, or choose other days"}
+			return &Error{Code: CodeBadRequest, Message: "the schedule would never start: " + neverDue(*p), Hint: "move its runs to before or after non-working days, or choose other days"}
 		}
 	}
 	d.Put(s)
@@ -153,18 +153,18 @@ func (d *decision) onSchedule(requestID, workspace, name string, apply func(*sta
 	if known == noRun {
 		return Answer{WorkspaceID: workspace}, nil
 	}
-	return d.knownAnswer(workspace, known, nil)
+	return d.existingRunAnswer(workspace, known, nil)
 }
 
 // noRun is the stored answer of a schedule request that started no run.
 const noRun = "-"
 
 func noSchedule(name string) *Error {
-	return &Error{Code: CodeNotFound, Message: "there is no schedule " + name, Hint: "'coflux schedules list' shows those that exist"}
+	return &Error{Code: CodeNotFound, Message: "there is no schedule " + name, Hint: "'coflux schedules list' shows the existing schedules"}
 }
 
-func declaredInCodeError(s *state.Schedule, do string) *Error {
-	return &Error{Code: CodeBadRequest, Message: "schedule " + s.Name + " is in the code of module " + s.Plan.Module, Hint: do + "; it can be paused here"}
+func declaredInCodeError(s *state.Schedule, advice string) *Error {
+	return &Error{Code: CodeBadRequest, Message: "schedule " + s.Name + " is declared in the code of module " + s.Plan.Module, Hint: advice + "; it can be paused here"}
 }
 
 // PauseSchedule pauses or resumes a schedule. Due times during the pause are skipped.

@@ -51,7 +51,7 @@ func (r *rig) past(workspace string) string {
 		if o.Run != "" {
 			run := r.store.View().Run(o.Run)
 			if run.ScheduledAt != o.At || run.Schedule != "s" || run.Zone != s.Plan.Zone {
-				r.Errorf("run of %s is %+v", text, run)
+				r.Errorf("the run for %s is %+v", text, run)
 			}
 			text += " run"
 		} else {
@@ -78,11 +78,11 @@ func (r *rig) latest(workspace string) string {
 func (r *rig) want(workspace, past string) {
 	r.Helper()
 	if got := r.past(workspace); got != past {
-		r.Errorf("the past is %q, want %q", got, past)
+		r.Errorf("past outcomes are %q, want %q", got, past)
 	}
 }
 
-func TestADueTimeStartsARun(t *testing.T) {
+func TestDueTimeStartsRun(t *testing.T) {
 	t.Parallel()
 	r, w := newScheduleRig(t, state.Plan{Cron: "*/10 * * * *"})
 	r.at("12:09:59")
@@ -97,7 +97,7 @@ func TestADueTimeStartsARun(t *testing.T) {
 }
 
 // If runs always overlap, a missed run must not wait until none is running.
-func TestAMissedRunStartsBesideOthersIfTheyMayOverlap(t *testing.T) {
+func TestMissedRunStartsIfOverlapIsAllowed(t *testing.T) {
 	t.Parallel()
 	r, w := newScheduleRig(t, state.Plan{Cron: "*/10 * * * *", Overlap: state.OverlapAllow, CatchUp: hour})
 	r.at("12:10:00")
@@ -109,7 +109,7 @@ func TestAMissedRunStartsBesideOthersIfTheyMayOverlap(t *testing.T) {
 func TestOverlap(t *testing.T) {
 	t.Parallel()
 	for overlap, want := range map[string][3]string{ // while the first run runs, when it has ended, and at the next due time
-		state.OverlapSkip:   {"12:10 run, 12:20 the run before was not over", "", "12:30 run"},
+		state.OverlapSkip:   {"12:10 run, 12:20 the previous run had not finished", "", "12:30 run"},
 		state.OverlapQueue:  {"12:10 run, 12:20 waits", "12:10 run, 12:20 run", "12:30 waits"},
 		state.OverlapCancel: {"12:10 run, 12:20 waits", "12:10 run, 12:20 run", "12:30 waits"},
 		state.OverlapAllow:  {"12:10 run, 12:20 run", "", "12:30 run"},
@@ -144,9 +144,9 @@ func TestOverlap(t *testing.T) {
 	}
 }
 
-// After a power cut, it takes a moment to confirm that no process of the previous run is alive.
+// After a power outage, it takes a moment to confirm that no process of the previous run is alive.
 // Since that run had completed, the next one waits for the confirmation instead of being skipped.
-func TestARunAfterAPowerCut(t *testing.T) {
+func TestScheduledRunAfterPowerOutage(t *testing.T) {
 	t.Parallel()
 	r, w := newScheduleRig(t, state.Plan{Cron: "*/10 * * * *"})
 	r.at("12:10:00")
@@ -170,10 +170,10 @@ func TestCatchUp(t *testing.T) {
 	}{
 		{"the latest", "0 * * * *", hour, "16:30:00", "13:00-16:00 missed, 16:00 run"},
 		{"too old", "0 13 * * *", hour, "14:00:01", "13:00 missed"},
-		{"old enough", "0 13 * * *", 6 * hour, "14:00:01", "13:00 run"},
-		{"not at all", "0 13 * * *", 0, "13:02:00", "13:00 missed"},
+		{"recent enough", "0 13 * * *", 6 * hour, "14:00:01", "13:00 run"},
+		{"not at all", "0 13 * * *", 0, "13:02:00", "disabled"},
 		{"a new leader", "0 13 * * *", 0, "13:00:30", "13:00 run"},
-		{"each", "0 * * * *", state.CatchUpAll, "15:30:00", "13:00 run, 14:00 waits, 15:00 waits"},
+		{"all", "0 * * * *", state.CatchUpAll, "15:30:00", "13:00 run, 14:00 waits, 15:00 waits"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
@@ -186,7 +186,7 @@ func TestCatchUp(t *testing.T) {
 
 // After a week-long outage, the runs for each missed due time start one after another, and none is
 // lost.
-func TestCatchingUpWithEachOfMany(t *testing.T) {
+func TestCatchUpAllWithManyMissedRuns(t *testing.T) {
 	t.Parallel()
 	r, w := newScheduleRig(t, state.Plan{Cron: "*/5 * * * *", CatchUp: state.CatchUpAll})
 	r.at("2 12:00:00")
@@ -194,13 +194,13 @@ func TestCatchingUpWithEachOfMany(t *testing.T) {
 		root := r.latest(w)
 		id, _ := state.ParseExecutionID(root)
 		if at, want := r.store.View().Run(id.Run).ScheduledAt, r.now-24*hour+int64(n)*5*minute; at != want {
-			t.Fatalf("run %d is that of %s", n, time.UnixMilli(at).UTC())
+			t.Fatalf("run %d is scheduled for %s", n, time.UnixMilli(at).UTC())
 		}
 		r.ok(valueOf("S1", root, "1"))
 		r.drain()
 	}
 	if s := r.store.View().Schedule(w, "s"); len(s.Waiting) > 0 || s.Due != r.now+5*minute {
-		t.Errorf("it is %+v", s)
+		t.Errorf("the schedule is %+v", s)
 	}
 }
 
@@ -251,7 +251,7 @@ func TestScheduleRequests(t *testing.T) {
 	run := &RunSchedule{RequestID: ulidAt(r.now), Workspace: w, Name: "s"}
 	first := r.ok(run)
 	if again := r.ok(run); first.RunID == "" || again != first {
-		t.Errorf("answered %+v, then %+v", first, again)
+		t.Errorf("got %+v, then %+v", first, again)
 	}
 	good := state.Plan{Module: "m", Target: "flow", Cron: "@daily"}
 	r.refused(CodeBadRequest, &PutSchedule{Workspace: w, Name: "s", Create: true, Plan: good})
@@ -264,7 +264,7 @@ func TestScheduleRequests(t *testing.T) {
 	r.ok(&DeleteSchedule{Workspace: w, Name: "s"})
 	r.at("2 18:00:00")
 	if s := r.store.View().Schedule(w, "s"); s != nil {
-		t.Errorf("it is still there: %+v", s)
+		t.Errorf("the schedule still exists: %+v", s)
 	}
 }
 
@@ -276,11 +276,11 @@ func TestSubmitAt(t *testing.T) {
 	root := r.ok(submit).ExecutionID
 	r.at("12:59:59")
 	if e := r.execution(root); e.Session != "" {
-		t.Error("it was started too early")
+		t.Error("the run was started too early")
 	}
 	r.at("13:00:00")
 	if e := r.execution(root); e.Session != "S1" {
-		t.Error("it was not started")
+		t.Error("the run was not started")
 	}
 }
 
@@ -295,7 +295,7 @@ func (r *rig) module(session, version, cron string) {
 }
 
 // The newest version of a module sets its schedules, whichever nodes restart.
-func TestTheNewestVersionSetsTheSchedules(t *testing.T) {
+func TestNewestVersionSetsSchedules(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	w := r.workspace()
@@ -331,14 +331,14 @@ func TestTheNewestVersionSetsTheSchedules(t *testing.T) {
 	r.module("S1", "4", "0 4 * * *")
 	want("0 4 * * *")
 	if s := r.store.View().Schedule(w, "m/flow"); !s.Paused {
-		t.Error("it came back without its pause")
+		t.Error("the restored schedule is no longer paused")
 	}
 	r.refused(CodeBadRequest, &DeleteSchedule{Workspace: w, Name: "m/flow"})
 	r.refused(CodeBadRequest, &PutSchedule{Workspace: w, Name: "m/flow"})
 }
 
 // A worker registers without a session, and has a new id after each start.
-func TestWorkersThatRestartBringBackNoSchedules(t *testing.T) {
+func TestRestartedWorkersDoNotRestoreOldSchedules(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	w := r.workspace()
@@ -362,20 +362,20 @@ func TestWorkersThatRestartBringBackNoSchedules(t *testing.T) {
 	}
 	release := r.store.View().Release(w, "m")
 	if len(release.Nodes) != maxNodes || release.Nodes[0].Node != r.store.View().Session("S1").Node {
-		t.Errorf("%d nodes are remembered, the first is %+v", len(release.Nodes), release.Nodes[0])
+		t.Errorf("%d nodes are recorded, the first is %+v", len(release.Nodes), release.Nodes[0])
 	}
 }
 
-func TestDeclaredSchedulesBeginPausedWhereTheyCouldDoHarm(t *testing.T) {
+func TestDeclaredSchedulesStartPausedWhenUnsafe(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	base := r.workspace()
-	based := r.ok(&CreateWorkspace{Project: "p", Name: "d", Base: base}).WorkspaceID
+	derived := r.ok(&CreateWorkspace{Project: "p", Name: "d", Base: base}).WorkspaceID
 	flow := WorkflowDefinition{Name: "flow", Schedule: &state.Plan{Cron: "@daily"}}
 	for _, c := range []struct {
 		workspace, module string
 		pause, want       bool
-	}{{base, "a", false, false}, {base, "b", true, true}, {based, "a", false, true}} {
+	}{{base, "a", false, false}, {base, "b", true, true}, {derived, "a", false, true}} {
 		r.ok(&RegisterManifests{Workspace: c.workspace, PauseSchedules: c.pause, Modules: []ModuleManifest{{Module: c.module, Workflows: []WorkflowDefinition{flow}}}})
 		if s := r.store.View().Schedule(c.workspace, c.module+"/flow"); s.Paused != c.want {
 			t.Errorf("%+v: paused is %v", c, s.Paused)
@@ -385,7 +385,7 @@ func TestDeclaredSchedulesBeginPausedWhereTheyCouldDoHarm(t *testing.T) {
 
 // A meaningless expression that an earlier version accepted pauses its schedule. Users see the
 // reason, and other schedules continue.
-func TestAStoredExpressionThatIsRefused(t *testing.T) {
+func TestInvalidStoredExpressionPausesSchedule(t *testing.T) {
 	t.Parallel()
 	r, w := newScheduleRig(t, state.Plan{Cron: "*/10 * * * *"})
 	old := *r.store.View().Schedule(w, "s")

@@ -15,8 +15,8 @@ const schemaAfter = 24 * 60 * 60 * 1000
 // tables are listed in state.Introduced.
 var (
 	aliveAlerts = state.Format{Schema: 2, Release: "0.1.0", What: "an alert on alive"}
-	backAlerts  = state.Format{Schema: 2, Release: "0.1.0", What: "telling that a node is back"}
-	nodesByID   = state.Format{Schema: 2, Release: "0.1.0", What: "a schedule for the id of a node"}
+	backAlerts  = state.Format{Schema: 2, Release: "0.1.0", What: "reporting that a node is back"}
+	nodesByID   = state.Format{Schema: 2, Release: "0.1.0", What: "a schedule that targets a node ID"}
 )
 
 // RaiseSchema raises the committed schema number to the one that every node has supported for long
@@ -66,7 +66,7 @@ func outdatedNodes(v *state.View, schema int) (names []string) {
 	}
 	for s := range v.Sessions() {
 		if strings.HasPrefix(s.Node, WorkerPrefix) && s.State != state.SessionLost && max(s.Schema, state.Baseline) < schema {
-			names = append(names, "the worker "+s.NodeName)
+			names = append(names, "worker "+s.NodeName)
 		}
 	}
 	return names
@@ -78,8 +78,8 @@ func (d *decision) allow(f state.Format) error {
 	if d.Schema() >= f.Schema {
 		return nil
 	}
-	if late := outdatedNodes(&d.View, f.Schema); len(late) > 0 {
-		return upgradeNeeded(f.What, f.Release, late)
+	if outdated := outdatedNodes(&d.View, f.Schema); len(outdated) > 0 {
+		return upgradeNeeded(f.What, f.Release, outdated)
 	}
 	d.putSchema(f.Schema)
 	return nil
@@ -89,9 +89,9 @@ func (d *decision) putSchema(to int) {
 	d.Put(&state.Setting{Name: state.SettingSchema, Value: int64(to), Release: d.formats.Release(to)})
 }
 
-func upgradeNeeded(what, release string, late []string) *Error {
-	err := refuse(CodeUpgradeNeeded, "%s needs version %s or newer on every node, and these run an older one: %s", what, release, strings.Join(late, ", "))
-	err.Hint = "upgrade them; a node that never comes back has to be removed from the mesh"
+func upgradeNeeded(what, release string, outdated []string) *Error {
+	err := refuse(CodeUpgradeNeeded, "%s requires version %s or newer on every node, but these run an older version: %s", what, release, strings.Join(outdated, ", "))
+	err.Hint = "upgrade them; a node that is permanently offline must be removed from the mesh"
 	return err
 }
 
@@ -113,7 +113,7 @@ func formatOf(formats state.Formats, r Request) state.Format {
 	if len(formats) == 0 {
 		return state.Format{}
 	}
-	return formats.OfRequest(Name(r), bare(r))
+	return formats.OfRequest(Name(r), unwrapRequest(r))
 }
 
 // Unknown is a placeholder for a request from a newer version. It is always refused.
@@ -123,12 +123,14 @@ type Unknown struct {
 }
 
 func (r *Unknown) decide(d *decision) (Answer, error) {
-	late := outdatedNodes(&d.View, r.Schema)
-	if len(late) == 0 {
-		late = []string{"the one that leads"} // the leader was just downgraded
+	outdated := outdatedNodes(&d.View, r.Schema)
+	if len(outdated) == 0 {
+		outdated = []string{"the leader"} // the leader was just downgraded
 	}
-	return Answer{}, r.Refuse(late...)
+	return Answer{}, r.Refuse(outdated...)
 }
 
-// Refuse returns the error that the request requires an upgrade of the named nodes.
-func (r *Unknown) Refuse(late ...string) *Error { return upgradeNeeded(r.What, r.Release, late) }
+// Refuse returns an error reporting that the request requires an upgrade of the named nodes.
+func (r *Unknown) Refuse(outdated ...string) *Error {
+	return upgradeNeeded(r.What, r.Release, outdated)
+}

@@ -31,16 +31,16 @@ func TestIntroducedRequestsExist(t *testing.T) {
 	}
 }
 
-func hasField(of reflect.Type, path string) bool {
+func hasField(typ reflect.Type, path string) bool {
 	for name := range strings.SplitSeq(path, ".") {
-		for of.Kind() == reflect.Slice || of.Kind() == reflect.Pointer {
-			of = of.Elem()
+		for typ.Kind() == reflect.Slice || typ.Kind() == reflect.Pointer {
+			typ = typ.Elem()
 		}
-		field, found := of.FieldByName(name)
+		field, found := typ.FieldByName(name)
 		if !found {
 			return false
 		}
-		of = field.Type
+		typ = field.Type
 	}
 	return true
 }
@@ -76,7 +76,7 @@ func TestNewFeatureWaitsForEveryNode(t *testing.T) {
 		t.Helper()
 		reply := r.step(pause)[0]
 		if reply.Err == nil || reply.Err.Code != CodeUpgradeNeeded || !strings.HasSuffix(reply.Err.Message, ": "+who) {
-			t.Errorf("answered %v, want a refusal that names %s", reply.Err, who)
+			t.Errorf("got %v, want a refusal that names %s", reply.Err, who)
 		}
 		r.schema(1)
 	}
@@ -107,13 +107,13 @@ func TestNewFeatureWaitsForEveryNode(t *testing.T) {
 
 // If no new feature is used, the schema is raised only after a day, during which the mesh can still
 // be downgraded.
-func TestSchemaRisesAfterADay(t *testing.T) {
+func TestSchemaIsRaisedAfterADay(t *testing.T) {
 	t.Parallel()
 	r := newFutureFormatsRig(t)
 	due := func(want int) {
 		t.Helper()
 		if got := SchemaDue(r.store.View(), r.now); got != want {
-			t.Errorf("due is schema %d, want %d", got, want)
+			t.Errorf("schema %d is due, want %d", got, want)
 		}
 		r.ok(&RaiseSchema{})
 		r.schema(max(want, 1))
@@ -134,7 +134,7 @@ func TestSchemaRisesAfterADay(t *testing.T) {
 	}
 }
 
-func TestRequestOfANewerVersionIsRefused(t *testing.T) {
+func TestRequestFromNewerVersionIsRefused(t *testing.T) {
 	t.Parallel()
 	var data []byte
 	e := envelope{Kind: 250, Body: []byte("?"), Schema: 1000, What: "alerts", Release: "9.0.0"}

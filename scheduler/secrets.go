@@ -43,7 +43,7 @@ func (r *DeleteSecret) decide(d *decision) (Answer, error) {
 		}
 		err := refuse(CodeNotFound, "the workspace has no secret %s", r.Name)
 		if s := d.InheritedSecret(r.Workspace, r.Name); s != nil {
-			err.Hint = "it inherits the one of the workspace " + d.Workspace(s.Workspace).Name
+			err.Hint = "the secret is inherited from workspace " + d.Workspace(s.Workspace).Name
 		}
 		return err
 	})
@@ -59,7 +59,7 @@ func (d *decision) changeSecret(requestID, workspace, name string, apply func() 
 		return Answer{}, err
 	}
 	if !ValidSecret(name) {
-		return Answer{}, refuse(CodeBadRequest, "a secret's name is letters, digits and _, and does not begin with a digit")
+		return Answer{}, refuse(CodeBadRequest, "a secret's name must consist of letters, digits and _, and must not start with a digit")
 	}
 	if err := apply(); err != nil {
 		return Answer{}, err

@@ -30,7 +30,7 @@ func TestSecretsAreInherited(t *testing.T) {
 	expect(leaf, "A", "middle")
 	expect(leaf, "B", "base")
 	expect(leaf, "C", "")
-	if err := r.step(&DeleteSecret{Workspace: leaf, Name: "A"})[0].Err; err == nil || err.Code != CodeNotFound || err.Hint != "it inherits the one of the workspace middle" {
+	if err := r.step(&DeleteSecret{Workspace: leaf, Name: "A"})[0].Err; err == nil || err.Code != CodeNotFound || err.Hint != "the secret is inherited from workspace middle" {
 		t.Error(err)
 	}
 	r.ok(&DeleteSecret{Workspace: middle, Name: "A"})
@@ -57,6 +57,6 @@ func TestSecretIsSetOnce(t *testing.T) {
 	r.ok(&SetSecret{RequestID: ulidAt(r.now + 1), Workspace: w, Name: "A", Sealed: []byte("new")})
 	r.ok(first)
 	if s := r.store.View().Secret(w, "A"); string(s.Sealed) != "new" {
-		t.Errorf("a late repeat brought back %q", s.Sealed)
+		t.Errorf("a late duplicate request restored %q", s.Sealed)
 	}
 }

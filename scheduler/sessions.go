@@ -45,7 +45,7 @@ type OpenSession struct {
 
 func (r *OpenSession) decide(d *decision) (Answer, error) {
 	if r.Session == "" || r.Node == "" {
-		return Answer{}, refuse(CodeBadRequest, "a session needs an id and a node")
+		return Answer{}, refuse(CodeBadRequest, "a session requires an ID and a node")
 	}
 	if err := errors.Join(CheckTags(r.Provides), CheckTags(r.Accepts)); err != nil {
 		return Answer{}, refuse(CodeBadRequest, "the session's tags: %s", err)
@@ -58,14 +58,14 @@ func (r *OpenSession) decide(d *decision) (Answer, error) {
 	}
 	for s := range d.SessionsByNode(r.Node) {
 		if s.Boot > r.Boot {
-			return Answer{}, refuse(CodeFenced, "a newer start of node %s has a session already", r.NodeName)
+			return Answer{}, refuse(CodeFenced, "a newer instance of node %s already has a session", r.NodeName)
 		}
 	}
 	for s := range d.SessionsByNode(r.Node) {
-		d.lose(s, "node "+s.NodeName+" was started again")
+		d.loseSession(s, "node "+s.NodeName+" was restarted")
 	}
 	if max(r.Schema, state.Baseline) < d.Schema() {
-		return Answer{}, refuse(CodeUpgradeNeeded, "%s runs a version that is too old for this mesh: install version %s or a newer one there", r.NodeName, d.SchemaRelease())
+		return Answer{}, refuse(CodeUpgradeNeeded, "%s runs a version that is too old for this mesh: install version %s or newer there", r.NodeName, d.SchemaRelease())
 	}
 	w, err := r.served(d)
 	if err != nil {
@@ -136,13 +136,13 @@ func (r *LoseSession) session() *string { return &r.Session }
 
 func (r *LoseSession) decide(d *decision) (Answer, error) {
 	if s := d.Session(r.Session); s != nil {
-		d.lose(s, r.Reason)
+		d.loseSession(s, r.Reason)
 	}
 	return Answer{}, nil
 }
 
-// lose fences a session from this log entry on. A sweep abandons its executions.
-func (d *decision) lose(old *state.Session, reason string) {
+// loseSession fences a session from this log entry on. A sweep abandons its executions.
+func (d *decision) loseSession(old *state.Session, reason string) {
 	if old.State == state.SessionLost {
 		return
 	}

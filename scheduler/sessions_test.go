@@ -31,14 +31,14 @@ func TestOpenSession(t *testing.T) {
 	r := newRig(t)
 	a := r.ok(open("S1", "N1", "1"))
 	if w := r.store.View().WorkspaceByName("p", "w"); w == nil || w.ID != a.WorkspaceID {
-		t.Errorf("workspace is %+v, answered %+v", w, a)
+		t.Errorf("workspace is %+v, the answer is %+v", w, a)
 	}
 	_, before := r.store.Digest()
 	if b := r.ok(open("S1", "N1", "1")); a != b {
-		t.Errorf("repeat answered %+v, want %+v", b, a)
+		t.Errorf("the duplicate request returned %+v, want %+v", b, a)
 	}
 	if _, after := r.store.Digest(); after != before {
-		t.Error("a repeat changed the state")
+		t.Error("a duplicate request changed the state")
 	}
 	s := r.store.View().Session("S1")
 	class := state.Class{Workspace: a.WorkspaceID, Module: "m", Target: "task", Type: state.TypeTask}
@@ -52,19 +52,19 @@ func TestOpenSession(t *testing.T) {
 	r.refused(CodeBadRequest, bad)
 }
 
-func TestOpenSessionOfOneNode(t *testing.T) {
+func TestOpenSessionsOnSameNode(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		requests []Request
 		code     string
 		want     map[string]string
 	}{
-		"a newer start displaces the older":  {[]Request{open("S1", "N1", "1"), open("S2", "N1", "2")}, "", map[string]string{"S1": "gone", "S2": "open"}},
-		"a new session of the same start":    {[]Request{open("S1", "N1", "1"), open("S2", "N1", "1")}, "", map[string]string{"S1": "gone", "S2": "open"}},
-		"another node is left alone":         {[]Request{open("S1", "N1", "1"), open("S2", "N2", "2")}, "", map[string]string{"S1": "open", "S2": "open"}},
-		"a late open of an older start":      {[]Request{open("S2", "N1", "2"), open("S1", "N1", "1")}, CodeFenced, map[string]string{"S1": "gone", "S2": "open"}},
-		"a lost session does not come back":  {[]Request{open("S1", "N1", "1"), &LoseSession{Session: "S1"}, open("S1", "N1", "1")}, CodeFenced, map[string]string{"S1": "gone"}},
-		"an older start after the newer one": {[]Request{open("S2", "N1", "2"), &LoseSession{Session: "S2"}, open("S1", "N1", "1")}, CodeFenced, map[string]string{"S1": "gone", "S2": "gone"}},
+		"a newer boot displaces the older":  {[]Request{open("S1", "N1", "1"), open("S2", "N1", "2")}, "", map[string]string{"S1": "gone", "S2": "open"}},
+		"a new session from the same boot":  {[]Request{open("S1", "N1", "1"), open("S2", "N1", "1")}, "", map[string]string{"S1": "gone", "S2": "open"}},
+		"another node is left alone":        {[]Request{open("S1", "N1", "1"), open("S2", "N2", "2")}, "", map[string]string{"S1": "open", "S2": "open"}},
+		"a late open from an older boot":    {[]Request{open("S2", "N1", "2"), open("S1", "N1", "1")}, CodeFenced, map[string]string{"S1": "gone", "S2": "open"}},
+		"a lost session does not come back": {[]Request{open("S1", "N1", "1"), &LoseSession{Session: "S1"}, open("S1", "N1", "1")}, CodeFenced, map[string]string{"S1": "gone"}},
+		"an older boot after the newer one": {[]Request{open("S2", "N1", "2"), &LoseSession{Session: "S2"}, open("S1", "N1", "1")}, CodeFenced, map[string]string{"S1": "gone", "S2": "gone"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -108,19 +108,19 @@ func TestUpdateSession(t *testing.T) {
 	}
 }
 
-func TestADrainingSessionFinishesWhatItHas(t *testing.T) {
+func TestDrainingSessionFinishesAssignedWork(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
 	r.ok(&UpdateSession{Session: "S1", Draining: true})
 	child := r.ok(call("S1", root, 1)).ExecutionID
 	if e := r.execution(child); e.Session != "" {
-		t.Errorf("a draining session was given %s", child)
+		t.Errorf("a draining session was assigned %s", child)
 	}
 	r.ok(valueOf("S1", root, "1"))
 }
 
-func TestALostSessionIsFencedAndWhatItHeldIsAbandoned(t *testing.T) {
+func TestLostSessionIsFencedAndItsWorkAbandoned(t *testing.T) {
 	t.Parallel()
 	lose := &LoseSession{Session: "S1", Reason: "lease"}
 	r := newRig(t)
@@ -134,7 +134,7 @@ func TestALostSessionIsFencedAndWhatItHeldIsAbandoned(t *testing.T) {
 	replies := r.step(lose, valueOf("S1", root, "late"), call("S1", child, 1), lose)
 	for _, i := range []int{1, 2} {
 		if replies[i].Err == nil || replies[i].Err.Code != CodeFenced {
-			t.Errorf("request %d of a lost session answered %+v", i, replies[i])
+			t.Errorf("request %d from a lost session returned %+v", i, replies[i])
 		}
 	}
 	want := []string{"lost S1 :0:0", "finished  " + root, "abort S1 " + root, "finished  " + child, "abort S1 " + child}
@@ -164,7 +164,7 @@ func TestOnlyTheNamedSessionIsLost(t *testing.T) {
 	}
 }
 
-func TestASessionThatHeldALotIsSweptInBoundedEntries(t *testing.T) {
+func TestLargeLostSessionIsSweptInBoundedEntries(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
@@ -175,10 +175,10 @@ func TestASessionThatHeldALotIsSweptInBoundedEntries(t *testing.T) {
 	r.step(&LoseSession{Session: "S1", Reason: string(make([]byte, 4<<10))}) // a long reason does not stop the sweep
 	for batches := 1; r.sessionState("S1") != "gone"; batches++ {
 		if batches == 60 {
-			t.Fatal("no end")
+			t.Fatal("the sweep does not finish")
 		}
 		if !r.last.More {
-			t.Fatalf("batch %d: the sweep stands still", batches)
+			t.Fatalf("batch %d: the sweep makes no progress", batches)
 		}
 		r.step()
 	}
@@ -189,7 +189,7 @@ func TestASessionThatHeldALotIsSweptInBoundedEntries(t *testing.T) {
 	}
 }
 
-func TestALostSessionUnderCancellation(t *testing.T) {
+func TestSessionLostDuringCancellation(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()

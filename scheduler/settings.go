@@ -39,7 +39,7 @@ func (r *PutSetting) Check() error {
 		return refuse(CodeBadRequest, "there is no setting %q", r.Name)
 	}
 	if r.Value < limit[0] || r.Value > limit[1] {
-		return refuse(CodeBadRequest, "setting %s takes %d to %d, not %d", name, limit[0], limit[1], r.Value)
+		return refuse(CodeBadRequest, "setting %s must be from %d to %d, not %d", name, limit[0], limit[1], r.Value)
 	}
 	return nil
 }

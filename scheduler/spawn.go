@@ -6,16 +6,16 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// nowDue runs the checks that precede placement. It is called when an execution becomes due, and
+// onDue runs the checks that precede placement. It is called when an execution becomes due, and
 // again when what it waits for is final. A first attempt may be a cache hit, whether or not it is
 // waiting, and a workflow call becomes a separate run.
-func (d *decision) nowDue(id state.ExecutionID) {
+func (d *decision) onDue(id state.ExecutionID) {
 	e := d.Execution(id)
-	if id.Attempt == 1 && e.Timely() && e.CacheKey != "" {
+	if id.Attempt == 1 && e.DueAndUnassigned() && e.CacheKey != "" {
 		d.useCache(e)
 		e = d.Execution(id)
 	}
-	if e.Queued() && e.Type == state.TypeWorkflow && !d.underCancel(e) && !d.archived(e.Workspace) {
+	if e.Queued() && e.Type == state.TypeWorkflow && !d.isBeingCanceled(e) && !d.archived(e.Workspace) {
 		if step := d.Step(id.StepID()); step.Parent != "" {
 			d.spawn(e, step)
 		}
@@ -24,7 +24,7 @@ func (d *decision) nowDue(id state.ExecutionID) {
 
 // maxSpawnArguments is the maximum size of the arguments of a call that becomes a run, in bytes as
 // counted by sizeOf. The rows written for the run must fit in one log entry, or they would block
-// everything that is due afterwards.
+// everything that is due afterward.
 const maxSpawnArguments = state.MaxEntry * 3 / 4
 
 // sizeOf returns an upper bound on the size of values in a row, in bytes.

@@ -20,12 +20,12 @@ func (r *rig) root(id string) string {
 	r.Helper()
 	e := r.execution(id)
 	if e.Result == nil || e.Result.Type != state.ResultSpawned {
-		r.Fatalf("execution %s has become no run: %+v", id, e.Result)
+		r.Fatalf("execution %s did not spawn a run: %+v", id, e.Result)
 	}
 	return e.Result.Link
 }
 
-func TestACallOfAWorkflowBecomesARun(t *testing.T) {
+func TestWorkflowCallSpawnsRun(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	caller := r.running()
@@ -34,7 +34,7 @@ func TestACallOfAWorkflowBecomesARun(t *testing.T) {
 	q.Requires = state.Tags{"gpu": {}}
 	call := r.ok(q).ExecutionID
 	if again := r.ok(q).ExecutionID; again != call {
-		t.Errorf("a repeat made %s", again)
+		t.Errorf("a duplicate request created %s", again)
 	}
 	root := r.root(call)
 	id, _ := state.ParseExecutionID(root)
@@ -48,19 +48,19 @@ func TestACallOfAWorkflowBecomesARun(t *testing.T) {
 		t.Errorf("the root is %+v", e)
 	}
 	if r.execution(call).Session != "" {
-		t.Error("the call itself was given to a session")
+		t.Error("the call itself was assigned to a session")
 	}
 	r.ok(failed("S1", root, state.ResultError)) // retried within the run
 	if r.outcome(call) != "none" {
-		t.Errorf("whoever waits sees %s", r.outcome(call))
+		t.Errorf("waiters see %s", r.outcome(call))
 	}
 	r.ok(valueOf("S1", next(root, 1), "8"))
 	if r.outcome(call) != "value" {
-		t.Errorf("whoever waits sees %s", r.outcome(call))
+		t.Errorf("waiters see %s", r.outcome(call))
 	}
 }
 
-func TestTheRunOfACallHasTheTagsOfTheCall(t *testing.T) {
+func TestSpawnedRunHasTagsOfCall(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	s := submitRun(r.workspace(), r.now)
@@ -77,7 +77,7 @@ func TestTheRunOfACallHasTheTagsOfTheCall(t *testing.T) {
 	}
 }
 
-func TestDelayDeferAndCacheComeBeforeTheRun(t *testing.T) {
+func TestDelayDeferAndCacheApplyBeforeSpawn(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	caller := r.running()
@@ -104,7 +104,7 @@ func TestDelayDeferAndCacheComeBeforeTheRun(t *testing.T) {
 	}
 }
 
-func TestCancellationReachesRunsThatWereCalled(t *testing.T) {
+func TestCancellationReachesSpawnedRuns(t *testing.T) {
 	t.Parallel()
 	for name, pick := range map[string]func(caller, call, root string) string{
 		"the caller": func(caller, _, _ string) string { return caller },
@@ -137,8 +137,8 @@ func TestCancellationReachesRunsThatWereCalled(t *testing.T) {
 
 func (r *rig) callOf(parent string) *SubmitStep { return call("S1", parent, 1) }
 
-// Once a cancellation is committed, no descendant in any run spawns a run or is run again.
-func TestWhatIsBeingCancelledBecomesNoRun(t *testing.T) {
+// Once a cancellation is committed, no descendant in any run spawns a run or is rerun.
+func TestCancelledCallSpawnsNoRun(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	caller := r.running()
@@ -166,7 +166,7 @@ func TestWhatIsBeingCancelledBecomesNoRun(t *testing.T) {
 	}
 }
 
-func TestARerunOfACallStartsAnotherRun(t *testing.T) {
+func TestRerunOfCallSpawnsNewRun(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	caller := r.running()
@@ -182,9 +182,9 @@ func TestARerunOfACallStartsAnotherRun(t *testing.T) {
 	}
 }
 
-// A memoised call is followed to the execution that it became. No call is given an execution that
+// A memoized call is followed to the execution that it links to. No call is given an execution that
 // waits for it.
-func TestMemoisedCallsThatBecameSomethingElse(t *testing.T) {
+func TestMemoizedCallsFollowLinks(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	caller := r.running()
@@ -196,20 +196,20 @@ func TestMemoisedCallsThatBecameSomethingElse(t *testing.T) {
 	first := memoised(caller, 1)
 	root := r.root(first)
 	if again := memoised(caller, 2); again != first {
-		t.Errorf("a call that is a run by now is not found: %s", again)
+		t.Errorf("a call that has spawned a run is not found: %s", again)
 	}
 	r.ok(valueOf("S1", root, "1"))
 	if again := memoised(caller, 3); again != first {
-		t.Errorf("a call whose run gave a value is not found: %s", again)
+		t.Errorf("a call whose run returned a value is not found: %s", again)
 	}
 	id, _ := state.ParseExecutionID(first)
 	second := r.ok(r.rerun(id.StepID().String())).ExecutionID
 	if again := memoised(caller, 4); again != second {
-		t.Errorf("the newest is %s, found is %s", second, again)
+		t.Errorf("the newest is %s, but found %s", second, again)
 	}
 	r.ok(failed("S1", r.root(second), state.ResultError))
 	if again := memoised(caller, 5); again != first {
-		t.Errorf("a failure is not passed over: %s", again)
+		t.Errorf("a failure is not skipped: %s", again)
 	}
 	task := func(parent string, number int64) string {
 		q := call("S1", parent, number)
@@ -224,7 +224,7 @@ func TestMemoisedCallsThatBecameSomethingElse(t *testing.T) {
 
 // An accepted workflow call spawns its run when it is due, however large it is. It never blocks the
 // timers.
-func TestTheLargestCallThatIsAcceptedBecomesARun(t *testing.T) {
+func TestLargestAcceptedCallSpawnsRun(t *testing.T) {
 	t.Parallel()
 	calls := func(size int) (r *rig, root string, reply Reply) {
 		r = newRig(t)

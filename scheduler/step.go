@@ -8,7 +8,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// Limits of one batch. What does not fit is decided in the next.
+// Limits of one batch. Work that does not fit is decided in the next batch.
 const (
 	// MaxRequests is the maximum number of requests in one batch.
 	MaxRequests = 512
@@ -64,8 +64,8 @@ type Output struct {
 	Events []Event
 	// More is set when sweeps, timers or placement have more work to do immediately.
 	More bool
-	// Again is the log time at which placement has more work if nothing happens earlier, or 0 for
-	// never.
+	// RecheckAt is the log time at which placement has more work if nothing happens earlier, or 0
+	// for never.
 	Again int64
 }
 
@@ -174,12 +174,12 @@ func (b *batch) request(r Request) (reply Reply, full bool) {
 // is raised with it or the decision is refused.
 func (b *batch) try(decide func(*decision) error) error {
 	err := b.tryOnce(decide)
-	var early *state.NotYet
-	if !errors.As(err, &early) {
+	var notYet *state.SchemaNotCommittedError
+	if !errors.As(err, &notYet) {
 		return err
 	}
 	return b.try(func(d *decision) error {
-		if err := d.allow(early.Format); err != nil {
+		if err := d.allow(notYet.Format); err != nil {
 			return err
 		}
 		return decide(d)
@@ -216,6 +216,6 @@ func asError(err error) *Error {
 	case errors.As(err, &large):
 		return refuse(CodeTooLarge, "%s", large)
 	default:
-		return refuse(CodeInternal, "the scheduler could not decide this, which is a bug: %s", err)
+		return refuse(CodeInternal, "the scheduler could not decide this request; this is a bug: %s", err)
 	}
 }

@@ -52,7 +52,7 @@ func (r *SubmitStep) session() *string { return &r.Session }
 
 func (r *SubmitStep) decide(d *decision) (Answer, error) {
 	if r.Number < 1 {
-		return Answer{}, refuse(CodeBadRequest, "requests of an execution are numbered from 1, not %d", r.Number)
+		return Answer{}, refuse(CodeBadRequest, "an execution's requests are numbered from 1, not %d", r.Number)
 	}
 	parent, err := d.live(r.Session, r.Parent)
 	if parent == nil {
@@ -81,10 +81,10 @@ func (r *SubmitStep) decide(d *decision) (Answer, error) {
 		return Answer{}, refuse(CodeBadRequest, "requires: %s", err)
 	}
 	if r.SameNode && r.Type == state.TypeWorkflow {
-		return Answer{}, refuse(CodeBadRequest, "same_node is an option of tasks: the call of a workflow starts a run of its own")
+		return Answer{}, refuse(CodeBadRequest, "same_node applies only to tasks: calling a workflow starts a separate run")
 	}
 	if len(r.Streams) > maxStreamSettings {
-		return Answer{}, refuse(CodeBadRequest, "streams has %d bytes: give a buffer and a timeout", len(r.Streams))
+		return Answer{}, refuse(CodeBadRequest, "streams is %d bytes long: specify a buffer and a timeout", len(r.Streams))
 	}
 	if r.Memo != nil {
 		if err := checkParams("memo", r.Memo.Params); err != nil {
@@ -99,7 +99,7 @@ func (r *SubmitStep) decide(d *decision) (Answer, error) {
 		return Answer{}, err
 	}
 	if size := sizeOf(arguments); r.Type == state.TypeWorkflow && size > maxSpawnArguments {
-		return Answer{}, refuse(CodeTooLarge, "the arguments of the workflow have %d bytes together: at most %d", size, maxSpawnArguments)
+		return Answer{}, refuse(CodeTooLarge, "the workflow's arguments total %d bytes: the maximum is %d", size, maxSpawnArguments)
 	}
 	run := *d.Run(parent.Run)
 	key, requires := d.memoKey(&run, parent, r), r.Requires
@@ -123,11 +123,11 @@ func (r *SubmitStep) decide(d *decision) (Answer, error) {
 	if key != "" {
 		found := d.failedRepair(parent, key)
 		if found == nil {
-			found = d.memoised(parent, key, own, arguments)
+			found = d.findMemoized(parent, key, own, arguments)
 		}
 		if found == nil && own {
 			if former := d.formerKey(parent, r, item, key); former != "" {
-				found = d.memoised(parent, former, own, arguments)
+				found = d.findMemoized(parent, former, own, arguments)
 			}
 		}
 		if found != nil {
@@ -139,8 +139,8 @@ func (r *SubmitStep) decide(d *decision) (Answer, error) {
 	} else if found := d.repairedFor(parent, r, arguments); found != nil {
 		return d.hit(parent, r, found), nil
 	}
-	stands := d.failureStands(item, parent)
-	if stands && item.Unrecorded {
+	applies := d.failureApplies(item, parent)
+	if applies && item.Unrecorded {
 		return foundAnswer(item.Batch, r), nil
 	}
 	replaces := d.replaced(parent, key)
@@ -148,13 +148,13 @@ func (r *SubmitStep) decide(d *decision) (Answer, error) {
 	if r.Replay.OnlyRecorded && replaces == 0 && !repeats && !r.SameNode && item == nil {
 		return Answer{}, refuse(CodeNewCall, "no earlier attempt has made this call")
 	}
-	if own && !stands {
-		again, err := d.reenter(parent, r, replaces, requires)
+	if own && !applies {
+		reentered, err := d.reenter(parent, r, replaces, requires)
 		if err != nil {
 			return Answer{}, err
 		}
-		if again != nil {
-			return d.hit(parent, r, again), nil
+		if reentered != nil {
+			return d.hit(parent, r, reentered), nil
 		}
 	}
 	run.Steps++
@@ -171,7 +171,7 @@ func (r *SubmitStep) decide(d *decision) (Answer, error) {
 	if key != "" && own {
 		d.inheritCheckpoints(step, parent.Workspace)
 	}
-	if first := d.newAttempt(step, parent.Workspace, 1, state.TierChild); stands {
+	if first := d.newAttempt(step, parent.Workspace, 1, state.TierChild); applies {
 		d.recordFailure(item, first)
 	} else {
 		d.queue(first, step.Delay)
@@ -186,10 +186,10 @@ func (r *SubmitStep) decide(d *decision) (Answer, error) {
 func setOptions(s *state.Step, o state.Options) (err error) {
 	s.WaitFor, s.Recurrent, s.Cache = o.WaitFor, o.Recurrent, o.Cache
 	if s.Delay, s.Timeout = max(o.Delay, 0), max(o.Timeout, 0); s.Delay > maxBackoff || s.Timeout > maxBackoff {
-		return refuse(CodeBadRequest, "the delay is %d ms and the timeout %d ms: give at most a hundred years", s.Delay, s.Timeout)
+		return refuse(CodeBadRequest, "the delay is %d ms and the timeout %d ms: each must be at most 100 years", s.Delay, s.Timeout)
 	}
 	if s.Lease = o.Lease; s.Lease < 0 || s.Lease > MaxLease {
-		return refuse(CodeBadRequest, "the lease is of %d ms: give at most a year, or 0 for that of the mesh", s.Lease)
+		return refuse(CodeBadRequest, "the lease is %d ms: use at most one year, or 0 for the mesh default", s.Lease)
 	}
 	if err := checkParams("wait_for", Params{Indexes: s.WaitFor}); err != nil {
 		return err
@@ -215,20 +215,20 @@ func childAnswer(s *state.Step) Answer {
 func (d *decision) live(session, execution string) (*state.Execution, error) {
 	id, ok := state.ParseExecutionID(execution)
 	if !ok {
-		return nil, refuse(CodeBadRequest, "%q is not the id of an execution", execution)
+		return nil, refuse(CodeBadRequest, "%q is not a valid execution ID", execution)
 	}
 	s := d.Session(session)
 	if s == nil || s.State == state.SessionLost || d.archived(s.Workspace) {
-		return nil, refuse(CodeFenced, "session %s was lost: nothing that it sends changes anything", session)
+		return nil, refuse(CodeFenced, "session %s was lost: its requests have no effect", session)
 	}
 	e := d.Execution(id)
 	if e == nil || e.Session != session {
-		return nil, refuse(CodeFenced, "execution %s was not given to session %s", execution, session)
+		return nil, refuse(CodeFenced, "execution %s was not assigned to session %s", execution, session)
 	}
 	if e.Result != nil && !d.streaming(e) {
-		return e, refuse(CodeFenced, "execution %s already has its result (%s)", execution, e.Result.Type)
+		return e, refuse(CodeFenced, "execution %s already has a result (%s)", execution, e.Result.Type)
 	}
-	if d.underCancel(e) {
+	if d.isBeingCanceled(e) {
 		return e, refuse(CodeCancelled, "execution %s is being cancelled", execution)
 	}
 	return e, nil

@@ -7,7 +7,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-func TestSubmitStepMakesAChild(t *testing.T) {
+func TestSubmitStepCreatesChild(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
@@ -34,7 +34,7 @@ func TestSubmitStepMakesAChild(t *testing.T) {
 	}
 }
 
-func TestSubmitStepIsRecognisedByItsNumber(t *testing.T) {
+func TestSubmitStepIsDeduplicatedByNumber(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
@@ -42,18 +42,18 @@ func TestSubmitStepIsRecognisedByItsNumber(t *testing.T) {
 	again := call("S1", root, 1)
 	again.Target = "other"
 	if b := r.ok(again); a != b {
-		t.Errorf("repeat answered %+v, want %+v", b, a)
+		t.Errorf("the duplicate request returned %+v, want %+v", b, a)
 	}
 	if replies := r.step(call("S1", root, 2), call("S1", root, 2)); replies[0].Answer != replies[1].Answer {
-		t.Errorf("repeat in one batch answered %+v", replies)
+		t.Errorf("duplicate requests in one batch returned %+v", replies)
 	}
 	if c := r.ok(call("S1", root, 3)); c == a {
-		t.Error("another number gave the same step")
+		t.Error("a different number returned the same step")
 	}
 	r.ok(valueOf("S1", root, "null"))
 	r.now += 48 * hour
 	if b := r.ok(call("S1", root, 1)); a != b {
-		t.Errorf("late repeat after the caller's end answered %+v, want %+v", b, a)
+		t.Errorf("a late duplicate request after the caller ended returned %+v, want %+v", b, a)
 	}
 	if n := r.store.View().Run(a.RunID).Steps; n != 4 {
 		t.Errorf("%d steps, want 4", n)
@@ -68,19 +68,19 @@ func TestSubmitStepRefusals(t *testing.T) {
 		change func(*SubmitStep)
 		code   string
 	}{
-		"unknown session":   {change: with(func(s *SubmitStep) { s.Session = "S9" }), code: CodeFenced},
-		"another session":   {before: func(r *rig, _ string) { r.session("S2", 1) }, change: with(func(s *SubmitStep) { s.Session = "S2" }), code: CodeFenced},
-		"lost session":      {before: func(r *rig, _ string) { r.step(&LoseSession{Session: "S1"}) }, code: CodeFenced},
-		"unknown parent":    {change: with(func(s *SubmitStep) { s.Parent = "Rnone:1:1" }), code: CodeFenced},
-		"nonsense parent":   {change: with(func(s *SubmitStep) { s.Parent = "nonsense" }), code: CodeBadRequest},
-		"finished parent":   {before: func(r *rig, root string) { r.ok(valueOf("S1", root, "1")) }, code: CodeFenced},
-		"cancelled parent":  {before: func(r *rig, root string) { r.ok(r.cancel(root)) }, code: CodeFenced},
-		"endless delay":     {change: with(func(s *SubmitStep) { s.Delay = maxBackoff + 1 }), code: CodeBadRequest},
-		"endless timeout":   {change: with(func(s *SubmitStep) { s.Timeout = maxBackoff + 1 }), code: CodeBadRequest},
-		"unknown type":      {change: with(func(s *SubmitStep) { s.Type = "thing" }), code: CodeBadRequest},
-		"no number":         {change: with(func(s *SubmitStep) { s.Number = 0 }), code: CodeBadRequest},
-		"too large":         {change: with(func(s *SubmitStep) { s.Arguments = []state.Value{{Data: make([]byte, state.MaxEntry)}} }), code: CodeTooLarge},
-		"attempt not begun": {change: with(func(s *SubmitStep) { s.Parent = s.Parent[:len(s.Parent)-1] + "2" }), code: CodeFenced},
+		"unknown session":     {change: with(func(s *SubmitStep) { s.Session = "S9" }), code: CodeFenced},
+		"another session":     {before: func(r *rig, _ string) { r.session("S2", 1) }, change: with(func(s *SubmitStep) { s.Session = "S2" }), code: CodeFenced},
+		"lost session":        {before: func(r *rig, _ string) { r.step(&LoseSession{Session: "S1"}) }, code: CodeFenced},
+		"unknown parent":      {change: with(func(s *SubmitStep) { s.Parent = "Rnone:1:1" }), code: CodeFenced},
+		"nonsense parent":     {change: with(func(s *SubmitStep) { s.Parent = "nonsense" }), code: CodeBadRequest},
+		"finished parent":     {before: func(r *rig, root string) { r.ok(valueOf("S1", root, "1")) }, code: CodeFenced},
+		"cancelled parent":    {before: func(r *rig, root string) { r.ok(r.cancel(root)) }, code: CodeFenced},
+		"delay too long":      {change: with(func(s *SubmitStep) { s.Delay = maxBackoff + 1 }), code: CodeBadRequest},
+		"timeout too long":    {change: with(func(s *SubmitStep) { s.Timeout = maxBackoff + 1 }), code: CodeBadRequest},
+		"unknown type":        {change: with(func(s *SubmitStep) { s.Type = "thing" }), code: CodeBadRequest},
+		"no number":           {change: with(func(s *SubmitStep) { s.Number = 0 }), code: CodeBadRequest},
+		"too large":           {change: with(func(s *SubmitStep) { s.Arguments = []state.Value{{Data: make([]byte, state.MaxEntry)}} }), code: CodeTooLarge},
+		"attempt not started": {change: with(func(s *SubmitStep) { s.Parent = s.Parent[:len(s.Parent)-1] + "2" }), code: CodeFenced},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -101,7 +101,7 @@ func TestSubmitStepRefusals(t *testing.T) {
 	}
 }
 
-func TestARepeatDoesNotHelpTheFenced(t *testing.T) {
+func TestDuplicateFromFencedSessionIsRefused(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
@@ -110,7 +110,7 @@ func TestARepeatDoesNotHelpTheFenced(t *testing.T) {
 	r.refused(CodeFenced, call("S1", root, 1))
 }
 
-func TestSubmitStepWithDelayWaitsForItsTime(t *testing.T) {
+func TestSubmitStepWithDelayWaitsUntilDue(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
@@ -134,7 +134,7 @@ func TestSubmitStepWithDelayWaitsForItsTime(t *testing.T) {
 
 // The size of an entry does not grow with the number of siblings, except that numbers get slightly
 // wider.
-func TestEntryOfAChildDoesNotGrow(t *testing.T) {
+func TestChildEntrySizeDoesNotGrow(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()

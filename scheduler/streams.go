@@ -49,7 +49,7 @@ func (r *OpenStream) decide(d *decision) (Answer, error) {
 		}
 	}
 	if !known && writes >= maxStreams {
-		return Answer{}, refuse(CodeTooLarge, "execution %s has opened %d streams, which is the most that it may", e.ID(), maxStreams)
+		return Answer{}, refuse(CodeTooLarge, "execution %s has opened %d streams, which is the maximum", e.ID(), maxStreams)
 	}
 	if !known || s.Paused {
 		s.Paused = false
@@ -78,7 +78,7 @@ func (r *WriteStream) decide(d *decision) (Answer, error) {
 	}
 	s := d.Stream(state.StreamID{StepID: e.ID().StepID(), Index: r.Index})
 	if s == nil || s.Attempt != e.Attempt || s.Paused {
-		return Answer{}, refuse(CodeFenced, "execution %s does not write stream %d of its step", r.Execution, r.Index)
+		return Answer{}, refuse(CodeFenced, "execution %s is not the writer of stream %d of its step", r.Execution, r.Index)
 	}
 	length := d.Length(s.ID())
 	if r.First+int64(len(r.Items)) <= length && (r.Ending == nil || s.Ending != nil) {
@@ -149,7 +149,7 @@ func StreamEnding(v *state.View, s *state.Stream) *state.Ending {
 	switch {
 	case e == nil:
 	case ending.Reason != StreamErrored:
-		message := fmt.Sprintf("%s/%s (%s) has not finished its stream", e.Module, e.Target, e.ID().StepID())
+		message := fmt.Sprintf("%s/%s (%s) did not finish its stream", e.Module, e.Target, e.ID().StepID())
 		if ending.Error != nil {
 			message += ": " + ending.Error.Message
 		} else if e.Result != nil && lossReason(e.Result) != "" {
@@ -171,10 +171,10 @@ func streamError(reason string) *state.Error {
 	return &state.Error{Message: reason}
 }
 
-// streamsAfter updates the streams of an execution that has its result. After a value, the process
+// settleStreams updates the streams of an execution that has its result. After a value, the process
 // may continue writing. The execution then keeps its lease, so that the streams end if the node is
 // lost. After a suspension it has no streams; see transferStreams.
-func (d *decision) streamsAfter(e *state.Execution) {
+func (d *decision) settleStreams(e *state.Execution) {
 	reason := StreamAbandoned
 	switch r := e.Result; r.Type {
 	case state.ResultValue:

@@ -16,7 +16,7 @@ func TestStreamsInRandomHistories(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(300) {
 		h := &streamHistory{rig: newRig(t), rng: rand.New(rand.NewPCG(seed, 1)), seen: map[string]string{}}
-		h.begin()
+		h.setUp()
 		for range 60 {
 			h.randomEvent()
 			h.check()
@@ -38,7 +38,7 @@ type streamHistory struct {
 	ended      []string          // streams that had ended by then
 }
 
-func (h *streamHistory) begin() {
+func (h *streamHistory) setUp() {
 	root := h.running()
 	c := call("S1", root, 1)
 	c.Options.Retries = &state.Retries{}
@@ -106,9 +106,9 @@ func (h *streamHistory) check() {
 		}
 		switch before := h.seen[id]; {
 		case slices.Contains(h.ended, id) && now != before:
-			h.Errorf("%s has ended as %q and is %q", id, before, now)
+			h.Errorf("%s ended as %q but is now %q", id, before, now)
 		case !strings.HasPrefix(now, before):
-			h.Errorf("%s had %q and has %q", id, before, now)
+			h.Errorf("%s had %q but now has %q", id, before, now)
 		}
 		if h.seen[id] = now; s.Ending != nil {
 			h.ended = append(h.ended, id)
@@ -117,7 +117,7 @@ func (h *streamHistory) check() {
 		e := v.Execution(s.Writer())
 		writes := e.Result == nil || e.Result.Type == state.ResultValue && e.Lease > 0 && v.Session(e.Session) != nil
 		if !writes {
-			h.Errorf("%s is open for ever: its writer is %+v with %+v", id, e, e.Result)
+			h.Errorf("%s stays open forever: its writer is %+v with %+v", id, e, e.Result)
 		}
 	}
 }

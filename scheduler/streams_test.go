@@ -62,7 +62,7 @@ func (r *rig) openStreams(session, execution string, positions ...int) (ids []st
 	return ids
 }
 
-func TestAStreamHasNoGapsAndNothingTwice(t *testing.T) {
+func TestStreamHasNoGapsOrDuplicates(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
@@ -85,14 +85,14 @@ func TestAStreamHasNoGapsAndNothingTwice(t *testing.T) {
 	r.wantStream(ids[0], "0 1 2 3 4 complete")
 	r.wantStream(ids[1], "")
 	if again := r.ok(&OpenStream{Session: "S1", Execution: root}); !again.Ended || again.Length != 5 {
-		t.Errorf("a repeated request is answered %+v", again)
+		t.Errorf("a duplicate request returned %+v", again)
 	}
 	v := r.store.View()
 	id, _ := state.ParseStreamID(ids[0])
 	for item, first := range map[int64]int64{0: 0, 1: 0, 2: 2, 3: 2, 4: 4} {
 		for c := range v.Chunks(id, item) {
 			if c.First != first {
-				t.Errorf("item %d is looked for from %d on, want %d", item, c.First, first)
+				t.Errorf("the search for item %d starts at %d, want %d", item, c.First, first)
 			}
 			break
 		}
@@ -111,14 +111,14 @@ func TestStreamsAfterTheResult(t *testing.T) {
 		end  func(r *rig, e string)
 		want string
 	}{
-		"the process has ended":  {func(r *rig, e string) { r.ok(&EndLease{Session: "S1", Execution: e}) }, "0 1 abandoned"},
-		"the session is lost":    {func(r *rig, e string) { r.ok(&LoseSession{Session: "S1"}); r.drain() }, "0 1 abandoned"},
-		"it ends its stream":     {func(r *rig, e string) { r.ok(write("S1", e, 0, 2, 1, StreamComplete)) }, "0 1 2 complete"},
-		"it is cancelled":        {func(r *rig, e string) { r.cancelled(e) }, "0 1 cancelled"},
-		"its caller is":          {func(r *rig, e string) { r.cancelCaller(e) }, "0 1 cancelled"},
-		"its step is run again":  {func(r *rig, e string) { r.again(e) }, "0 1 cancelled"},
-		"nothing has happened":   {func(r *rig, e string) {}, "0 1"},
-		"its caller has a value": {func(r *rig, e string) { r.ok(valueOf("S1", r.callerOf(e), "1")) }, "0 1"},
+		"the process has exited":  {func(r *rig, e string) { r.ok(&EndLease{Session: "S1", Execution: e}) }, "0 1 abandoned"},
+		"the session is lost":     {func(r *rig, e string) { r.ok(&LoseSession{Session: "S1"}); r.drain() }, "0 1 abandoned"},
+		"it ends its stream":      {func(r *rig, e string) { r.ok(write("S1", e, 0, 2, 1, StreamComplete)) }, "0 1 2 complete"},
+		"it is cancelled":         {func(r *rig, e string) { r.cancelWriter(e) }, "0 1 cancelled"},
+		"its caller is cancelled": {func(r *rig, e string) { r.cancelCaller(e) }, "0 1 cancelled"},
+		"its step is rerun":       {func(r *rig, e string) { r.rerunStepOf(e) }, "0 1 cancelled"},
+		"nothing has happened":    {func(r *rig, e string) {}, "0 1"},
+		"its caller has a value":  {func(r *rig, e string) { r.ok(valueOf("S1", r.callerOf(e), "1")) }, "0 1"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -131,7 +131,7 @@ func TestStreamsAfterTheResult(t *testing.T) {
 			test.end(r, task)
 			r.wantStream(id, test.want)
 			if r.result(task) != "value" {
-				t.Errorf("the result has become %s", r.result(task))
+				t.Errorf("the result changed to %s", r.result(task))
 			}
 			if strings.Contains(test.want, "ed") {
 				r.refused(CodeFenced, write("S1", task, 0, 2, 1, ""))
@@ -145,7 +145,7 @@ func (r *rig) callerOf(e string) string {
 	return r.store.View().Step(r.execution(e).ID().StepID()).Parent
 }
 
-func (r *rig) cancelled(e string) {
+func (r *rig) cancelWriter(e string) {
 	r.ok(&Cancel{Workspace: r.execution(e).Workspace, Execution: e})
 	if !slices.Contains(r.events(), "abort S1 "+e) {
 		r.Errorf("its process is not killed: %v", r.events())
@@ -157,7 +157,7 @@ func (r *rig) cancelCaller(e string) {
 	r.drain()
 }
 
-func (r *rig) again(e string) {
+func (r *rig) rerunStepOf(e string) {
 	r.ok(&RerunStep{RequestID: ulidAt(r.now), Workspace: r.execution(e).Workspace, Step: r.execution(e).ID().StepID().String()})
 }
 
@@ -190,16 +190,16 @@ func TestStreamsEndWithTheirExecution(t *testing.T) {
 			}
 			resumed := r.ok(&OpenStream{Session: "S1", Execution: next})
 			if resumed.Stream != ids[0] || resumed.Length != 1 {
-				t.Errorf("the next attempt was given %+v", resumed)
+				t.Errorf("the next attempt got %+v", resumed)
 			}
 			if result.Type == state.ResultValue {
 				r.ok(write("S1", next, 0, 1, 1, StreamComplete))
 			}
 			r.ok(&ReportResult{Session: "S1", Execution: next, Result: result})
 			r.wantStream(ids[0], want)
-			// The other one was not opened again.
+			// The other stream was not reopened.
 			if got := r.stream(ids[1]); got == "" {
-				t.Error("a paused stream stays open for ever")
+				t.Error("a paused stream stays open forever")
 			}
 		})
 	}
@@ -227,7 +227,7 @@ func TestSuspensionAfterTheResult(t *testing.T) {
 			t.Errorf("after suspension %d the stream is %+v", n, again)
 		}
 		if other := r.ok(&OpenStream{Session: "S1", Execution: attempt(int(n) + 1), Position: 1}); !other.Ended {
-			t.Errorf("what was complete begins anew: %+v", other)
+			t.Errorf("a complete stream was restarted: %+v", other)
 		}
 		r.ok(valueOf("S1", attempt(int(n)+1), `{"type":"stream"}`))
 	}
@@ -240,7 +240,7 @@ func TestSuspensionAfterTheResult(t *testing.T) {
 }
 
 // A step that recurs every minute may keep opening streams forever.
-func TestTheNumberOfStreamsIsThatOfAnAttempt(t *testing.T) {
+func TestStreamLimitIsPerAttempt(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
@@ -261,7 +261,7 @@ func TestTheNumberOfStreamsIsThatOfAnAttempt(t *testing.T) {
 }
 
 // Readers would wait forever for the output of another attempt.
-func TestWhatHasAStreamIsNotCalledAgainAfterALoss(t *testing.T) {
+func TestStreamWriterIsNotRetriedAfterLoss(t *testing.T) {
 	t.Parallel()
 	one := 1
 	for _, streams := range []bool{false, true} {
@@ -275,13 +275,13 @@ func TestWhatHasAStreamIsNotCalledAgainAfterALoss(t *testing.T) {
 		r.ok(&LoseSession{Session: "S1"})
 		r.drain()
 		if again := r.execution(task).Result.Retry > 0; again == streams {
-			t.Errorf("with a stream %v: called again %v", streams, again)
+			t.Errorf("with a stream %v: retried %v", streams, again)
 		}
 	}
 }
 
 // The cache returns a stream only to calls that can read it to the end.
-func TestSpoiledStreamsAreNotCached(t *testing.T) {
+func TestBrokenStreamsAreNotCached(t *testing.T) {
 	t.Parallel()
 	for reason, reused := range map[string]bool{"": true, StreamComplete: true, StreamTimeout: false, StreamErrored: false} {
 		r := newRig(t)
@@ -294,13 +294,13 @@ func TestSpoiledStreamsAreNotCached(t *testing.T) {
 		}
 		second := r.cached(root, 2, state.Cache{All: true}, "1")
 		if got := r.links(second)[0] != "none"; got != reused {
-			t.Errorf("after the end %q: reused %v", reason, got)
+			t.Errorf("after ending with %q: reused %v", reason, got)
 		}
 	}
 }
 
 // The attempt that returned the value is not the one that ends the stream.
-func TestStreamsSpoiledAfterASuspension(t *testing.T) {
+func TestStreamBrokenAfterSuspensionIsNotCached(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
@@ -311,13 +311,13 @@ func TestStreamsSpoiledAfterASuspension(t *testing.T) {
 	r.ok(&EndLease{Session: "S1", Execution: first})
 	r.ok(&Cancel{Workspace: r.execution(first).Workspace, Execution: first})
 	if got := r.links(r.cached(root, 2, state.Cache{All: true}, "1"))[0]; got != "none" {
-		t.Errorf("a cancelled stream is given to another caller: %s", got)
+		t.Errorf("a cancelled stream was reused for another caller: %s", got)
 	}
 }
 
 // After a loss, a durable workflow finds the task whose stream it passed on, instead of calling it
 // again.
-func TestADurableWorkflowKeepsStreams(t *testing.T) {
+func TestDurableWorkflowKeepsStreams(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.durable()
@@ -327,7 +327,7 @@ func TestADurableWorkflowKeepsStreams(t *testing.T) {
 	r.ok(failed("S1", root, state.ResultAbandoned))
 	r.drain()
 	if got := r.called(next(root, 1), 1, "1", 0); got != task {
-		t.Errorf("the workflow called it again: %s", got)
+		t.Errorf("the workflow called the task again: %s", got)
 	}
 }
 
@@ -374,17 +374,17 @@ func TestChunksAreMerged(t *testing.T) {
 func TestWaitingForAnItem(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]struct {
-		item int64
-		then func(r *rig, writer string)
-		goes bool
+		item    int64
+		then    func(r *rig, writer string)
+		resumes bool
 	}{
-		"it is there":          {1, func(r *rig, w string) {}, true},
-		"it is not":            {2, func(r *rig, w string) {}, false},
-		"it comes":             {2, func(r *rig, w string) { r.ok(write("S1", w, 0, 2, 1, "")) }, true},
-		"another one comes":    {3, func(r *rig, w string) { r.ok(write("S1", w, 0, 2, 1, "")) }, false},
-		"the stream ends":      {9, func(r *rig, w string) { r.ok(write("S1", w, 0, 2, 0, StreamComplete)) }, true},
-		"its writer is lost":   {9, func(r *rig, w string) { r.ok(&EndLease{Session: "S1", Execution: w}) }, true},
-		"its writer is paused": {2, func(r *rig, w string) { r.ok(&Suspend{Session: "S1", Execution: w, Delay: 1000}) }, false},
+		"the item is there":     {1, func(r *rig, w string) {}, true},
+		"the item is not there": {2, func(r *rig, w string) {}, false},
+		"the item arrives":      {2, func(r *rig, w string) { r.ok(write("S1", w, 0, 2, 1, "")) }, true},
+		"another item arrives":  {3, func(r *rig, w string) { r.ok(write("S1", w, 0, 2, 1, "")) }, false},
+		"the stream ends":       {9, func(r *rig, w string) { r.ok(write("S1", w, 0, 2, 0, StreamComplete)) }, true},
+		"its writer is lost":    {9, func(r *rig, w string) { r.ok(&EndLease{Session: "S1", Execution: w}) }, true},
+		"its writer is paused":  {2, func(r *rig, w string) { r.ok(&Suspend{Session: "S1", Execution: w, Delay: 1000}) }, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -401,10 +401,10 @@ func TestWaitingForAnItem(t *testing.T) {
 			test.then(r, writer)
 			r.drain()
 			next := r.execution(strings.TrimSuffix(reader, "1") + "2")
-			if goes := next.Session != ""; goes != test.goes {
-				t.Errorf("the next attempt has begun: %v, want %v", goes, test.goes)
+			if resumed := next.Session != ""; resumed != test.resumes {
+				t.Errorf("the next attempt has started: %v, want %v", resumed, test.resumes)
 			}
-			if got := AwaitedItem(r.store.View(), id); got >= 0 == test.goes {
+			if got := AwaitedItem(r.store.View(), id); got >= 0 == test.resumes {
 				t.Errorf("item %d is awaited afterwards", got)
 			}
 		})

@@ -46,23 +46,23 @@ func (r *Suspend) decide(d *decision) (Answer, error) {
 	}
 	delay := max(r.Delay, 0, r.ExecuteAfter-d.now)
 	if delay > maxBackoff {
-		return Answer{}, refuse(CodeBadRequest, "the suspension is of %d ms: give at most a hundred years", delay)
+		return Answer{}, refuse(CodeBadRequest, "the suspension is %d ms: it must be at most 100 years", delay)
 	}
 	waits, err := d.awaitAny(e, r.Handles)
 	if err != nil {
 		return Answer{}, err
 	}
 	if target := d.loopingCall(e, waits); target != "" {
-		return Answer{}, refuse(CodeBadRequest, "%d attempts have called %s anew and were suspended before it was over, so this would never end: "+
-			"give the task memo=True, and each attempt finds the call of the one before", maxRepeatedCalls, target)
+		return Answer{}, refuse(CodeBadRequest, "%d attempts each called %s again and were suspended before it finished, so this would never end: "+
+			"set memo=True on the task, so that each attempt reuses the previous attempt's call", maxRepeatedCalls, target)
 	}
 	waits = append(waits, d.awaitItem(e, r.Stream, r.Item)...)
 	step := d.Step(e.ID().StepID())
 	next := d.newAttempt(step, e.Workspace, d.LatestAttempt(step.ID()).Attempt+1, e.Tier)
-	next.Failures, next.Lap = e.Failures, e.Lap // it counts as neither failure nor success
-	next.Expects = e.Expects
+	next.Failures, next.RecurrenceStart = e.Failures, e.RecurrenceStart // it counts as neither failure nor success
+	next.ExpectedMemory = e.ExpectedMemory
 	if d.Run(e.Run).Durable && (r.Replays || len(r.Handles) > 0 || r.Stream != "") {
-		replays(e, next)
+		markReplay(e, next)
 	}
 	if step.Durable {
 		next.DeferKey = "" // as in resume
@@ -135,7 +135,7 @@ func (d *decision) suspendedDuring(e *state.Execution, call *state.Step) bool {
 // It records all handles as dependencies.
 func (d *decision) awaitAny(e *state.Execution, handles []state.Reference) (waits []*state.Wait, err error) {
 	if len(handles) > maxHandles {
-		return nil, refuse(CodeBadRequest, "a wait that suspends is for %d handles: give at most %d at once", len(handles), maxHandles)
+		return nil, refuse(CodeBadRequest, "a suspending wait has %d handles: pass at most %d at a time", len(handles), maxHandles)
 	}
 	anyFinal := false
 	for _, h := range handles {
@@ -146,7 +146,7 @@ func (d *decision) awaitAny(e *state.Execution, handles []state.Reference) (wait
 		case state.KindInput:
 			known = VisibleInput(&d.View, e.Workspace, h.ID) != nil
 		default:
-			return nil, refuse(CodeBadRequest, "a handle of type %s is nothing that can be waited for", h.Kind)
+			return nil, refuse(CodeBadRequest, "cannot wait for a handle of type %s", h.Kind)
 		}
 		if !known {
 			return nil, refuse(CodeNotFound, "%s %s does not exist", h.Kind, h.ID)
@@ -154,8 +154,8 @@ func (d *decision) awaitAny(e *state.Execution, handles []state.Reference) (wait
 		if !d.HasDependency(e.ID().String(), h.ID) {
 			d.Put(&state.Dependency{Execution: e.ID().String(), On: h.ID})
 		}
-		_, over := final(&d.View, e.Workspace, h)
-		anyFinal = anyFinal || over
+		_, isFinal := final(&d.View, e.Workspace, h)
+		anyFinal = anyFinal || isFinal
 		waits = append(waits, &state.Wait{Kind: h.Kind, On: h.ID})
 	}
 	if anyFinal {

@@ -28,12 +28,12 @@ func TestSuspensionIsFollowedByAnotherAttempt(t *testing.T) {
 		t.Errorf("ended as %+v; %v", e.Result, r.events())
 	}
 	if following.Session != "S1" || following.Tier != state.TierRoot || following.Wait != state.WaitNone {
-		t.Errorf("%+v follows", following)
+		t.Errorf("the next attempt is %+v", following)
 	}
 	if got := r.outcome(root); got != "none" || r.result(child) != "none" {
-		t.Errorf("whoever waits is told of %s; its child ended as %s", got, r.result(child))
+		t.Errorf("waiters see outcome %s; its child ended as %s", got, r.result(child))
 	}
-	r.ok(suspend("S1", root)) // a repeat
+	r.ok(suspend("S1", root)) // a duplicate request
 	r.ok(valueOf("S1", root, "1"))
 	r.refused(CodeFenced, call("S1", root, 2))
 	if e := r.execution(root); e.Result.Retry != 2 || e.Result.Type != state.ResultSuspended {
@@ -46,19 +46,19 @@ func TestSuspensionIsFollowedByAnotherAttempt(t *testing.T) {
 }
 
 // An execution that makes a new call of a task after each suspension never gets its result.
-func TestSuspensionsInVainEnd(t *testing.T) {
+func TestSuspensionLoopWithoutProgressIsRefused(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		change func(attempt int, call *SubmitStep)
 		early  bool // the call finishes before the suspension
 		ends   bool
 	}{
-		"anew":     {func(int, *SubmitStep) {}, false, true},
-		"memoised": {func(_ int, call *SubmitStep) { call.Memo = &Memo{Params: Params{All: true}} }, false, false},
-		"others": {func(attempt int, call *SubmitStep) {
+		"new equal calls": {func(int, *SubmitStep) {}, false, true},
+		"memoised":        {func(_ int, call *SubmitStep) { call.Memo = &Memo{Params: Params{All: true}} }, false, false},
+		"other arguments": {func(attempt int, call *SubmitStep) {
 			call.Arguments = []state.Value{{Data: []byte(strconv.Itoa(attempt))}}
 		}, false, false},
-		"that were over": {func(int, *SubmitStep) {}, true, false},
+		"calls that were finished": {func(int, *SubmitStep) {}, true, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t)
@@ -90,18 +90,18 @@ func TestSuspensionsInVainEnd(t *testing.T) {
 	}
 }
 
-func TestWhenASuspendedExecutionGoesOn(t *testing.T) {
+func TestSuspendedExecutionResumeTime(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		delay, after, due int64
 	}{
-		"at once":             {0, 0, 0},
-		"a delay":             {50, 0, 50},
-		"a moment":            {0, start + 70, 70},
-		"a moment long ago":   {0, start - 70, 0},
-		"the later of both":   {50, start + 40, 50},
-		"a delay below zero":  {-50, 0, 0},
-		"the moment is later": {50, start + 60, 60},
+		"immediately":             {0, 0, 0},
+		"a delay":                 {50, 0, 50},
+		"a timestamp":             {0, start + 70, 70},
+		"a timestamp in the past": {0, start - 70, 0},
+		"the delay is later":      {50, start + 40, 50},
+		"a negative delay":        {-50, 0, 0},
+		"the timestamp is later":  {50, start + 60, 60},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -111,13 +111,13 @@ func TestWhenASuspendedExecutionGoesOn(t *testing.T) {
 			if c.due > 0 {
 				r.now += c.due - 1
 				if r.step(); r.execution(next(root, 1)).Session != "" {
-					t.Error("it went on too early")
+					t.Error("resumed too early")
 				}
 				r.now++
 				r.step()
 			}
 			if e := r.execution(next(root, 1)); e.Session == "" || c.due > 0 && e.ExecuteAfter != start+c.due {
-				t.Errorf("it did not go on: %+v", e)
+				t.Errorf("did not resume: %+v", e)
 			}
 		})
 	}
@@ -153,18 +153,18 @@ func TestSuspensionsCountAsNeitherFailureNorSuccess(t *testing.T) {
 	}
 }
 
-func TestASuccessorWaitsForTheEndOfTheOldProcess(t *testing.T) {
+func TestSuccessorWaitsForOldProcessToExit(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
 	r.soft.Holds = func(_, execution string) bool { return execution == root }
 	r.ok(suspend("S1", root))
 	if e := r.execution(next(root, 1)); e.Session != "" {
-		t.Error("two processes of one step")
+		t.Error("two processes are running for one step")
 	}
 	r.soft.Holds = nil
 	if r.step(); r.execution(next(root, 1)).Session == "" {
-		t.Error("it does not go on")
+		t.Error("the next attempt did not start")
 	}
 }
 
@@ -186,18 +186,18 @@ func TestCancellationFollowsSuspensions(t *testing.T) {
 	}
 }
 
-func TestWhatIsCancelledDoesNotSuspend(t *testing.T) {
+func TestCancelledExecutionDoesNotSuspend(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
 	child := r.ok(call("S1", root, 1)).ExecutionID
 	replies := r.step(&Cancel{Workspace: r.execution(root).Workspace, Execution: root}, suspend("S1", child))
 	if replies[1].Err != nil || r.result(child) != "cancelled" || len(slices.Collect(r.store.View().Attempts(r.execution(child).ID().StepID()))) != 1 {
-		t.Errorf("answered %v, it is %s", replies[1].Err, r.result(child))
+		t.Errorf("got error %v, result %s", replies[1].Err, r.result(child))
 	}
 }
 
-func TestASuspendedExecutionWaitsForAnyOfItsHandles(t *testing.T) {
+func TestSuspendedExecutionWaitsForAnyHandle(t *testing.T) {
 	t.Parallel()
 	for name, end := range map[string]func(r *rig, id string){
 		"a value":         func(r *rig, id string) { r.ok(valueOf("S1", id, "1")) },
@@ -215,10 +215,10 @@ func TestASuspendedExecutionWaitsForAnyOfItsHandles(t *testing.T) {
 			r.ok(suspend("S1", root, one, two))
 			again := next(root, 1)
 			if e := r.execution(again); e.Wait != state.WaitAny || e.Session != "" || e.Queued() {
-				t.Fatalf("it does not wait: %+v", e)
+				t.Fatalf("not waiting: %+v", e)
 			}
 			if got := WaitsFor(r.store.View(), r.execution(again)); len(got) != 2 {
-				t.Errorf("it waits for %v", got)
+				t.Errorf("waiting for %v", got)
 			}
 			for _, id := range []string{one, two} {
 				if !r.store.View().HasDependency(root, id) {
@@ -228,18 +228,18 @@ func TestASuspendedExecutionWaitsForAnyOfItsHandles(t *testing.T) {
 			end(r, two)
 			r.drain()
 			if e := r.execution(again); e.Wait != state.WaitNone || e.Session != "S1" {
-				t.Errorf("it still waits: %+v", e)
+				t.Errorf("still waiting: %+v", e)
 			}
 			r.ok(valueOf("S1", one, "1"))
 			r.drain()
 			if left := waitsLeft(r); len(left) != 0 {
-				t.Errorf("waits are left: %v", left)
+				t.Errorf("waits remain: %v", left)
 			}
 		})
 	}
 }
 
-func TestASuspensionWhoseHandleIsFinalByThenIsDueAtOnce(t *testing.T) {
+func TestSuspensionOnFinishedHandleResumesImmediately(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
@@ -247,11 +247,11 @@ func TestASuspensionWhoseHandleIsFinalByThenIsDueAtOnce(t *testing.T) {
 	r.ok(valueOf("S1", one, "1"))
 	r.ok(suspend("S1", root, two, one))
 	if e := r.execution(next(root, 1)); e.Wait != state.WaitNone || e.Session == "" || len(waitsLeft(r)) != 0 {
-		t.Errorf("it waits: %+v", e)
+		t.Errorf("unexpectedly waiting: %+v", e)
 	}
 }
 
-func TestASuspendedExecutionWaitsForAnAnswer(t *testing.T) {
+func TestSuspendedExecutionWaitsForAnswer(t *testing.T) {
 	t.Parallel()
 	for name, end := range map[string]func(id string) Request{
 		"an answer": func(id string) Request {
@@ -273,7 +273,7 @@ func TestASuspendedExecutionWaitsForAnAnswer(t *testing.T) {
 			r.ok(s)
 			again, id := next(root, 1), must(state.ParseInputID(input))
 			if e := r.execution(again); e.Wait != state.WaitAny || e.Session != "" || !Awaited(r.store.View(), id) {
-				t.Fatalf("it does not wait: %+v", e)
+				t.Fatalf("not waiting: %+v", e)
 			}
 			request := end(input)
 			if c, ok := request.(*CancelHandles); ok {
@@ -282,12 +282,12 @@ func TestASuspendedExecutionWaitsForAnAnswer(t *testing.T) {
 			r.ok(request)
 			r.drain()
 			if e := r.execution(again); e.Session != "S1" {
-				t.Errorf("it still waits: %+v", e)
+				t.Errorf("still waiting: %+v", e)
 			}
 			s.Execution = again
 			r.ok(s)
 			if e := r.execution(next(again, 1)); e.Session != "S1" {
-				t.Errorf("it waits for what is over: %+v", e)
+				t.Errorf("waiting for an input that is already closed: %+v", e)
 			}
 		})
 	}
@@ -295,7 +295,7 @@ func TestASuspendedExecutionWaitsForAnAnswer(t *testing.T) {
 
 func must[T any](v T, _ bool) T { return v }
 
-func TestHandlesThatASuspensionCannotWaitFor(t *testing.T) {
+func TestSuspensionRefusesInvalidHandles(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
@@ -310,7 +310,7 @@ func TestHandlesThatASuspensionCannotWaitFor(t *testing.T) {
 }
 
 // One result may wake more executions than fit in an entry; they resume in sweeps.
-func TestAnEndWakesHoweverManyWait(t *testing.T) {
+func TestResultWakesAnyNumberOfWaiters(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
@@ -332,7 +332,7 @@ func TestAnEndWakesHoweverManyWait(t *testing.T) {
 	r.drain()
 	for i := range many {
 		if e := r.execution(fmt.Sprintf("%s:%d:1", r.execution(root).Run, i+3)); !e.Queued() {
-			t.Fatalf("%s still waits", e.ID())
+			t.Fatalf("%s is still waiting", e.ID())
 		}
 	}
 }
@@ -352,7 +352,7 @@ func waitsLeft(r *rig) (left []string) {
 
 // A timeout also ends the calls that an execution made before it was suspended, or lost and
 // resumed. The calls of a failed attempt are not affected.
-func TestATimeoutReachesWhatWasCalledBeforeASuspension(t *testing.T) {
+func TestTimeoutCancelsCallsMadeBeforeSuspension(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		end       func(root string) Request
@@ -377,10 +377,10 @@ func TestATimeoutReachesWhatWasCalledBeforeASuspension(t *testing.T) {
 			r.ok(failed("S1", root, state.ResultTimeout))
 			r.drain()
 			if got := r.result(last); got != "cancelled" {
-				t.Errorf("what it called itself ended as %s", got)
+				t.Errorf("the attempt's own call ended as %s", got)
 			}
 			if got := r.result(child); (got == "cancelled") != c.cancelled {
-				t.Errorf("what was called before ended as %s", got)
+				t.Errorf("the earlier attempt's call ended as %s", got)
 			}
 		})
 	}

@@ -67,7 +67,7 @@ func (d *decision) sweepSome(id string, limit int) (used int, done bool) {
 	case state.SweepErase:
 		used, done = d.sweepErase(s, limit)
 	default:
-		panic("a sweep of a kind that this version does not know: " + id)
+		panic("sweep kind is unknown to this version: " + id)
 	}
 	if done {
 		d.Delete(s)
@@ -77,11 +77,11 @@ func (d *decision) sweepSome(id string, limit int) (used int, done bool) {
 
 // sweepCancel cancels the descendants of the subject. Children have higher step numbers than their
 // parents, so one ascending pass through the run finds them all. Scanning rows that need no change
-// also counts a little towards the limit.
+// also counts a little toward the limit.
 func (d *decision) sweepCancel(s *state.Sweep, limit int) (used int, done bool) {
 	const scansPerRow = 20
 	subject, _ := state.ParseExecutionID(s.Subject)
-	all, seen := subjects(nil).with(&d.View, s), map[state.StepID]bool{}
+	all, seen := cancelTargets(nil).with(&d.View, s), map[state.StepID]bool{}
 	workspace := ""
 	if e := d.Execution(subject); e != nil {
 		workspace = e.Workspace

@@ -24,18 +24,18 @@ var (
 // CheckTags returns an error if tags are invalid.
 func CheckTags(t state.Tags) error {
 	if len(t) > maxTagNames {
-		return fmt.Errorf("%d tags are more than the %d that are possible", len(t), maxTagNames)
+		return fmt.Errorf("%d tags exceed the maximum of %d", len(t), maxTagNames)
 	}
 	for _, name := range slices.Sorted(maps.Keys(t)) {
 		if !tagName.MatchString(name) {
-			return fmt.Errorf("%q cannot name a tag: use 1 to 20 letters, digits, _ and -", name)
+			return fmt.Errorf("%q is not a valid tag name: use 1 to 20 letters, digits, _ and -", name)
 		}
 		if len(t[name]) > maxTagValues {
-			return fmt.Errorf("the tag %s has %d values, more than the %d that are possible", name, len(t[name]), maxTagValues)
+			return fmt.Errorf("tag %s has %d values, more than the maximum of %d", name, len(t[name]), maxTagValues)
 		}
 		for _, value := range t[name] {
 			if !tagValue.MatchString(value) {
-				return fmt.Errorf("%q cannot be a value of the tag %s: use 1 to 30 letters, digits, _ and -", value, name)
+				return fmt.Errorf("%q is not a valid value for tag %s: use 1 to 30 letters, digits, _ and -", value, name)
 			}
 		}
 	}
@@ -64,7 +64,7 @@ func ParseTags(items []string) (state.Tags, error) {
 // dashes replacing characters that are invalid in a tag. Names are not unique, so a node's ID is
 // also a value of its tag.
 func NodeTag(name string) string {
-	value := notInTags.ReplaceAllString(name, "-")
+	value := invalidTagChars.ReplaceAllString(name, "-")
 	return value[:min(len(value), 30)]
 }
 
@@ -72,7 +72,7 @@ func NodeTag(name string) string {
 // them may be the leader.
 func NodesByID(v *state.View) bool { return len(outdatedNodes(v, nodesByID.Schema)) == 0 }
 
-var notInTags = regexp.MustCompile(`[^A-Za-z0-9_-]`)
+var invalidTagChars = regexp.MustCompile(`[^A-Za-z0-9_-]`)
 
 // withNode adds the node tag to the tags that a session provides.
 func withNode(provides state.Tags, name string) state.Tags {

@@ -29,37 +29,37 @@ func tagsOf(text string) state.Tags {
 }
 
 // Semantics 6.2.
-func TestTagsDecideWhoMayRunWhat(t *testing.T) {
+func TestTagMatching(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		provides, accepts, run, step string
 		placed                       bool
 	}{
-		"nothing":                             {"", "", "", "", true},
-		"more than is asked for":              {"gpu:a region:eu", "", "", "", true},
-		"the run's tag":                       {"gpu:a", "", "gpu:a", "", true},
-		"the step's tag":                      {"gpu:a", "", "", "gpu:a", true},
-		"one of the run's values":             {"gpu:b", "", "gpu:a gpu:b", "", true},
-		"one of its own values":               {"gpu:c gpu:b", "", "gpu:a gpu:b", "", true},
-		"no tag":                              {"", "", "gpu:a", "", false},
-		"another value":                       {"gpu:b", "", "gpu:a", "", false},
-		"the same value of another tag":       {"region:a", "", "gpu:a", "", false},
-		"case counts":                         {"GPU:a", "", "gpu:a", "", false},
-		"a prefix is not the tag":             {"gp:a gpu:aa", "", "gpu:a", "", false},
-		"true is a value like any":            {"gpu:a", "", "gpu:true", "", false},
-		"one of two tags":                     {"gpu:a", "", "gpu:a region:eu", "", false},
-		"both tags":                           {"gpu:a region:eu", "", "gpu:a", "region:eu", true},
-		"the step's list replaces the run's":  {"gpu:b", "", "gpu:a", "gpu:b", true},
-		"it does not add to it":               {"gpu:a", "", "gpu:a", "gpu:b", false},
-		"an empty list takes the tag off":     {"", "", "gpu:a", "gpu:", true},
-		"only that one":                       {"", "", "gpu:a region:eu", "gpu:", false},
-		"what it accepts is asked for":        {"", "gpu:a", "gpu:a", "", true},
-		"what it accepts is not asked for":    {"", "gpu:a", "", "", false},
-		"it accepts another value":            {"gpu:b", "gpu:a", "gpu:b", "", false},
-		"one of those that it accepts":        {"", "gpu:a gpu:b", "gpu:b", "", true},
-		"all tags that it accepts are needed": {"", "gpu:a region:eu", "gpu:a", "", false},
-		"it accepts one and provides another": {"region:eu", "gpu:a", "gpu:a region:eu", "", true},
-		"an emptied tag is not asked for":     {"", "gpu:a", "gpu:a", "gpu:", false},
+		"nothing":                              {"", "", "", "", true},
+		"more than is required":                {"gpu:a region:eu", "", "", "", true},
+		"the run's tag":                        {"gpu:a", "", "gpu:a", "", true},
+		"the step's tag":                       {"gpu:a", "", "", "gpu:a", true},
+		"one of the run's values":              {"gpu:b", "", "gpu:a gpu:b", "", true},
+		"one of the node's values":             {"gpu:c gpu:b", "", "gpu:a gpu:b", "", true},
+		"no tag":                               {"", "", "gpu:a", "", false},
+		"another value":                        {"gpu:b", "", "gpu:a", "", false},
+		"the same value of another tag":        {"region:a", "", "gpu:a", "", false},
+		"case matters":                         {"GPU:a", "", "gpu:a", "", false},
+		"a prefix is not the tag":              {"gp:a gpu:aa", "", "gpu:a", "", false},
+		"true is an ordinary value":            {"gpu:a", "", "gpu:true", "", false},
+		"one of two tags":                      {"gpu:a", "", "gpu:a region:eu", "", false},
+		"both tags":                            {"gpu:a region:eu", "", "gpu:a", "region:eu", true},
+		"the step's list replaces the run's":   {"gpu:b", "", "gpu:a", "gpu:b", true},
+		"it does not add to the run's list":    {"gpu:a", "", "gpu:a", "gpu:b", false},
+		"an empty list removes the tag":        {"", "", "gpu:a", "gpu:", true},
+		"removes only that tag":                {"", "", "gpu:a region:eu", "gpu:", false},
+		"an accepted tag is required":          {"", "gpu:a", "gpu:a", "", true},
+		"an accepted tag is not required":      {"", "gpu:a", "", "", false},
+		"accepts another value":                {"gpu:b", "gpu:a", "gpu:b", "", false},
+		"one of the accepted values":           {"", "gpu:a gpu:b", "gpu:b", "", true},
+		"all accepted tags are needed":         {"", "gpu:a region:eu", "gpu:a", "", false},
+		"accepts one tag and provides another": {"region:eu", "gpu:a", "gpu:a region:eu", "", true},
+		"an emptied tag is not required":       {"", "gpu:a", "gpu:a", "gpu:", false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -97,8 +97,8 @@ func TestWhyNoSessionFits(t *testing.T) {
 		setup func(r *rig)
 	}{
 		"": {"gpu:a", func(r *rig) { r.tagged("S1", "gpu:a", ""); r.occupy("S1", 8, 8) }},
-		"no node serves " + flow + " in this workspace: deploy it, or start one with --repo m. If it has the module, 'coflux nodes' says why that cannot be imported": {"", func(*rig) {}},
-		"no node serves " + flow + ", though its module is served: 'coflux nodes' says which targets are refused, and the code may be older or newer": {"", func(r *rig) {
+		"no node serves " + flow + " in this workspace: deploy it, or start a node with --repo m. If a node has the module, 'coflux nodes' shows why it cannot be imported": {"", func(*rig) {}},
+		"no node serves " + flow + ", although its module is served: 'coflux nodes' shows which targets are refused, and the code may be older or newer": {"", func(r *rig) {
 			r.tagged("S1", "", "")
 			r.ok(&UpdateSession{Session: "S1", Targets: []state.DeclaredTarget{{Module: "m", Name: "other", Type: state.TypeTask}}})
 		}},
@@ -106,7 +106,7 @@ func TestWhyNoSessionFits(t *testing.T) {
 		"no node that serves " + flow + " provides gpu:a; there is gpu:b":              {"gpu:a", func(r *rig) { r.tagged("S1", "gpu:b", "") }},
 		"no node that serves " + flow + " provides gpu:a or gpu:b; there is region:eu": {"gpu:a gpu:b region:eu", func(r *rig) { r.tagged("S1", "region:eu", "") }},
 		"no node that serves " + flow + " provides all of gpu:a and region:eu":         {"gpu:a region:eu", func(r *rig) { r.tagged("S1", "region:eu", ""); r.tagged("S2", "gpu:a", "") }},
-		"the nodes that serve " + flow + " accept only work that requires tags of theirs (--accepts), and this requires none": {"",
+		"the nodes that serve " + flow + " accept only work that requires their tags (--accepts), but this requires none": {"",
 			func(r *rig) { r.tagged("S1", "", "gpu:a") }},
 		"the nodes that serve " + flow + " and provide gpu:a accept only work that requires other tags too (--accepts)": {"gpu:a",
 			func(r *rig) { r.tagged("S1", "gpu:a", "region:eu") }},
@@ -120,7 +120,7 @@ func TestWhyNoSessionFits(t *testing.T) {
 			submit.Requires = tagsOf(c.run)
 			id := r.ok(submit).ExecutionID
 			if got := NoSession(r.store.View(), r.execution(id).Class()); got != want {
-				t.Errorf("%q, want %q", got, want)
+				t.Errorf("got %q, want %q", got, want)
 			}
 		})
 	}
@@ -131,7 +131,7 @@ func (r *rig) drains(id string) {
 	r.ok(&UpdateSession{Session: id, Targets: r.store.View().Session(id).Targets, Draining: true})
 }
 
-func TestTagsThatCannotBeAreRefused(t *testing.T) {
+func TestInvalidTagsAreRefused(t *testing.T) {
 	t.Parallel()
 	many := state.Tags{}
 	for i := range 11 {
@@ -140,12 +140,12 @@ func TestTagsThatCannotBeAreRefused(t *testing.T) {
 	r := newRig(t)
 	root := r.running()
 	for name, tags := range map[string]state.Tags{
-		"eleven tags": many, "no name": {"": {"a"}}, "a name with a blank": {"g p": {"a"}}, "a long name": {strings.Repeat("n", 21): {"a"}},
+		"eleven tags": many, "no name": {"": {"a"}}, "a name with a space": {"g p": {"a"}}, "a long name": {strings.Repeat("n", 21): {"a"}},
 		"an empty value": {"gpu": {""}}, "a value with a comma": {"gpu": {"a,b"}}, "a long value": {"gpu": {strings.Repeat("v", 31)}},
 		"eleven values": {"gpu": strings.Split(strings.Repeat("v", 11), "")},
 	} {
 		if err := CheckTags(tags); err == nil {
-			t.Errorf("%s: taken", name)
+			t.Errorf("%s: accepted", name)
 			continue
 		}
 		submit, step, session := submitRun(r.execution(root).Workspace, r.now), call("S1", root, 1), open("S9", "N9", "1")
@@ -167,7 +167,7 @@ func TestParseTags(t *testing.T) {
 	}
 	for _, bad := range []string{"", ":", "gpu:", ":a", "a:b:c"} {
 		if _, err := ParseTags([]string{bad}); err == nil {
-			t.Errorf("%q was taken", bad)
+			t.Errorf("%q was accepted", bad)
 		}
 	}
 	if got, err := ParseTags(nil); got != nil || err != nil {
@@ -177,7 +177,7 @@ func TestParseTags(t *testing.T) {
 
 // The cost is proportional to the number of executions placed: many executions with the same
 // requirements, or many that each require something no agent has, cost no more than one.
-func TestPlacementDoesNotReadWhatNobodyCanRun(t *testing.T) { // not parallel: it counts allocations
+func TestPlacementSkipsUnrunnableBacklog(t *testing.T) { // not parallel: it counts allocations
 	step := func(backlog int) float64 {
 		r := newRig(t)
 		root := r.running()
@@ -242,17 +242,17 @@ func TestSameNode(t *testing.T) {
 		after  func(r *rig)
 		want   string // its final session, or a substring of why it waits or how it ended
 	}{
-		"another node is free": {before: func(r *rig) { r.occupy("S1", 7, 1) }, want: "S1"},
-		"the node has no slot": {before: func(r *rig) { r.occupy("S1", 8, 1) }, want: "it starts when a slot is free on S1 (with same_node=True, only the node of its caller counts)"},
-		"a slot becomes free":  {before: func(r *rig) { r.occupy("S1", 8, 1) }, after: func(r *rig) { r.occupy("S1", 7, 1) }, want: "S1"},
-		"it lacks a tag":       {call: func(c *SubmitStep) { c.Requires = tagsOf("gpu:a") }, want: "provides gpu:a (with same_node=True"},
-		"it is being stopped":  {before: func(r *rig) { r.drains("S1") }, want: "S1"},
-		"it was started again": {before: func(r *rig) { r.occupy("S1", 8, 1) }, after: func(r *rig) { r.restartNode("S1") }, want: "S1b"},
-		"it is lost":           {before: func(r *rig) { r.occupy("S1", 8, 1) }, after: func(r *rig) { r.ok(&LoseSession{Session: "S1"}) }, want: "abandoned"},
-		"it serves another workspace now": {before: func(r *rig) { r.occupy("S1", 8, 1) }, after: func(r *rig) {
+		"another node is free":      {before: func(r *rig) { r.occupy("S1", 7, 1) }, want: "S1"},
+		"the node has no slot":      {before: func(r *rig) { r.occupy("S1", 8, 1) }, want: "it will start when a slot is free on S1 (with same_node=True, only its caller's node is eligible)"},
+		"a slot becomes free":       {before: func(r *rig) { r.occupy("S1", 8, 1) }, after: func(r *rig) { r.occupy("S1", 7, 1) }, want: "S1"},
+		"the node lacks a tag":      {call: func(c *SubmitStep) { c.Requires = tagsOf("gpu:a") }, want: "provides gpu:a (with same_node=True"},
+		"the node is being stopped": {before: func(r *rig) { r.drains("S1") }, want: "S1"},
+		"the node was restarted":    {before: func(r *rig) { r.occupy("S1", 8, 1) }, after: func(r *rig) { r.restartNode("S1") }, want: "S1b"},
+		"the node is lost":          {before: func(r *rig) { r.occupy("S1", 8, 1) }, after: func(r *rig) { r.ok(&LoseSession{Session: "S1"}) }, want: "abandoned"},
+		"the node serves another workspace now": {before: func(r *rig) { r.occupy("S1", 8, 1) }, after: func(r *rig) {
 			r.ok(&OpenSession{Session: "S1b", Project: "p", Workspace: "other", Node: "node-S1", NodeName: "S1", Boot: "2", Slots: 8, Schema: state.Introduced.Supports()})
 		}, want: "abandoned"},
-		"it is lost with the task": {call: func(c *SubmitStep) { c.Retries = &state.Retries{} }, after: func(r *rig) { r.ok(&LoseSession{Session: "S1"}) }, want: "abandoned"},
+		"the node is lost with the task": {call: func(c *SubmitStep) { c.Retries = &state.Retries{} }, after: func(r *rig) { r.ok(&LoseSession{Session: "S1"}) }, want: "abandoned"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -278,7 +278,7 @@ func TestSameNode(t *testing.T) {
 				got = NewWhy(r.store.View()).cause(e, r.now).Reason
 			}
 			if got != c.want && !strings.Contains(got, " "+c.want) {
-				t.Errorf("%q, want %q", got, c.want)
+				t.Errorf("got %q, want %q", got, c.want)
 			}
 		})
 	}
@@ -299,7 +299,7 @@ func (r *rig) restartNode(id string) {
 
 // A step that ran on a lost node runs again where the run resumes, because its files are gone.
 // After a suspension it is reused, as is a step that may not be called again.
-func TestSameNodeOfADurableRun(t *testing.T) {
+func TestSameNodeInDurableRun(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		ends        func(r *rig, root string)
@@ -318,12 +318,12 @@ func TestSameNodeOfADurableRun(t *testing.T) {
 		c.ends(r, root)
 		r.drain()
 		if root = next(root, 1); r.execution(root).Session != "S2" {
-			t.Fatalf("%s: the run does not go on on S2: %+v", name, r.execution(root))
+			t.Fatalf("%s: the run does not resume on S2: %+v", name, r.execution(root))
 		}
 		request = sameNodeCall("S2", root, 1)
 		request.Once = c.once
 		if again := r.ok(request).ExecutionID; (again == first) != c.found {
-			t.Errorf("%s: the call gives %s, before it gave %s", name, again, first)
+			t.Errorf("%s: the call returns %s, previously %s", name, again, first)
 		}
 	}
 }

@@ -12,11 +12,11 @@ func (b *batch) fireTimers() {
 		err := b.try(func(d *decision) error {
 			e := *next
 			e.Due = true
-			if d.begins(&e) {
+			if d.startsNewWork(&e) {
 				d.useCurrentCode(&e) // not the code from when it was scheduled (RULES.md 9)
 			}
 			d.Put(&e)
-			d.nowDue(e.ID())
+			d.onDue(e.ID())
 			return nil
 		})
 		if err != nil {
@@ -26,13 +26,13 @@ func (b *batch) fireTimers() {
 	b.out.More = true
 }
 
-// begins reports whether an execution is the first of a run that has no caller, or the first of a
-// recurrence.
-func (d *decision) begins(e *state.Execution) bool {
+// startsNewWork reports whether an execution is the first of a run that has no caller, or the first
+// of a recurrence.
+func (d *decision) startsNewWork(e *state.Execution) bool {
 	if e.Attempt == 1 {
 		return e.Step == 1 && d.Run(e.Run).Parent == ""
 	}
-	return e.Lap == e.Attempt
+	return e.RecurrenceStart == e.Attempt
 }
 
 // expireRequests deletes expired deduplication records, a few at a time because nothing waits for

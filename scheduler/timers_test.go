@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-func TestTimersFallDueInOrder(t *testing.T) {
+func TestTimersFireInOrder(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
@@ -51,7 +51,7 @@ func TestManyTimersAreSpreadOverBatches(t *testing.T) {
 	}
 }
 
-func TestACancelledTimerNeverFires(t *testing.T) {
+func TestCancelledTimerNeverFires(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
@@ -90,15 +90,15 @@ func TestClock(t *testing.T) {
 		want  int64
 		off   int64 // tolerance
 	}{
-		"with the voters":                      {last: 1_000, start: 1_000, after: time.Minute, want: 61_000},
-		"off for a weekend: jumps at once":     {last: 1_000, start: 60 * hour, want: 60 * hour},
-		"an hour ahead for 10 seconds":         {last: 1_000, start: 1_000, jump: time.Hour, lasts: 10 * time.Second, after: 5 * time.Minute, want: 301_000},
-		"an hour ahead for 55 seconds":         {last: 1_000, start: 1_000, jump: time.Hour, lasts: 55 * time.Second, after: 5 * time.Minute, want: 301_000},
-		"resumed after an hour: not yet":       {last: 1_000, start: 1_000, jump: time.Hour, after: 55 * time.Second, want: 56_000},
-		"resumed after an hour: has caught up": {last: 1_000, start: 1_000, jump: time.Hour, after: 2 * time.Minute, want: hour + 121_000},
-		"an hour back for 10 seconds":          {last: 1_000, start: 1_000, jump: -time.Hour, lasts: 10 * time.Second, after: 5 * time.Minute, want: 301_000, off: 1_000},
-		"an hour back: a tenth slower":         {last: 1_000, start: 1_000, jump: -time.Hour, after: time.Hour, want: 1_000 + hour*9/10, off: 1_000},
-		"an hour back: met after ten hours":    {last: hour, start: hour, jump: -time.Hour, after: 12 * time.Hour, want: 12 * hour},
+		"in sync with the voters":                 {last: 1_000, start: 1_000, after: time.Minute, want: 61_000},
+		"off for a weekend: jumps immediately":    {last: 1_000, start: 60 * hour, want: 60 * hour},
+		"an hour ahead for 10 seconds":            {last: 1_000, start: 1_000, jump: time.Hour, lasts: 10 * time.Second, after: 5 * time.Minute, want: 301_000},
+		"an hour ahead for 55 seconds":            {last: 1_000, start: 1_000, jump: time.Hour, lasts: 55 * time.Second, after: 5 * time.Minute, want: 301_000},
+		"resumed after an hour: not yet":          {last: 1_000, start: 1_000, jump: time.Hour, after: 55 * time.Second, want: 56_000},
+		"resumed after an hour: has caught up":    {last: 1_000, start: 1_000, jump: time.Hour, after: 2 * time.Minute, want: hour + 121_000},
+		"an hour behind for 10 seconds":           {last: 1_000, start: 1_000, jump: -time.Hour, lasts: 10 * time.Second, after: 5 * time.Minute, want: 301_000, off: 1_000},
+		"an hour behind: a tenth slower":          {last: 1_000, start: 1_000, jump: -time.Hour, after: time.Hour, want: 1_000 + hour*9/10, off: 1_000},
+		"an hour behind: in sync after ten hours": {last: hour, start: hour, jump: -time.Hour, after: 12 * time.Hour, want: 12 * hour},
 	} {
 		wall := time.UnixMilli(c.start)
 		clock := NewClock(c.last, wall)
@@ -128,7 +128,7 @@ func TestClockNeverGoesBack(t *testing.T) {
 		wall = wall.Add(elapsed)
 		now := c.Advance(elapsed)
 		if now < last+elapsed.Milliseconds()*9/10-1 {
-			t.Fatalf("%v took log time from %d to %d", elapsed, last, now)
+			t.Fatalf("%v moved log time from %d to %d", elapsed, last, now)
 		}
 		last = now
 		c.Observe(wall, wall)

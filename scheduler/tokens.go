@@ -40,7 +40,7 @@ func (r *CreateToken) decide(d *decision) (Answer, error) {
 	}
 	if r.First {
 		for range d.Tokens() {
-			return Answer{}, refuse(CodeForbidden, "the mesh has tokens already")
+			return Answer{}, refuse(CodeForbidden, "the mesh already has tokens")
 		}
 	}
 	if err := d.checkEscalation(r); err != nil {
@@ -51,7 +51,7 @@ func (r *CreateToken) decide(d *decision) (Answer, error) {
 	}
 	if r.Issuer != "" {
 		if d.Issuer(r.Issuer) == nil {
-			return Answer{}, refuse(CodeUnauthorized, "the mesh does not accept logins of this issuer any more")
+			return Answer{}, refuse(CodeUnauthorized, "the mesh no longer accepts logins from this issuer")
 		}
 		d.deleteLogins(func(t *state.Token) bool { return !t.Valid(d.now) })
 	}
@@ -70,21 +70,21 @@ func (r *CreateToken) check(now int64) error {
 	raw, err := hex.DecodeString(r.Hash)
 	switch {
 	case err != nil || len(raw) != 32 || strings.ToLower(r.Hash) != r.Hash:
-		return invalid("hash", "a token is given by its SHA-256 in hex")
+		return invalid("hash", "a token must be specified as its SHA-256 hash in hex")
 	case !tokenName.MatchString(r.Name):
-		return invalid("name", "a token's name has at most 100 characters and no control characters")
-	case allowed(r.Role) == nil:
-		return invalid("role", noRole, r.Role)
+		return invalid("name", "a token's name must have at most 100 characters and no control characters")
+	case permissionsOf(r.Role) == nil:
+		return invalid("role", unknownRoleMessage, r.Role)
 	case Principal{Role: r.Role}.IsLink() && r.ExpiresAt == 0:
-		return invalid("expiresAt", "a link needs an end")
+		return invalid("expiresAt", "a link needs an expiry time")
 	case len(r.Workspaces) == 0 || len(r.Workspaces) > maxPatterns:
-		return invalid("workspaces", "a token is for 1 to %d patterns of workspaces", maxPatterns)
+		return invalid("workspaces", "a token must have 1 to %d workspace patterns", maxPatterns)
 	case r.ExpiresAt != 0 && r.ExpiresAt <= now:
-		return invalid("expiresAt", "the token would have expired already")
+		return invalid("expiresAt", "the token would already have expired")
 	}
 	for _, p := range r.Workspaces {
 		if !validPattern(p) {
-			return invalid("workspaces", "%q is no pattern of workspaces: write NAME for one, PREFIX/* for those below a prefix, * for all", p)
+			return invalid("workspaces", "%q is not a valid workspace pattern: use NAME for one workspace, PREFIX/* for all under a prefix, or * for all", p)
 		}
 	}
 	return nil
@@ -97,20 +97,20 @@ func (d *decision) checkEscalation(r *CreateToken) error {
 	if by == nil {
 		return nil
 	}
-	for _, need := range allowed(r.Role) {
-		if err := by.Lacks(need); err != nil {
+	for _, need := range permissionsOf(r.Role) {
+		if err := by.CheckRole(need); err != nil {
 			return err
 		}
 	}
 	for _, p := range r.Workspaces {
-		if !by.Sees(r.Project, p) {
-			return by.Outside(p)
+		if !by.CanAccess(r.Project, p) {
+			return by.OutOfScope(p)
 		}
 	}
 	if t := d.Token(by.Token); t != nil && t.Issuer == "" && t.ExpiresAt != 0 && // a login expires so that the issuer is consulted again
 		(r.ExpiresAt == 0 || r.ExpiresAt > t.ExpiresAt) {
-		e := refuse(CodeForbidden, "%s will expire, and a token that it creates cannot last longer", by)
-		e.Hint = "give the new token an earlier end, or create it with a token that lasts longer"
+		e := refuse(CodeForbidden, "%s will expire, and a token that it creates cannot outlive it", by)
+		e.Hint = "set an earlier expiry for the new token, or create it with a longer-lived token"
 		return e
 	}
 	return nil
@@ -127,8 +127,8 @@ func (r *RevokeToken) decide(d *decision) (Answer, error) {
 		return Answer{}, refuse(CodeNotFound, "token %q does not exist", r.Token)
 	}
 	if by := d.by; by != nil {
-		if i := slices.IndexFunc(old.Workspaces, func(p string) bool { return !by.Sees(old.Project, p) }); i >= 0 {
-			return Answer{}, by.Outside(old.Workspaces[i])
+		if i := slices.IndexFunc(old.Workspaces, func(p string) bool { return !by.CanAccess(old.Project, p) }); i >= 0 {
+			return Answer{}, by.OutOfScope(old.Workspaces[i])
 		}
 	}
 	if old.RevokedAt == 0 {

@@ -50,14 +50,14 @@ func (r *rig) asked(by *Principal, q Request) Request {
 }
 
 // A token's creator grants at most its own role, workspaces, project and lifetime.
-func TestNobodyGivesMoreThanHeHas(t *testing.T) {
+func TestTokenCannotExceedCreatorPermissions(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.token(nil, RoleAdmin, "", "*")
 	team := r.token(root, RoleAdmin, "p", "team/*", "docs")
 	for _, tt := range []struct {
 		by      *Principal
-		what    *CreateToken
+		request *CreateToken
 		refused string
 	}{
 		{root, r.newToken(RoleAdmin, "", "*"), ""},
@@ -72,9 +72,9 @@ func TestNobodyGivesMoreThanHeHas(t *testing.T) {
 		{r.token(root, RoleOperate, "", "*"), r.newToken(RoleRead, "", "*"), CodeForbidden},
 	} {
 		if tt.refused == "" {
-			r.ok(&Asked{*tt.by, tt.what})
+			r.ok(&Asked{*tt.by, tt.request})
 		} else {
-			r.refused(tt.refused, &Asked{*tt.by, tt.what})
+			r.refused(tt.refused, &Asked{*tt.by, tt.request})
 		}
 	}
 	short := r.newToken(RoleAdmin, "", "*")
@@ -96,7 +96,7 @@ func TestCreateToken(t *testing.T) {
 	first.First = true
 	id := r.ok(first).TokenID
 	if again := r.ok(first).TokenID; again != id {
-		t.Errorf("a repeat made %s beside %s", again, id)
+		t.Errorf("a duplicate request created %s in addition to %s", again, id)
 	}
 	other := r.newToken(RoleAdmin, "", "*")
 	other.First = true
@@ -115,7 +115,7 @@ func TestCreateToken(t *testing.T) {
 
 // A revoked token is refused, whichever node received the request and whatever state that node had
 // for the token.
-func TestRevokedTokenDecidesNothing(t *testing.T) {
+func TestRevokedTokenIsRefused(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	w := r.workspace()
@@ -135,9 +135,9 @@ func TestRevokedTokenDecidesNothing(t *testing.T) {
 	forged.Token = "T"
 	r.refused(CodeUnauthorized, &Asked{forged, submitRun(w, r.now)})
 
-	brief := r.newToken(RoleSubmit, "", "*")
-	brief.ExpiresAt = r.now + 10
-	id := r.ok(brief).TokenID
+	shortLived := r.newToken(RoleSubmit, "", "*")
+	shortLived.ExpiresAt = r.now + 10
+	id := r.ok(shortLived).TokenID
 	holder := Holder(r.store.View().Token(id))
 	r.ok(&Asked{holder, submitRun(w, r.now)})
 	r.now += 10
@@ -200,7 +200,7 @@ func TestRequestsNeedTheirWorkspace(t *testing.T) {
 	}
 }
 
-func TestWhoAsksTravelsAlong(t *testing.T) {
+func TestPrincipalSurvivesEncoding(t *testing.T) {
 	t.Parallel()
 	by := Principal{Token: "T", Name: "n", Role: RoleRead, Project: "p", Workspaces: []string{"a"}}
 	data, err := EncodeRequest(&Asked{by, &RevokeToken{Token: "T2"}})
@@ -213,6 +213,6 @@ func TestWhoAsksTravelsAlong(t *testing.T) {
 	}
 	a, ok := r.(*Asked)
 	if !ok || fmt.Sprint(a.By) != fmt.Sprint(by) || Name(r) != "revoke_token" || a.Request.(*RevokeToken).Token != "T2" {
-		t.Errorf("arrived as %+v", r)
+		t.Errorf("decoded as %+v", r)
 	}
 }

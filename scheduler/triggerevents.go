@@ -11,15 +11,16 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// What a trigger finds becomes trigger events, and each event becomes one run (RULES.md 11).
+// The results of a trigger's polls become trigger events, and each event becomes one run
+// (RULES.md 11).
 
 const (
-	// CodeOutdated refuses a poll that began with a different trigger state than the current one.
+	// CodeOutdated refuses a poll that started with a different trigger state than the current one.
 	CodeOutdated = "outdated"
 	// triggerEventChunk is how many events one transaction starts or removes.
 	triggerEventChunk = 50
 	// triggerEventBurst is the number of runs after which a trigger waits for the latest of them to
-	// begin. A queued run takes many times the memory of an event, and cannot be paused with its
+	// start. A queued run takes many times the memory of an event, and cannot be paused with its
 	// trigger.
 	triggerEventBurst = 1000
 	// maxCopied is the approximate maximum size, in bytes, of a result that its followers copy.
@@ -33,7 +34,7 @@ const (
 // takes effect before the last one.
 type NoteFound struct {
 	Session, Name string
-	// Look is the ID of the poll, and Version the version of the trigger when the poll began.
+	// Look is the ID of the poll, and Version the version of the trigger when the poll started.
 	Look    string
 	Version int64
 	// From is the number of items in the preceding requests.
@@ -59,14 +60,14 @@ func (r *NoteFound) session() *string { return &r.Session }
 func (r *NoteFound) decide(d *decision) (Answer, error) {
 	s := d.Session(r.Session)
 	if s == nil || s.State == state.SessionLost || d.archived(s.Workspace) {
-		return Answer{}, refuse(CodeFenced, "session %s was lost: what it has found does not count", r.Session)
+		return Answer{}, refuse(CodeFenced, "session %s was lost: its poll result is discarded", r.Session)
 	}
 	old := d.Trigger(s.Workspace, r.Name)
 	switch {
 	case old != nil && old.LastPoll == r.Look, old != nil && old.Staging == r.Look && r.From < old.Staged:
 		return Answer{}, nil // a duplicate
 	case old == nil || old.Removed || old.Version != r.Version || old.Waiting > 0, r.From > 0 && (old.Staging != r.Look || old.Staged != r.From):
-		return Answer{}, refuse(CodeOutdated, "another look came in between, or the trigger was changed")
+		return Answer{}, refuse(CodeOutdated, "another poll completed in the meantime, or the trigger was changed")
 	}
 	t := *old
 	t.HasOrphans = t.HasOrphans || t.Staging != "" && t.Staging != r.Look
@@ -83,14 +84,14 @@ func (r *NoteFound) decide(d *decision) (Answer, error) {
 		if err != nil {
 			return Answer{}, err
 		}
-		d.Put(&state.TriggerEvent{Workspace: t.Workspace, Trigger: r.Name, Number: t.Started + int64(r.From+i), Argument: argument, What: truncateLine(f.What)})
+		d.Put(&state.TriggerEvent{Workspace: t.Workspace, Trigger: r.Name, Number: t.Started + int64(r.From+i), Argument: argument, Description: truncateLine(f.What)})
 	}
 	if r.Last {
 		if err := r.updateState(d, &t); err != nil {
 			return Answer{}, err
 		}
 		if t.Staged > 0 {
-			d.arrived(&t)
+			d.recordEventTime(&t)
 		}
 		t.LastPoll, t.Waiting, t.Staging, t.Staged = r.Look, t.Staged, "", 0
 		t.Version++
@@ -132,7 +133,7 @@ func (d *decision) followRuns(last *state.Execution) {
 				continue
 			}
 			t := *old
-			a := &state.TriggerEvent{Workspace: t.Workspace, Trigger: t.Name(), Number: t.Started + int64(t.Waiting), What: e.Run}
+			a := &state.TriggerEvent{Workspace: t.Workspace, Trigger: t.Name(), Number: t.Started + int64(t.Waiting), Description: e.Run}
 			switch {
 			case t.Source.Failed:
 				a.Argument.Data, _ = json.Marshal(map[string]any{"type": "dict", "items": []string{"run", e.Run, "workflow", workflow, "error", describe(result)}})
@@ -144,7 +145,7 @@ func (d *decision) followRuns(last *state.Execution) {
 				a.Argument = *result.Value
 			}
 			t.Waiting++
-			d.arrived(&t)
+			d.recordEventTime(&t)
 			d.Put(a)
 			d.Put(&t)
 		}
@@ -169,15 +170,15 @@ func (b *batch) startTriggeredRuns() {
 	}
 }
 
-// ReadyTriggers walks the triggers that have events to start or remove now.
+// ReadyTriggers yields the triggers that have events to start or remove now.
 func ReadyTriggers(v *state.View) iter.Seq[*state.Trigger] {
-	begun := func(p state.Triggered) bool {
+	started := func(p state.Triggered) bool {
 		root := v.Execution(state.ExecutionID{Run: p.Run, Step: 1, Attempt: 1})
 		return root == nil || root.Result != nil || root.Session != "" || !root.Due
 	}
 	return func(yield func(*state.Trigger) bool) {
 		for t := range v.BusyTriggers() {
-			held := t.Waiting > 0 && t.Started > 0 && t.Started%triggerEventBurst == 0 && !slices.ContainsFunc(t.Past, begun)
+			held := t.Waiting > 0 && t.Started > 0 && t.Started%triggerEventBurst == 0 && !slices.ContainsFunc(t.Past, started)
 			if !held && !yield(t) {
 				return
 			}
@@ -194,7 +195,7 @@ func (b *batch) startPending(t *state.Trigger) bool {
 	}
 	if err != nil && !errors.Is(err, state.ErrBatchFull) {
 		paused := *t
-		paused.Paused, paused.HasOrphans, paused.Reason = true, false, "no run can be started: "+asError(err).Message
+		paused.Paused, paused.HasOrphans, paused.Reason = true, false, "cannot start a run: "+asError(err).Message
 		err = b.try(func(d *decision) error { d.Put(&paused); return nil })
 	}
 	return err == nil
@@ -213,7 +214,7 @@ func (d *decision) startPending(t state.Trigger, limit int) error {
 	if t.Waiting == 0 {
 		t.HasOrphans = len(events) == limit
 	} else if len(events) == 0 {
-		panic("trigger " + t.Name() + " waits for arrivals that do not exist")
+		panic("trigger " + t.Name() + " is waiting for events that do not exist")
 	}
 	for _, a := range events {
 		if t.Waiting > 0 {
@@ -237,18 +238,18 @@ func (d *decision) startTriggerEvent(t *state.Trigger, a *state.TriggerEvent) er
 	if id, ok := state.ParseExecutionID(a.ResultOf); ok && !t.Source.Bare {
 		result := Outcome(&d.View, id)
 		if result == nil || result.Value == nil {
-			return refuse(CodeNotFound, "the large result of run %s was archived meanwhile: start its follower by hand, and have the trigger forget", id.Run)
+			return refuse(CodeNotFound, "the large result of run %s has since been archived: start its follower manually, and clear the trigger's state", id.Run)
 		}
 		r.Arguments[0] = *result.Value
 	}
 	cause := state.Labels{}
 	switch s := &t.Source; {
 	case s.Kind == state.SourceFinished:
-		cause["after"] = a.What
+		cause["after"] = a.Description
 	case s.Kind == state.SourceFiles && s.Batch == 0:
-		cause["file"] = a.What[strings.LastIndexByte(a.What, '/')+1:]
+		cause["file"] = a.Description[strings.LastIndexByte(a.Description, '/')+1:]
 	}
-	if CheckLabels(cause) == nil && !strings.HasSuffix(a.What, "…") {
+	if CheckLabels(cause) == nil && !strings.HasSuffix(a.Description, "…") {
 		r.Labels = r.Labels.With(cause)
 	}
 	if t.Source.Node != "" && !t.Source.Copy && !t.Source.Bare { // its paths are only valid on that node
@@ -265,6 +266,6 @@ func (d *decision) startTriggerEvent(t *state.Trigger, a *state.TriggerEvent) er
 	root := *d.Execution(state.ExecutionID{Run: run, Step: 1, Attempt: 1})
 	root.Order = t.Started
 	d.Put(&root)
-	t.Past = append(slices.Clone(t.Past[max(0, len(t.Past)+1-maxTriggered):]), state.Triggered{At: d.now, Run: run, What: a.What})
+	t.Past = append(slices.Clone(t.Past[max(0, len(t.Past)+1-maxTriggered):]), state.Triggered{At: d.now, Run: run, Description: a.Description})
 	return nil
 }

@@ -30,7 +30,7 @@ func invalidatePolls(t *state.Trigger) {
 // it does not. Such a trigger starts no runs.
 func TriggerCycle(v *state.View, t *state.Trigger) string {
 	if path := findTriggerCycle(v, t, []string{t.Name()}, map[string]bool{}); path != nil {
-		return "these workflows would start each other for ever: " + strings.Join(path, " after ")
+		return "these workflows would start each other forever: " + strings.Join(path, " after ")
 	}
 	return ""
 }
@@ -56,7 +56,7 @@ func findTriggerCycle(v *state.View, t *state.Trigger, path []string, seen map[s
 
 // NoTrigger returns the error for a trigger that does not exist.
 func NoTrigger(name string) *Error {
-	return &Error{Code: CodeNotFound, Message: "there is no trigger " + name, Hint: "'coflux triggers' shows those that exist"}
+	return &Error{Code: CodeNotFound, Message: "there is no trigger " + name, Hint: "'coflux triggers' lists the existing triggers"}
 }
 
 // onTrigger applies a change to a copy of a trigger, once per request ID.
@@ -92,7 +92,7 @@ func (r *PauseTrigger) decide(d *decision) (Answer, error) {
 			return nil
 		}
 		if r.Resume && t.Successor != "" {
-			if err := d.takeBack(t); err != nil {
+			if err := d.reclaimState(t); err != nil {
 				return err
 			}
 		}
@@ -120,7 +120,7 @@ func (r *ForgetTrigger) decide(d *decision) (Answer, error) {
 }
 
 // NotePollError records why the polls of a trigger fail or, with an empty string, that they succeed
-// again. The leader issues this request itself.
+// again. Trouble is the error message. The leader issues this request itself.
 type NotePollError struct {
 	Workspace, Name, Trouble string
 }
@@ -135,35 +135,35 @@ func (r *NotePollError) decide(d *decision) (Answer, error) {
 }
 
 // PollCandidates returns the sessions that may poll a trigger: those whose own code declares the
-// same source and that have its tags. If there are none, why is the reason, and waits reports that
-// this is only temporary because the sessions are drained or stopping.
-func PollCandidates(v *state.View, t *state.Trigger) (able []*state.Session, why string, waits bool) {
+// same source and that have its tags. If there are none, why is the reason, and temporary reports
+// that this is only because the sessions are drained or stopping.
+func PollCandidates(v *state.View, t *state.Trigger) (eligible []*state.Session, why string, temporary bool) {
 	class := state.Class{Workspace: t.Workspace, Module: t.Module, Target: t.Target, Type: state.TypeWorkflow, Code: v.CodeFor(t.Workspace, t.Module)}
 	class.Requires = state.Tags(t.Source.Requires).Text()
 	required, digest := state.ParseRequires(class.Requires), t.Source.Digest()
 	declares := func(d state.DeclaredTarget) bool {
 		return d.Trigger == digest && d.Class(t.Workspace) == class.Untagged()
 	}
-	var leaves []*state.Session
+	var draining []*state.Session
 	for s := range v.SessionsByWorkspace(t.Workspace) {
 		lacks := func(r state.Requirement) bool { return !provides(s, r) }
 		switch {
 		case s.State == state.SessionLost || slices.ContainsFunc(required, lacks) || !slices.ContainsFunc(s.Targets, declares):
 		case t.Source.Node == "" && !accepts(s, required):
 		case s.State == state.SessionOpen:
-			able = append(able, s)
+			eligible = append(eligible, s)
 		default:
-			leaves = append(leaves, s)
+			draining = append(draining, s)
 		}
 	}
 	switch {
-	case len(able) > 0:
-		return able, "", false
-	case len(leaves) > 0:
-		return nil, "the only nodes that can poll " + drainingReason(leaves), true
+	case len(eligible) > 0:
+		return eligible, "", false
+	case len(draining) > 0:
+		return nil, "the only nodes that can poll " + drainingReason(draining), true
 	}
 	if why = NoSession(v, class); why == "" {
-		why = "the nodes that could poll have other code of the module " + t.Module + " than the newest, or an older version of coflux-node"
+		why = "the nodes that could poll have different code for module " + t.Module + " than the newest, or run an older version of coflux-node"
 	}
 	return nil, why, false
 }
@@ -176,7 +176,7 @@ func (w *alertEvaluator) failingTriggers(_ int64, found map[string]AlertEvent) {
 			text = "trigger " + t.Name() + " is paused: " + t.Reason
 		}
 		if t.LastError+t.Reason != "" && !t.Removed && !w.archived(t.Workspace) && w.covers(t.Workspace, t.Module, t.Target) {
-			found["trigger "+t.Workspace+" "+t.Name()] = AlertEvent{Kind: AlertTrigger, At: w.now, Workspace: w.nameOf(t.Workspace), Workflow: t.Name(), Text: truncateLine(text)}
+			found["trigger "+t.Workspace+" "+t.Name()] = AlertEvent{Kind: AlertTrigger, At: w.now, Workspace: w.workspaceName(t.Workspace), Workflow: t.Name(), Text: truncateLine(text)}
 		}
 	}
 }

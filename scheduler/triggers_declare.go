@@ -22,7 +22,7 @@ const maxMoved = 200
 type registration struct {
 	// node is the ID of the node or worker, or "" for a user.
 	node string
-	// paused makes new schedules and triggers begin paused.
+	// paused makes new schedules and triggers start out paused.
 	paused bool
 	// confirmRenames and carryOver are as in Deploy.
 	confirmRenames, carryOver bool
@@ -42,8 +42,8 @@ type redeclaration struct {
 
 // declareTriggers adds, updates and removes triggers to match those that the modules' code
 // declares. A trigger keeps its state across any change, so that new code starts nothing twice.
-func (d *decision) declareTriggers(workspace string, modules []ModuleManifest, how registration) error {
-	r := &redeclaration{decision: d, registration: how, workspace: workspace,
+func (d *decision) declareTriggers(workspace string, modules []ModuleManifest, opts registration) error {
+	r := &redeclaration{decision: d, registration: opts, workspace: workspace,
 		modules: map[string]bool{}, rows: map[string]*state.Trigger{}, from: map[string]*state.Trigger{}}
 	for _, m := range modules {
 		r.modules[m.Module] = true
@@ -111,16 +111,16 @@ func (r *redeclaration) followNames() error {
 		if name == "" || old != nil && !old.Removed && old.Source.Name == name {
 			continue
 		}
-		rival, holder := claimed[name], r.holder(r.workspace, name)
+		conflict, holder := claimed[name], r.holder(r.workspace, name)
 		if holder != nil && holder.Name() != t.Name() {
 			r.from[t.Name()] = holder
 			// A node registers only the modules that it has now, so a renamed one is never removed.
 			if h := r.after(holder); !h.Removed && h.Source.Name == name && (r.node == "" || r.modules[h.Module]) {
-				rival = h.Name()
+				conflict = h.Name()
 			}
 		}
-		if rival != "" {
-			return refuse(CodeBadRequest, "the triggers of %s and %s both have name=%q: give each a name of its own", rival, t.Name(), name)
+		if conflict != "" {
+			return refuse(CodeBadRequest, "the triggers of %s and %s both have name=%q: use a unique name for each", conflict, t.Name(), name)
 		}
 		claimed[name] = t.Name()
 	}
@@ -167,13 +167,13 @@ func (r *redeclaration) guessRenames() error {
 	slices.SortStableFunc(others, func(a, b *state.Trigger) int { return cmp.Compare(latestRun(b), latestRun(a)) })
 	guesses := map[string]string{}
 	for _, current := range []bool{true, false} {
-		for minLikeness := sameEverything; minLikeness > unlike; minLikeness-- {
+		for minSimilarity := sameEverything; minSimilarity > dissimilar; minSimilarity-- {
 			for _, t := range added {
 				if guesses[t.Name()] != "" {
 					continue
 				}
 				i := slices.IndexFunc(others, func(other *state.Trigger) bool {
-					return other.Removed != current && r.likeness(t, other) >= minLikeness
+					return other.Removed != current && r.similarity(t, other) >= minSimilarity
 				})
 				if i < 0 {
 					continue
@@ -194,8 +194,8 @@ func (r *redeclaration) guessRenames() error {
 	for _, name := range slices.Sorted(maps.Keys(guesses)) {
 		pairs = append(pairs, guesses[name]+" to "+name)
 	}
-	return &Error{Code: CodeTriggerRenamed, Message: "triggers seem to be renamed: " + strings.Join(pairs, ", "), Details: guesses,
-		Hint: "repeat the request with carryOver to keep their state, or without confirmRenames to start them afresh"}
+	return &Error{Code: CodeTriggerRenamed, Message: "triggers appear to have been renamed: " + strings.Join(pairs, ", "), Details: guesses,
+		Hint: "repeat the request with carryOver to keep their state, or without confirmRenames to start them with no state"}
 }
 
 func latestRun(t *state.Trigger) int64 {
@@ -207,36 +207,36 @@ func latestRun(t *state.Trigger) int64 {
 
 // Degrees of similarity between an added trigger and an existing one.
 const (
-	unlike = iota
+	dissimilar = iota
 	sameKind
 	sameTarget
 	sameInput
 	sameEverything
 )
 
-func (r *redeclaration) likeness(t, other *state.Trigger) int {
+func (r *redeclaration) similarity(t, other *state.Trigger) int {
 	a, b := &t.Source, &other.Source
 	removedNow := !other.Removed && r.after(other).Removed
 	input := slices.ContainsFunc(a.What, func(what string) bool { return slices.Contains(b.What, what) })
 	switch {
 	case a.Kind != b.Kind || a.Failed != b.Failed || a.Name != "" && b.Name != "":
-		return unlike
-	case !removedNow && r.Trigger(r.workspace, t.Name()) != nil: // it returns with state of its own
-		return unlike
+		return dissimilar
+	case !removedNow && r.Trigger(r.workspace, t.Name()) != nil: // it is re-added with its own state
+		return dissimilar
 	case !removedNow && !other.Removed && (r.node == "" || t.Target != other.Target): // see followNames
-		return unlike
+		return dissimilar
 	case input && t.Target == other.Target:
 		return sameEverything
 	case input:
 		return sameInput
 	case !removedNow:
-		return unlike
+		return dissimilar
 	case t.Target == other.Target:
 		return sameTarget
 	case a.Kind == state.SourceFunction && t.Module == other.Module, a.Kind == state.SourceFiles && shareDirectory(a.What, b.What):
 		return sameKind
 	}
-	return unlike
+	return dissimilar
 }
 
 // shareDirectory reports whether two lists of patterns have a directory in common.
@@ -279,7 +279,7 @@ func (r *redeclaration) write() error {
 	for _, name := range slices.Sorted(maps.Keys(r.rows)) {
 		t := r.rows[name]
 		if old := cmp.Or(r.from[name], r.Trigger(r.workspace, name)); old == nil || old.Removed || !samePlan(expectation(&old.Source), expectation(&t.Source)) {
-			r.beginExpecting(t)
+			r.resetDeadline(t)
 		}
 		r.Put(t)
 	}
@@ -305,14 +305,14 @@ func (d *decision) prepareHandover(from, to *state.Trigger) (handover, error) {
 	}
 	if len(h.events)+len(h.stale) > maxMoved {
 		return h, &Error{Code: CodeBadRequest,
-			Message: fmt.Sprintf("the trigger %s cannot become %s yet: more than %d things that it has found are waiting for their runs", from.Name(), h.to, maxMoved),
+			Message: fmt.Sprintf("trigger %s cannot be renamed to %s yet: more than %d of its events are waiting for their runs", from.Name(), h.to, maxMoved),
 			Hint:    "keep the old name until these runs have started; resume the trigger if it is paused"}
 	}
 	return h, nil
 }
 
-// release updates the row that the state leaves. The row keeps a copy, so that a mistake loses
-// nothing.
+// release updates the row that the state is moved from. The row keeps a copy, so that a mistake
+// loses nothing.
 func (h handover) release(d *decision, left *state.Trigger) {
 	for _, a := range h.events {
 		d.Delete(a)
@@ -339,15 +339,15 @@ func (h handover) complete(d *decision, t *state.Trigger) {
 	t.ExpectingSince, t.ArrivedAt, t.Late = from.ExpectingSince, from.ArrivedAt, from.Late
 	t.Paused, t.PausedBy, t.Reason = from.Paused, from.PausedBy, from.Reason
 	t.Successor, t.Resembles, t.HasOrphans = "", "", false
-	for _, a := range h.events[:from.Waiting] { // the others belong to polls that did not count
+	for _, a := range h.events[:from.Waiting] { // the rest belong to uncommitted polls
 		moved := *a
 		moved.Trigger = t.Name()
 		d.Put(&moved)
 	}
 }
 
-// takeBack moves the state of a name= back to a trigger that has lost it to another module.
-func (d *decision) takeBack(t *state.Trigger) error {
+// reclaimState moves the state of a name= back to a trigger that has lost it to another module.
+func (d *decision) reclaimState(t *state.Trigger) error {
 	holder := d.holder(t.Workspace, t.Source.Name)
 	if t.Source.Name == "" || holder == nil {
 		t.Successor = ""

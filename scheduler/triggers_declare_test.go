@@ -53,11 +53,11 @@ func (r *renameRig) deploy(q *Deploy) {
 }
 
 // commitPoll commits a poll whose state is its id.
-func (r *renameRig) commitPoll(name, id string, things ...string) {
+func (r *renameRig) commitPoll(name, id string, items ...string) {
 	r.Helper()
 	q := &NoteFound{Session: "S1", Name: name, Look: id, Version: r.get(name).Version, Last: true, Memory: []state.TriggerStatePart{{Name: "state", Value: state.Value{Data: []byte(id)}}}}
-	for _, thing := range things {
-		q.Found = append(q.Found, Found{Argument: state.Value{Data: []byte(`"` + thing + `"`)}, What: thing})
+	for _, item := range items {
+		q.Found = append(q.Found, Found{Argument: state.Value{Data: []byte(`"` + item + `"`)}, What: item})
 	}
 	r.ok(q)
 }
@@ -85,7 +85,7 @@ func (r *renameRig) wantState(want string) {
 	}
 }
 
-func TestANameKeepsTheStateOfATrigger(t *testing.T) {
+func TestNamedTriggerKeepsState(t *testing.T) {
 	t.Parallel()
 	r := newRenameRig(t)
 	r.deploy(r.deployment(map[string]state.Source{"m/a": drop, "m/b": named("other")}))
@@ -102,7 +102,7 @@ func TestANameKeepsTheStateOfATrigger(t *testing.T) {
 	r.refused(CodeOutdated, &NoteFound{Session: "S1", Name: "m/a", Look: "late", Version: r.get("m/a").Version, Last: true})
 	r.ok(&PauseTrigger{Workspace: r.w, Name: "n/c", Resume: true})
 	if got := (&triggerRig{r.rig, r.w}).started("n"); got != "x y" || len(slices.Collect(r.store.View().AllTriggerEvents(r.w))) > 0 {
-		t.Errorf("what was waiting has runs for %q", got)
+		t.Errorf("the pending events started runs for %q", got)
 	}
 
 	r.commitPoll("n/c", "3")
@@ -114,7 +114,7 @@ func TestANameKeepsTheStateOfATrigger(t *testing.T) {
 	r.refused(CodeBadRequest, r.deployment(map[string]state.Source{"m/e": named("new"), "m/f": named("new")}))
 }
 
-func TestARenameWithALongBacklogIsRefused(t *testing.T) {
+func TestRenameWithLongBacklogIsRefused(t *testing.T) {
 	t.Parallel()
 	r := newRenameRig(t)
 	r.deploy(r.deployment(map[string]state.Source{"m/a": named("drop")}))
@@ -124,7 +124,7 @@ func TestARenameWithALongBacklogIsRefused(t *testing.T) {
 }
 
 // A node that restarts with a renamed module does not remove the old one.
-func TestANameMovesBetweenTheModulesOfNodes(t *testing.T) {
+func TestTriggerNameMovesBetweenNodeModules(t *testing.T) {
 	t.Parallel()
 	r := newRenameRig(t)
 	register := func(name string) {
@@ -140,7 +140,7 @@ func TestANameMovesBetweenTheModulesOfNodes(t *testing.T) {
 	r.wantState("m/a=2 n/a=2,paused")
 }
 
-func TestTriggersThatLookRenamed(t *testing.T) {
+func TestTriggerRenameDetection(t *testing.T) {
 	t.Parallel()
 	files := func(pattern string) state.Source {
 		return state.Source{Kind: state.SourceFiles, What: []string{pattern}, Every: 1000}
@@ -194,10 +194,10 @@ func TestCarryingOverAndRollingBack(t *testing.T) {
 
 	r.deploy(r.deployment(map[string]state.Source{"m/c": drop}))
 	if r.wantState("m/c="); r.get("m/c").Resembles != "m/a" {
-		t.Errorf("it resembles %q", r.get("m/c").Resembles)
+		t.Errorf("the trigger resembles %q", r.get("m/c").Resembles)
 	}
 
-	// The state comes from the trigger that is removed now, also when a rollback is undone.
+	// The state comes from the trigger that is being removed, even when a rollback is undone.
 	r.commitPoll("m/c", "3")
 	q = r.deployment(map[string]state.Source{"m/d": named("drop")})
 	q.CarryOver = true

@@ -14,7 +14,7 @@ func expectation(s *state.Source) state.Plan {
 	return state.Plan{Cron: s.Expect, Zone: s.Zone, Calendar: s.Calendar, FreeDay: s.FreeDay}
 }
 
-// CheckExpect returns an error if the times of expect= cannot be read.
+// CheckExpect returns an error if the times of expect= cannot be parsed.
 func CheckExpect(s *state.Source) error {
 	if s.Expect == "" {
 		return nil
@@ -23,8 +23,8 @@ func CheckExpect(s *state.Source) error {
 	return err
 }
 
-// beginExpecting makes the next time of expect= the first deadline, unless the latest run meets it.
-func (d *decision) beginExpecting(t *state.Trigger) {
+// resetDeadline makes the next time of expect= the first deadline, unless the latest run meets it.
+func (d *decision) resetDeadline(t *state.Trigger) {
 	if t.ExpectingSince, t.ArrivedAt, t.Late = 0, 0, false; t.Source.Expect == "" {
 		return
 	}
@@ -42,9 +42,9 @@ func nextDeadline(table *Timetable, t *state.Trigger) int64 {
 	return table.Next(max(met, t.ExpectingSince))
 }
 
-// arrived records a trigger event, which meets the next deadline. If today's deadline was missed
-// and the next one is on another day, the event only counts as late.
-func (d *decision) arrived(t *state.Trigger) {
+// recordEventTime records a trigger event, which meets the next deadline. If today's deadline was
+// missed and the next one is on another day, the event only counts as late.
+func (d *decision) recordEventTime(t *state.Trigger) {
 	if t.Source.Expect == "" {
 		return
 	}
@@ -82,9 +82,9 @@ func ExpectedBy(v *state.View, t *state.Trigger, now int64) (deadline int64, pro
 	}
 	deadline = table.Latest(deadline, now)
 	local := func(at int64) string { return strings.Replace(table.Text(at)[:len("2006-01-02T15:04")], "T", " ", 1) }
-	problem = "nothing has arrived for " + local(deadline) + " " + cmp.Or(plan.Zone, "UTC")
+	problem = "no event was received by " + local(deadline) + " " + cmp.Or(plan.Zone, "UTC")
 	if t.ArrivedAt > 0 {
-		problem += "; the latest arrival was at " + local(t.ArrivedAt)
+		problem += "; the latest event was at " + local(t.ArrivedAt)
 	}
 	return deadline, problem
 }
@@ -104,6 +104,6 @@ func (w *alertEvaluator) overdueTriggers(_ int64, found map[string]AlertEvent) {
 			problem += "; it is paused"
 		}
 		found["overdue "+t.Workspace+" "+t.Name()+" "+strconv.FormatInt(deadline, 10)] = AlertEvent{Kind: AlertTrigger, At: w.now,
-			Workspace: w.nameOf(t.Workspace), Workflow: t.Name(), Text: truncateLine("trigger " + t.Name() + ": " + problem)}
+			Workspace: w.workspaceName(t.Workspace), Workflow: t.Name(), Text: truncateLine("trigger " + t.Name() + ": " + problem)}
 	}
 }

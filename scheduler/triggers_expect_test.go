@@ -43,19 +43,19 @@ func TestExpect(t *testing.T) {
 	check("04T12:00")
 	r.commitPoll("m/flow", "a poll without files")
 	check("05T07:59")
-	check("05T08:00", "nothing has arrived for 2026-01-05 08:00 Europe/Berlin; the latest arrival was at 2026-01-02 07:00")
+	check("05T08:00", "no event was received by 2026-01-05 08:00 Europe/Berlin; the latest event was at 2026-01-02 07:00")
 	check("05T08:30")
 
 	// Monday's files are late, so they do not count for Wednesday.
 	arrive("05T09:00")
 	arrive("05T09:30")
 	check("06T12:00")
-	check("07T08:00", "nothing has arrived for 2026-01-07 08:00 Europe/Berlin; the latest arrival was at 2026-01-05 09:30")
+	check("07T08:00", "no event was received by 2026-01-07 08:00 Europe/Berlin; the latest event was at 2026-01-05 09:30")
 	r.ok(&PauseTrigger{Workspace: r.w, Name: "m/flow"})
-	check("08T08:00", "nothing has arrived for 2026-01-08 08:00 Europe/Berlin; the latest arrival was at 2026-01-05 09:30; it is paused")
+	check("08T08:00", "no event was received by 2026-01-08 08:00 Europe/Berlin; the latest event was at 2026-01-05 09:30; it is paused")
 	r.ok(&PauseTrigger{Workspace: r.w, Name: "m/flow", Resume: true})
 
-	// An event on the previous evening is in time.
+	// An event on the previous evening counts as on time.
 	arrive("09T07:00")
 	arrive("09T20:00")
 	check("12T08:01")

@@ -39,7 +39,7 @@ func (p *placer) filterByVisibility(among []*candidate, e *state.Execution) []*c
 	class := e.Class()
 	required := state.ParseRequires(class.Requires)
 	if first := e.Step == 1 && e.Attempt == 1 && !t.Source.Copy; !first && !slices.ContainsFunc(p.candidates[e.Workspace], func(c *candidate) bool {
-		return c.soft.Serves[class.Untagged()] && fits(c.session, required) && len(lacks(c.session, class)) == 0 && visibility(c) != DirectoryMissing
+		return c.soft.Serves[class.Untagged()] && fits(c.session, required) && len(missingResources(c.session, class)) == 0 && visibility(c) != DirectoryMissing
 	}) {
 		return among
 	}

@@ -7,27 +7,27 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-func TestRunsOfATriggerStartInTheOrderFound(t *testing.T) {
+func TestTriggerRunsStartInEventOrder(t *testing.T) {
 	t.Parallel()
 	r := newTriggerRig(t, drop)
-	var things []string
+	var items []string
 	for i := range 2 * triggerEventChunk {
-		things = append(things, fmt.Sprint(i))
+		items = append(items, fmt.Sprint(i))
 	}
-	r.ok(r.pollRequest("L1", 0, true, things...))
+	r.ok(r.pollRequest("L1", 0, true, items...))
 	r.drain()
 	r.ready("S1", r.w)
 	r.soft.Sessions["S1"] = SoftSession{Serves: r.soft.Sessions["S1"].Serves, Running: 7} // one free slot
-	for _, want := range things {
+	for _, want := range items {
 		r.step()
 		if e := r.execution(r.last.Events[0].Execution.String()); r.store.View().Run(e.Run).Labels["file"] != want {
-			t.Fatalf("the run of %v starts in place of %s", r.store.View().Run(e.Run).Labels, want)
+			t.Fatalf("the run for %v starts instead of %s", r.store.View().Run(e.Run).Labels, want)
 		}
 	}
 }
 
 // The trigger's workflow may use File.origin, but does not have to.
-func TestACopyPrefersNodesThatSeeTheOriginal(t *testing.T) {
+func TestCopyPrefersNodesThatSeeOriginal(t *testing.T) {
 	t.Parallel()
 	source := drop
 	source.Copy = true

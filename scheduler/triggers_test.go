@@ -34,11 +34,11 @@ func (r *triggerRig) registration(module, name string, source *state.Source) *Re
 
 func (r *triggerRig) trigger() *state.Trigger { return r.store.View().Trigger(r.w, "m/flow") }
 
-// pollRequest returns a request that commits results of a poll that begins now.
-func (r *triggerRig) pollRequest(id string, from int, last bool, things ...string) *NoteFound {
+// pollRequest returns a request that commits the results of a poll that starts now.
+func (r *triggerRig) pollRequest(id string, from int, last bool, items ...string) *NoteFound {
 	q := &NoteFound{Session: "S1", Name: "m/flow", Look: id, Version: r.trigger().Version, From: from, Last: last}
-	for _, thing := range things {
-		q.Found = append(q.Found, Found{Argument: state.Value{Data: []byte(`"` + thing + `"`)}, What: "/drop/" + thing})
+	for _, item := range items {
+		q.Found = append(q.Found, Found{Argument: state.Value{Data: []byte(`"` + item + `"`)}, What: "/drop/" + item})
 	}
 	if last {
 		q.Memory = []state.TriggerStatePart{{Name: "state", Value: state.Value{Data: []byte(`"` + id + `"`)}}}
@@ -68,35 +68,35 @@ func (r *triggerRig) want(runs string) {
 		r.Errorf("runs for %q, want %q", got, runs)
 	}
 	if left := slices.Collect(r.store.View().TriggerEvents(r.trigger())); len(left) > 0 {
-		r.Errorf("%d arrivals are left", len(left))
+		r.Errorf("%d trigger events remain", len(left))
 	}
 }
 
-func TestRunsAndMemoryAreOneEntry(t *testing.T) {
+func TestRunsAndTriggerStateCommitInOneEntry(t *testing.T) {
 	t.Parallel()
 	r := newTriggerRig(t, drop)
-	look := r.pollRequest("L1", 0, true, "a", "b")
-	r.ok(look)
+	poll := r.pollRequest("L1", 0, true, "a", "b")
+	r.ok(poll)
 	if got := r.trigger(); r.started("m") != "a b" || len(got.State) != 1 || got.Started != 2 {
 		t.Errorf("after one entry: runs for %q, %+v", r.started("m"), got)
 	}
 	if labels := r.store.View().Run(r.trigger().Past[0].Run).Labels; labels["file"] != "a" || labels["trigger"] != "files" {
 		t.Errorf("labels %v", labels)
 	}
-	r.ok(look) // a repeat
+	r.ok(poll) // a duplicate request
 	r.ok(r.pollRequest("L2", 0, true, "c"))
-	r.refused(CodeOutdated, look)
+	r.refused(CodeOutdated, poll)
 	r.want("a b c")
 }
 
-func TestALookCountsWholeOrNotAtAll(t *testing.T) {
+func TestPollCommitsAtomically(t *testing.T) {
 	t.Parallel()
 	r := newTriggerRig(t, drop)
 	first, rest := r.pollRequest("L1", 0, false, "a", "b", "c"), r.pollRequest("L1", 3, true, "d")
 	r.ok(first)
 	r.ok(first)
 	if r.started("m") != "" {
-		t.Errorf("runs for %q before the look is whole", r.started("m"))
+		t.Errorf("runs for %q before the poll is complete", r.started("m"))
 	}
 	late := r.pollRequest("L3", 0, true, "a")
 	r.ok(r.pollRequest("L2", 0, false, "a"))
@@ -107,42 +107,42 @@ func TestALookCountsWholeOrNotAtAll(t *testing.T) {
 	r.want("a b")
 }
 
-func TestManyArrivalsStartInOrderAndCanBeStopped(t *testing.T) {
+func TestManyTriggerEventsStartInOrderAndCanBeStopped(t *testing.T) {
 	t.Parallel()
 	r := newTriggerRig(t, drop)
 	const total = 3000
 	for from := 0; from < total; from += 500 {
-		var things []string
+		var items []string
 		for i := range 500 {
-			things = append(things, fmt.Sprintf("%04d", from+i))
+			items = append(items, fmt.Sprintf("%04d", from+i))
 		}
-		r.ok(r.pollRequest("L1", from, from+500 == total, things...))
+		r.ok(r.pollRequest("L1", from, from+500 == total, items...))
 	}
 	r.refused(CodeOutdated, r.pollRequest("L2", 0, true, "early"))
 	r.drain()
 	if started := r.trigger().Started; started != triggerEventBurst {
-		t.Errorf("%d runs were started, of which none has begun", started)
+		t.Errorf("%d runs were created although none is running yet", started)
 	}
 	r.ok(&Cancel{Workspace: r.w, Execution: r.trigger().Past[0].Run + ":1:1"})
 	r.ok(&PauseTrigger{Workspace: r.w, Name: "m/flow"})
 	before := r.trigger()
 	r.drain()
 	if now := r.trigger(); before.Started <= triggerEventBurst || now.Waiting != before.Waiting || int(now.Started)+now.Waiting != total {
-		t.Fatalf("%d waited at the pause, now %+v", before.Waiting, now)
+		t.Fatalf("%d were waiting at the pause, now %+v", before.Waiting, now)
 	}
 	if want := fmt.Sprintf("%04d", before.Started-1); !strings.HasSuffix(r.started("m"), want) {
-		t.Errorf("the last run is not that of %s", want)
+		t.Errorf("the last run is not for %s", want)
 	}
 	runs := r.started("m")
 	r.ok(&ForgetTrigger{Workspace: r.w, Name: "m/flow"})
 	r.ok(&PauseTrigger{Workspace: r.w, Name: "m/flow", Resume: true})
 	r.want(runs)
 	if r.trigger().State != nil {
-		t.Error("it remembers")
+		t.Error("the trigger state was not cleared")
 	}
 }
 
-func TestNewCodeKeepsTheMemory(t *testing.T) {
+func TestNewCodeKeepsTriggerState(t *testing.T) {
 	t.Parallel()
 	r := newTriggerRig(t, drop)
 	r.ok(r.pollRequest("L1", 0, true, "a"))
@@ -156,23 +156,23 @@ func TestNewCodeKeepsTheMemory(t *testing.T) {
 		t.Errorf("%+v", got)
 	}
 	// A client may register any definition, so no node polls a trigger that is not in its own code.
-	if able, why, _ := PollCandidates(r.store.View(), r.trigger()); len(able) > 0 || !strings.Contains(why, "other code") {
-		t.Errorf("%d may look: %s", len(able), why)
+	if candidates, why, _ := PollCandidates(r.store.View(), r.trigger()); len(candidates) > 0 || !strings.Contains(why, "different code") {
+		t.Errorf("%d sessions may poll: %s", len(candidates), why)
 	}
 }
 
-func TestPathsOfOneNodeStayThere(t *testing.T) {
+func TestNodeLocalPathsPinRunsToNode(t *testing.T) {
 	t.Parallel()
 	for copied, want := range map[bool]string{false: "S2", true: ""} {
 		source := drop
 		source.Node, source.Requires, source.Copy = "S2", map[string][]string{"node": {"S2"}}, copied
 		r := newTriggerRig(t, source)
-		if able, _, _ := PollCandidates(r.store.View(), r.trigger()); len(able) != 1 || able[0].ID != "S2" {
-			t.Errorf("%d may look", len(able))
+		if candidates, _, _ := PollCandidates(r.store.View(), r.trigger()); len(candidates) != 1 || candidates[0].ID != "S2" {
+			t.Errorf("%d sessions may poll", len(candidates))
 		}
 		r.ok(r.pollRequest("L1", 0, true, "a"))
 		if got := strings.Join(r.store.View().Run(r.trigger().Past[0].Run).Requires["node"], ""); got != want {
-			t.Errorf("copied %v: the run requires the node %q", copied, got)
+			t.Errorf("copied %v: the run requires node %q", copied, got)
 		}
 		r.ok(&DrainNode{Node: "S2"})
 		if _, why, waits := PollCandidates(r.store.View(), r.trigger()); !waits {
@@ -227,7 +227,7 @@ func TestFollowingRuns(t *testing.T) {
 	r.refused(CodeBadRequest, r.registration("m", "flow", &state.Source{Kind: state.SourceFinished, What: []string{"bad/next"}}))
 }
 
-func TestATriggerInTroubleIsAnAlert(t *testing.T) {
+func TestPollErrorRaisesAlert(t *testing.T) {
 	t.Parallel()
 	r := newTriggerRig(t, drop)
 	r.ok(&PutAlert{Workspace: r.w, Name: "ops", On: []string{AlertMissed}, To: []byte("to")})
@@ -236,30 +236,30 @@ func TestATriggerInTroubleIsAnAlert(t *testing.T) {
 		r.now += 60_000
 		r.ok(&EvaluateAlerts{})
 	}
-	notices := slices.Collect(r.store.View().Notifications())
-	if len(notices) != 1 || !strings.Contains(string(notices[0].Content), "trigger m/flow cannot poll: the folder is gone") {
-		t.Errorf("%d notices", len(notices))
+	notifications := slices.Collect(r.store.View().Notifications())
+	if len(notifications) != 1 || !strings.Contains(string(notifications[0].Content), "trigger m/flow cannot poll: the folder is gone") {
+		t.Errorf("%d notifications", len(notifications))
 	}
 }
 
-func TestLooksThatNeverEndDoNotPileUp(t *testing.T) {
+func TestUnfinishedPollsDoNotPileUp(t *testing.T) {
 	t.Parallel()
 	r := newTriggerRig(t, drop)
 	for _, id := range []string{"L1", "L2", "L3"} {
 		r.ok(r.pollRequest(id, 0, false, "a", "b"))
 	}
 	if n := len(slices.Collect(r.store.View().AllTriggerEvents(r.w))); n != 2 {
-		t.Errorf("%d arrivals", n)
+		t.Errorf("%d trigger events", n)
 	}
 	r.ok(r.pollRequest("L4", 0, true, slices.Repeat([]string{"a"}, triggerEventBurst+1)...)) // some are still pending when the workspace is archived
 	r.ok(&ArchiveWorkspace{Workspace: r.w})
 	r.drain()
 	if n := len(slices.Collect(r.store.View().AllTriggerEvents(r.w))); n != 0 || r.trigger() != nil {
-		t.Errorf("the archived workspace has %d arrivals, and the trigger %v", n, r.trigger())
+		t.Errorf("the archived workspace has %d trigger events, and trigger %v", n, r.trigger())
 	}
 }
 
-func TestALargeResultDoesNotFailForItsFollowers(t *testing.T) {
+func TestLargeResultStartsAllDownstreamRuns(t *testing.T) {
 	t.Parallel()
 	r := newTriggerRig(t, drop)
 	r.ready("S1", r.w)
@@ -277,7 +277,7 @@ func TestALargeResultDoesNotFailForItsFollowers(t *testing.T) {
 
 // A node registers its modules one by one, so the cycle is not refused. The cycle starts no runs
 // while it exists.
-func TestACircleOfANodeStartsNothing(t *testing.T) {
+func TestTriggerCycleFromNodeStartsNothing(t *testing.T) {
 	t.Parallel()
 	r := newTriggerRig(t, drop)
 	r.ready("S1", r.w)
@@ -291,7 +291,7 @@ func TestACircleOfANodeStartsNothing(t *testing.T) {
 	}
 }
 
-func TestAResultByHandIsFollowedOnce(t *testing.T) {
+func TestManualResultFiresTriggerOnce(t *testing.T) {
 	t.Parallel()
 	r := newTriggerRig(t, drop)
 	r.ready("S1", r.w)

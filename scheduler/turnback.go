@@ -9,38 +9,38 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// TurnBack prepares the tables for moving log time backwards (RULES.md 4). Afterwards no recorded
-// event is later than `to`, and pending delays keep their remaining duration. It returns false if
-// the changes do not fit in one log entry. They are then committed without a new log time, and the
-// next call continues.
-func TurnBack(scratch *state.Scratch, now, to int64, random *rand.Rand) (complete bool, err error) {
+// Rewind prepares the tables for moving log time backward (RULES.md 4). Afterward no recorded event
+// is later than `to`, and pending delays keep their remaining duration. It returns false if the
+// changes do not fit in one log entry. They are then committed without a new log time, and the next
+// call continues.
+func Rewind(scratch *state.Scratch, now, to int64, random *rand.Rand) (complete bool, err error) {
 	try := func(decide func(*decision) error) bool {
 		err = scratch.Try(func(tx *state.Tx) error {
 			return decide(&decision{Tx: tx, now: now, random: random, sizes: Sizes{}.orDefault(), formats: scratch.Formats()})
 		})
 		return err == nil
 	}
-	for _, a := range slices.Collect(scratch.View().Alerts()) { // afterwards, finished work cannot be found by its time
+	for _, a := range slices.Collect(scratch.View().Alerts()) { // afterward, finished work cannot be found by its time
 		if !try(func(d *decision) error { return d.evaluateAlert(a, nil, true) }) {
-			return false, unlessFull(err)
+			return false, ignoreBatchFull(err)
 		}
 	}
 	t := rewinder{scratch.View(), now, to, map[string][]state.Outcome{}}
 	for row := range scratch.View().Rows() {
 		if run, ok := row.(*state.Run); ok && run.Schedule != "" && run.Parent == "" && run.ScheduledAt > to {
-			of := run.Workspace + " " + run.Schedule
-			t.started[of] = append(t.started[of], state.Outcome{At: run.ScheduledAt, Run: run.ID, DecidedAt: to - 1})
+			key := run.Workspace + " " + run.Schedule
+			t.started[key] = append(t.started[key], state.Outcome{At: run.ScheduledAt, Run: run.ID, DecidedAt: to - 1})
 		}
 	}
 	for row := range scratch.View().Rows() {
 		if next, changed := t.row(row); changed && !try(func(d *decision) error { d.Put(next); return nil }) {
-			return false, unlessFull(err)
+			return false, ignoreBatchFull(err)
 		}
 	}
 	return true, nil
 }
 
-func unlessFull(err error) error {
+func ignoreBatchFull(err error) error {
 	if errors.Is(err, state.ErrBatchFull) {
 		return nil
 	}
@@ -83,7 +83,7 @@ func (t rewinder) row(old state.Row) (state.Row, bool) {
 			row.Response, changed = &answered, true
 		}
 	case *state.Gate:
-		changed = clamp(&row.Opens, t.to) || changed // so that it is checked again
+		changed = clamp(&row.OpensAt, t.to) || changed // so that it is checked again
 	case *state.Starts:
 		row.Counts = slices.Clone(row.Counts)
 		for i := range row.Counts {

@@ -9,17 +9,17 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// turnBack sets the rig's log time back, and returns the number of entries that took.
+// turnBack sets the rig's log time back, and returns the number of entries that this required.
 func (r *rig) turnBack(by int64) (entries int) {
 	r.Helper()
 	for to := r.now - by; ; {
 		entries++
 		scratch := r.store.Scratch()
-		whole, err := TurnBack(scratch, r.now, to, rand.New(rand.NewPCG(1, 2)))
+		done, err := Rewind(scratch, r.now, to, rand.New(rand.NewPCG(1, 2)))
 		if err != nil {
 			r.Fatal(err)
 		}
-		if whole {
+		if done {
 			r.now = to
 		}
 		data, err := scratch.Entry(r.now).Encode()
@@ -29,7 +29,7 @@ func (r *rig) turnBack(by int64) (entries int) {
 		if err != nil {
 			r.Fatal(err)
 		}
-		if whole {
+		if done {
 			return entries
 		}
 	}
@@ -37,7 +37,7 @@ func (r *rig) turnBack(by int64) (entries int) {
 
 // The clock was two hours ahead for a while. Due times that were missed in those hours are still to
 // come. Runs that were started stay started.
-func TestDueTimesAfterAWrongClock(t *testing.T) {
+func TestDueTimesAfterClockCorrection(t *testing.T) {
 	t.Parallel()
 	const hour = 3_600_000
 	r := newRig(t)
@@ -74,10 +74,10 @@ func TestDueTimesAfterAWrongClock(t *testing.T) {
 	started := map[string]bool{}
 	for row := range r.store.View().Rows() {
 		if run, ok := row.(*state.Run); ok {
-			if of := fmt.Sprint(run.Schedule, " ", time.UnixMilli(run.ScheduledAt).UTC()); started[of] {
-				t.Errorf("%s was started twice", of)
+			if key := fmt.Sprint(run.Schedule, " ", time.UnixMilli(run.ScheduledAt).UTC()); started[key] {
+				t.Errorf("%s was started twice", key)
 			} else {
-				started[of] = true
+				started[key] = true
 			}
 		}
 	}
@@ -87,15 +87,15 @@ func TestDueTimesAfterAWrongClock(t *testing.T) {
 }
 
 // Log time is not turned back for a clock that is wrong for only a minute, or only slightly wrong.
-func TestLagHasToLast(t *testing.T) {
+func TestLagMustPersist(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		ahead, lasts time.Duration
 		want         bool
 	}{
-		"two hours, for long": {2 * time.Hour, 2 * steadyLag, true},
-		"for a minute":        {2 * time.Hour, time.Minute, false},
-		"by half a minute":    {30 * time.Second, time.Hour, false},
+		"two hours, for a long time": {2 * time.Hour, 2 * steadyLag, true},
+		"for a minute":               {2 * time.Hour, time.Minute, false},
+		"by half a minute":           {30 * time.Second, time.Hour, false},
 	} {
 		wall := time.UnixMilli(1_800_000_000_000)
 		clock := NewClock(wall.Add(c.ahead).UnixMilli(), wall)
@@ -116,7 +116,7 @@ func TestLagHasToLast(t *testing.T) {
 }
 
 // Alerts have already processed the runs that ended before the time was turned back.
-func TestToldOnceAfterAWrongClock(t *testing.T) {
+func TestAlertsAreSentOnceAfterClockCorrection(t *testing.T) {
 	t.Parallel()
 	r, w := alerting(t, PutAlert{On: []string{AlertFailed, AlertMissed}})
 	r.now += 2 * 3_600_000
@@ -132,12 +132,12 @@ func TestToldOnceAfterAWrongClock(t *testing.T) {
 	r.wantNotifications(r.notifications(2 * 3_600_000))
 }
 
-func TestWhatBeganUnderAWrongClock(t *testing.T) {
+func TestRunsSubmittedWhileClockWasWrong(t *testing.T) {
 	t.Parallel()
 	const hour = 3_600_000
 	r := newRig(t)
 	r.tagged("S1", "", "")
-	w, began := r.workspace(), r.now
+	w, startedAt := r.workspace(), r.now
 	delayed := func(delay int64) string {
 		s := submitRun(w, r.now)
 		s.Delay = delay
@@ -147,16 +147,16 @@ func TestWhatBeganUnderAWrongClock(t *testing.T) {
 	r.now += 2 * hour
 	during := delayed(hour)
 	planned := submitRun(w, r.now)
-	planned.At = began + 5*hour
+	planned.At = startedAt + 5*hour
 	at := r.ok(planned).ExecutionID
 	r.ok(&ReportResult{Session: "S1", Execution: r.ok(submitRun(w, r.now)).ExecutionID, Result: state.Result{Type: state.ResultValue, Value: &state.Value{Data: []byte("1")}}})
 	r.turnBack(2 * hour)
 	for name, c := range map[string]struct {
 		id   string
 		want int64
-	}{"before": {before, began + 3*hour}, "during": {during, began + hour}, "planned": {at, began + 5*hour}} {
+	}{"before": {before, startedAt + 3*hour}, "during": {during, startedAt + hour}, "planned": {at, startedAt + 5*hour}} {
 		if e := r.execution(c.id); e.ExecuteAfter != c.want || e.CreatedAt > r.now {
-			t.Errorf("%s: begins after %v, want %v", name, time.Duration(e.ExecuteAfter-began)*time.Millisecond, time.Duration(c.want-began)*time.Millisecond)
+			t.Errorf("%s: starts after %v, want %v", name, time.Duration(e.ExecuteAfter-startedAt)*time.Millisecond, time.Duration(c.want-startedAt)*time.Millisecond)
 		}
 	}
 	for row := range r.store.View().Rows() {

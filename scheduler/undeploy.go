@@ -27,12 +27,12 @@ func (r *RemoveDeployment) decide(d *decision) (Answer, error) {
 	if old == nil {
 		return Answer{}, &Error{Code: CodeNotFound, Message: "there is no deployment " + r.Name + " in this workspace", Hint: "'coflux deployments' lists them"}
 	}
-	if runs := d.runsWith(old); len(runs) > 0 {
+	if runs := d.runsUsing(old); len(runs) > 0 {
 		listed, more := min(len(runs), maxNamed), ""
 		if len(runs) > listed {
 			more = " and " + strconv.Itoa(len(runs)-listed) + " more"
 		}
-		return Answer{}, &Error{Code: CodeBadRequest, Message: "the deployment " + r.Name + " is needed by unfinished runs: " + strings.Join(runs[:listed], ", ") + more,
+		return Answer{}, &Error{Code: CodeBadRequest, Message: "the deployment " + r.Name + " is required by unfinished runs: " + strings.Join(runs[:listed], ", ") + more,
 			Hint: "wait until they have finished, or cancel them, for example with 'coflux runs cancel " + runs[0] + "'"}
 	}
 	if err := d.undeploy(old); err != nil {
@@ -45,8 +45,8 @@ func (r *RemoveDeployment) decide(d *decision) (Answer, error) {
 // maxNamed is the maximum number of runs listed in a refusal.
 const maxNamed = 5
 
-// runsWith returns the runs with unfinished executions that use any version of a deployment.
-func (d *decision) runsWith(by *state.Deployment) (runs []string) {
+// runsUsing returns the runs with unfinished executions that use any version of a deployment.
+func (d *decision) runsUsing(by *state.Deployment) (runs []string) {
 	for e := range d.Unfinished(by.Workspace) {
 		if slices.ContainsFunc(by.Versions, func(v state.DeployedVersion) bool { return v.Code == e.Code }) {
 			runs = append(runs, e.Run)
@@ -84,7 +84,7 @@ func (d *decision) makeRoom(workspace string) error {
 		}
 	}
 	if oldest == nil {
-		return &Error{Code: CodeBadRequest, Message: "the workspace has " + strconv.Itoa(maxDeployments) + " deployments, and more are not possible",
+		return &Error{Code: CodeBadRequest, Message: "the workspace has " + strconv.Itoa(maxDeployments) + " deployments, which is the maximum",
 			Hint: "remove one that you no longer need with 'coflux deployments remove', or deploy several projects as one"}
 	}
 	return d.undeploy(oldest)

@@ -95,11 +95,11 @@ func (d *decision) unpack(r *UnpackedRun) error {
 	}
 	pack := d.Pack(r.Pack)
 	if pack == nil || !pack.Has(r.Run) {
-		return refuse(CodeBusy, "run %s has left pack %s", r.Run, r.Pack)
+		return refuse(CodeBusy, "run %s is no longer in pack %s", r.Run, r.Pack)
 	}
 	erase := d.Sweep(eraseSweepID(r.Run))
 	if erase != nil && !erase.Held {
-		return refuse(CodeBusy, "run %s is just being put away", r.Run)
+		return refuse(CodeBusy, "run %s is being archived", r.Run)
 	}
 	for _, row := range r.Rows {
 		if err := d.Load(row); err != nil {
@@ -111,19 +111,19 @@ func (d *decision) unpack(r *UnpackedRun) error {
 		return nil
 	}
 	if _, digest, err := state.EncodeRun(&d.View, r.Run); err != nil || digest != r.Digest {
-		return refuse(CodeBusy, "not all rows of run %s have come", r.Run)
+		return refuse(CodeBusy, "not all rows of run %s have been received", r.Run)
 	}
 	if erase != nil {
 		d.Delete(erase)
 	}
-	var stay []string
+	var remaining []string
 	for id := range pack.List() {
 		if id != r.Run {
-			stay = append(stay, id)
+			remaining = append(remaining, id)
 		}
 	}
 	left := *pack
-	left.Runs = state.Lines(stay...)
+	left.Runs = state.Lines(remaining...)
 	d.putPack(&left)
 	return nil
 }

@@ -42,11 +42,11 @@ func (d *decision) awaitArguments(e *state.Execution) {
 func (d *decision) await(e *state.Execution, refs []state.Reference) (rows int) {
 	s := search{v: &d.View, workspace: e.Workspace, seen: map[string]bool{e.ID().String(): true}}
 	s.visit(refs)
-	if len(s.open) == 0 {
+	if len(s.pending) == 0 {
 		return 0
 	}
 	waiting, _ := waitingFor(&d.View, e)
-	for _, r := range s.open {
+	for _, r := range s.pending {
 		id, _ := state.ParseExecutionID(r.ID)
 		if last := Last(&d.View, id); last != nil && waiting[last.ID()] {
 			continue
@@ -74,19 +74,19 @@ type search struct {
 	v         *state.View
 	workspace string
 	seen      map[string]bool // values may refer to each other
-	open      []state.Reference
+	pending   []state.Reference
 }
 
 func (s *search) visit(refs []state.Reference) {
 	for _, r := range refs {
-		if r.Kind != state.KindExecution || s.seen[r.ID] || len(s.open) == maxWaits {
+		if r.Kind != state.KindExecution || s.seen[r.ID] || len(s.pending) == maxWaits {
 			continue
 		}
 		s.seen[r.ID] = true
-		value, over := final(s.v, s.workspace, r)
+		value, done := final(s.v, s.workspace, r)
 		switch {
-		case !over:
-			s.open = append(s.open, r)
+		case !done:
+			s.pending = append(s.pending, r)
 		case value != nil:
 			s.visit(value.References)
 		}
@@ -215,8 +215,8 @@ func (d *decision) resolveWait(w *state.Wait) (rows int) {
 	}
 	if next.Wait == state.WaitNone {
 		d.Put(&next)
-		if !d.underCancel(&next) {
-			d.nowDue(id)
+		if !d.isBeingCanceled(&next) {
+			d.onDue(id)
 		}
 	}
 	return 2
@@ -236,7 +236,7 @@ func (d *decision) waitsFor(x, e *state.Execution) bool {
 // were answered with it, or cannot start until it is final, up to the root; and those that share
 // its outcome, with their callers. all is false if there are too many.
 func waitingFor(v *state.View, e *state.Execution) (waiting map[state.ExecutionID]bool, all bool) {
-	open, waiting := []*state.Execution{e}, map[state.ExecutionID]bool{}
+	stack, waiting := []*state.Execution{e}, map[state.ExecutionID]bool{}
 	add := func(id string) *state.Execution {
 		parsed, ok := state.ParseExecutionID(id)
 		if !ok {
@@ -244,13 +244,13 @@ func waitingFor(v *state.View, e *state.Execution) (waiting map[state.ExecutionI
 		}
 		x := v.Execution(parsed)
 		if x != nil {
-			open = append(open, x)
+			stack = append(stack, x)
 		}
 		return x
 	}
-	for len(open) > 0 {
-		w := open[len(open)-1]
-		open = open[:len(open)-1]
+	for len(stack) > 0 {
+		w := stack[len(stack)-1]
+		stack = stack[:len(stack)-1]
 		if waiting[w.ID()] {
 			continue
 		}
@@ -258,22 +258,22 @@ func waitingFor(v *state.View, e *state.Execution) (waiting map[state.ExecutionI
 			return waiting, false
 		}
 		for same := range v.Linked(w.ID()) { // together with the next check, visits its whole Chain once
-			open = append(open, same)
+			stack = append(stack, same)
 		}
-		if before := retriedBy(v, w); before != nil {
-			open = append(open, before)
+		if before := predecessorOf(v, w); before != nil {
+			stack = append(stack, before)
 		}
 		for h := range v.HitsOf(w.ID()) {
 			add(h.Parent)
 		}
 		for h := range v.Waiters(state.KindExecution, w.ID().String()) {
 			if x := add(h.Execution); x != nil && x.Wait == state.WaitNone {
-				open = open[:len(open)-1] // a stale wait
+				stack = stack[:len(stack)-1] // a stale wait
 			}
 		}
 		if by := parentOf(v, w.ID().StepID()); by != nil {
 			// Later attempts may also reuse the calls of an earlier one.
-			open = append(open, by, lastAttempt(v, by), v.LatestAttempt(by.ID().StepID()))
+			stack = append(stack, by, lastAttempt(v, by), v.LatestAttempt(by.ID().StepID()))
 		}
 	}
 	return waiting, true

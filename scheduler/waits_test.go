@@ -30,7 +30,7 @@ func valueRefs(execution string, ids ...string) *ReportResult {
 	return &ReportResult{Session: "S1", Execution: execution, Result: state.Result{Type: state.ResultValue, Value: &v}}
 }
 
-func TestACallWaitsForTheHandlesInItsArguments(t *testing.T) {
+func TestCallWaitsForHandlesInArguments(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
@@ -46,7 +46,7 @@ func TestACallWaitsForTheHandlesInItsArguments(t *testing.T) {
 			got = append(got, ref.ID)
 		}
 		if diff := cmp.Diff(want, got); diff != "" {
-			t.Errorf("it waits for: %s", diff)
+			t.Errorf("awaited executions differ: %s", diff)
 		}
 		if e := r.execution(id); (e.Session != "") != (len(want) == 0) {
 			t.Errorf("%v waits; %+v", waitsLeft(r), e)
@@ -62,11 +62,11 @@ func TestACallWaitsForTheHandlesInItsArguments(t *testing.T) {
 	r.ok(valueOf("S1", next(ids[0], 1), "1"))
 	pending()
 	if len(waitsLeft(r)) != 0 {
-		t.Errorf("waits are left: %v", waitsLeft(r))
+		t.Errorf("waits remain: %v", waitsLeft(r))
 	}
 }
 
-func TestACallWaitsForWhatTheValuesReferTo(t *testing.T) {
+func TestCallWaitsForTransitiveReferences(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
@@ -76,8 +76,8 @@ func TestACallWaitsForWhatTheValuesReferTo(t *testing.T) {
 	}
 	id := r.waiting(root, 10, []int{0}, refs(ids[0], ids[5]))
 	for _, end := range []struct {
-		of   string
-		refs []string
+		execution string
+		refs      []string
 	}{
 		{ids[0], []string{ids[1], ids[2]}},
 		{ids[2], []string{ids[0], ids[3]}}, // a cycle, and not the one currently awaited
@@ -87,18 +87,18 @@ func TestACallWaitsForWhatTheValuesReferTo(t *testing.T) {
 		{ids[5], []string{ids[4]}},
 	} {
 		if e := r.execution(id); e.Session != "" || e.Wait != state.WaitAll {
-			t.Fatalf("before the end of %s: %+v", end.of, e)
+			t.Fatalf("before %s ended: %+v", end.execution, e)
 		}
-		r.ok(valueRefs(end.of, end.refs...))
+		r.ok(valueRefs(end.execution, end.refs...))
 	}
 	if e := r.execution(id); e.Session == "" {
-		t.Errorf("it still waits: %+v", e)
+		t.Errorf("still waiting: %+v", e)
 	}
 }
 
 // Values that were final before the call can lead, through several references, to an unfinished
 // execution.
-func TestACallWaitsForWhatIsBehindFinalValues(t *testing.T) {
+func TestCallWaitsForReferencesInFinalValues(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
@@ -107,33 +107,33 @@ func TestACallWaitsForWhatIsBehindFinalValues(t *testing.T) {
 	r.ok(valueRefs(first, second))
 	id := r.waiting(root, 4, []int{0}, refs(first))
 	if e := r.execution(id); e.Session != "" || e.Wait != state.WaitAll {
-		t.Fatalf("it does not wait: %+v", e)
+		t.Fatalf("not waiting: %+v", e)
 	}
 	r.ok(valueOf("S1", open, "1"))
 	if e := r.execution(id); e.Session == "" {
-		t.Errorf("it still waits: %+v", e)
+		t.Errorf("still waiting: %+v", e)
 	}
 }
 
 // Values may refer back to the waiting execution, which does not wait for itself.
-func TestACallDoesNotWaitForItself(t *testing.T) {
+func TestCallDoesNotWaitForItself(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
-	giver, open := r.ok(call("S1", root, 1)).ExecutionID, r.ok(call("S1", root, 2)).ExecutionID
-	id := r.waiting(root, 3, []int{0}, refs(giver))
+	producer, open := r.ok(call("S1", root, 1)).ExecutionID, r.ok(call("S1", root, 2)).ExecutionID
+	id := r.waiting(root, 3, []int{0}, refs(producer))
 	second := r.waiting(root, 4, []int{0}, refs(id))
-	r.ok(valueRefs(giver, id, second, root, open))
+	r.ok(valueRefs(producer, id, second, root, open))
 	if e := r.execution(id); e.Session != "" || len(WaitsFor(r.store.View(), e)) != 1 {
-		t.Errorf("it waits for %v: %+v", WaitsFor(r.store.View(), e), e)
+		t.Errorf("waiting for %v: %+v", WaitsFor(r.store.View(), e), e)
 	}
 	r.ok(valueOf("S1", open, "1"))
 	if e := r.execution(id); e.Session == "" {
-		t.Errorf("it waits for %v, what waits for itself", WaitsFor(r.store.View(), e))
+		t.Errorf("waiting for %v, which in turn wait for this call", WaitsFor(r.store.View(), e))
 	}
 }
 
-func TestACallWhoseHandlesAreFinalDoesNotWait(t *testing.T) {
+func TestCallWithFinalHandlesDoesNotWait(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
@@ -153,7 +153,7 @@ func TestACallWhoseHandlesAreFinalDoesNotWait(t *testing.T) {
 		{[]int{0}, []state.Value{other}},
 	} {
 		if e := r.execution(r.waiting(root, int64(10+n), c.waitFor, c.arguments...)); e.Session == "" {
-			t.Errorf("%d: it waits: %+v", n, e)
+			t.Errorf("%d: unexpectedly waiting: %+v", n, e)
 		}
 	}
 	c := call("S1", root, 20)
@@ -161,7 +161,7 @@ func TestACallWhoseHandlesAreFinalDoesNotWait(t *testing.T) {
 	r.refused(CodeBadRequest, c)
 }
 
-func TestAWaitAndADelayBothHold(t *testing.T) {
+func TestWaitAndDelayBothApply(t *testing.T) {
 	t.Parallel()
 	for _, first := range []string{"the time", "the end"} {
 		r := newRig(t)
@@ -172,7 +172,7 @@ func TestAWaitAndADelayBothHold(t *testing.T) {
 		id := r.ok(c).ExecutionID
 		for n := range 2 {
 			if r.execution(id).Session != "" {
-				t.Errorf("after %s alone it starts", first)
+				t.Errorf("the call started after only %s", first)
 			}
 			if (first == "the time") == (n == 0) {
 				r.now += 100
@@ -182,12 +182,12 @@ func TestAWaitAndADelayBothHold(t *testing.T) {
 			}
 		}
 		if r.execution(id).Session == "" {
-			t.Errorf("after both, %s first, it does not start", first)
+			t.Errorf("the call did not start after both, with %s first", first)
 		}
 	}
 }
 
-func TestACacheHitDoesNotWait(t *testing.T) {
+func TestCacheHitDoesNotWait(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
@@ -209,31 +209,31 @@ func TestACacheHitDoesNotWait(t *testing.T) {
 	two := r.ok(cached(4, "b", 0)).ExecutionID
 	linked(r.ok(cached(5, "b", 0)).ExecutionID, two) // to one that is itself waiting
 	if got := r.result(two); got != "none" {
-		t.Errorf("without anything that stands in it is %s", got)
+		t.Errorf("without a cache source the result is %s", got)
 	}
 }
 
 // An execution must not be linked to one that waits for it.
-func TestNothingIsLinkedToWhatWaitsForIt(t *testing.T) {
+func TestExecutionIsNotLinkedToItsWaiter(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
-	giver := r.ok(call("S1", root, 1)).ExecutionID
+	producer := r.ok(call("S1", root, 1)).ExecutionID
 	c := call("S1", root, 2)
-	c.Arguments, c.WaitFor, c.Cache = []state.Value{refs(giver)}, []int{0}, &state.Cache{}
-	waits := r.ok(c).ExecutionID
-	late := call("S1", giver, 1)
+	c.Arguments, c.WaitFor, c.Cache = []state.Value{refs(producer)}, []int{0}, &state.Cache{}
+	waiter := r.ok(c).ExecutionID
+	late := call("S1", producer, 1)
 	late.Delay, late.Cache = 50, &state.Cache{}
 	one := r.ok(late).ExecutionID
-	r.ok(valueRefs(giver, one))
+	r.ok(valueRefs(producer, one))
 	r.now += 50
 	r.step()
-	if e := r.execution(one); e.Session == "" || r.execution(waits).Wait != state.WaitAll {
-		t.Errorf("it waits for what waits for it: %+v", e.Result)
+	if e := r.execution(one); e.Session == "" || r.execution(waiter).Wait != state.WaitAll {
+		t.Errorf("the execution waits for its own waiter: %+v", e.Result)
 	}
 }
 
-func TestTheCallOfAWorkflowWaitsBeforeItBecomesARun(t *testing.T) {
+func TestWorkflowCallWaitsBeforeSpawningRun(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
@@ -242,17 +242,17 @@ func TestTheCallOfAWorkflowWaitsBeforeItBecomesARun(t *testing.T) {
 	c.Target, c.Type, c.Arguments, c.WaitFor = "flow", state.TypeWorkflow, []state.Value{refs(open)}, []int{0}
 	id := r.ok(c).ExecutionID
 	if got := r.result(id); got != "none" {
-		t.Fatalf("it is %s", got)
+		t.Fatalf("the result is %s", got)
 	}
 	r.ok(valueOf("S1", open, "1"))
 	r.drain()
 	link := r.execution(id).Result
 	if link == nil || link.Type != state.ResultSpawned || r.execution(link.Link).Session == "" {
-		t.Errorf("it is %+v", link)
+		t.Errorf("the result is %+v", link)
 	}
 }
 
-func TestFurtherAttemptsWaitAgain(t *testing.T) {
+func TestLaterAttemptsWaitAgain(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
@@ -266,10 +266,10 @@ func TestFurtherAttemptsWaitAgain(t *testing.T) {
 	r.ok(valueOf("S1", open, "1"))
 	r.drain()
 	if e := r.execution(again); e.Session == "" {
-		t.Errorf("it still waits: %+v", e)
+		t.Errorf("still waiting: %+v", e)
 	}
 	if len(waitsLeft(r)) != 0 {
-		t.Errorf("waits are left: %v", waitsLeft(r))
+		t.Errorf("waits remain: %v", waitsLeft(r))
 	}
 }
 
@@ -280,7 +280,7 @@ func TestWaitsFollowLinks(t *testing.T) {
 	root := r.running()
 	other := call("S1", root, 3)
 	other.Cache = &state.Cache{}
-	stand := r.ok(other).ExecutionID
+	source := r.ok(other).ExecutionID
 	late := call("S1", root, 1)
 	late.Delay, late.Cache = 50, &state.Cache{}
 	one := r.ok(late).ExecutionID
@@ -290,15 +290,15 @@ func TestWaitsFollowLinks(t *testing.T) {
 	if r.result(one) != "cached" || r.execution(id).Wait != state.WaitAll {
 		t.Fatalf("%s %+v", r.result(one), r.execution(id))
 	}
-	r.ok(valueOf("S1", stand, "1"))
+	r.ok(valueOf("S1", source, "1"))
 	r.drain()
 	if e := r.execution(id); e.Session == "" {
-		t.Errorf("it still waits: %+v", e)
+		t.Errorf("still waiting: %+v", e)
 	}
 }
 
 // The size of an entry does not depend on the number of awaited executions.
-func TestAWaitForManyCostsAsMuchAsForOne(t *testing.T) {
+func TestWaitEntrySizeIsConstant(t *testing.T) {
 	t.Parallel()
 	sizes := map[int]int{}
 	for _, many := range []int{2, 300} {
@@ -323,7 +323,7 @@ func TestAWaitForManyCostsAsMuchAsForOne(t *testing.T) {
 }
 
 // A call waits for all its handles, even if there are more than are recorded at once.
-func TestAWaitForMoreThanIsWrittenDownAtOnce(t *testing.T) {
+func TestWaitForMoreHandlesThanAreRecorded(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
@@ -337,18 +337,18 @@ func TestAWaitForMoreThanIsWrittenDownAtOnce(t *testing.T) {
 	}
 	for i, one := range ids {
 		if e := r.execution(id); e.Wait != state.WaitAll {
-			t.Fatalf("it goes on before the end of number %d", i)
+			t.Fatalf("resumed before execution %d ended", i)
 		}
 		r.ok(valueOf("S1", one, "1"))
 	}
 	r.drain()
 	if e := r.execution(id); e.Session == "" {
-		t.Errorf("it still waits for %v", waitsLeft(r))
+		t.Errorf("still waiting for %v", waitsLeft(r))
 	}
 }
 
 // Waiting calls become runs even if their combined size exceeds one entry.
-func TestAnEndLetsManyLargeCallsGoOn(t *testing.T) {
+func TestResultUnblocksManyLargeCalls(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
@@ -373,7 +373,7 @@ func TestAnEndLetsManyLargeCallsGoOn(t *testing.T) {
 }
 
 // The cost of the search is linear, not quadratic, in the number of attempts.
-func TestTheSearchForWhoWaitsIsLinear(t *testing.T) { // not parallel: it counts allocations
+func TestWaiterSearchIsLinear(t *testing.T) { // not parallel: it counts allocations
 	r := newRig(t)
 	root := r.running()
 	suspended, costs := 0, map[int]float64{}

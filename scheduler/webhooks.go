@@ -26,7 +26,7 @@ const (
 	rateLimitMessage = "the webhook has reached its limit of runs"
 
 	// CodePaused means that the webhook is paused. CodeRateLimited means that it has reached its
-	// limit of runs per minute, or that the desk has reached its limit of mails per hour.
+	// limit of runs per minute, or that the desk has reached its limit of emails per hour.
 	CodePaused      = "paused"
 	CodeRateLimited = "rate_limited"
 )
@@ -54,7 +54,7 @@ type AddWebhook struct {
 	// RequestID is an optional ULID. A duplicate request with the same ID has no effect.
 	RequestID       string
 	Workspace, Name string
-	Terms           state.WebhookTerms
+	Terms           state.WebhookConfig
 	// Sealed is the secret, encrypted by the node that received the request.
 	Sealed []byte
 }
@@ -62,14 +62,14 @@ type AddWebhook struct {
 func (r *AddWebhook) decide(d *decision) (Answer, error) {
 	return d.changeWebhook(r.RequestID, r.Workspace, r.Name, func(old *state.Webhook) (*state.Webhook, error) {
 		if !unicodeName().MatchString(r.Name) {
-			return nil, refuse(CodeBadRequest, "%q cannot be the name of a webhook: it is letters, digits, _, - and dots, at most 64", r.Name)
+			return nil, refuse(CodeBadRequest, "%q is not a valid webhook name: use at most 64 letters, digits, _, - and dots", r.Name)
 		}
 		if old != nil {
-			e := refuse(CodeBadRequest, "there is a webhook %s already", r.Name)
-			e.Hint = "'coflux webhooks update' changes it, and 'coflux webhooks renew' gives it a new secret"
+			e := refuse(CodeBadRequest, "webhook %s already exists", r.Name)
+			e.Hint = "use 'coflux webhooks update' to change it, or 'coflux webhooks renew' to rotate its secret"
 			return nil, e
 		}
-		id := d.newID("H", 16, func(id string) bool { return d.WebhookAt(id) != nil })
+		id := d.newID("H", 16, func(id string) bool { return d.WebhookByID(id) != nil })
 		h := &state.Webhook{Workspace: r.Workspace, Name: r.Name, ID: id, Terms: r.Terms, Sealed: r.Sealed, SetAt: d.now, SetBy: d.author()}
 		d.Put(h)
 		return h, nil
@@ -79,7 +79,7 @@ func (r *AddWebhook) decide(d *decision) (Answer, error) {
 // ChangeWebhook updates a webhook with the fields that are not nil. It sets Answer.Webhook.
 type ChangeWebhook struct {
 	RequestID, Workspace, Name string // as in AddWebhook
-	Terms                      *state.WebhookTerms
+	Terms                      *state.WebhookConfig
 	Sealed                     []byte
 	Paused                     *bool
 }
@@ -127,8 +127,8 @@ func noWebhook(name string) error {
 	return refuse(CodeNotFound, "the workspace has no webhook %s", name)
 }
 
-// changeWebhook applies a change once per request ID. A duplicate request is answered with the
-// current webhook, if it still exists.
+// changeWebhook applies a change once per request ID. A duplicate request returns the current
+// webhook, if it still exists.
 func (d *decision) changeWebhook(requestID, workspace, name string, apply func(old *state.Webhook) (*state.Webhook, error)) (Answer, error) {
 	known, err := d.previousAnswer(requestID)
 	if err != nil {
@@ -154,7 +154,7 @@ func (d *decision) changeWebhook(requestID, workspace, name string, apply func(o
 // CallWebhook starts a run for an authenticated request. The run, its delivery record and the rate
 // counter are written in one change.
 type CallWebhook struct {
-	// RequestID is a ULID. A duplicate request with the same ID is answered with the same run.
+	// RequestID is a ULID. A duplicate request with the same ID returns the same run.
 	RequestID string
 	Webhook   string // webhook ID
 	// Sealed is the secret that the node verified, which may have been replaced since.
@@ -170,15 +170,15 @@ type CallWebhook struct {
 }
 
 func (r *CallWebhook) decide(d *decision) (Answer, error) {
-	if run, err := d.seen(r.RequestID); run != "" || err != nil {
+	if run, err := d.recordedAnswer(r.RequestID); run != "" || err != nil {
 		return Answer{RunID: run}, err
 	}
-	old := d.WebhookAt(r.Webhook)
+	old := d.WebhookByID(r.Webhook)
 	if old == nil || d.archived(old.Workspace) {
 		return Answer{}, refuse(CodeNotFound, "the webhook was removed")
 	}
 	if !bytes.Equal(old.Sealed, r.Sealed) {
-		return Answer{}, refuse(CodeUnauthorized, "the webhook has got a new secret")
+		return Answer{}, refuse(CodeUnauthorized, "the webhook's secret has changed")
 	}
 	h := *old
 	h.UsedAt = d.now
@@ -203,7 +203,7 @@ func (r *CallWebhook) decide(d *decision) (Answer, error) {
 	run := *d.Run(id)
 	run.CreatedBy = WebhookCreator(h.Name)
 	d.Put(&run)
-	d.remember(r.RequestID, id)
+	d.recordAnswer(r.RequestID, id)
 	if r.Delivery != "" {
 		d.Put(&state.Request{Kind: state.RequestDelivery, Workspace: h.Workspace, ID: h.ID + r.Delivery, Answer: id, ExpiresAt: d.now + DeliveryWindow})
 	}
@@ -229,7 +229,7 @@ func CheckWebhookOpen(h *state.Webhook, now int64) error {
 		return &Error{Code: CodePaused, Message: pausedMessage, Hint: "send the request again after 'coflux webhooks resume'"}
 	}
 	if left := h.OpenedAt + rateWindow - now; left > 0 && h.Started >= h.Terms.PerMinute {
-		e := refuse(CodeRateLimited, rateLimitMessage+", which is %d a minute", h.Terms.PerMinute)
+		e := refuse(CodeRateLimited, rateLimitMessage+", which is %d per minute", h.Terms.PerMinute)
 		e.Hint = "send the request again later, or raise the limit with 'coflux webhooks update --per-minute'"
 		e.Details = map[string]string{"retryAfter": strconv.FormatInt((left+999)/1000, 10)}
 		return e
@@ -251,7 +251,7 @@ func (r *NoteRefusal) ShouldRecord(h *state.Webhook, now int64) bool {
 }
 
 func (r *NoteRefusal) decide(d *decision) (Answer, error) {
-	if old := d.WebhookAt(r.Webhook); old != nil && r.ShouldRecord(old, d.now) {
+	if old := d.WebhookByID(r.Webhook); old != nil && r.ShouldRecord(old, d.now) {
 		h := *old
 		h.RefusedAt, h.Refusal = d.now, r.Why
 		limited := strings.HasPrefix(r.Why, rateLimitMessage)
@@ -268,17 +268,17 @@ func (r *NoteRefusal) decide(d *decision) (Answer, error) {
 }
 
 // refusedDeliveries finds the webhooks that have refused an authenticated sender since the last
-// check. Some senders, such as GitHub, never retry, so the event is lost unless somebody resends
-// it.
+// check. Some senders, such as GitHub, never retry, so the event is lost unless it is resent
+// manually.
 func (w *alertEvaluator) refusedDeliveries() {
 	for h := range w.AllWebhooks() {
 		report := func(at int64, text string) {
 			if at != 0 && at >= w.Seen && at < w.now && w.covers(h.Workspace, h.Terms.Module, h.Terms.Target) {
-				w.events = append(w.events, AlertEvent{Kind: AlertMissed, At: at, Workspace: w.nameOf(h.Workspace),
+				w.events = append(w.events, AlertEvent{Kind: AlertMissed, At: at, Workspace: w.workspaceName(h.Workspace),
 					Workflow: h.Terms.Module + "/" + h.Terms.Target, Text: truncateLine("webhook " + h.Name + " refused " + text)})
 			}
 		}
 		report(h.LimitedAt, "deliveries above its rate limit: raise it with 'coflux webhooks update "+h.Name+" --per-minute N', and resend them if the sender does not retry")
-		report(h.RejectedAt, "a delivery, which is lost unless it is sent again: "+h.Rejection)
+		report(h.RejectedAt, "a delivery, which is lost unless it is resent: "+h.Rejection)
 	}
 }

@@ -15,7 +15,7 @@ import (
 type Why struct {
 	view      *state.View
 	limits    *Limits
-	stock     *capacity
+	capacity  *capacity
 	classes   map[state.Class]string
 	started   map[limitKey]string      // start times of executions waiting for a rate limit
 	contended map[contentionKey]string // resource contention, for executions that classes does not block
@@ -49,7 +49,7 @@ func (y *Why) queued(e *state.Execution) (reason, name string) {
 	c := e.Class()
 	c.Behind = ""
 	if _, known := y.classes[c]; !known {
-		y.classes[c] = y.ofClass(c)
+		y.classes[c] = y.classReason(c)
 	}
 	if reason := y.classes[c]; reason != "" && !y.runsDuringDrain(e) {
 		return reason, ""
@@ -57,28 +57,28 @@ func (y *Why) queued(e *state.Execution) (reason, name string) {
 	if y.limits == nil {
 		y.limits = NewLimits(y.view, y.view.Time())
 	}
-	if name := y.limits.firstFull(e.Workspace, y.limits.Of(e)); name != "" {
-		return y.full(e.Workspace, name)
+	if name := y.limits.firstFull(e.Workspace, y.limits.NamesFor(e)); name != "" {
+		return y.fullReason(e.Workspace, name)
 	}
 	return y.earlierAttemptAlive(e), ""
 }
 
-// full returns the reason why the named limit lets nothing start. held is the name if a running
-// execution must end first.
-func (y *Why) full(workspace, name string) (reason, held string) {
+// fullReason returns the reason why the named limit prevents executions from starting. held is the
+// name if a running execution must end first.
+func (y *Why) fullReason(workspace, name string) (reason, held string) {
 	b := y.limits.Bound(workspace, name)
 	switch {
 	case b.Most == 0:
-		return fmt.Sprintf("the limit of '%s' was set to 0, so nothing that needs it starts until 'coflux concurrency set' or 'clear' changes that", name), name
+		return fmt.Sprintf("the limit of '%s' was set to 0, so nothing that needs it can start until it is changed with 'coflux concurrency set' or 'clear'", name), name
 	case y.limits.running[limitKey{workspace, name}] >= b.Most:
-		return fmt.Sprintf("the limit of '%s' is full: at most %d that need it run at once ('coflux concurrency set' changes that)", name, b.Most), name
+		return fmt.Sprintf("the limit of '%s' is full: at most %d executions that need it can run at a time (change it with 'coflux concurrency set')", name, b.Most), name
 	}
 	n, _, per := periodOf(b.Rate)
 	if n != 1 {
 		per = fmt.Sprintf("%d %ss", n, per)
 	}
-	return fmt.Sprintf("the rate of '%s' is used up: at most %d that need it start per %s ('coflux concurrency set' changes that). The next one starts at %s",
-		name, b.Rate.Count, per, y.starts(workspace, name)), ""
+	return fmt.Sprintf("the rate limit of '%s' has been reached: at most %d executions that need it can start per %s (change it with 'coflux concurrency set'). The next one starts at %s",
+		name, b.Rate.Count, per, y.describeStarts(workspace, name)), ""
 }
 
 // runsDuringDrain reports whether a node accepts an execution even though it is stopping.
@@ -96,7 +96,7 @@ func (y *Why) open(s *state.Session, e *state.Execution) bool {
 	return s.State == state.SessionOpen
 }
 
-func (y *Why) ofClass(c state.Class) string {
+func (y *Why) classReason(c state.Class) string {
 	if w := y.view.Workspace(c.Workspace); w != nil && w.State == state.WorkspacePaused {
 		return "the workspace is paused until 'coflux workspaces resume'"
 	}
@@ -106,12 +106,12 @@ func (y *Why) ofClass(c state.Class) string {
 // earlierAttemptAlive returns a message if an earlier attempt may still be alive on a node that is
 // out of contact, or "".
 func (y *Why) earlierAttemptAlive(e *state.Execution) string {
-	for x := range earlier(y.view, e) {
+	for x := range earlierAttempts(y.view, e) {
 		if x.Session == "" {
 			continue
 		}
-		if s := y.view.Session(x.Session); s != nil && s.SilentSince != 0 && x.Lease != state.LeaseOver {
-			return fmt.Sprintf("attempt %d may still run on %s, which is out of contact. If that machine is off, say so with 'coflux nodes lost %s'", x.Attempt, s.NodeName, s.NodeName)
+		if s := y.view.Session(x.Session); s != nil && s.SilentSince != 0 && x.Lease != state.LeaseEnded {
+			return fmt.Sprintf("attempt %d may still be running on %s, which is out of contact. If that machine is off, run 'coflux nodes lost %s'", x.Attempt, s.NodeName, s.NodeName)
 		}
 		break
 	}
@@ -146,14 +146,14 @@ type Cause struct {
 // maxCauses is the maximum number of causes to search for.
 const maxCauses = 20
 
-// Of returns the root causes of an execution's wait. It follows calls, arguments, retries and
+// Causes returns the root causes of an execution's wait. It follows calls, arguments, retries and
 // called runs. It returns nothing for finished work.
-func (y *Why) Of(id state.ExecutionID, now int64) (causes []Cause) {
+func (y *Why) Causes(id state.ExecutionID, now int64) (causes []Cause) {
 	seen, at := map[state.ExecutionID]bool{}, map[string]int{}
-	open := []string{id.String()}
-	for len(open) > 0 && len(causes) < maxCauses && len(seen) < maxSearch {
-		id, _ := state.ParseExecutionID(open[0])
-		open = open[1:]
+	queue := []string{id.String()}
+	for len(queue) > 0 && len(causes) < maxCauses && len(seen) < maxSearch {
+		id, _ := state.ParseExecutionID(queue[0])
+		queue = queue[1:]
 		e := Last(y.view, id)
 		if e == nil || seen[e.ID()] {
 			continue
@@ -166,7 +166,7 @@ func (y *Why) Of(id state.ExecutionID, now int64) (causes []Cause) {
 		on, questions := y.waitsFor(e)
 		var found []Cause
 		for _, q := range questions {
-			found = append(found, Cause{Kind: CauseQuestion, Execution: e, Reason: fmt.Sprintf("waits for an answer: 'coflux inputs respond %s ANSWER' gives one", q)})
+			found = append(found, Cause{Kind: CauseQuestion, Execution: e, Reason: fmt.Sprintf("is waiting for an answer: respond with 'coflux inputs respond %s ANSWER'", q)})
 		}
 		if len(on)+len(questions) == 0 {
 			found = []Cause{y.cause(e, now)}
@@ -179,9 +179,9 @@ func (y *Why) Of(id state.ExecutionID, now int64) (causes []Cause) {
 			at[c.Reason] = len(causes)
 			causes = append(causes, c)
 		}
-		open = append(open, on...)
+		queue = append(queue, on...)
 		for _, s := range y.reads(e) {
-			open = append(open, s.Writer().String())
+			queue = append(queue, s.Writer().String())
 		}
 	}
 	return causes
@@ -225,21 +225,21 @@ func (y *Why) cause(e *state.Execution, now int64) Cause {
 	c, reads := Cause{Kind: CauseQueued, Execution: e}, y.reads(e)
 	switch {
 	case e.Session != "":
-		c.Kind, c.Reason = CauseRunning, "runs on "+y.nodeOf(e)
+		c.Kind, c.Reason = CauseRunning, "is running on "+y.nodeOf(e)
 		for i, s := range reads {
-			c.Reason += []string{" and reads", " and"}[min(i, 1)] + y.stream(s)
+			c.Reason += []string{" and reading", " and"}[min(i, 1)] + y.describeStream(s)
 		}
 		if s := y.view.Session(e.Session); s != nil && s.SilentSince != 0 {
-			c.Reason = fmt.Sprintf("is on %s, which is out of contact. If that machine is off, say so with 'coflux nodes lost %s'", s.NodeName, s.NodeName)
+			c.Reason = fmt.Sprintf("is on %s, which is out of contact. If that machine is off, run 'coflux nodes lost %s'", s.NodeName, s.NodeName)
 		}
 	case len(reads) > 0:
-		c.Kind, c.Reason = CauseRunning, "is suspended until there are more items of"+y.stream(reads[0])
+		c.Kind, c.Reason = CauseRunning, "is suspended until there are more items in"+y.describeStream(reads[0])
 	case !e.Due:
 		c.Kind = CauseTime
-		in := time.Duration(e.ExecuteAfter-now) * time.Millisecond
-		c.Reason = fmt.Sprintf("starts in %s, at %s", max(in, 0).Round(time.Second), timeText(e.ExecuteAfter))
+		delay := time.Duration(e.ExecuteAfter-now) * time.Millisecond
+		c.Reason = fmt.Sprintf("starts in %s, at %s", max(delay, 0).Round(time.Second), timeText(e.ExecuteAfter))
 		if e.Failures > 0 {
-			c.Reason += fmt.Sprintf(", because attempt %d has failed", e.Attempt-1)
+			c.Reason += fmt.Sprintf(", because attempt %d failed", e.Attempt-1)
 		}
 	default:
 		reason, name := y.queued(e)
@@ -276,21 +276,21 @@ func (y *Why) holders(e *state.Execution, name string, holds func(*state.Hold) b
 // waitsForName reports whether an execution transitively waits for a queued execution that is
 // subject to the named limit.
 func (y *Why) waitsForName(id state.ExecutionID, name string) bool {
-	seen, open := map[string]bool{}, []string{id.String()}
-	for len(open) > 0 && len(seen) < maxSearch {
-		at := open[0]
-		open = open[1:]
+	seen, queue := map[string]bool{}, []string{id.String()}
+	for len(queue) > 0 && len(seen) < maxSearch {
+		at := queue[0]
+		queue = queue[1:]
 		parsed, _ := state.ParseExecutionID(at)
 		e := Last(y.view, parsed)
 		if e == nil || seen[at] {
 			continue
 		}
 		seen[at] = true
-		if e.Session == "" && e.Result == nil && slices.Contains(y.limits.Of(e), name) {
+		if e.Session == "" && e.Result == nil && slices.Contains(y.limits.NamesFor(e), name) {
 			return true
 		}
 		on, _ := y.waitsFor(e)
-		open = append(open, on...)
+		queue = append(queue, on...)
 	}
 	return false
 }
@@ -319,7 +319,7 @@ func (y *Why) running(on []*state.Session) (ids []string) {
 
 // ahead counts the queued executions that come before e on one of the sessions, up to maxSearch.
 func (y *Why) ahead(e *state.Execution, on []*state.Session) (n int) {
-	turn := func(q *state.Execution) int64 { return q.Turn(y.view.Served(q.Workspace, q.Module, q.Target).At) }
+	turn := func(q *state.Execution) int64 { return q.SortKey(y.view.Served(q.Workspace, q.Module, q.Target).At) }
 	mine := turn(e)
 	for c, ok := y.view.ClassFrom(state.QueueOf(e.Workspace)); ok && c.Workspace == e.Workspace; {
 		if c.Behind != "" { // blocked by a named limit

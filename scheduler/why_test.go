@@ -11,7 +11,7 @@ import (
 // TestWhy covers every reason for waiting, and what would unblock the execution.
 func TestWhy(t *testing.T) {
 	t.Parallel()
-	db := state.DeclaredLimit{Name: "db", Most: 1}
+	db := state.DeclaredLimit{Name: "db", Max: 1}
 	// Each case starts with a root on S1 that has called the task once, after busy has set up the
 	// reason for the call to wait.
 	for name, c := range map[string]struct {
@@ -21,16 +21,16 @@ func TestWhy(t *testing.T) {
 		after  func(r *rig, root, child string)
 		want   []string
 	}{
-		"it runs": {want: []string{"running R:2 runs on S1"}},
+		"it is running": {want: []string{"running R:2 runs on S1"}},
 		"its node is out of contact": {after: func(r *rig, _, _ string) { r.ok(&NoteContact{Session: "S1", Silent: 1}) },
 			want: []string{"running R:2 is on S1, which is out of contact", "coflux nodes lost S1"}},
 		"a full limit": {limits: []state.DeclaredLimit{db}, busy: func(r *rig, root string) { r.calls(root, 50, 1) },
 			want: []string{"queued R:3 is queued: the limit of 'db' is full: at most 1", "coflux concurrency set", "held by R:2:1"}},
-		"a rate that is used up": {limits: []state.DeclaredLimit{rated("api", 1, 900_000)}, busy: func(r *rig, root string) { r.calls(root, 50, 1) },
-			want: []string{"queued R:3 is queued: the rate of 'api' is used up: at most 1 that need it start per 15 minutes", "The next one starts at 2023-11-14 22:28:20 UTC, held by ,"}},
-		"a rate for which others wait": {limits: []state.DeclaredLimit{rated("api", 2, 60_000)}, busy: func(r *rig, root string) { r.calls(root, 50, 1, 2, 3, 4) },
-			want: []string{"The next one starts at 2023-11-14 22:14:20 UTC, and the last of the 3 that wait at about 2023-11-14 22:15:20 UTC"}},
-		"a limit of none": {limits: []state.DeclaredLimit{db}, busy: func(r *rig, root string) {
+		"an exhausted rate limit": {limits: []state.DeclaredLimit{rated("api", 1, 900_000)}, busy: func(r *rig, root string) { r.calls(root, 50, 1) },
+			want: []string{"queued R:3 is queued: the rate limit of 'api' has been reached: at most 1 executions that need it can start per 15 minutes", "The next one starts at 2023-11-14 22:28:20 UTC, held by ,"}},
+		"a rate limit with other waiters": {limits: []state.DeclaredLimit{rated("api", 2, 60_000)}, busy: func(r *rig, root string) { r.calls(root, 50, 1, 2, 3, 4) },
+			want: []string{"The next one starts at 2023-11-14 22:14:20 UTC, and the last of the 3 waiting at about 2023-11-14 22:15:20 UTC"}},
+		"a limit of zero": {limits: []state.DeclaredLimit{db}, busy: func(r *rig, root string) {
 			r.ok(&SetLimit{Workspace: r.execution(root).Workspace, Name: "db"})
 		}, want: []string{"queued R:2 is queued: the limit of 'db' was set to 0"}},
 		"a tag that no node has": {call: func(c *SubmitStep) { c.Requires = state.Tags{"gpu": {"a"}} },
@@ -41,33 +41,33 @@ func TestWhy(t *testing.T) {
 			want: []string{"queued R:2 is queued: the workspace is paused until 'coflux workspaces resume'"}},
 		"a paused mesh": {busy: func(r *rig, _ string) { r.ok(&PutSetting{Name: state.SettingPaused, Value: 1}) },
 			want: []string{"queued R:2 is queued: the mesh was recovered or restored and is paused"}},
-		"a time": {call: func(c *SubmitStep) { c.Delay = 90_000 }, want: []string{"time R:2 starts in 1m30s, at 2023-11-14 22:14:50 UTC"}},
-		"the time of the next attempt": {call: func(c *SubmitStep) { c.Retries = &state.Retries{BackoffMin: 60_000, BackoffMax: 60_000} },
+		"a delay": {call: func(c *SubmitStep) { c.Delay = 90_000 }, want: []string{"time R:2 starts in 1m30s, at 2023-11-14 22:14:50 UTC"}},
+		"the backoff before the next attempt": {call: func(c *SubmitStep) { c.Retries = &state.Retries{BackoffMin: 60_000, BackoffMax: 60_000} },
 			after: func(r *rig, _, child string) {
 				r.ok(&ReportResult{Session: "S1", Execution: child, Result: state.Result{Type: state.ResultError, Error: &state.Error{Type: "E"}}})
-			}, want: []string{"time R:2 starts in 1m0s", "because attempt 1 has failed"}},
-		"all slots are taken": {busy: func(r *rig, _ string) { r.occupy("S1", 9, 1) }, want: []string{"slot R:2 is queued: it starts when a slot is free on S1"}},
+			}, want: []string{"time R:2 starts in 1m0s", "because attempt 1 failed"}},
+		"all slots are taken": {busy: func(r *rig, _ string) { r.occupy("S1", 9, 1) }, want: []string{"slot R:2 is queued: it will start when a slot is free on S1"}},
 		"others come first": {busy: func(r *rig, root string) {
 			r.occupy("S1", 9, 1)
 			r.calls(root, 50, 1, 2, 3)
-		}, want: []string{"slot R:5 is queued: it starts when a slot is free on S1, held by , others 3, forever false, ahead 3"}},
+		}, want: []string{"slot R:5 is queued: it will start when a slot is free on S1, held by , others 3, forever false, ahead 3"}},
 		"a question": {after: func(r *rig, _, child string) {
 			id := r.ok(&SubmitInput{Session: "S1", Execution: child, Number: 1, Template: "?"}).InputID
 			r.ok(&AddDependency{Session: "S1", Execution: child, On: []string{id}})
-		}, want: []string{"question R:2 waits for an answer: 'coflux inputs respond R/i1 ANSWER'"}},
+		}, want: []string{"question R:2 is waiting for an answer: respond with 'coflux inputs respond R/i1 ANSWER'"}},
 		"an earlier attempt that may be alive": {call: func(c *SubmitStep) { c.Retries = &state.Retries{} }, after: func(r *rig, _, child string) {
 			r.ok(&NoteContact{Session: "S1", Silent: 1})
 			r.soft.Sessions = map[string]SoftSession{}
 			r.soft.Silence = func(string) int64 { return 1 }
 			r.ok(&ReportResult{Session: "S1", Execution: child, Result: state.Result{Type: state.ResultError, Error: &state.Error{Type: "E"}}})
-		}, want: []string{"queued R:2 is queued: attempt 1 may still run on S1", "coflux nodes lost S1"}},
-		"a stream, which its own writer holds up": {after: func(r *rig, root, child string) {
+		}, want: []string{"queued R:2 is queued: attempt 1 may still be running on S1", "coflux nodes lost S1"}},
+		"a stream blocked by its own writer": {after: func(r *rig, root, child string) {
 			id := r.openStreams("S1", child, 0)[0]
 			r.ok(valueOf("S1", child, "1"))
 			r.ok(write("S1", child, 0, 0, 3, ""))
 			r.ok(&AddDependency{Session: "S1", Execution: root, On: []string{id, "Rnone:1_0"}})
-		}, want: []string{"running R:1 runs on S1 and reads the stream R:2_0 (items so far: 3)", "running R:2 has returned on S1 and writes the stream R:2_0 (items so far: 3). Without a buffer"}},
-		"it is over": {after: func(r *rig, root, child string) {
+		}, want: []string{"running R:1 runs on S1 and reads stream R:2_0 (items so far: 3)", "running R:2 has returned on S1 and is writing stream R:2_0 (items so far: 3). Without a buffer"}},
+		"it has finished": {after: func(r *rig, root, child string) {
 			r.ok(valueOf("S1", child, "1"))
 			r.ok(valueOf("S1", root, "1"))
 		}},
@@ -101,7 +101,7 @@ func (r *rig) checkWhy(id string, want ...string) {
 	run := state.RunOf(id)
 	var got strings.Builder
 	parsed, _ := state.ParseExecutionID(id)
-	for _, c := range NewWhy(r.store.View()).Of(parsed, r.now) {
+	for _, c := range NewWhy(r.store.View()).Causes(parsed, r.now) {
 		fmt.Fprintf(&got, "%s %s %s, held by %s, others %d, forever %v, ahead %d\n", c.Kind, c.Execution.ID().StepID(), c.Reason, strings.Join(c.Holders, " "), c.Others, c.Forever, c.Ahead)
 	}
 	text := strings.ReplaceAll(got.String(), run, "R")
@@ -111,15 +111,15 @@ func (r *rig) checkWhy(id string, want ...string) {
 		}
 	}
 	if len(want) == 0 && text != "" {
-		r.Errorf("waits for something: %s", text)
+		r.Errorf("unexpectedly waiting: %s", text)
 	}
 }
 
 // A caller that holds a limit and waits for a call that needs it is deadlocked.
-func TestWhyOfAKnot(t *testing.T) {
+func TestWhyDeadlock(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.limited(9, state.DeclaredLimit{Name: "db", Most: 1})
+	root := r.limited(9, state.DeclaredLimit{Name: "db", Max: 1})
 	outer := r.calls(root, 1, 1)[0]
 	inner := r.calls(outer, 1, 1, 2, 3)
 	r.checkWhy(inner[0], "held by "+strings.ReplaceAll(outer, state.RunOf(root), "R"), "forever false")
@@ -130,10 +130,10 @@ func TestWhyOfAKnot(t *testing.T) {
 
 // Several holders of a limit wait for calls that need it. For other executions that only wait for
 // the limit, the explanation says that it will never be free.
-func TestWhyOfAKnotOfMany(t *testing.T) {
+func TestWhyDeadlockWithManyHolders(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.limited(9, state.DeclaredLimit{Name: "db", Most: 2})
+	root := r.limited(9, state.DeclaredLimit{Name: "db", Max: 2})
 	outer := r.calls(root, 1, 1, 2, 3)
 	for i, o := range outer[:2] {
 		r.checkWhy(outer[2], "forever false")
@@ -143,8 +143,8 @@ func TestWhyOfAKnotOfMany(t *testing.T) {
 	r.checkWhy(outer[2], "forever true")
 }
 
-// TestWhyOfResources covers resources that no node has and resources that are in use.
-func TestWhyOfResources(t *testing.T) {
+// TestWhyResources covers resources that no node has and resources that are in use.
+func TestWhyResources(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	r.offering("S1", amounts(t, "gpu=1"), state.Amounts{"gpu": 2 * state.One})
@@ -155,7 +155,7 @@ func TestWhyOfResources(t *testing.T) {
 	r.step()
 	r.checkWhy(first, "running R:2 runs on S2")
 	second := r.ok(call("S2", first, 1)).ExecutionID
-	r.checkWhy(second, "queued R:3 is queued: it needs gpu=2, and others use gpu=2 of 2 on S2, held by R:2:1, others 0, forever false")
+	r.checkWhy(second, "queued R:3 is queued: it needs gpu=2, but other executions are using gpu=2 of 2 on S2, held by R:2:1, others 0, forever false")
 	r.ok(&AddDependency{Session: "S2", Execution: first, On: []string{second}})
 	r.checkWhy(second, "forever true")
 }

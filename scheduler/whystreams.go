@@ -27,16 +27,16 @@ func (y *Why) reads(e *state.Execution) (open []*state.Stream) {
 	return open
 }
 
-func (y *Why) stream(s *state.Stream) string {
-	return fmt.Sprintf(" the stream %s (items so far: %d)", s.ID(), y.view.Length(s.ID()))
+func (y *Why) describeStream(s *state.Stream) string {
+	return fmt.Sprintf(" stream %s (items so far: %d)", s.ID(), y.view.Length(s.ID()))
 }
 
 // writes returns a cause for each stream that an execution with a result is still writing.
 func (y *Why) writes(e *state.Execution) (causes []Cause) {
 	for s := range y.view.StreamsOf(e.ID().StepID()) {
 		if s.Ending == nil && s.Attempt == e.Attempt {
-			causes = append(causes, Cause{Kind: CauseRunning, Execution: e, Reason: fmt.Sprintf("has returned on %s and writes%s. "+
-				"Without a buffer, it makes the next item when somebody wants it", y.nodeOf(e), y.stream(s))})
+			causes = append(causes, Cause{Kind: CauseRunning, Execution: e, Reason: fmt.Sprintf("has returned on %s and is writing%s. "+
+				"Without a buffer, it produces the next item when a reader requests it", y.nodeOf(e), y.describeStream(s))})
 		}
 	}
 	return causes

@@ -8,7 +8,7 @@ import (
 
 // Unmet returns one sentence for each target of the given code that has a requirement that no node
 // meets. Such a target starts when a suitable node joins, but the name of the resource or tag may
-// also be misspelt.
+// also be misspelled.
 func Unmet(v *state.View, workspace, code string) (reasons []string) {
 	known := map[state.Class]bool{}
 	for s := range v.SessionsByWorkspace(workspace) {
@@ -33,28 +33,28 @@ func Unmet(v *state.View, workspace, code string) (reasons []string) {
 func unmet(v *state.View, c state.Class) string {
 	var serving []*state.Session
 	for s := range v.SessionsByWorkspace(c.Workspace) {
-		if s.Stays() && s.Serves(c) {
+		if s.OpenOrDrained() && s.Serves(c) {
 			serving = append(serving, s)
 		}
 	}
-	return lacking(v, serving, c, nameOfTarget(c))
+	return unmetRequirement(v, serving, c, nameOfTarget(c))
 }
 
 // Stranded determines whether the executions, and everything they wait for, are blocked only by
 // requirements that no node meets. It returns the first such blocked execution and the reason, or
 // nil if anything can make progress.
-func (y *Why) Stranded(ids ...string) (waits *state.Execution, reason string) {
-	seen, open := map[state.ExecutionID]bool{}, slices.Clone(ids)
-	for len(open) > 0 {
-		id, _ := state.ParseExecutionID(open[0])
+func (y *Why) Stranded(ids ...string) (blocked *state.Execution, reason string) {
+	seen, queue := map[state.ExecutionID]bool{}, slices.Clone(ids)
+	for len(queue) > 0 {
+		id, _ := state.ParseExecutionID(queue[0])
 		e := Last(y.view, id)
-		open = open[1:]
+		queue = queue[1:]
 		if e == nil || e.Result != nil || seen[e.ID()] {
 			continue
 		}
 		seen[e.ID()] = true
 		on, questions := y.waitsFor(e)
-		if open = append(open, on...); len(on) > 0 && len(questions) == 0 && len(seen) < maxSearch {
+		if queue = append(queue, on...); len(on) > 0 && len(questions) == 0 && len(seen) < maxSearch {
 			continue
 		}
 		if len(questions) > 0 || e.Session != "" || !e.Due || len(seen) == maxSearch {
@@ -62,11 +62,11 @@ func (y *Why) Stranded(ids ...string) (waits *state.Execution, reason string) {
 		}
 		if why := y.unschedulable(e.Class()); why == "" {
 			return nil, ""
-		} else if waits == nil {
-			waits, reason = e, why
+		} else if blocked == nil {
+			blocked, reason = e, why
 		}
 	}
-	return waits, reason
+	return blocked, reason
 }
 
 // unschedulable returns the reason why no node can run a class although its workspace is not
@@ -77,18 +77,19 @@ func (y *Why) unschedulable(c state.Class) string {
 	}
 	c.Behind = ""
 	if _, known := y.classes[c]; !known {
-		y.classes[c] = y.ofClass(c)
+		y.classes[c] = y.classReason(c)
 	}
 	return y.classes[c]
 }
 
 // StrandedRun is Stranded for the latest run of a schedule.
-func (y *Why) StrandedRun(s *state.Schedule) (waits *state.Execution, reason string) {
+func (y *Why) StrandedRun(s *state.Schedule) (blocked *state.Execution, reason string) {
 	if len(s.Runs) == 0 {
 		return nil, ""
 	}
 	return y.Stranded(state.ExecutionID{Run: s.Runs[len(s.Runs)-1], Step: 1, Attempt: 1}.String())
 }
 
-// waitsSince returns the time at which an execution could have started, had a node been available.
-func waitsSince(e *state.Execution) int64 { return max(e.CreatedAt, e.ExecuteAfter) }
+// waitingSince returns the time at which an execution could have started, had a node been
+// available.
+func waitingSince(e *state.Execution) int64 { return max(e.CreatedAt, e.ExecuteAfter) }

@@ -31,20 +31,20 @@ func newUnmetRig(t *testing.T, overlap string) (r *rig, workspace string, serve 
 
 // A typo in the requirements of a workflow or its task must stop blocking the schedule once it is
 // fixed.
-func TestARepairedScheduleStartsAgain(t *testing.T) {
+func TestFixedScheduleStartsAgain(t *testing.T) {
 	t.Parallel()
 	typo := state.Amounts{"cpus": state.One}
 	for name, c := range map[string]struct {
 		overlap    string
 		flow, task state.Amounts
 		want       string
-		then       state.Amounts // of the task in the second version
+		then       state.Amounts // the task's needs in the second version
 	}{
-		"the workflow":              {state.OverlapSkip, typo, nil, "12:10 run, 12:20 the run before was not over, 12:30 run", nil},
-		"a task of it":              {state.OverlapSkip, nil, typo, "12:10 run, 12:20 the run before was not over, 12:30 run", nil},
+		"the workflow":              {state.OverlapSkip, typo, nil, "12:10 run, 12:20 the previous run had not finished, 12:30 run", nil},
+		"one of its tasks":          {state.OverlapSkip, nil, typo, "12:10 run, 12:20 the previous run had not finished, 12:30 run", nil},
 		"with a queue":              {state.OverlapQueue, nil, typo, "12:10 run, 12:20 run, 12:30 waits", nil},
-		"it is not repaired":        {state.OverlapSkip, nil, nil, "12:10 run, 12:20 the run before was not over, 12:30 the run before was not over", nil},
-		"something else is changed": {state.OverlapSkip, nil, typo, "12:10 run, 12:20 the run before was not over, 12:30 the run before was not over", typo},
+		"it is not fixed":           {state.OverlapSkip, nil, nil, "12:10 run, 12:20 the previous run had not finished, 12:30 the previous run had not finished", nil},
+		"something else is changed": {state.OverlapSkip, nil, typo, "12:10 run, 12:20 the previous run had not finished, 12:30 the previous run had not finished", typo},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -62,7 +62,7 @@ func TestARepairedScheduleStartsAgain(t *testing.T) {
 			}
 			r.at("12:20:00")
 			if _, reason := NewWhy(r.store.View()).StrandedRun(r.store.View().Schedule(w, "s")); !strings.Contains(reason, "has cpus=1, which it needs") {
-				t.Errorf("the run is said to wait for %q", reason)
+				t.Errorf("the reason for waiting is %q", reason)
 			}
 			if c.flow != nil || c.task != nil {
 				serve("b", nil, c.then)
@@ -75,7 +75,7 @@ func TestARepairedScheduleStartsAgain(t *testing.T) {
 }
 
 // Nodes that load the module from their own files read the fixed files.
-func TestAScheduleIsRepairedInTheFilesOfNodes(t *testing.T) {
+func TestScheduleIsFixedInNodeFiles(t *testing.T) {
 	t.Parallel()
 	r, w := newScheduleRig(t, state.Plan{Cron: "*/10 * * * *"})
 	r.soft.Holds = func(_, id string) bool { return r.result(id) == "none" }
@@ -84,17 +84,17 @@ func TestAScheduleIsRepairedInTheFilesOfNodes(t *testing.T) {
 	}
 	files("old")
 	r.at("12:10:00")
-	first, misspelt := r.latest(w), call("S1", r.latest(w), 1)
-	misspelt.Requires = state.Tags{"licens": {"true"}}
-	r.ok(&AddDependency{Session: "S1", Execution: first, On: []string{r.ok(misspelt).ExecutionID}})
+	first, misspelled := r.latest(w), call("S1", r.latest(w), 1)
+	misspelled.Requires = state.Tags{"licens": {"true"}}
+	r.ok(&AddDependency{Session: "S1", Execution: first, On: []string{r.ok(misspelled).ExecutionID}})
 	r.at("12:20:00")
 	files("new")
 	r.at("12:30:00")
 	r.drain()
-	r.want(w, "12:10 run, 12:20 the run before was not over, 12:30 run")
+	r.want(w, "12:10 run, 12:20 the previous run had not finished, 12:30 run")
 }
 
-func TestARunThatWaitsForANodeIsToldAsMissed(t *testing.T) {
+func TestRunWaitingForNodeIsReportedAsMissed(t *testing.T) {
 	t.Parallel()
 	r, _, serve := newUnmetRig(t, "")
 	r.ok(&PutAlert{RequestID: ulidAt(r.now), Name: "a", On: []string{AlertMissed}, To: []byte("x")})
@@ -114,7 +114,7 @@ func TestUnmet(t *testing.T) {
 		requires string
 		want     string
 	}{
-		"all is there":   {"cpu=4", state.Amounts{"cpu": 4 * state.One}, "disk:ssd", ""},
+		"all available":  {"cpu=4", state.Amounts{"cpu": 4 * state.One}, "disk:ssd", ""},
 		"too much":       {"cpu=4", state.Amounts{"cpu": 5 * state.One}, "", "no node that serves the task m/task has cpu=5, which it needs: S1 has cpu=4"},
 		"a typo":         {"cpu=4", state.Amounts{"cpus": state.One}, "", "no node that serves the task m/task has cpus=1, which it needs: S1 has none; there is cpu"},
 		"a typo in tags": {"cpu=4", nil, "disc:ssd", "no node that serves the task m/task provides disc:ssd; there is disk:ssd"},
@@ -126,7 +126,7 @@ func TestUnmet(t *testing.T) {
 			r.ok(&OpenSession{Session: "S1", Project: "p", Workspace: "w", Node: "n", NodeName: "S1", Boot: "1", Slots: 1, Resources: amounts(t, c.offers), Provides: tagsOf("disk:ssd"),
 				Targets: []state.DeclaredTarget{{Module: "m", Name: "task", Type: state.TypeTask, Needs: c.needs, Requires: tagsOf(c.requires)}}})
 			if got := strings.Join(Unmet(r.store.View(), w, ""), "\n"); got != c.want {
-				t.Errorf("%q, want %q", got, c.want)
+				t.Errorf("got %q, want %q", got, c.want)
 			}
 		})
 	}

@@ -15,8 +15,8 @@ type Workdays struct {
 	// Place is nil if the calendar has no country.
 	Place   *holidays.Place
 	Weekend []time.Weekday
-	// Until is the last date that the calendar covers, or "" if it has no end. Ends is a message
-	// that states this, with the remedy.
+	// Until is the last date that the calendar covers, or "" if it has no end. EndMessage is a
+	// message that states this, with the remedy.
 	Until, Ends string
 
 	// layers map dates to days. The first layer that has a date takes precedence.
@@ -49,7 +49,7 @@ func NewWorkdays(c *state.Calendar) (*Workdays, error) {
 	add("hand", c.Days)
 	for _, i := range c.Imports {
 		add(i.File, i.Days)
-		ends(i.Until, "with the days of "+i.File+": import the file again, or a newer one of that name")
+		ends(i.Until, "with the days of "+i.File+": import the file again, or a newer file with the same name")
 	}
 	if c.Country != "" {
 		var err error
@@ -61,7 +61,7 @@ func NewWorkdays(c *state.Calendar) (*Workdays, error) {
 			layer[date] = Workday{day.Name, c.Country, day.Working}
 		}
 		w.layers, w.Weekend = append(w.layers, layer), w.Place.Weekend
-		ends(w.Place.Until, "with the public holidays of "+c.Country+" that this version knows: upgrade the nodes")
+		ends(w.Place.Until, "with the public holidays of "+c.Country+" included in this version: upgrade the nodes")
 	}
 	if c.OwnWeekend {
 		w.Weekend = nil
@@ -128,9 +128,9 @@ func ParseTiming(p state.Plan) (*cron.Timetable, error) {
 	case err != nil:
 		return nil, err
 	case p.Calendar == "" && p.FreeDay != "":
-		return nil, fmt.Errorf("%q says what happens on the free days of a calendar, so name a calendar, too", p.FreeDay)
+		return nil, fmt.Errorf("%q applies to the non-working days of a calendar, so a calendar is also required", p.FreeDay)
 	case p.Calendar != "" && !scheduleName.MatchString(p.Calendar):
-		return nil, fmt.Errorf("%q cannot be a calendar: %s", p.Calendar, calendarNames)
+		return nil, fmt.Errorf("%q is not a valid calendar name: %s", p.Calendar, calendarNames)
 	}
 	return t, t.Follow(nil, p.FreeDay)
 }
@@ -158,5 +158,5 @@ func Blocked(v *state.View, s *state.Schedule) string {
 }
 
 func neverDue(p state.Plan) string {
-	return "no working day of calendar " + p.Calendar + " fits it"
+	return "no working day of calendar " + p.Calendar + " matches it"
 }

@@ -10,7 +10,7 @@ import (
 
 // CreateWorkspace creates a workspace in a project.
 type CreateWorkspace struct {
-	// RequestID is an optional ULID. A duplicate request with the same ID is answered with the same
+	// RequestID is an optional ULID. A duplicate request with the same ID returns the same
 	// workspace.
 	RequestID     string
 	Project, Name string
@@ -81,11 +81,11 @@ func (d *decision) newWorkspace(project, name, base string) (*state.Workspace, e
 }
 
 func nameTaken(name string) *Error {
-	return &Error{Code: CodeBadRequest, Message: "a workspace named " + name + " exists already", Details: map[string]string{"name": "exists"}}
+	return &Error{Code: CodeBadRequest, Message: "the workspace name " + name + " is already taken", Details: map[string]string{"name": "exists"}}
 }
 
 func nameInvalid() *Error {
-	return &Error{Code: CodeBadRequest, Message: "a workspace's name is letters, digits, _ and - in segments between slashes",
+	return &Error{Code: CodeBadRequest, Message: "a workspace's name must consist of letters, digits, _ and -, in segments separated by slashes",
 		Details: map[string]string{"name": "invalid"}}
 }
 
@@ -136,13 +136,13 @@ func (d *decision) previousAnswer(requestID string) (answer string, err error) {
 	if requestID == "" {
 		return "", nil
 	}
-	return d.seen(requestID)
+	return d.recordedAnswer(requestID)
 }
 
 // storeAnswer stores the answer to a request whose ID is optional.
 func (d *decision) storeAnswer(requestID, answer string) {
 	if requestID != "" {
-		d.remember(requestID, answer)
+		d.recordAnswer(requestID, answer)
 	}
 }
 
@@ -235,7 +235,7 @@ func (r *ArchiveWorkspace) decide(d *decision) (Answer, error) {
 	return d.changeWorkspace(r.RequestID, r.Workspace, func(w *state.Workspace) error {
 		for other := range d.BasedOn(w.ID) {
 			return &Error{Code: CodeBadRequest, Message: "workspace " + other.Name + " is based on this one",
-				Hint: "archive it first, or give it another base", Details: map[string]string{"workspaceId": "has_dependencies"}}
+				Hint: "archive it first, or change its base", Details: map[string]string{"workspaceId": "has_dependencies"}}
 		}
 		w.State = state.WorkspaceArchived
 		d.Put(&state.Sweep{ID: "workspace " + w.ID, Kind: state.SweepWorkspace, Subject: w.ID,
@@ -256,7 +256,7 @@ func (d *decision) sweepWorkspace(s *state.Sweep, limit int) (used int, done boo
 		if used == limit {
 			return used, false
 		}
-		d.lose(session, s.Reason)
+		d.loseSession(session, s.Reason)
 		used++
 	}
 	for w := range d.Workflows(s.Subject) {
@@ -292,7 +292,7 @@ func (d *decision) sweepWorkspace(s *state.Sweep, limit int) (used int, done boo
 			return used, false
 		}
 		result := &state.Result{Type: state.ResultCancelled, Reason: s.Reason}
-		if e.Session != "" && !d.underCancel(e) {
+		if e.Session != "" && !d.isBeingCanceled(e) {
 			result = &state.Result{Type: state.ResultAbandoned, Reason: s.Reason}
 		}
 		d.finish(e, result)

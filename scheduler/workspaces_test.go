@@ -20,7 +20,7 @@ func (r *rig) refusedWithDetail(field, reason string, request Request) {
 	r.Helper()
 	err := r.step(request)[0].Err
 	if err == nil || err.Code != CodeBadRequest || err.Details[field] != reason {
-		r.Errorf("%s %+v answered %v, want the detail %s: %s", Name(request), request, err, field, reason)
+		r.Errorf("%s %+v returned %v, want detail %s: %s", Name(request), request, err, field, reason)
 	}
 }
 
@@ -59,7 +59,7 @@ func TestWorkspaceNamesAndBases(t *testing.T) {
 		r.refused(CodeNotFound, again)
 	}
 	if again := r.newWorkspace("p", "a", ""); again == a {
-		t.Error("the name of an archived workspace leads to it")
+		t.Error("the name of an archived workspace still resolves to it")
 	}
 }
 
@@ -81,7 +81,7 @@ func TestWorkspacesSwapNamesInOneBatch(t *testing.T) {
 		}
 	}
 	if v.WorkspaceByName("p", "x") != nil || len(slices.Collect(v.Workspaces("p"))) != 2 {
-		t.Error("a name that is no more is still there")
+		t.Error("an old name still exists")
 	}
 }
 
@@ -107,7 +107,7 @@ func TestWorkspacePause(t *testing.T) {
 	r.ok(&ResumeWorkspace{Workspace: w})
 	want := []string{"assigned S1 " + child, "assigned S1 " + delayed}
 	if diff := cmp.Diff(want, r.events()); diff != "" {
-		t.Errorf("the entry that ends the pause does not place what waited:\n%s", diff)
+		t.Errorf("the entry that ends the pause does not place the queued executions:\n%s", diff)
 	}
 }
 
@@ -128,7 +128,7 @@ func TestWorkspaceArchive(t *testing.T) {
 	}
 	v := r.store.View()
 	for range v.SessionsByWorkspace(w) {
-		t.Error("a session is left")
+		t.Error("a session remains")
 	}
 	if v.Run(r.execution(root).Run) == nil {
 		t.Error("the history is gone")
@@ -138,7 +138,7 @@ func TestWorkspaceArchive(t *testing.T) {
 	open := &OpenSession{Session: "S2", Project: "p", Workspace: "w", WorkspaceID: w, Node: "node-S1", NodeName: "S1", Boot: "1", Slots: 1}
 	r.refused(CodeNotFound, open)
 	if a := r.ok(&CreateWorkspace{Project: "p", Name: "w", Ensure: true, Seed: true}); a.WorkspaceID != "" {
-		t.Error("what a node makes sure of brought the archived workspace back")
+		t.Error("a node's ensure request recreated the archived workspace")
 	}
 	again := r.newWorkspace("p", "w", "")
 	if got := r.ok(open).WorkspaceID; got != again {
@@ -148,7 +148,7 @@ func TestWorkspaceArchive(t *testing.T) {
 	r.ok(&UpdateWorkspace{Workspace: again, Name: "renamed"})
 	open.Session, open.WorkspaceID = "S3", again
 	if got := r.ok(open).WorkspaceID; got != again {
-		t.Errorf("after the renaming the session serves %s, want %s", got, again)
+		t.Errorf("after the rename the session serves %s, want %s", got, again)
 	}
 }
 
@@ -179,13 +179,13 @@ func TestWorkspaceArchiveIsSwept(t *testing.T) {
 		t.Fatalf("%s is unfinished", e.ID())
 	}
 	for s := range v.SessionsByWorkspace(w) {
-		t.Fatalf("session %s is left", s.ID)
+		t.Fatalf("session %s remains", s.ID)
 	}
 }
 
-// A step may be re-run in a workspace that inherits its results; the two workspaces do not affect
+// A step may be rerun in a workspace that inherits its results; the two workspaces do not affect
 // each other.
-func TestRerunInADerivedWorkspace(t *testing.T) {
+func TestRerunInDerivedWorkspace(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
@@ -215,7 +215,7 @@ func TestRerunInADerivedWorkspace(t *testing.T) {
 	r.drain()
 	for id, want := range map[string]string{root: "cancelled", child: "cancelled", second: "none", grandchild: "none"} {
 		if got := r.result(id); got != want {
-			t.Errorf("%s is %s, want %s: a cancellation keeps to its workspace", id, got, want)
+			t.Errorf("%s is %s, want %s: a cancellation stays within its workspace", id, got, want)
 		}
 	}
 	r.ok(&Cancel{Workspace: derived, Execution: second})
@@ -225,7 +225,7 @@ func TestRerunInADerivedWorkspace(t *testing.T) {
 	}
 }
 
-func TestOtherProjectsAreOutOfReach(t *testing.T) {
+func TestProjectsAreIsolated(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
@@ -234,7 +234,7 @@ func TestOtherProjectsAreOutOfReach(t *testing.T) {
 	r.ok(&CancelHandles{Session: "S1", Execution: root, Handles: []string{theirs}})
 	r.ok(&AddDependency{Session: "S1", Execution: root, On: []string{theirs}})
 	if r.result(theirs) != "none" || r.store.View().HasDependency(root, theirs) {
-		t.Error("an execution reached another project's")
+		t.Error("an execution accessed an execution of another project")
 	}
 }
 
@@ -268,6 +268,6 @@ func TestManyProjectsCostNothing(t *testing.T) { // not parallel: it counts allo
 		t.Errorf("not placed: %+v", e)
 	}
 	if allocs > 200 {
-		t.Errorf("a look at the queue made %.0f allocations: it goes through the other projects", allocs)
+		t.Errorf("reading the queue made %.0f allocations: it scans the other projects", allocs)
 	}
 }

@@ -1,5 +1,5 @@
-// Command python puts CPython 3.14, which comes as a Go module, into a directory and prints where
-// its interpreter is.
+// Command python unpacks CPython 3.14, which is distributed as a Go module, into a directory and
+// prints the path of its interpreter.
 package main
 
 import (
@@ -17,7 +17,7 @@ func main() {
 	}
 	embedded, err := python.NewEmbeddedPythonWithTmpDir(os.Args[1], false)
 	if err != nil {
-		fmt.Fprintln(os.Stderr, "CPython cannot be unpacked:", err)
+		fmt.Fprintln(os.Stderr, "cannot unpack CPython:", err)
 		os.Exit(1)
 	}
 	fmt.Println(filepath.Join(embedded.GetExtractedPath(), "bin", "python3"))

@@ -14,10 +14,12 @@ import (
 
 const usage = `Usage: coflux-checker DIR|FILE...
 
-Reads histories (JSON lines; all *.jsonl files below a directory) and prints for each promise whether it was kept.
-Everything given is one history. The format is in the comment of package cmd/internal/checker.
+Reads histories (JSON lines; all *.jsonl files under a directory) and prints whether each invariant
+holds. All inputs together form one history. The format is described in the documentation of package
+cmd/internal/checker.
 
-Exit status: 0 all that could be checked was kept, 1 something was violated, 2 wrong use or no readable history.
+Exit status: 0 all invariants that could be checked hold, 1 an invariant was violated, 2 usage error
+or no readable history.
 
 `
 
@@ -51,7 +53,7 @@ func print(w io.Writer, verdicts []checker.Verdict) int {
 	status := 0
 	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	for _, v := range verdicts {
-		fmt.Fprintf(table, "%s\t%s\t%s\t%d facts\n", v.Invariant, v.Promise, v.Status, v.Looked)
+		fmt.Fprintf(table, "%s\t%s\t%s\t%d facts\n", v.Invariant, v.Description, v.Status, v.Checked)
 	}
 	table.Flush()
 	for _, v := range verdicts {

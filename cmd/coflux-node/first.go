@@ -13,7 +13,7 @@ import (
 	"golang.org/x/term"
 )
 
-// hello is a repository to begin with.
+// hello is the example module for a first run.
 //
 //go:embed hello_coflux.py
 var hello []byte
@@ -52,7 +52,7 @@ func execDevMesh() {
 		}
 		fmt.Printf("Wrote %s, a first workflow.\n", helloFile)
 	}
-	fmt.Println("Three nodes for a try. 'coflux-node --help' explains how to start a real one.")
+	fmt.Println("Starting three nodes to try things out. 'coflux-node --help' explains how to start a real node.")
 	args := []string{"coflux", "dev", "--nodes", "3", "--repo", strings.TrimSuffix(helloFile, ".py")}
 	_ = syscall.Exec(program, args, os.Environ()) // returns only on failure; then run as an ordinary node
 }

@@ -5,9 +5,9 @@ import (
 	"testing"
 )
 
-func TestFirstTime(t *testing.T) {
+func TestIsFirstRun(t *testing.T) {
 	for _, tt := range []struct {
-		what        string
+		name        string
 		args        []string
 		environment []string
 		terminal    bool
@@ -27,7 +27,7 @@ func TestFirstTime(t *testing.T) {
 			}
 		}
 		if got := isFirstRun(tt.args, tt.environment, tt.terminal); got != tt.want {
-			t.Errorf("%s: %t", tt.what, got)
+			t.Errorf("%s: %t", tt.name, got)
 		}
 	}
 }

@@ -41,7 +41,7 @@ func start(t *testing.T, dir string, more ...string) *exec.Cmd {
 	select {
 	case ok := <-up:
 		if !ok {
-			t.Fatalf("ended before it was up: %v", cmd.Wait())
+			t.Fatalf("the node exited before it was up: %v", cmd.Wait())
 		}
 	case <-time.After(30 * time.Second):
 		_ = cmd.Process.Kill()
@@ -50,9 +50,9 @@ func start(t *testing.T, dir string, more ...string) *exec.Cmd {
 	return cmd
 }
 
-// TestSignalsEndANode stops a node once with each signal. The second process finds the state of the
+// TestSignalsStopNode stops a node once with each signal. The second process finds the state of the
 // first.
-func TestSignalsEndANode(t *testing.T) {
+func TestSignalsStopNode(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "data")
 	for _, s := range []os.Signal{syscall.SIGTERM, os.Interrupt} {
@@ -67,7 +67,7 @@ func TestSignalsEndANode(t *testing.T) {
 }
 
 // On its first start, a node does not warn about its own election, and logs the URL of its web UI.
-func TestTheFirstLinesAreForAPerson(t *testing.T) {
+func TestFirstStartOutput(t *testing.T) {
 	t.Parallel()
 	self, err := os.Executable()
 	if err != nil {
@@ -84,15 +84,15 @@ func TestTheFirstLinesAreForAPerson(t *testing.T) {
 		if strings.Contains(s.Text(), "starting election") {
 			t.Error(s.Text())
 		}
-		if strings.HasPrefix(s.Text(), "This node is running. Its page is at http://127.0.0.1:") {
+		if strings.HasPrefix(s.Text(), "This node is running. The web UI is at http://127.0.0.1:") {
 			return
 		}
 	}
-	t.Error("the node has ended, and has not named its page")
+	t.Error("the node exited without printing the URL of its web UI")
 }
 
-// TestDamageHasItsOwnStatus empties the log of a stopped node.
-func TestDamageHasItsOwnStatus(t *testing.T) {
+// TestDamagedLogExitStatus empties the log of a stopped node.
+func TestDamagedLogExitStatus(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "data")
 	cmd := start(t, dir)
@@ -140,11 +140,11 @@ func TestModulesThatCannotBeImported(t *testing.T) {
 		t.Errorf("status %d: %s", code, out)
 	}
 	for _, more := range [][]string{{"--reload"}, nil} {
-		stays := start(t, filepath.Join(dir, "new"), append(more, "--path", dir, "--repo", "broken")...)
-		if err := stays.Process.Signal(syscall.SIGTERM); err != nil {
+		member := start(t, filepath.Join(dir, "new"), append(more, "--path", dir, "--repo", "broken")...)
+		if err := member.Process.Signal(syscall.SIGTERM); err != nil {
 			t.Fatal(err)
 		}
-		if err := stays.Wait(); err != nil {
+		if err := member.Wait(); err != nil {
 			t.Errorf("with %q: %v", more, err)
 		}
 	}

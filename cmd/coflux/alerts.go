@@ -17,21 +17,31 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-const alertsHelp = `Tells people when something goes wrong in the workspace. Whichever node leads sends the notices, also if the failed node is the one that
-led before. Events that come together are sent together.
+const alertsHelp = `Sends notifications when something goes wrong in the workspace. The current leader sends them, even
+if the failed node is the previous leader. Events that occur together are sent together.
 
   coflux alerts create ops --to https://hooks.slack.com/services/...
   coflux alerts create nightly --workflow shop.flows/nightly --on failed,not-finished --after 2h \
       --to 'smtp://user:password@mail.example.com/?from=coflux@example.com&to=ops@example.com'
   coflux alerts create machines --everywhere --on node,disk --to workflow:shop.ops/page
 
-Events: failed (a run, after its retries), recovered (a schedule or workflow succeeds again), missed (a schedule or trigger could start no run, or its run waits for
-something that no node has), not-started and not-finished (a run, within --after, or within late_after and deadline in the code of its workflow),
-question (nobody has answered for an hour), node (nobody has heard of it for a minute), disk (it is full), alive (the mesh works, every five minutes or --after: for a service that notices the silence).
+Events:
+  failed        a run failed, after all retries
+  recovered     a schedule or workflow succeeded again
+  missed        a schedule or trigger could not start a run, or its run is waiting for something
+                that no node provides
+  not-started   a run did not start within --after, or within its workflow's late_after
+  not-finished  a run did not finish within --after, or within its workflow's deadline
+  question      a question has been unanswered for an hour
+  node          a node has been unreachable for a minute
+  disk          a disk is full
+  alive         the mesh is working; sent every five minutes or --after, for a heartbeat monitor
 
-Addresses: https://... receives JSON; Slack, Teams and Discord are recognised, or named as in slack+https://chat.example.com/...;
-smtp:// and smtps:// send mail; workflow:MODULE/NAME runs a workflow with the notice, and command:TEXT a
-shell command that gets it as its input, on a node that serves coflux.shell. '--to -' reads the address from stdin.`
+Destinations: https://... receives JSON. Slack, Teams and Discord are detected automatically, or can
+be specified as in slack+https://chat.example.com/... URLs. smtp:// and smtps:// send email.
+workflow:MODULE/NAME runs a workflow with the notification, and command:TEXT runs a shell command
+with the notification on stdin, on a node that serves coflux.shell. '--to -' reads the destination
+from stdin.`
 
 // alertsCreateOptions implements 'coflux alerts create'.
 type alertsCreateOptions struct {
@@ -43,10 +53,10 @@ type alertsCreateOptions struct {
 
 func (o *alertsCreateOptions) AddFlags(f *pflag.FlagSet) {
 	o.alertScope.AddFlags(f)
-	f.StringVar(&o.to, "to", "", "send notices to `ADDRESS`; - reads it from stdin")
-	f.StringSliceVar(&o.on, "on", []string{"failed", "recovered", "missed", "not-started", "not-finished"}, "tell of these `EVENTS`")
-	f.StringVar(&o.workflow, "workflow", "", "tell of the runs of `MODULE/NAME` only")
-	f.Var((*human.DurationFlag)(&o.after), "after", "how long it has to last, for events that last; 0 = as usual")
+	f.StringVar(&o.to, "to", "", "send notifications to `ADDRESS`; - reads it from stdin")
+	f.StringSliceVar(&o.on, "on", []string{"failed", "recovered", "missed", "not-started", "not-finished"}, "notify on these `EVENTS`")
+	f.StringVar(&o.workflow, "workflow", "", "notify about runs of `MODULE/NAME` only")
+	f.Var((*human.DurationFlag)(&o.after), "after", "how long a condition must last before a notification is sent; 0 = the default")
 }
 
 func (o *alertsCreateOptions) run(ctx context.Context, a *app, args []string) error {
@@ -57,12 +67,12 @@ func (o *alertsCreateOptions) run(ctx context.Context, a *app, args []string) er
 	if o.to == "-" {
 		text, err := a.input()
 		if err != nil {
-			return fmt.Errorf("the address was not read: %w", err)
+			return fmt.Errorf("failed to read the destination: %w", err)
 		}
 		o.to = strings.TrimSpace(text)
 	}
 	if o.to == "" {
-		return clierr.WithHint(errors.New("the alert needs an address"), "add --to; 'coflux help alerts create' has examples")
+		return clierr.WithHint(errors.New("the alert needs a destination"), "add --to; 'coflux help alerts create' has examples")
 	}
 	ctx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
 	defer cancel()
@@ -77,7 +87,7 @@ func (o *alertsCreateOptions) run(ctx context.Context, a *app, args []string) er
 type alertScope struct{ everywhere bool }
 
 func (o *alertScope) AddFlags(f *pflag.FlagSet) {
-	f.BoolVar(&o.everywhere, "everywhere", false, "the alert is about all workspaces, not only the present one")
+	f.BoolVar(&o.everywhere, "everywhere", false, "the alert applies to all workspaces, not only the current one")
 }
 
 func (o *alertScope) find(ctx context.Context, a *app) (*client.Client, string, error) {
@@ -104,7 +114,7 @@ func (o *alertsDeleteOptions) run(ctx context.Context, a *app, args []string) er
 	defer cancel()
 	err = c.DeleteAlert(ctx, workspace, args[0])
 	if isEverywhere(ctx, c, workspace, args[0], err) {
-		return clierr.WithHint(err, "the alert with this name is about all workspaces: add --everywhere")
+		return clierr.WithHint(err, "the alert with this name applies to all workspaces: add --everywhere")
 	}
 	if err != nil {
 		return err
@@ -150,14 +160,14 @@ func (o *alertsTestOptions) run(ctx context.Context, a *app, args []string) erro
 	}
 	switch {
 	case tested.Trouble != nil:
-		return clierr.WithHint(clierr.Failed(fmt.Errorf("the test of alert '%s' was not delivered: %s", args[0], *tested.Trouble)),
-			"the mesh tries again for a day. If the address is wrong, delete the alert and create it again")
+		return clierr.WithHint(clierr.Failed(fmt.Errorf("the test notification for alert '%s' was not delivered: %s", args[0], *tested.Trouble)),
+			"the mesh retries for a day. If the destination is wrong, delete the alert and create it again")
 	case !tested.Delivered:
-		return clierr.WithHint(clierr.Failed(fmt.Errorf("a test of alert '%s' was sent, but it is not known yet whether it was delivered", args[0])), "'coflux alerts list' shows that later")
+		return clierr.WithHint(clierr.Failed(fmt.Errorf("a test notification for alert '%s' was sent, but its delivery has not been confirmed yet", args[0])), "check 'coflux alerts list' later")
 	case a.json():
 		return nil
 	}
-	_, err = fmt.Fprintf(a.stdout, "Delivered a test of alert '%s'.\n", printable(args[0]))
+	_, err = fmt.Fprintf(a.stdout, "Delivered a test notification for alert '%s'.\n", printable(args[0]))
 	return err
 }
 
@@ -166,7 +176,7 @@ func (o *alertsTestOptions) run(ctx context.Context, a *app, args []string) erro
 type alertsListOptions struct{ everywhere bool }
 
 func (o *alertsListOptions) AddFlags(f *pflag.FlagSet) {
-	f.BoolVar(&o.everywhere, "everywhere", false, "list only those of all workspaces")
+	f.BoolVar(&o.everywhere, "everywhere", false, "list only alerts that apply to all workspaces")
 }
 
 func (o *alertsListOptions) run(ctx context.Context, a *app, c *client.Client, workspace string, _ []string) error {
@@ -187,7 +197,7 @@ const noAlerts = "No alerts found. 'coflux help alerts create' has examples."
 
 func inOneWorkspace(alert client.Alert) bool { return alert.WorkspaceID != nil }
 
-// alertsInspectOptions show one alert.
+// alertsInspectOptions implements 'coflux alerts inspect'.
 type alertsInspectOptions struct{ alertsListOptions }
 
 func (o *alertsInspectOptions) run(ctx context.Context, a *app, c *client.Client, workspace string, args []string) error {

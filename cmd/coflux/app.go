@@ -79,25 +79,25 @@ func (a *app) newClient(token string, bases ...string) *client.Client {
 	}
 	c.OnStale = func(age time.Duration) {
 		c.Stale = true
-		last := "last in touch with a leader " + human.FormatElapsed(age) + " ago"
+		last := "last in contact with a leader " + human.FormatElapsed(age) + " ago"
 		if age < 0 {
-			last = "which is empty: the node has never been in touch with a leader"
+			last = "which is empty: the node has never been in contact with a leader"
 		}
-		a.say("no quorum: showing this node's own copy, %s", last)
+		a.logf("no quorum: showing this node's local copy, %s", last)
 	}
 	var silenceOnce, retryOnce sync.Once
 	c.OnSilence = func() {
 		silenceOnce.Do(func() {
-			a.say("the node at %s has not answered for %s, still waiting; --host names another node", base, client.SilentAfter)
+			a.logf("the node at %s has not responded for %s, still waiting; use --host to try another node", base, client.SilentAfter)
 		})
 	}
 	c.OnRetry = func(err error) {
 		retryOnce.Do(func() {
-			text := fmt.Sprintf("not accepted yet, trying again for up to %s: %s", wait.RequestTimeout, clierr.Message(err))
+			text := fmt.Sprintf("not accepted yet, retrying for up to %s: %s", wait.RequestTimeout, clierr.Message(err))
 			if !errors.As(err, new(*client.Error)) { // if no node has ever responded, the client gives up soon
-				text = fmt.Sprintf("no answer yet, trying again: %s", clierr.Message(err))
+				text = fmt.Sprintf("no response yet, retrying: %s", clierr.Message(err))
 			}
-			a.say("%s", text)
+			a.logf("%s", text)
 		})
 	}
 	return c
@@ -134,17 +134,17 @@ func noWorkspace(ctx context.Context, c *client.Client, text, name string) error
 	for _, w := range readWorkspaces(ctx, nil, c, "") {
 		known = append(known, w.text)
 	}
-	return didYouMean(notFound(fmt.Sprintf(text, name)), name, known, "'coflux workspaces' lists those that exist; submitting to one creates it")
+	return didYouMean(notFound(fmt.Sprintf(text, name)), name, known, "'coflux workspaces' lists the existing workspaces; submitting to a new one creates it")
 }
 
 // workspaceID returns the id of the configured workspace, or "" if it does not exist.
 func (a *app) workspaceID(ctx context.Context, c *client.Client) (string, error) {
 	if a.opts.workspace == "" {
-		return "", errors.New("the workspace's name is empty: set --workspace, COFLUX_WORKSPACE or workspace in the configuration file")
+		return "", errors.New("the workspace name is empty: set --workspace, COFLUX_WORKSPACE or workspace in the configuration file")
 	}
 	id, w, err := findWorkspace(ctx, c, a.opts.workspace)
 	if a.paused = formatWorkspacePause(w); a.paused != "" {
-		a.paused = fmt.Sprintf("The workspace %s is %s: nothing new starts until 'coflux workspaces resume'.", w.Name, a.paused)
+		a.paused = fmt.Sprintf("Workspace %s is %s: nothing new starts until you run 'coflux workspaces resume'.", w.Name, a.paused)
 	}
 	return id, err
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/value/schema"
 )
 
-// parseArgument is the JSON text of a value as it is typed on a command line.
+// parseArgument converts a value typed on the command line to JSON.
 func parseArgument(typed string, p client.Parameter) (string, error) {
 	return schema.ParseArgument(typed, string(p.Schema), typeAnnotation(p))
 }
@@ -46,7 +46,7 @@ func namedArguments(given []string, parameters []client.Parameter) (map[string]s
 	for _, name := range slices.Sorted(maps.Keys(named)) {
 		text, err := parseArgument(named[name], byName[name])
 		if err != nil {
-			return nil, notJSON("the argument "+name, "namedArguments."+name, named[name], err)
+			return nil, notJSON("argument "+name, "namedArguments."+name, named[name], err)
 		}
 		named[name] = text
 	}
@@ -59,7 +59,7 @@ func parseNamedArguments(given []string) (map[string]string, error) {
 	for _, arg := range given {
 		name, value, ok := strings.Cut(arg, "=")
 		if _, again := named[name]; !ok || name == "" || again {
-			return nil, fmt.Errorf("--arg %s: give each argument once, as NAME=VALUE", arg)
+			return nil, fmt.Errorf("--arg %s: pass each argument once, as NAME=VALUE", arg)
 		}
 		named[name] = value
 	}
@@ -74,11 +74,11 @@ func typeAnnotation(p client.Parameter) string {
 }
 
 // notJSON returns the error that the node would return for an argument that is not JSON.
-func notJSON(what, field, typed string, why error) error {
+func notJSON(what, field, typed string, cause error) error {
 	details, err := json.Marshal(map[string]string{field: "not_json"})
 	if err != nil {
 		return err
 	}
 	return fmt.Errorf("failed to submit workflow: %w", &client.Error{Status: 400, Code: client.CodeBadRequest,
-		Message: fmt.Sprintf("%s is not JSON: %s", what, typed), Details: details, Hint: why.Error()})
+		Message: fmt.Sprintf("%s is not valid JSON: %s", what, typed), Details: details, Hint: cause.Error()})
 }

@@ -42,24 +42,24 @@ func TestTypedArguments(t *testing.T) {
 		{"int", "5", "5"}, {"int", "five", ""}, {"list[str]", `["a"]`, `["a"]`}, {"list[str]", "a", ""}, {"<class 'datetime.date'>", "2026-01-01", `"2026-01-01"`},
 	} {
 		parameters := []client.Parameter{{Name: "x", Annotation: &c.annotation}}
-		placed, err := positionalArguments([]string{c.typed}, parameters)
+		positional, err := positionalArguments([]string{c.typed}, parameters)
 		named, nameErr := namedArguments([]string{"x=" + c.typed}, parameters)
 		if (err != nil) != (c.want == "") || (nameErr != nil) != (c.want == "") {
 			t.Errorf("%s for %q: %v, %v", c.typed, c.annotation, err, nameErr)
 			continue
 		}
-		if c.want != "" && (placed[0] != c.want || named["x"] != c.want) {
-			t.Errorf("%s for %q: %s by position, %s by name, want %s", c.typed, c.annotation, placed[0], named["x"], c.want)
+		if c.want != "" && (positional[0] != c.want || named["x"] != c.want) {
+			t.Errorf("%s for %q: %s by position, %s by name, want %s", c.typed, c.annotation, positional[0], named["x"], c.want)
 		}
 	}
 }
 
 // If a positional argument has the form name=value, the refusal explains how to pass a named
 // argument.
-func TestArgumentsByNameNeedAFlag(t *testing.T) {
+func TestNamedArgumentsNeedAFlag(t *testing.T) {
 	t.Parallel()
 	parameters := []client.Parameter{{Name: "shops"}}
-	for typed, want := range map[string]string{"shops=3": "to give an argument by its name, write --arg shops=3", "x=3": "it is f(shops)", "3": "it is f(shops)"} {
+	for typed, want := range map[string]string{"shops=3": "to pass an argument by name, use --arg shops=3", "x=3": "it is f(shops)", "3": "it is f(shops)"} {
 		refusal := &client.Error{Code: client.CodeBadRequest, Hint: "it is f(shops)"}
 		if got := hintFor(withArgumentHint(refusal, []string{typed}, nil, parameters)); got != want {
 			t.Errorf("%s: %q, want %q", typed, got, want)

@@ -16,7 +16,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-const matchUsage = "only the files whose path fits the `GLOB`: * stops at /, ** does not"
+const matchUsage = "only files whose path matches `GLOB`: * stops at /, ** does not"
 
 // assetsInspectOptions implements 'coflux assets inspect'.
 type assetsInspectOptions struct{ match string }
@@ -71,7 +71,7 @@ func (a *app) readAsset(ctx context.Context, id, match string) (doc client.Docum
 // matchingPaths returns the sorted paths that match pattern. An empty pattern matches all paths.
 func matchingPaths(entries map[string]client.AssetFile, pattern string) (paths []string, err error) {
 	if pattern != "" && !doublestar.ValidatePattern(pattern) {
-		return nil, fmt.Errorf("--match %q is not a pattern: it has *, ?, [abc], {a,b} and **", pattern)
+		return nil, fmt.Errorf("--match %q is not a valid pattern: use *, ?, [abc], {a,b} and **", pattern)
 	}
 	for _, path := range slices.Sorted(maps.Keys(entries)) {
 		if pattern == "" || doublestar.MatchUnvalidated(pattern, path) {
@@ -88,9 +88,9 @@ type assetsDownloadOptions struct {
 }
 
 func (o *assetsDownloadOptions) AddFlags(f *pflag.FlagSet) {
-	f.StringVar(&o.to, "to", ".", "write into this directory, `DIR`, which is made if it does not exist")
+	f.StringVar(&o.to, "to", ".", "write to directory `DIR`, which is created if it does not exist")
 	f.StringVar(&o.match, "match", "", matchUsage)
-	f.BoolVar(&o.force, "force", false, "replace files that exist")
+	f.BoolVar(&o.force, "force", false, "overwrite existing files")
 }
 
 func (o *assetsDownloadOptions) run(ctx context.Context, a *app, args []string) error {

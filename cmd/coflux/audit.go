@@ -14,8 +14,9 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-const auditHelp = `Each node notes every change that clients make through it, and every request that it refuses because the client may not
-make it: when, who, from where, and what it was about. This command gathers it from all nodes, the oldest first.`
+const auditHelp = `Each node records every change that clients make through it, and every request that it refuses for
+lack of permission: the time, the client, its address and the subject. This command collects the
+records from all nodes, oldest first.`
 
 // auditOptions implements 'coflux audit', which shows the audit log.
 type auditOptions struct {
@@ -25,9 +26,9 @@ type auditOptions struct {
 }
 
 func (o *auditOptions) AddFlags(f *pflag.FlagSet) {
-	f.StringVar(&o.since, "since", "24h", "show what happened since `TIME`: 2d or 30m ago, 18:30, yesterday, 2026-12-24; 0s = all that is kept")
-	f.StringVar(&o.who, "who", "", "show only what the token with this `NAME`, or id, was used for; anonymous stands for clients without one")
-	f.IntVar(&o.limit, "limit", 1000, "show only the newest `N`, at most 10000")
+	f.StringVar(&o.since, "since", "24h", "show entries since `TIME`: 2d or 30m ago, 18:30, yesterday, 2026-12-24; 0s = all retained entries")
+	f.StringVar(&o.who, "who", "", "show only requests made with the token that has this `NAME` or ID; use anonymous for clients without a token")
+	f.IntVar(&o.limit, "limit", 1000, "show only the newest `N` entries, at most 10000")
 }
 
 func (o *auditOptions) run(ctx context.Context, a *app, c *client.Client, _ []string) error {
@@ -42,16 +43,16 @@ func (o *auditOptions) run(ctx context.Context, a *app, c *client.Client, _ []st
 		return fmt.Errorf("failed to get the audit log: %w", err)
 	}
 	if missing := doc.Value.Missing; len(missing) > 0 {
-		a.say("incomplete: no answer from %s", strings.Join(missing, ", "))
+		a.logf("incomplete: no response from %s", strings.Join(missing, ", "))
 	}
 	if len(doc.Value.Entries) == o.limit {
-		a.say("there may be more: these are the newest %d; --limit shows more", o.limit)
+		a.logf("there may be more entries: showing the newest %d; use --limit to show more", o.limit)
 	}
 	if a.json() {
 		return a.printJSON(doc.Raw)
 	}
 	if len(doc.Value.Entries) == 0 {
-		a.say("Nothing was noted.")
+		a.logf("No entries found.")
 		return nil
 	}
 	return a.table(auditRows(doc.Value.Entries))

@@ -20,14 +20,16 @@ import (
 )
 
 const backfillHelp = `
-The mesh starts the runs, so the backfill goes on when this command ends. The command shows how far it is, and so does the same command given
-again. If all runs are over and some have failed, it runs those again.
+The mesh starts the runs, so the backfill continues after this command exits. The command shows the
+progress; repeat it to resume watching. If all runs have finished and some failed, it reruns the
+failed runs.
 
   coflux backfill shop.flows/day --each day=2026-01-01..2026-01-31 --at-most 4
   coflux backfill shop.flows/report 2026 --each region=eu,us,asia
 
-A range is one of days, with or without - (20260101..20260131), of months (2026-01..2026-12) or of whole numbers, which keep their zeros (007..012).
-'coflux schedules' lists, pauses, resumes and deletes backfills, too.
+A range can be of days, with or without - (20260101..20260131), months (2026-01..2026-12) or
+integers, which keep their leading zeros (007..012). 'coflux schedules' also lists, pauses, resumes
+and deletes backfills.
 `
 
 // backfillOptions implements 'coflux backfill', which runs a workflow once for each of many values.
@@ -43,13 +45,13 @@ type backfillOptions struct {
 
 func (o *backfillOptions) AddFlags(f *pflag.FlagSet) {
 	o.flags = f
-	f.StringVar(&o.each, "each", "", "run it for each value of an argument, `NAME=VALUES`: a range, FIRST..LAST, or a list with commas")
-	f.IntVar(&o.atMost, "at-most", 4, "let `N` of the runs go on at once, up to 100")
-	f.IntVar(&o.priority, "priority", 0, "let its runs start before others, with a `PRIORITY` of up to 9, or after them, down to 0; if not given: as the workflow says, or 5")
-	f.StringVar(&o.name, "name", "", "call the backfill `NAME`; if not given, its name is made of what it runs")
-	f.StringArrayVarP(&o.named, "arg", "a", nil, "give another argument by its name, `NAME=VALUE` (repeatable)")
+	f.StringVar(&o.each, "each", "", "run once for each value of an argument, `NAME=VALUES`: a range, FIRST..LAST, or a comma-separated list")
+	f.IntVar(&o.atMost, "at-most", 4, "run at most `N` runs concurrently, up to 100")
+	f.IntVar(&o.priority, "priority", 0, "`PRIORITY` of the runs, from 0 (start after others) to 9 (start before others); defaults to the workflow's priority, or 5")
+	f.StringVar(&o.name, "name", "", "name the backfill `NAME`; by default, the name is derived from what it runs")
+	f.StringArrayVarP(&o.named, "arg", "a", nil, "pass another argument by name, as `NAME=VALUE` (repeatable)")
 	addLabels(f, &o.labels, "each run")
-	f.BoolVar(&o.noWait, "no-wait", false, "return at once")
+	f.BoolVar(&o.noWait, "no-wait", false, "return immediately")
 }
 
 func (o *backfillOptions) run(ctx context.Context, a *app, args []string) error {
@@ -116,7 +118,7 @@ func startBackfill(ctx context.Context, a *app, c *client.Client, r client.Sched
 	defer cancel()
 	err := c.CreateSchedule(submitCtx, r)
 	if err == nil {
-		a.say("Started backfill '%s'.", r.Name)
+		a.logf("Started backfill '%s'.", r.Name)
 	}
 	if !clierr.AlreadyExists(err) {
 		return err
@@ -126,9 +128,9 @@ func startBackfill(ctx context.Context, a *app, c *client.Client, r client.Sched
 		return err
 	}
 	if len(e.Failed) == 0 {
-		return clierr.WithHint(fmt.Errorf("backfill %s has succeeded already", r.Name), "to run it again, delete it first: coflux schedules delete "+r.Name)
+		return clierr.WithHint(fmt.Errorf("backfill %s has already succeeded", r.Name), "to rerun it, delete it first: coflux schedules delete "+r.Name)
 	}
-	a.say("Running %s again.", human.Count(len(e.Failed), "failed run"))
+	a.logf("Rerunning %s.", human.Count(len(e.Failed), "failed run"))
 	_, err = c.RunSchedule(submitCtx, r.WorkspaceID, r.Name)
 	return err
 }
@@ -144,9 +146,9 @@ func backfillProgress(ctx context.Context, c *client.Client, r client.ScheduleRe
 	case !ok:
 		return nil, fmt.Errorf("backfill %s was deleted", r.Name)
 	case s.Each == nil:
-		return nil, fmt.Errorf("%s is no backfill: choose another --name", r.Name)
+		return nil, fmt.Errorf("%s is not a backfill: choose another --name", r.Name)
 	case s.Paused:
-		return nil, clierr.WithHint(fmt.Errorf("backfill %s is %s", r.Name, formatNextRun(s)), "to go on: coflux schedules resume "+r.Name)
+		return nil, clierr.WithHint(fmt.Errorf("backfill %s is %s", r.Name, formatNextRun(s)), "to continue: coflux schedules resume "+r.Name)
 	}
 	return s.Each, nil
 }
@@ -156,7 +158,7 @@ func (a *app) watchBackfill(ctx context.Context, c *client.Client, r client.Sche
 	for last := ""; ; {
 		e, err := backfillProgress(ctx, c, r)
 		if ctx.Err() != nil {
-			a.say("interrupted: the backfill goes on; 'coflux schedules pause %s' stops it", r.Name)
+			a.logf("interrupted: the backfill continues; 'coflux schedules pause %s' stops it", r.Name)
 			return ctx.Err()
 		}
 		if err != nil {
@@ -180,13 +182,13 @@ func (a *app) watchBackfill(ctx context.Context, c *client.Client, r client.Sche
 			fmt.Fprintln(a.stdout)
 		}
 		if len(e.Failed) > 0 {
-			return clierr.WithHint(clierr.Failed(fmt.Errorf("%s failed", human.Count(len(e.Failed), "run"))), "the same command runs them again, and 'coflux schedules inspect "+r.Name+"' lists their values")
+			return clierr.WithHint(clierr.Failed(fmt.Errorf("%s failed", human.Count(len(e.Failed), "run"))), "repeat the same command to rerun them; 'coflux schedules inspect "+r.Name+"' lists their values")
 		}
 		return nil
 	}
 }
 
-// formatBackfill is how far a backfill is.
+// formatBackfill formats the progress of a backfill.
 func formatBackfill(e *client.Each) string {
 	text := fmt.Sprintf("%d of %d done", e.Done, e.Total)
 	if e.Running > 0 {
@@ -205,7 +207,7 @@ var zeroPadded = regexp.MustCompile(`^-?0\d`)
 func parseEach(text string) (name string, values []string, err error) {
 	name, list, _ := strings.Cut(text, "=")
 	if name == "" || list == "" {
-		return "", nil, errors.New("say with --each for which values the workflow is run, as in --each day=2026-01-01..2026-01-31")
+		return "", nil, errors.New("use --each to specify the values to run the workflow for, as in --each day=2026-01-01..2026-01-31")
 	}
 	from, to, isRange := strings.Cut(list, "..")
 	if !isRange {
@@ -240,11 +242,11 @@ func parseEach(text string) (name string, values []string, err error) {
 			break
 		}
 		if values = append(values, value); len(values) > 1000 {
-			return "", nil, errors.New("a backfill has at most 1000 values: make several")
+			return "", nil, errors.New("a backfill can have at most 1000 values: split it into several")
 		}
 	}
 	if len(values) == 0 {
-		return "", nil, fmt.Errorf("%q is no range: write 2026-01-01..2026-01-31, 2026-01..2026-12 or 1..10, the smaller one first", list)
+		return "", nil, fmt.Errorf("%q is not a valid range: use 2026-01-01..2026-01-31, 2026-01..2026-12 or 1..10, with the smaller value first", list)
 	}
 	return name, values, nil
 }

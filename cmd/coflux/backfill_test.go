@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestEachValue(t *testing.T) {
+func TestParseEach(t *testing.T) {
 	t.Parallel()
 	orders := ""
 	for order := 10480530; order <= 10480602; order++ {
@@ -34,7 +34,7 @@ func TestEachValue(t *testing.T) {
 	} {
 		name, values, err := parseEach(text)
 		if got := strings.TrimSpace(name + " " + strings.Join(values, " ")); got != want || (err == nil) != (want != "") {
-			t.Errorf("%q gives %q, %v", text, got, err)
+			t.Errorf("parseEach(%q) = %q, %v", text, got, err)
 		}
 	}
 }

@@ -20,9 +20,11 @@ import (
 	"github.com/coflux-mesh/coflux/node/storage/backup"
 )
 
-const backupSaveHelp = `The backup has the state of the mesh, with the values, files and archived runs that belong to it. It has no log lines and no metrics.
+const backupSaveHelp = `The backup contains the state of the mesh, including its values, files and archived runs. It does
+not contain logs or metrics.
 
-With --base, it has only what the older backup does not have. To restore it, you need both.
+With --base, the backup is incremental: it contains only what the older backup lacks. You need both
+to restore it.
 
   coflux backup save monday.backup
   coflux backup save tuesday.backup --base monday.backup
@@ -30,7 +32,8 @@ With --base, it has only what the older backup does not have. To restore it, you
   coflux backup save monday.backup --data-dir /var/lib/coflux/data        (of a stopped node, without a mesh)
   coflux backup save - | ssh elsewhere 'cat > monday.backup'
 
-AWS_ENDPOINT_URL, AWS_REGION, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or ~/.aws/credentials, say how S3 is reached.`
+S3 access is configured by AWS_ENDPOINT_URL, AWS_REGION, AWS_ACCESS_KEY_ID and
+AWS_SECRET_ACCESS_KEY, or by ~/.aws/credentials.`
 
 // backupSaveOptions implements 'coflux backup save'.
 type backupSaveOptions struct {
@@ -40,9 +43,9 @@ type backupSaveOptions struct {
 }
 
 func (o *backupSaveOptions) AddFlags(f *pflag.FlagSet) {
-	f.StringVar(&o.base, "base", "", "leave out what this older backup has, `FILE`, and what its own bases have")
+	f.StringVar(&o.base, "base", "", "omit what is already in the older backup `FILE` or in its own bases")
 	f.BoolVar(&o.force, "force", false, "replace the file if it exists")
-	f.StringVar(&o.dataDir, "data-dir", "", "save the data `DIRECTORY` of a stopped node, instead of asking a running one")
+	f.StringVar(&o.dataDir, "data-dir", "", "back up the data `DIRECTORY` of a stopped node, instead of contacting a running node")
 }
 
 func (o *backupSaveOptions) run(ctx context.Context, a *app, args []string) error {
@@ -51,11 +54,11 @@ func (o *backupSaveOptions) run(ctx context.Context, a *app, args []string) erro
 		exists, err := backup.Exists(ctx, file)
 		switch {
 		case errors.Is(err, fs.ErrPermission): // S3 credentials that may write but not list
-			return fmt.Errorf("%w (use --force to write without looking)", err)
+			return fmt.Errorf("%w (use --force to write without checking)", err)
 		case err != nil:
 			return err
 		case exists:
-			return fmt.Errorf("%s is there already (use --force to write over it)", file)
+			return fmt.Errorf("%s already exists (use --force to overwrite it)", file)
 		}
 	}
 	if o.dataDir != "" {
@@ -114,7 +117,7 @@ func uploadBaseKeys(ctx context.Context, c *client.Client, file string) (info ba
 		for _, key := range keys {
 			raw, err := hex.DecodeString(key)
 			if err != nil {
-				return fmt.Errorf("%w: %.80q is not the key of a blob", backup.ErrDamaged, key)
+				return fmt.Errorf("%w: %.80q is not a valid blob key", backup.ErrCorrupt, key)
 			}
 			list.Write(raw)
 		}
@@ -131,7 +134,7 @@ func uploadBaseKeys(ctx context.Context, c *client.Client, file string) (info ba
 func (a *app) writeBackupFile(_ context.Context, stream io.Reader, file string) (contents backup.Contents, err error) {
 	tmp, err := atomicfile.Create(file, atomicfile.Options{Sync: atomicfile.SyncAll, Prefix: "." + filepath.Base(file) + "."})
 	if err != nil {
-		return contents, fmt.Errorf("cannot write beside %s: %w", file, err)
+		return contents, fmt.Errorf("cannot create a temporary file next to %s: %w", file, err)
 	}
 	defer tmp.Discard()
 	if contents, err = a.verifyBackup(io.TeeReader(stream, tmp)); err == nil {
@@ -147,8 +150,8 @@ func (a *app) writeBackupFile(_ context.Context, stream io.Reader, file string) 
 func (a *app) verifyBackup(stream io.Reader) (backup.Contents, error) {
 	progress := &countWriter{out: a.stderr, interval: 2 * time.Second, last: time.Now()}
 	contents, err := backup.Read(io.TeeReader(stream, progress), backup.Parts{})
-	if errors.Is(err, backup.ErrDamaged) {
-		err = fmt.Errorf("the node did not send all of it, its log says why: %w", err)
+	if errors.Is(err, backup.ErrCorrupt) {
+		err = fmt.Errorf("the node sent an incomplete backup (see its log for the reason): %w", err)
 	}
 	return contents, err
 }
@@ -200,12 +203,12 @@ func printBackup(out io.Writer, c backup.Contents) error {
 		_, err = fmt.Fprintf(out, "Builds on: %s (%s)\n", c.Base, c.BaseName)
 	}
 	if err == nil && c.Secrets > 0 {
-		_, err = fmt.Fprintf(out, "Secrets: %d, encrypted with the secret of the mesh, which is not in the backup: keep a copy of the file mesh-secret of a node's data directory elsewhere\n", c.Secrets)
+		_, err = fmt.Fprintf(out, "Secrets: %d, encrypted with the mesh secret, which is not in the backup: keep a separate copy of the mesh-secret file from a node's data directory\n", c.Secrets)
 	}
 	return err
 }
 
-// inspectBackup shows what a backup holds.
+// inspectBackup shows the contents of a backup.
 func inspectBackup(ctx context.Context, a *app, args []string) error {
 	f, err := backup.Open(ctx, args[0])
 	if err != nil {
@@ -222,15 +225,16 @@ func inspectBackup(ctx context.Context, a *app, args []string) error {
 	return printBackup(a.stdout, contents)
 }
 
-const backupRestoreHelp = `Makes the data directory of the first node of a new mesh, on this machine. Start it, and let the others join it with
-empty directories:
+const backupRestoreHelp = `Creates the data directory for the first node of a new mesh, on this machine. Start that node, then
+join the other nodes to it with empty data directories:
 
   coflux backup restore tuesday.backup monday.backup --data-dir /var/lib/coflux/data
   coflux-node --data-dir /var/lib/coflux/data --repo example1.repo
   coflux-node --join first:7946 --repo example1.repo        (on the other machines)
 
-The new mesh is paused: runs can be submitted and read, but nothing starts before 'coflux resume'. What was running when the backup
-was made then counts as lost, and is tried again if its retries say so. Make sure that the old mesh does not run any more.
+The new mesh is paused: runs can be submitted and read, but nothing starts until you run
+'coflux resume'. Work that was running when the backup was taken then counts as lost, and is retried
+if its retry policy allows. Make sure that the old mesh is no longer running.
 
-Values of 'coflux secrets' can be read only with the secret of the old mesh: start the nodes with --secret-file and your copy of its file
-mesh-secret, or set them anew.`
+Values stored with 'coflux secrets' can be read only with the old mesh's secret: start the nodes
+with --secret-file and your copy of its mesh-secret file, or set the values again.`

@@ -15,7 +15,7 @@ import (
 // saveOffline backs up the data directory of a stopped node.
 func (o *backupSaveOptions) saveOffline(ctx context.Context, a *app, file string) error {
 	if o.base != "" {
-		return errors.New("--base and --data-dir do not go together: a backup of a stopped node is always whole")
+		return errors.New("--base and --data-dir cannot be used together: a backup of a stopped node is always a full backup")
 	}
 	stopped, err := recovery.Open(ctx, o.dataDir)
 	if err != nil {
@@ -23,7 +23,7 @@ func (o *backupSaveOptions) saveOffline(ctx context.Context, a *app, file string
 	}
 	defer stopped.Close()
 	if stopped.Missing > 0 {
-		a.say("%d of %d values, files and archived runs have no copy in %s and are left out", stopped.Missing, stopped.Blobs, o.dataDir)
+		a.logf("%d of %d values, files and archived runs have no copy in %s and are omitted", stopped.Missing, stopped.Blobs, o.dataDir)
 	}
 	r, w := io.Pipe()
 	go func() { _ = w.CloseWithError(stopped.Backup(ctx, w, version.String())) }() // nil means EOF
@@ -37,7 +37,7 @@ func (o *backupSaveOptions) saveOffline(ctx context.Context, a *app, file string
 type backupRestoreOptions struct{ dir string }
 
 func (o *backupRestoreOptions) AddFlags(f *pflag.FlagSet) {
-	f.StringVar(&o.dir, "data-dir", "coflux-data", "write the data `DIRECTORY` of the node here; it must be empty or not exist")
+	f.StringVar(&o.dir, "data-dir", "coflux-data", "restore into this data `DIRECTORY`; it must be empty or not exist")
 }
 
 func (o *backupRestoreOptions) run(ctx context.Context, a *app, args []string) error {
@@ -48,6 +48,6 @@ func (o *backupRestoreOptions) run(ctx context.Context, a *app, args []string) e
 	if a.json() {
 		return a.printJSONValue(contents)
 	}
-	a.note("Restored into %s. Start the first node of the new mesh with 'coflux-node --data-dir %s ...'. It is paused until 'coflux resume'.", o.dir, o.dir)
+	a.note("Restored into %s. Start the first node of the new mesh with 'coflux-node --data-dir %s ...'. The mesh is paused until you run 'coflux resume'.", o.dir, o.dir)
 	return printBackup(a.stdout, contents)
 }

@@ -13,26 +13,26 @@ import (
 )
 
 const benchHelp = `
-Measures workloads with bodies that do nothing, so that what is left is the engine:
+Runs workloads whose tasks do nothing, so that only the engine's overhead is measured:
 
-  w1  hello    one run of two executions after the other: submission to result
+  w1  hello    one run of two sequential executions: submission to result
   w2  chain    a workflow calls a task 100 times and awaits each
   w3  fan-out  a workflow submits 1,000 tasks and gathers them (w3-5000, w3-10000: more)
       (w2-reused, w3-reused, w3-reused-10000: the same with reuse_process=True)
-  w4  burst    500 runs at once, through all nodes
-  w6  backlog  how much longer w1 and w4 take while 100,000 runs (--queued) wait that nobody serves
-      (w6-limit: that wait for one full limit, w6-keys: each for a limit of its own)
-  w7  map      task.map of 200,000 items that take next to no time
+  w4  burst    500 concurrent runs, through all nodes
+  w6  backlog  how much w1 and w4 slow down while 100,000 unserved runs (--queued) are waiting
+      (w6-limit: all wait for one exhausted limit, w6-keys: each waits for its own limit)
+  w7  map      task.map over 200,000 items that take almost no time
   w8  stream   50,000 small items from one task to another, through the mesh
-  w5  memory   of the nodes and their Python processes, idle and after the others
+  w5  memory   of the nodes and their Python processes, idle and after the other workloads
 
-Without --host it starts N nodes on this machine as dev does, with 8 slots between them. Python's own
-process start, its fork and the disk's fdatasync are measured beside, for comparison. A mesh named by --host
-must serve the module that --print-module prints.
+Without --host, the command starts N nodes on this machine, as dev does, with 8 slots in total.
+Python's process startup, its fork and the disk's fdatasync are also measured, for comparison. A
+mesh specified with --host must serve the module that --print-module prints.
 
-With --against DIRECTORY it measures this version and the one whose programs lie there in turn, three times, and shows how many
-times as fast this one is. It fails if a workload is slower in each round, by a factor of more than 1.4. Workloads that are not named
-are w1 to w4.
+With --against DIRECTORY, the command alternately measures this version and the version whose
+binaries are in DIRECTORY, three times, and shows the speedup of this version. It fails if a
+workload is more than 1.4 times slower in every round. The default workloads are then w1 to w4.
 `
 
 // benchOptions implements 'coflux bench', which benchmarks a mesh.
@@ -46,12 +46,12 @@ type benchOptions struct {
 func (o *benchOptions) AddFlags(f *pflag.FlagSet) {
 	o.flags = f
 	f.IntVar(&o.Nodes, "nodes", 1, "start `N` nodes on this machine")
-	f.StringSliceVar(&o.Workloads, "workload", nil, "run only these, `w1,w2,..`; if not given: all but those with numbers and those of w6")
-	f.IntVar(&o.Queued, "queued", 100_000, "for w6: `N` runs that nothing can run")
-	f.StringVar(&o.against, "against", "", "compare with the version whose programs are in `DIRECTORY`")
+	f.StringSliceVar(&o.Workloads, "workload", nil, "run only these workloads, `w1,w2,..`; by default, all except the numbered variants and the w6 workloads")
+	f.IntVar(&o.Queued, "queued", 100_000, "for w6: queue `N` runs that no node can run")
+	f.StringVar(&o.against, "against", "", "compare with the version whose binaries are in `DIRECTORY`")
 	f.BoolVar(&o.Trace, "trace", false, "show where the time of one child call goes, stage by stage")
 	f.StringVar(&o.Python, "python", "", "run this `INTERPRETER`")
-	f.BoolVar(&o.printModule, "print-module", false, "print the Python module of the workloads and do nothing else")
+	f.BoolVar(&o.printModule, "print-module", false, "print the Python module of the workloads and exit")
 }
 
 func (o *benchOptions) run(ctx context.Context, a *app, args []string) error {
@@ -60,7 +60,7 @@ func (o *benchOptions) run(ctx context.Context, a *app, args []string) error {
 		return err
 	}
 	if o.Queued < 1 || o.Queued > 1_000_000 {
-		return fmt.Errorf("--queued %d is not possible: give 1 to 1000000", o.Queued)
+		return fmt.Errorf("--queued %d is out of range: use 1 to 1000000", o.Queued)
 	}
 	names, err := bench.Workloads(o.Workloads)
 	if err != nil {
@@ -70,13 +70,13 @@ func (o *benchOptions) run(ctx context.Context, a *app, args []string) error {
 	o.Progress = func(s string) { fmt.Fprintln(a.stderr, s) }
 	if o.against != "" {
 		if o.flags.Changed("host") || o.Trace {
-			return errors.New("--against starts nodes of both versions here: leave --host and --trace out")
+			return errors.New("--against starts local nodes of both versions: omit --host and --trace")
 		}
 		return o.compare(ctx, a)
 	}
 	dir, err := os.MkdirTemp("", "coflux-bench-")
 	if err != nil {
-		return fmt.Errorf("make a directory for the benchmark: %w", err)
+		return fmt.Errorf("create a directory for the benchmark: %w", err)
 	}
 	defer func() { _ = os.RemoveAll(dir) }()
 	report, err := o.NewReport(ctx, dir, names)
@@ -103,7 +103,7 @@ func (o *benchOptions) run(ctx context.Context, a *app, args []string) error {
 // remote benchmarks the mesh named by --host.
 func (o *benchOptions) remote(ctx context.Context, a *app, names []string, report *bench.Report) error {
 	if o.flags.Changed("nodes") {
-		return errors.New("--nodes starts nodes here and --host names others: leave one of them out")
+		return errors.New("--nodes starts local nodes and --host selects existing nodes: use only one of them")
 	}
 	c, workspace, err := a.workspace(ctx)
 	if err != nil {

@@ -21,7 +21,7 @@ import (
 type blobsGetOptions struct{ file string }
 
 func (o *blobsGetOptions) AddFlags(f *pflag.FlagSet) {
-	f.StringVarP(&o.file, "output", "o", "", "write to this `FILE` instead of stdout. It appears when it is complete")
+	f.StringVarP(&o.file, "output", "o", "", "write to this `FILE` instead of stdout; the file appears only when it is complete")
 }
 
 func (o *blobsGetOptions) run(ctx context.Context, a *app, c *client.Client, args []string) error {
@@ -44,7 +44,7 @@ func (o *blobsGetOptions) run(ctx context.Context, a *app, c *client.Client, arg
 	}
 	tmp, err := atomicfile.Create(o.file, atomicfile.Options{Prefix: "." + filepath.Base(o.file) + "."})
 	if err != nil {
-		return fmt.Errorf("cannot write beside %s: %w", o.file, err)
+		return fmt.Errorf("cannot create a temporary file next to %s: %w", o.file, err)
 	}
 	defer tmp.Discard()
 	if _, err = io.Copy(tmp, from); err == nil {

@@ -19,14 +19,16 @@ import (
 )
 
 const calendarImportHelp = `
-Each all-day event of the file becomes a free day, as Outlook, Google Calendar and Apple Calendar export them. Events of several days and repeats are
-written out, from this year on for 15 years. The calendar is made if it does not exist. The command lists the imported days.
+Imports a file as exported by Outlook, Google Calendar or Apple Calendar. Each all-day event becomes
+a non-working day. Multi-day and recurring events are expanded for 15 years, starting with this
+year. The calendar is created if it does not exist. The command lists the imported days.
 
-A file of public holidays covers only a few years, and often has observances such as Valentine's Day, on which people work:
+A public holiday file covers only a few years, and often includes observances such as Valentine's
+Day, which are working days:
 
   coflux calendars import bank holidays.ics --skip-observances --until 2028
 
-If you import a file with the same name again, its days replace those that it had before.
+Importing a file with the same name again replaces the days from the previous import.
 `
 
 // importedYears is the number of years after the current one for which recurring events are
@@ -41,8 +43,8 @@ type calendarsImportOptions struct {
 }
 
 func (o *calendarsImportOptions) AddFlags(f *pflag.FlagSet) {
-	f.BoolVar(&o.working, "as-working", false, "make the days of the file working days instead of free days")
-	f.BoolVar(&o.skipObservances, "skip-observances", false, "leave out the events that the file marks as observances")
+	f.BoolVar(&o.working, "as-working", false, "import the days as working days instead of non-working days")
+	f.BoolVar(&o.skipObservances, "skip-observances", false, "skip events that the file marks as observances")
 	f.StringVar(&o.until, "until", "", "the last `DATE` or year that the file covers; the calendar ends there, and its schedules then pause instead of guessing")
 }
 
@@ -57,7 +59,7 @@ func (o *calendarsImportOptions) dates(now time.Time) (from, until time.Time, er
 		until, err = time.Parse(time.DateOnly, o.until+"-12-31")
 	}
 	if err != nil || until.Format(time.DateOnly) < now.Format(time.DateOnly) || until.After(limit) {
-		return from, until, fmt.Errorf("--until takes a date or a year from today to %s, not %q", limit.Format(time.DateOnly), o.until)
+		return from, until, fmt.Errorf("--until must be a date or a year between today and %s, not %q", limit.Format(time.DateOnly), o.until)
 	}
 	return from, until, nil
 }
@@ -83,10 +85,10 @@ func (o *calendarsImportOptions) run(ctx context.Context, a *app, args []string)
 		return fmt.Errorf("%s: %w", path, err)
 	}
 	if len(found.Timed) > 0 {
-		a.say("warning: events that do not last whole days are left out: %d, the first one is %q", len(found.Timed), found.Timed[0])
+		a.logf("warning: skipped events that are not all-day events: %d, the first is %q", len(found.Timed), found.Timed[0])
 	}
 	file := client.CalendarImport{File: filepath.Base(path)}
-	if found.Cut || o.until != "" {
+	if found.Truncated || o.until != "" {
 		file.Until = until.Format(time.DateOnly)
 	}
 	var imported []importedDay
@@ -113,7 +115,7 @@ func (o *calendarsImportOptions) run(ctx context.Context, a *app, args []string)
 	defer func() { // warn after the list, which may be long
 		o.warn(a, name, found)
 		if last := imported[len(imported)-1].Date; calendar.Until != "" && calendar.Until < last {
-			a.say("warning: the calendar still ends on %s, where its country or another file ends. If this file continues that file, import that one again without --until", calendar.Until)
+			a.logf("warning: the calendar still ends on %s, where its country's data or another file ends. If this file continues that file, reimport that file without --until", calendar.Until)
 		}
 	}()
 	if a.json() {
@@ -125,7 +127,7 @@ func (o *calendarsImportOptions) run(ctx context.Context, a *app, args []string)
 	if err := a.table(importedRows(imported)); err != nil {
 		return err
 	}
-	_, err = fmt.Fprintf(a.stdout, "\nImported the days from %s to %s into calendar '%s', %d in all.%s\n",
+	_, err = fmt.Fprintf(a.stdout, "\nImported the days from %s to %s into calendar '%s', %d in total.%s\n",
 		imported[0].Date, imported[len(imported)-1].Date, printable(name), len(imported), calendarSummary(calendar))
 	return err
 }
@@ -138,23 +140,23 @@ func importedRows(days []importedDay) [][]string {
 	return rows
 }
 
-// warn warns about days that may not be intended as free days, and about where the file appears to
-// end.
-func (o *calendarsImportOptions) warn(a *app, name string, found ics.Found) {
+// warn warns about days that may not be intended as non-working days, and about where the file
+// appears to end.
+func (o *calendarsImportOptions) warn(a *app, name string, found ics.Result) {
 	ofKind := func(kind ics.Kind) []ics.Day {
 		return slices.DeleteFunc(slices.Clone(found.Days), func(day ics.Day) bool { return day.Kind != kind })
 	}
 	switch days := ofKind(ics.Observance); {
 	case o.skipObservances && len(days) == 0:
-		a.say("warning: the file marks no day as an observance, so none was left out: check the list")
+		a.logf("warning: the file does not mark any day as an observance, so none was skipped: check the list")
 	case o.skipObservances:
-		a.say("Left out %s, such as %s %q.", human.Count(len(days), "observance"), days[0].Date, days[0].Name)
+		a.logf("Skipped %s, such as %s %q.", human.Count(len(days), "observance"), days[0].Date, days[0].Name)
 	case len(days) > 0 && !o.working:
-		a.say("warning: made %s free, such as %s %q. People usually work on these days: to leave them out, import the file again with --skip-observances",
+		a.logf("warning: marked %s as non-working, such as %s %q. These are usually working days: to skip them, import the file again with --skip-observances",
 			human.Count(len(days), "observance"), days[0].Date, days[0].Name)
 	}
 	if days := ofKind(ics.Regional); len(days) > 0 && !o.working {
-		a.say("warning: made %s free, such as %s %q. For those of other regions, use 'coflux calendars set %s --working DATE', or use --country with your region instead of the file",
+		a.logf("warning: marked %s as non-working, such as %s %q. For holidays of other regions, use 'coflux calendars set %s --working DATE', or use --country with your region instead of the file",
 			human.Count(len(days), "regional holiday"), days[0].Date, days[0].Name, printable(name))
 	}
 	if found.Last == "" {
@@ -162,13 +164,13 @@ func (o *calendarsImportOptions) warn(a *app, name string, found ics.Found) {
 	}
 	last, year := "the file's last date is "+found.Last, found.Last[:len("2006")]
 	if found.Last < found.Days[len(found.Days)-1].Date {
-		last = "apart from repeats, " + last
+		last = "apart from recurring events, " + last
 	}
 	if o.until == "" {
-		a.say("warning: %s, and schedules take later holidays for working days. To have them pause and alert instead, import it again with --until and the last date "+
+		a.logf("warning: %s, and schedules treat later holidays as working days. To make them pause and alert instead, import the file again with --until and the last date "+
 			"that the file covers completely, such as %s", last, coveredUntil(found.Last))
 	} else if o.until[:len(year)] > year {
-		a.say("warning: %s, so it may lack days before %s", last, o.until)
+		a.logf("warning: %s, so it may be missing days before %s", last, o.until)
 	}
 }
 

@@ -20,10 +20,11 @@ import (
 )
 
 const calendarsHelp = `
-A calendar says which days are working days. It belongs to the whole mesh, and a schedule names it with --calendar, or with calendar= in the code. What
-you leave out stays as it is.
+A calendar defines which days are working days. It is shared by the whole mesh, and a schedule
+refers to it with --calendar, or with calendar= in code. Settings that you omit are left unchanged.
 
-DAYS is a date (2027-05-14), a day of every year (12-24) or a range of either (2027-08-02..2027-08-13). A name may follow after =.
+DAYS is a date (2027-05-14), a day that recurs every year (12-24) or a range of either
+(2027-08-02..2027-08-13). It may be followed by = and a name.
 
   coflux calendars set bank --country DE-HE --free '12-24=Christmas Eve' --free 12-31
   coflux calendars set shop --weekend sun --working 2027-12-19
@@ -40,7 +41,7 @@ func listCalendars(ctx context.Context, a *app, _ []string) error {
 		c := doc.Value[name]
 		rows = append(rows, []string{name, cmp.Or(c.Country, "-"), formatWeekend(c), cmp.Or(c.Until, "-"), cmp.Or(c.Problem, nextHoliday(c), "-")})
 	}
-	return a.printList(doc.Raw, rows, "No calendars found. 'coflux calendars set NAME --country CODE' makes one.")
+	return a.printList(doc.Raw, rows, "No calendars found. 'coflux calendars set NAME --country CODE' creates one.")
 }
 
 func getCalendars(ctx context.Context, a *app, year int) (doc client.Document[map[string]client.Calendar], err error) {
@@ -70,7 +71,7 @@ func inspectCalendar(ctx context.Context, a *app, args []string) (err error) {
 	year := 0
 	if len(args) > 1 {
 		if year, err = strconv.Atoi(args[1]); err != nil {
-			return fmt.Errorf("%q is no year", args[1])
+			return fmt.Errorf("%q is not a valid year", args[1])
 		}
 	}
 	doc, err := getCalendars(ctx, a, year)
@@ -79,7 +80,7 @@ func inspectCalendar(ctx context.Context, a *app, args []string) (err error) {
 	}
 	c, ok := doc.Value[args[0]]
 	if !ok {
-		return &client.Error{Status: http.StatusNotFound, Code: client.CodeNotFound, Message: "calendar not found: " + args[0], Hint: "'coflux calendars' lists those that exist"}
+		return &client.Error{Status: http.StatusNotFound, Code: client.CodeNotFound, Message: "calendar not found: " + args[0], Hint: "'coflux calendars' lists the existing calendars"}
 	}
 	if a.json() {
 		var all map[string]json.RawMessage
@@ -94,7 +95,7 @@ func inspectCalendar(ctx context.Context, a *app, args []string) (err error) {
 		return err
 	}
 	if c.Until != "" && strconv.Itoa(year) > c.Until[:4] {
-		a.say("warning: the calendar ends on %s, so days of %d are missing", c.Until, year)
+		a.logf("warning: the calendar ends on %s, so days in %d are missing", c.Until, year)
 	}
 	if len(c.Days) == 0 {
 		return nil
@@ -128,11 +129,11 @@ type calendarsSetOptions struct {
 
 func (o *calendarsSetOptions) AddFlags(f *pflag.FlagSet) {
 	o.flags = f
-	f.StringVar(&o.country, "country", "", "make the public holidays of this `CODE` free, as in US or DE-BY, or of none; 'coflux calendars countries' lists the codes")
-	f.StringSliceVar(&o.weekend, "weekend", nil, "the `WEEKDAYS` that are free, as in fri,sat, or none; at first those of the country, or sat,sun")
-	f.StringArrayVar(&o.free, "free", nil, "make these `DAYS` free (repeatable)")
+	f.StringVar(&o.country, "country", "", "observe the public holidays of this `CODE`, such as US or DE-BY, or none; 'coflux calendars countries' lists the codes")
+	f.StringSliceVar(&o.weekend, "weekend", nil, "the non-working `WEEKDAYS`, such as fri,sat, or none; defaults to the country's weekend, or sat,sun")
+	f.StringArrayVar(&o.free, "free", nil, "make these `DAYS` non-working days (repeatable)")
 	f.StringArrayVar(&o.working, "working", nil, "make these `DAYS` working days, even on a weekend or a holiday (repeatable)")
-	f.StringArrayVar(&o.forget, "forget", nil, "take back --free or --working for these `DAYS`, or the import of a file with this name (repeatable)")
+	f.StringArrayVar(&o.forget, "forget", nil, "undo --free or --working for these `DAYS`, or undo the import of the file with this name (repeatable)")
 }
 
 func (o *calendarsSetOptions) run(ctx context.Context, a *app, args []string) error {
@@ -174,17 +175,17 @@ func (o *calendarsSetOptions) run(ctx context.Context, a *app, args []string) er
 	}
 	if o.flags.Changed("country") && c.Country != "" {
 		if slices.ContainsFunc(holidays.All(), func(p *holidays.Place) bool { return strings.HasPrefix(p.Code, c.Country+"-") }) {
-			a.say("%s has only the holidays of the whole country. 'coflux calendars countries %[1]s' lists its regions, which may have more.", c.Country)
+			a.logf("%s includes only national holidays. 'coflux calendars countries %[1]s' lists its regions, which may have more.", c.Country)
 		}
 		if !o.flags.Changed("weekend") && !slices.Equal(c.Weekend, []string{"sat", "sun"}) {
-			a.say("The weekend of this calendar is: %s. If you work Monday to Friday, add --weekend sat,sun.", formatWeekend(c))
+			a.logf("This calendar's weekend is: %s. If you work Monday to Friday, add --weekend sat,sun.", formatWeekend(c))
 		}
 	}
 	_, err = fmt.Fprintf(a.stdout, "Saved calendar '%s'.%s\n", printable(args[0]), calendarSummary(c))
 	return err
 }
 
-// parseDates writes out a day or a range of days. A range of every year may go across New Year.
+// parseDates expands a day or a range of days. A yearly range may span New Year.
 func parseDates(text string) (dates []string, err error) {
 	first, last, _ := strings.Cut(strings.TrimSpace(text), "..")
 	layout, year := time.DateOnly, ""
@@ -197,7 +198,7 @@ func parseDates(text string) (dates []string, err error) {
 		to = to.AddDate(1, 0, 0)
 	}
 	if err != nil || err2 != nil || to.Before(from) || to.After(from.AddDate(1, 0, 0)) {
-		return nil, fmt.Errorf("%q is no day: write 2027-05-14, 12-24 for every year, or a range of at most a year such as 2027-08-02..2027-08-13", text)
+		return nil, fmt.Errorf("%q is not a valid day: use 2027-05-14, 12-24 for every year, or a range of at most a year such as 2027-08-02..2027-08-13", text)
 	}
 	for day := from; !day.After(to); day = day.AddDate(0, 0, 1) {
 		dates = append(dates, day.Format(layout))
@@ -221,11 +222,11 @@ func setCalendar(ctx context.Context, a *app, name string, changes map[string]an
 		return client.Calendar{}, err
 	}
 	if _, known := before.Value[name]; !known && len(before.Value) > 0 { // the name may be misspelled
-		a.say("%s is a new calendar, beside %s.", name, strings.Join(slices.Sorted(maps.Keys(before.Value)), ", "))
+		a.logf("%s is a new calendar, in addition to %s.", name, strings.Join(slices.Sorted(maps.Keys(before.Value)), ", "))
 	}
 	doc, err := c.Calendars(ctx, 0)
 	if err != nil {
-		return client.Calendar{}, fmt.Errorf("calendar %s is saved, but cannot be read: %w", name, err)
+		return client.Calendar{}, fmt.Errorf("calendar %s was saved, but cannot be read: %w", name, err)
 	}
 	return doc.Value[name], nil
 }
@@ -237,7 +238,7 @@ func calendarSummary(c client.Calendar) (text string) {
 		text += " Its next holiday is " + printable(next) + "."
 	}
 	if c.Until != "" {
-		text += " It knows the days until " + c.Until + "."
+		text += " It covers the days until " + c.Until + "."
 	}
 	return text
 }
@@ -252,7 +253,7 @@ func deleteCalendar(ctx context.Context, a *app, c *client.Client, args []string
 	return a.report(map[string]string{"name": args[0]}, "Deleted calendar '%s'.\n", printable(args[0]))
 }
 
-// listCountries lists the places whose holidays the program knows.
+// listCountries lists the countries and regions that have built-in holidays.
 func listCountries(_ context.Context, a *app, args []string) (err error) {
 	var country *holidays.Place
 	if len(args) > 0 {
@@ -272,13 +273,13 @@ func listCountries(_ context.Context, a *app, args []string) (err error) {
 	return a.table(rows)
 }
 
-// warnOfCalendars warns about schedules declared in code that cannot start because of their
+// warnAboutCalendars warns about schedules declared in code that cannot start because of their
 // calendar. The warning is advisory, so a failed request is ignored.
-func warnOfCalendars(ctx context.Context, a *app, c *client.Client, workspace string) {
+func warnAboutCalendars(ctx context.Context, a *app, c *client.Client, workspace string) {
 	doc, _ := c.Schedules(ctx, workspace)
 	for _, name := range slices.Sorted(maps.Keys(doc.Value)) {
 		if s := doc.Value[name]; s.Declared && s.Blocked != "" {
-			a.say("warning: the schedule %s cannot start: %s", name, s.Blocked)
+			a.logf("warning: schedule %s cannot start: %s", name, s.Blocked)
 		}
 	}
 }

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestDatesOf(t *testing.T) {
+func TestParseDates(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string]string{
 		"2027-5-14": "2027-05-14", "02-29": "02-29", "12-31..01-02": "12-31 01-01 01-02", "2027-02-28..2027-03-01": "2027-02-28 2027-03-01",

@@ -16,9 +16,9 @@ import (
 )
 
 const completionHelp = `
-Prints the script that makes a shell complete commands, flags, and what the mesh has: workflows, runs, steps, questions, nodes and
-workspaces. A node that does not answer at once is not waited for. The packages for Debian and Red Hat install the scripts.
-Elsewhere, switch it on with one of these:
+Prints a shell completion script for commands, flags, and objects in the mesh: workflows, runs,
+steps, questions, nodes and workspaces. Completion does not wait for a node that is slow to respond.
+The Debian and Red Hat packages install the scripts. Otherwise, enable completion with one of these:
 
   bash   echo 'eval "$(coflux completion bash)"' >> ~/.bashrc
   zsh    echo 'eval "$(coflux completion zsh)"' >> ~/.zshrc       # below compinit
@@ -32,7 +32,7 @@ var completionScripts embed.FS
 func printCompletionScript(_ context.Context, a *app, args []string) error {
 	script, err := completionScripts.ReadFile("completion/" + args[0])
 	if err != nil {
-		return fmt.Errorf("there is no completion for %q: give bash, zsh or fish", args[0])
+		return fmt.Errorf("completion is not available for %q: use bash, zsh or fish", args[0])
 	}
 	_, err = a.stdout.Write(script)
 	return err

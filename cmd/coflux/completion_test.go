@@ -75,7 +75,7 @@ func TestCompletion(t *testing.T) {
 }
 
 // An unresponsive node does not block the shell.
-func TestCompletionOfASilentNode(t *testing.T) {
+func TestCompletionWithUnresponsiveNode(t *testing.T) {
 	t.Parallel()
 	silent, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -85,17 +85,17 @@ func TestCompletionOfASilentNode(t *testing.T) {
 	n := newFakeNode()
 	defer n.Close()
 	a, stdout, stderr := terminalApp(n, 24)
-	began := time.Now()
+	start := time.Now()
 	if code := a.main(t.Context(), []string{"__complete", "--host", silent.Addr().String(), "runs", "inspect", ""}); code != 0 || stdout.Len()+stderr.Len() > 0 {
 		t.Errorf("status %d: %s%s", code, stdout, stderr)
 	}
-	if took := time.Since(began); took > 10*time.Second { // other commands have longer timeouts; a busy machine adds a few seconds
-		t.Errorf("it took %s", took)
+	if took := time.Since(start); took > 10*time.Second { // other commands have longer timeouts; a busy machine adds a few seconds
+		t.Errorf("completion took %s", took)
 	}
 }
 
 // Names from the mesh that a shell could execute are not offered as completions.
-func TestCompletionIsNoCode(t *testing.T) {
+func TestCompletionRejectsShellCode(t *testing.T) {
 	t.Parallel()
 	for text, bad := range map[string]bool{"$(reboot)": true, "a;b": true, "a b": true, "`x`": true, "--run=Rä/i1:2": false} {
 		if strings.ContainsFunc(text, isShellSpecial) != bad {
@@ -179,7 +179,7 @@ Rgood:2	shop/ship
 
 // The completion scripts pass the words on unchanged and offer the completions that the CLI
 // returns.
-func TestShells(t *testing.T) {
+func TestCompletionScripts(t *testing.T) {
 	t.Parallel()
 	for shell, c := range shells {
 		t.Run(shell, func(t *testing.T) {

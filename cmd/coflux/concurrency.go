@@ -13,15 +13,16 @@ import (
 	"github.com/coflux-mesh/coflux/node/text/suggest"
 )
 
-const concurrencySetHelp = `Sets how many executions that need a name may run at once in the workspace, or how many may start in a time. It counts instead of what
-the code says, at once and until it is cleared. With 0, nothing starts that needs the name; what runs goes on.
+const concurrencySetHelp = `Sets how many executions that use a named limit may run concurrently in the workspace, or how many
+may start per period. The value overrides the one in the code, immediately and until it is cleared.
+With 0, no execution that uses the limit starts; running executions continue.
 
   coflux concurrency set warehouse 5
   coflux concurrency set api 10/m              # ten starts in any minute; also 100/15m, with s, m, h or d
   coflux concurrency set customer:42 1
-  coflux concurrency set 'customer:{id}' 2     # all customers that have no limit of their own
+  coflux concurrency set 'customer:{id}' 2     # all customers without their own limit
 
-Tasks say which names they need: @task(concurrency={"warehouse": 3}, rate={"api": "10/m"}).`
+Tasks declare the limits they use: @task(concurrency={"warehouse": 3}, rate={"api": "10/m"}).`
 
 // listLimits lists the limits of the workspace.
 func listLimits(ctx context.Context, a *app, c *client.Client, id string, _ []string) error {
@@ -54,7 +55,7 @@ func listLimits(ctx context.Context, a *app, c *client.Client, id string, _ []st
 	return a.printList(doc.Raw, rows, `No limits found. Tasks declare them: @task(concurrency={"warehouse": 3}).`)
 }
 
-// formatLimit is how many may run at once, and start in a time.
+// formatLimit formats a concurrency limit and a rate limit.
 func formatLimit(limit *int, rate *string) string {
 	var parts []string
 	if limit != nil {
@@ -74,7 +75,7 @@ func setLimit(ctx context.Context, a *app, args []string) error {
 	limit, err := strconv.Atoi(args[1])
 	isRate := strings.Contains(args[1], "/") // the node validates rates
 	if !isRate && (err != nil || limit < 0) {
-		return fmt.Errorf("the limit is a whole number from 0 or a rate such as 10/m, not %q", args[1])
+		return fmt.Errorf("the limit must be a non-negative integer or a rate such as 10/m, not %q", args[1])
 	}
 	c, id, err := a.workspace(ctx)
 	if err != nil {
@@ -86,18 +87,18 @@ func setLimit(ctx context.Context, a *app, args []string) error {
 		if err := c.SetRate(ctx, id, args[0], args[1]); err != nil {
 			return err
 		}
-		a.warnUnneeded(ctx, c, id, args[0])
-		return a.report(map[string]any{"name": args[0], "rate": args[1]}, "The rate of executions that need '%s' is now %s in workspace '%s'.\n", printable(args[0]), args[1], printable(a.opts.workspace))
+		a.warnIfUnused(ctx, c, id, args[0])
+		return a.report(map[string]any{"name": args[0], "rate": args[1]}, "The rate limit for executions that use '%s' is now %s in workspace '%s'.\n", printable(args[0]), args[1], printable(a.opts.workspace))
 	}
 	if err := c.SetConcurrency(ctx, id, args[0], limit); err != nil {
 		return err
 	}
-	a.warnUnneeded(ctx, c, id, args[0])
-	return a.report(map[string]any{"name": args[0], "limit": limit}, "At most %d executions that need '%s' now run at once in workspace '%s'.\n", limit, printable(args[0]), printable(a.opts.workspace))
+	a.warnIfUnused(ctx, c, id, args[0])
+	return a.report(map[string]any{"name": args[0], "limit": limit}, "At most %d executions that use '%s' can now run concurrently in workspace '%s'.\n", limit, printable(args[0]), printable(a.opts.workspace))
 }
 
-// warnUnneeded warns if no task needs the limit called name, since the name may be misspelled.
-func (a *app) warnUnneeded(ctx context.Context, c *client.Client, workspace, name string) {
+// warnIfUnused warns if no task uses the limit called name, since the name may be misspelled.
+func (a *app) warnIfUnused(ctx context.Context, c *client.Client, workspace, name string) {
 	doc, err := c.Concurrency(ctx, workspace)
 	if err != nil {
 		return // the limit was set anyway
@@ -114,19 +115,19 @@ func (a *app) warnUnneeded(ctx context.Context, c *client.Client, workspace, nam
 			closest, minDistance = known, distance
 		}
 	}
-	text := "no task that is served needs '" + printable(name) + "'"
+	text := "no served task uses '" + printable(name) + "'"
 	if closest != "" {
-		text += "; did you mean '" + printable(closest) + "'? 'coflux concurrency clear " + printable(name) + "' takes this one back"
+		text += "; did you mean '" + printable(closest) + "'? 'coflux concurrency clear " + printable(name) + "' removes this limit"
 	}
-	a.say("%s", text)
+	a.logf("%s", text)
 }
 
-// clearLimit takes back what was set.
+// clearLimit removes a limit override.
 func clearLimit(ctx context.Context, a *app, c *client.Client, id string, args []string) error {
 	ctx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
 	defer cancel()
 	if err := c.ClearConcurrency(ctx, id, args[0]); err != nil {
 		return err
 	}
-	return a.report(map[string]any{"name": args[0]}, "The limit of '%s' in workspace '%s' is again as the code declares it.\n", printable(args[0]), printable(a.opts.workspace))
+	return a.report(map[string]any{"name": args[0]}, "The limit '%s' in workspace '%s' was reset to the value declared in the code.\n", printable(args[0]), printable(a.opts.workspace))
 }

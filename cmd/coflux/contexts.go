@@ -60,7 +60,7 @@ func (a *app) readContexts() (s savedContexts, err error) {
 		s.Contexts = map[string]savedContext{}
 	}
 	if err != nil {
-		return s, fmt.Errorf("the saved logins in %s cannot be read: %w; remove the file and log in again", a.contextsFile(), err)
+		return s, fmt.Errorf("cannot read the saved logins in %s: %w; remove the file and log in again", a.contextsFile(), err)
 	}
 	return s, nil
 }
@@ -69,7 +69,7 @@ func (a *app) readContexts() (s savedContexts, err error) {
 func (a *app) writeContexts(s savedContexts) error {
 	file := a.contextsFile()
 	if file == "" {
-		return errors.New("there is no place to save the login: set HOME or XDG_CONFIG_HOME, or use COFLUX_HOST and COFLUX_TOKEN instead")
+		return errors.New("there is no directory to save the login in: set HOME or XDG_CONFIG_HOME, or use COFLUX_HOST and COFLUX_TOKEN instead")
 	}
 	return jsonfile.Write(file, s)
 }
@@ -97,22 +97,24 @@ func (a *app) nodeURLs(hosts string) (bases []string, token string, err error) {
 	return bases, token, nil
 }
 
-const loginHelp = `Asks for a token, checks it at the node, and saves it with the address for this user, so that the other commands and the Python
-package use them. If this node does not answer, they ask the others of the mesh, whose addresses are saved as well. The token is not shown
-while you type, and can also come from stdin: coflux login https://10.0.0.1:7777 < token-file
+const loginHelp = `Prompts for a token, verifies it with the node, and saves it with the URL for the current user, so
+that other commands and the Python package use them. If this node does not respond, they fail over
+to the other nodes of the mesh, whose URLs are also saved. The token is not echoed as you type, and
+can also be read from stdin: coflux login https://10.0.0.1:7777 < token-file
 
-If the token is for a single workspace, the commands use that one unless a flag, a variable or the configuration file names another.
+If the token is restricted to a single workspace, commands use that workspace unless a flag, an
+environment variable or the configuration file selects another.
 
-The token also says which mesh it is for: it is sent to no other server.`
+The token also identifies its mesh, and is never sent to any other server.`
 
-// login logs in.
+// login implements 'coflux login'.
 func login(ctx context.Context, a *app, args []string) error {
-	if slices.ContainsFunc(args, trust.InText) {
-		return errTokenShown
+	if slices.ContainsFunc(args, trust.ContainsToken) {
+		return errTokenOnCommandLine
 	}
 	if len(args) != 1 {
-		return clierr.WithHint(errors.New("say where to log in: coflux login https://HOST:7777, with the address of any node of the mesh"),
-			"an administrator makes the token that you need with 'coflux tokens create'; a mesh on this machine needs no login")
+		return clierr.WithHint(errors.New("specify where to log in: coflux login https://HOST:7777, with the URL of any node in the mesh"),
+			"an administrator can create a token for you with 'coflux tokens create'; a mesh on this machine needs no login")
 	}
 	if !strings.Contains(args[0], "://") && a.opts.secure == nil {
 		if base, err := baseURL(args[0], nil); err == nil {
@@ -128,14 +130,14 @@ func login(ctx context.Context, a *app, args []string) error {
 		return fmt.Errorf("read the token: %w", err)
 	}
 	if _, err := trust.ParseToken(trust.APIPrefix, text); err != nil {
-		return clierr.WithHint(fmt.Errorf("this token cannot be used: %w", err), "an administrator of the mesh makes one with 'coflux tokens create'; copy it as a whole")
+		return clierr.WithHint(fmt.Errorf("this token cannot be used: %w", err), "an administrator of the mesh can create one with 'coflux tokens create'; copy the entire token")
 	}
 	c := a.newClient(text, base)
 	doc, err := c.Discover(ctx)
 	if err != nil {
-		err = fmt.Errorf("the login failed, and nothing was saved: %w", err)
+		err = fmt.Errorf("login failed, and nothing was saved: %w", err)
 		if refused := (*client.Error)(nil); !errors.As(err, &refused) && !errors.Is(err, trust.ErrOtherMesh) && !errors.Is(err, trust.ErrClock) {
-			return clierr.WithHint(err, "give the address of a node's web page, which is https://HOST:7777 unless the node has another --http-port")
+			return clierr.WithHint(err, "use the URL of a node's web UI, which is https://HOST:7777 unless the node has a different --http-port")
 		}
 		return err
 	}
@@ -155,9 +157,9 @@ func login(ctx context.Context, a *app, args []string) error {
 	if a.json() {
 		return a.printJSONValue(map[string]any{"context": name, "role": doc.Value.Role, "workspaces": doc.Value.Access["workspaces"]})
 	}
-	a.note("Logged in to %s with the role %s. Commands go there unless --host or COFLUX_HOST says otherwise.", name, doc.Value.Role)
+	a.note("Logged in to %s with role %s. Commands use this mesh unless --host or COFLUX_HOST is set.", name, doc.Value.Role)
 	if login.Workspace != "" {
-		a.note("They use the workspace %s, the only one that the token is for.", login.Workspace)
+		a.note("They use workspace %s, the only one that the token can access.", login.Workspace)
 	}
 	return nil
 }
@@ -168,17 +170,17 @@ func (a *app) promptToken(ctx context.Context) (string, error) {
 		text, err := a.input()
 		return strings.TrimSpace(text), err
 	}
-	fmt.Fprint(a.stderr, "Token (it is not shown): ")
+	fmt.Fprint(a.stderr, "Token (input is hidden): ")
 	text, err := a.password(ctx)
 	fmt.Fprintln(a.stderr)
 	return strings.TrimSpace(string(text)), err
 }
 
-// errTokenShown is returned for a token passed on the command line.
-var errTokenShown = clierr.WithHint(errors.New("do not write a token on the command line: every user of this machine can read it there, and the shell keeps it"),
-	"set COFLUX_TOKEN, or log in with 'coflux login', which asks for it; revoke this one with 'coflux tokens revoke' if others use the machine")
+// errTokenOnCommandLine is returned for a token passed on the command line.
+var errTokenOnCommandLine = clierr.WithHint(errors.New("do not pass a token on the command line: every user of this machine can read it there, and it is saved in the shell history"),
+	"set COFLUX_TOKEN, or log in with 'coflux login', which prompts for it; revoke this token with 'coflux tokens revoke' if the machine is shared")
 
-// logout forgets a login.
+// logout removes a saved login.
 func logout(_ context.Context, a *app, args []string) error {
 	saved, err := a.readContexts()
 	if err != nil {
@@ -189,7 +191,7 @@ func logout(_ context.Context, a *app, args []string) error {
 		name = args[0]
 	}
 	if _, ok := saved.Contexts[name]; !ok {
-		return clierr.WithHint(errors.New("you are not logged in there"), "'coflux contexts' lists the logins")
+		return clierr.WithHint(errors.New("you are not logged in to that mesh"), "'coflux contexts' lists the logins")
 	}
 	delete(saved.Contexts, name)
 	if saved.Current == name {
@@ -198,7 +200,7 @@ func logout(_ context.Context, a *app, args []string) error {
 	if err := a.writeContexts(saved); err != nil {
 		return err
 	}
-	return a.report(map[string]string{"context": name}, "Logged out of %s. The token itself is still valid; 'coflux tokens revoke' ends that.\n", printable(name))
+	return a.report(map[string]string{"context": name}, "Logged out of %s. The token itself is still valid; use 'coflux tokens revoke' to revoke it.\n", printable(name))
 }
 
 // listOrSwitchContexts lists the logins, or switches to one.

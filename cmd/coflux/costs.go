@@ -16,14 +16,16 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-const costsHelp = `Adds up the finished attempts of the runs of the last 30 days, of those that flags select, or of one run.
+const costsHelp = `Sums the resource usage of finished attempts: for the runs of the last 30 days, for the runs
+selected by flags, or for one run.
 
   coflux costs --since 7d --by person
   coflux costs --workflow report --by task
   coflux costs --by label:customer --csv > costs.csv
 
-The memory of a run is the most that one of its attempts had, and ≥ means at least. A percentage says how the later half of the runs differs from
-the earlier half, if that is 10 % or more. A workflow that another one has called is a run of its own.`
+A run's memory is the peak of any of its attempts, and ≥ means at least. A percentage shows how the
+later half of the runs differs from the earlier half, if the difference is 10% or more. A workflow
+called by another workflow counts as a separate run.`
 
 // costsOptions implements 'coflux costs', which sums the resource usage of runs.
 type costsOptions struct {
@@ -35,9 +37,9 @@ type costsOptions struct {
 
 func (o *costsOptions) AddFlags(f *pflag.FlagSet) {
 	o.runSelection.AddFlags(f)
-	f.StringVar(&o.by, "by", "", "have a row for each `KIND`: workflow, task, run, person, node, label, or label:NAME (default workflow, and task for one run)")
-	f.BoolVar(&o.csv, "csv", false, "write a file for spreadsheets")
-	f.IntVar(&o.limit, "limit", 0, "show at most `N` rows (default 100, and all with --csv)")
+	f.StringVar(&o.by, "by", "", "group by `KIND`: workflow, task, run, person, node, label, or label:NAME (default workflow, or task for a single run)")
+	f.BoolVar(&o.csv, "csv", false, "write CSV, for spreadsheets")
+	f.IntVar(&o.limit, "limit", 0, "show at most `N` rows (default 100, or all with --csv)")
 }
 
 func (o *costsOptions) run(ctx context.Context, a *app, args []string) error {
@@ -46,11 +48,11 @@ func (o *costsOptions) run(ctx context.Context, a *app, args []string) error {
 	case err != nil:
 		return err
 	case o.limit < 0:
-		return fmt.Errorf("the limit %d is not a positive number: check --limit", o.limit)
+		return fmt.Errorf("limit %d is not a positive number: check --limit", o.limit)
 	case o.csv && a.json():
-		return errors.New("--csv and -o json exclude each other: give one of them")
-	case len(args) > 0 && o.given():
-		return errors.New("give a run, or flags that select runs, but not both")
+		return errors.New("--csv and -o json are mutually exclusive: use only one of them")
+	case len(args) > 0 && o.isSet():
+		return errors.New("pass a run or flags that select runs, but not both")
 	}
 	if query.Limit = o.limit; o.csv {
 		query.Limit = cmp.Or(o.limit, math.MaxInt32)
@@ -66,7 +68,7 @@ func (o *costsOptions) run(ctx context.Context, a *app, args []string) error {
 	doc, err := c.Costs(ctx, workspace, by, run, query)
 	switch {
 	case err != nil:
-		return fmt.Errorf("failed to add up the costs: %w", err)
+		return fmt.Errorf("failed to compute the costs: %w", err)
 	case a.json():
 		return a.printJSON(doc.Raw)
 	case o.csv:
@@ -77,7 +79,7 @@ func (o *costsOptions) run(ctx context.Context, a *app, args []string) error {
 		err = a.table(costRows(doc.Value))
 	}
 	if doc.Value.More > 0 {
-		a.say("%s not shown: --limit shows more.", human.Count(doc.Value.More, "row"))
+		a.logf("%s not shown: use --limit to show more.", human.Count(doc.Value.More, "row"))
 	}
 	return err
 }
@@ -112,7 +114,7 @@ func costRows(doc client.Costs) [][]string {
 
 func formatCPUTime(ms int64) string { return human.FormatElapsed(time.Duration(ms) * time.Millisecond) }
 
-// formatTrend leaves out what is within the usual noise.
+// formatTrend formats a percentage change, omitting changes small enough to be noise.
 func formatTrend(percent *int) string {
 	if percent == nil || max(*percent, -*percent) < 10 {
 		return ""

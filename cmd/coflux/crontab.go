@@ -13,38 +13,41 @@ import (
 )
 
 const importHelp = `
-Makes a schedule of each line of a crontab. It runs the same shell command with the variables of the file, on this machine. The node has to serve
-the module coflux.shell, which comes with it:
+Creates a schedule for each line of a crontab. The schedule runs the same shell command on this
+machine, with the crontab's environment variables. The node must serve the built-in module
+coflux.shell:
 
   coflux-node --repo coflux.shell
   crontab -l | coflux schedules import crontab -
   coflux schedules import crontab /etc/crontab /etc/cron.d --user backup
 
-All commands run as the user that tasks run as on the node, whichever user the crontab is for. The import asks the node for that user, with a short
-run, and tells you if it is another one. A worker on the same machine can run the commands as that user:
+All commands run as the user that runs tasks on the node, regardless of whose crontab it is. The
+import determines that user with a short run, and warns you if it differs. A worker on the same
+machine can run the commands as the crontab's user:
 
   sudo coflux worker --run-as backup --name db1-backup coflux.shell
   sudo cat /etc/crontab | coflux schedules import crontab - --user backup --node db1-backup
 
-cron knows nothing of it: remove the lines from the crontab, or both run them. A line that was imported before is left as it is. A line that has
-changed since then becomes a new schedule. The command then names the older one, which you have to delete, or the job runs twice.
+cron is unaware of the import: remove the lines from the crontab, or the jobs run twice. A line that
+was already imported is skipped. A line that has changed since then becomes a new schedule. The
+command then lists the older schedule, which you must delete, or the job runs twice.
 `
 
 // importOptions implements 'coflux schedules import', which creates schedules from a crontab.
 type importOptions struct{ crontab.Importer }
 
 func (o *importOptions) AddFlags(f *pflag.FlagSet) {
-	f.StringVar(&o.Node, "node", "", "run the commands on the node `NAME`; if not given: on the one that is named like this machine")
-	f.StringVar(&o.User, "user", "", "the file names a user in each line, as /etc/crontab does: import only the lines of user `NAME`. This does not change as which user the commands run. For /etc/crontab and /etc/cron.d, the present user if not given")
-	f.StringVar(&o.Timezone, "timezone", "", "the `ZONE` of the times, as in Europe/Berlin; that of this machine if not given")
+	f.StringVar(&o.Node, "node", "", "run the commands on node `NAME`; defaults to the node named after this machine")
+	f.StringVar(&o.User, "user", "", "for files with a user on each line, like /etc/crontab: import only the lines of user `NAME`. This does not change which user runs the commands. For /etc/crontab and /etc/cron.d, defaults to the current user")
+	f.StringVar(&o.Timezone, "timezone", "", "the time `ZONE`, such as Europe/Berlin; defaults to this machine's time zone")
 	f.BoolVar(&o.Paused, "paused", false, "start nothing until 'coflux schedules resume'")
 }
 
 func (o *importOptions) run(ctx context.Context, a *app, args []string) error {
 	if args[0] != "crontab" {
-		return fmt.Errorf("%q cannot be imported: write 'coflux schedules import crontab FILE'", args[0])
+		return fmt.Errorf("cannot import %q: use 'coflux schedules import crontab FILE'", args[0])
 	}
-	o.Stdin, o.Notify = a.input, a.say
+	o.Stdin, o.Notify = a.input, a.logf
 	tabs, err := o.Read(args[1:])
 	if err != nil {
 		return err
@@ -69,34 +72,34 @@ func (o *importOptions) run(ctx context.Context, a *app, args []string) error {
 }
 
 func (a *app) printImported(out crontab.Result, tabs []crontab.Source) error {
-	if len(out.Created)+len(out.Known)+len(out.Left) == 0 {
-		a.note("There is no command in the crontab.")
+	if len(out.Created)+len(out.Existing)+len(out.Skipped) == 0 {
+		a.note("The crontab contains no commands.")
 	}
-	if len(out.Created)+len(out.Known) > 0 {
+	if len(out.Created)+len(out.Existing) > 0 {
 		rows := [][]string{{"Line", "Schedule", "When", "Command"}}
 		for _, l := range out.Created {
 			rows = append(rows, []string{l.Short(), l.Name, l.When, l.Command})
 		}
-		for _, l := range out.Known {
+		for _, l := range out.Existing {
 			rows = append(rows, []string{l.Short(), l.Name, "was there", l.Command})
 		}
 		if err := a.table(rows); err != nil {
 			return err
 		}
 	}
-	for _, l := range out.Left {
+	for _, l := range out.Skipped {
 		text := l.String()
 		fmt.Fprintln(a.stdout, printable(fmt.Sprintf("L%s was not imported: %s.", text[1:], l.Reason)))
 	}
-	if len(out.Created)+len(out.Known) > 0 {
-		text := "\ncron still runs the lines of the table, too: remove those from the crontab."
-		if len(out.Left) > 0 {
-			text += " Leave the lines there that were not imported."
+	if len(out.Created)+len(out.Existing) > 0 {
+		text := "\ncron also still runs the lines listed above: remove them from the crontab."
+		if len(out.Skipped) > 0 {
+			text += " Keep the lines that were not imported."
 		}
 		fmt.Fprintln(a.stdout, text)
 	}
 	a.printNotes(out, tabs)
-	return a.printBefore(out)
+	return a.printEarlierImports(out)
 }
 
 // printNotes points out anything that may be unexpected about the new schedules.
@@ -110,7 +113,7 @@ func (a *app) printNotes(out crontab.Result, tabs []crontab.Source) {
 				continue
 			}
 			if name := crontab.LikelyUser(job); name != "" && t.User == "" {
-				a.note("L%s begins with %s, which is neither a command nor a user of this machine. If it is the user of the line, delete the schedule, and import the crontab with --user %s.", line.String()[1:], name, name)
+				a.note("L%s starts with %s, which is neither a command nor a user on this machine. If it is the line's user, delete the schedule and import the crontab with --user %s.", line.String()[1:], name, name)
 			}
 			if to := job.Env["MAILTO"]; to != "" && !slices.Contains(mails, to) {
 				mails = append(mails, to)
@@ -119,16 +122,16 @@ func (a *app) printNotes(out crontab.Result, tabs []crontab.Source) {
 		}
 	}
 	if zones {
-		a.note("The times below CRON_TZ are in that time zone. Debian's cron ignores this variable: 'coflux schedules update NAME --timezone ZONE' repairs that.")
+		a.note("The times below CRON_TZ are in that time zone. Debian's cron ignores this variable: use 'coflux schedules update NAME --timezone ZONE' to correct for that.")
 	}
 	if len(mails) > 0 {
-		fmt.Fprintln(a.stdout, printable("cron sent the output to "+strings.Join(mails, ", ")+". 'coflux help alerts create' says how to get a mail when a run fails."))
+		fmt.Fprintln(a.stdout, printable("cron sent the output to "+strings.Join(mails, ", ")+". 'coflux help alerts create' explains how to get an email when a run fails."))
 	}
 }
 
-func (a *app) printBefore(out crontab.Result) error {
+func (a *app) printEarlierImports(out crontab.Result) error {
 	if len(out.Older) > 0 {
-		a.note("\nSchedules of an earlier import run the same commands. If they are older versions of these lines, delete them, or the jobs run twice:")
+		a.note("\nSchedules from an earlier import run the same commands. If they are older versions of these lines, delete them, or the jobs will run twice:")
 		rows := [][]string{{"Line", "Runs also at", "To delete that"}}
 		for _, l := range out.Older {
 			rows = append(rows, []string{l.Short(), l.When, "coflux schedules delete " + l.Name})
@@ -142,8 +145,8 @@ func (a *app) printBefore(out crontab.Result) error {
 		if len(names) > maxNames+1 {
 			names = append(slices.Clone(names[:maxNames]), fmt.Sprintf("and %d more, which 'coflux schedules list' shows", len(names)-maxNames))
 		}
-		fmt.Fprintln(a.stdout, printable("\nThese schedules of earlier imports go on, although this crontab does not have their commands: "+strings.Join(names, ", ")+
-			". 'coflux schedules delete NAME' ends one that is no longer wanted."))
+		fmt.Fprintln(a.stdout, printable("\nThese schedules from earlier imports remain active, although this crontab does not contain their commands: "+strings.Join(names, ", ")+
+			". Use 'coflux schedules delete NAME' to remove any that you no longer need."))
 	}
 	return nil
 }

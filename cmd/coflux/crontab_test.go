@@ -122,7 +122,7 @@ func TestImportEditedCrontab(t *testing.T) {
 	t.Parallel()
 	n := newCronNode(t)
 	n.schedules["alpha-by-hand"] = map[string]any{"module": "coflux.shell", "target": "run", "cron": "0 1 * * *", "arguments": []any{}}
-	const older = "delete them, or the jobs run twice"
+	const older = "delete them, or the jobs will run twice"
 	for _, step := range []struct {
 		tab    string
 		older  []string
@@ -136,15 +136,15 @@ func TestImportEditedCrontab(t *testing.T) {
 	} {
 		before := len(n.schedules)
 		status, printed := n.importTab(t, step.tab)
-		if status != 0 || strings.Contains(printed, older) != (step.older != nil) || strings.Contains(printed, "of earlier imports go on") != step.others {
+		if status != 0 || strings.Contains(printed, older) != (step.older != nil) || strings.Contains(printed, "from earlier imports remain active") != step.others {
 			t.Errorf("%s: status %d\n%s", step.tab, status, printed)
 		}
 		if found := strings.Count(printed, "coflux schedules delete alpha."); found != len(step.older) || strings.Contains(printed, "by-hand") {
-			t.Errorf("%s: %d schedules are to be deleted\n%s", step.tab, found, printed)
+			t.Errorf("%s: %d schedules are listed for deletion\n%s", step.tab, found, printed)
 		}
 		for _, when := range step.older {
 			if !strings.Contains(printed, when+" UTC") {
-				t.Errorf("%s: no word of %s\n%s", step.tab, when, printed)
+				t.Errorf("%s: output does not mention %s\n%s", step.tab, when, printed)
 			}
 		}
 		if len(n.schedules) < before {
@@ -153,54 +153,54 @@ func TestImportEditedCrontab(t *testing.T) {
 	}
 }
 
-func TestImportSays(t *testing.T) {
+func TestImportMessages(t *testing.T) {
 	t.Parallel()
 	for _, test := range []struct {
-		about, tab, flags string
-		status            int
-		want              string // expected substrings, one per line; a leading ! negates
+		name, tab, flags string
+		status           int
+		want             string // expected substrings, one per line; a leading ! negates
 	}{
-		{"a user in one of the lines", "0 1 * * * root\techo a1\n0 2 * * * deploy /opt/x\n", "", 2, "users: root in line 1\nsay with --user\n!cron still runs"},
-		{"a user that this machine does not have", "0 2 * * * deploy /opt/x\n", "", 0, "Line 1 begins with deploy, which is neither"},
-		{"commands of the shell and of others", "0 2 * * * cd /srv && ls\n0 3 * * * nosuchprogram --all\n0 4 * * * /opt/x /opt/y\n", "", 0, "!neither"},
-		{"which lines to remove", "@reboot /opt/start\n0 2 * * * /opt/x\n", "", 0, "the lines of the table, too\nLeave the lines there that were not imported"},
-		{"all lines can go", "0 2 * * * /opt/x\n", "", 0, "the lines of the table, too\n!Leave"},
-		{"nothing but refused lines", "@reboot /opt/start\n61 * * * * /opt/x\n", "", 1, "no line was imported\n!cron still runs"},
+		{"a user in one of the lines", "0 1 * * * root\techo a1\n0 2 * * * deploy /opt/x\n", "", 2, "users: root in line 1\nuse --user\n!cron still runs"},
+		{"a user that does not exist on this machine", "0 2 * * * deploy /opt/x\n", "", 0, "Line 1 starts with deploy, which is neither"},
+		{"shell builtins and other commands", "0 2 * * * cd /srv && ls\n0 3 * * * nosuchprogram --all\n0 4 * * * /opt/x /opt/y\n", "", 0, "!neither"},
+		{"which lines to remove", "@reboot /opt/start\n0 2 * * * /opt/x\n", "", 0, "the lines listed above\nKeep the lines that were not imported"},
+		{"all lines can be removed", "0 2 * * * /opt/x\n", "", 0, "the lines listed above\n!Leave"},
+		{"only refused lines", "@reboot /opt/start\n61 * * * * /opt/x\n", "", 1, "no line was imported\n!cron still runs"},
 		{"nothing to import", "# empty\n", "", 0, "!imported"},
-		{"only lines of others", "0 2 * * * root /opt/x\n", "--user=backup", 0, "it runs as root\n!no line was imported"},
-		{"no crontab of the system", "0 2 * * * /opt/x a\n", "--user=backup", 1, "leave out --user"},
+		{"only lines of other users", "0 2 * * * root /opt/x\n", "--user=backup", 0, "it runs as root\n!no line was imported"},
+		{"not a system crontab", "0 2 * * * /opt/x a\n", "--user=backup", 1, "omit --user"},
 		{"several addresses", "MAILTO=a@x\n0 2 * * * /opt/x\nMAILTO=b@x\n0 3 * * * /opt/y\n0 4 * * * /opt/z\nMAILTO=c@x\n", "", 0, "the output to a@x, b@x.\n!c@x"},
 	} {
 		n := newCronNode(t)
 		status, printed := n.importTab(t, test.tab, strings.Fields(test.flags)...)
 		if status != test.status {
-			t.Errorf("%s: status %d\n%s", test.about, status, printed)
+			t.Errorf("%s: status %d\n%s", test.name, status, printed)
 		}
 		for _, part := range strings.Split(test.want, "\n") {
-			part, without := strings.CutPrefix(part, "!")
-			if strings.Contains(printed, part) == without {
-				t.Errorf("%s: %q, %v\n%s", test.about, part, without, printed)
+			part, negated := strings.CutPrefix(part, "!")
+			if strings.Contains(printed, part) == negated {
+				t.Errorf("%s: %q, %v\n%s", test.name, part, negated, printed)
 			}
 		}
 	}
 }
 
-// TestImportForNodesOfOneName checks that a line stays bound to the node for which it was imported,
-// and that each node has its own schedule.
-func TestImportForNodesOfOneName(t *testing.T) {
+// TestImportForNodesWithSameName checks that a line stays bound to the node for which it was
+// imported, and that each node has its own schedule.
+func TestImportForNodesWithSameName(t *testing.T) {
 	t.Parallel()
 	n := newCronNode(t)
 	for _, step := range []struct {
-		about string
-		ids   []string // of the nodes named alpha
-		node  string
-		want  map[string]int // schedules by the value of the tag node that they require
+		name string
+		ids  []string // of the nodes named alpha
+		node string
+		want map[string]int // number of schedules per required value of the node tag
 	}{
-		{"of a worker", nil, "alpha", map[string]int{"alpha": 1}},
-		{"now of a node", []string{"A"}, "alpha", map[string]int{"A": 1}},
-		{"another node of the name", []string{"A", "B"}, "B", map[string]int{"A": 1, "B": 1}},
-		{"the first again", []string{"A", "B"}, "A", map[string]int{"A": 1, "B": 1}},
-		{"the other again", []string{"A", "B"}, "B", map[string]int{"A": 1, "B": 1}},
+		{"for a worker", nil, "alpha", map[string]int{"alpha": 1}},
+		{"then for a node", []string{"A"}, "alpha", map[string]int{"A": 1}},
+		{"another node with the same name", []string{"A", "B"}, "B", map[string]int{"A": 1, "B": 1}},
+		{"the first node again", []string{"A", "B"}, "A", map[string]int{"A": 1, "B": 1}},
+		{"the second node again", []string{"A", "B"}, "B", map[string]int{"A": 1, "B": 1}},
 		{"a new node after the first was removed", []string{"B", "C"}, "C", map[string]int{"B": 1, "C": 1}},
 	} {
 		n.ids = step.ids
@@ -211,39 +211,39 @@ func TestImportForNodesOfOneName(t *testing.T) {
 			got[strings.Join(requires["node"], " ")]++
 		}
 		if diff := cmp.Diff(step.want, got); diff != "" || status != 0 || strings.Contains(printed, "earlier import") {
-			t.Errorf("%s: status %d %s\n%s", step.about, status, diff, printed)
+			t.Errorf("%s: status %d %s\n%s", step.name, status, diff, printed)
 		}
 	}
-	if status, printed := n.importTab(t, "0 2 * * * /opt/x\n"); status != 2 || !strings.Contains(printed, "2 nodes are named alpha") || !strings.Contains(printed, "by its id: B, C") {
-		t.Errorf("two of one name: status %d\n%s", status, printed)
+	if status, printed := n.importTab(t, "0 2 * * * /opt/x\n"); status != 2 || !strings.Contains(printed, "2 nodes are named alpha") || !strings.Contains(printed, "by its ID: B, C") {
+		t.Errorf("two nodes with the same name: status %d\n%s", status, printed)
 	}
 }
 
 // The list of schedules that are not in the crontab stays short.
-func TestImportTexts(t *testing.T) {
+func TestImportTruncatesScheduleList(t *testing.T) {
 	t.Parallel()
 	a, stdout, _ := terminalApp(newCronNode(t).fakeNode, 24)
 	names := strings.Fields("n.a n.b n.c n.d n.e n.f n.g n.h n.i n.j n.k n.l")
-	if err := a.printBefore(crontab.Result{Others: names}); err != nil || !strings.Contains(stdout.String(), "n.j, and 2 more, which") {
+	if err := a.printEarlierImports(crontab.Result{Others: names}); err != nil || !strings.Contains(stdout.String(), "n.j, and 2 more, which") {
 		t.Errorf("%v\n%s", err, stdout)
 	}
 }
 
 // The import reports which user runs the commands, and warns if the crontab belongs to another
 // user.
-func TestImportTellsUser(t *testing.T) {
+func TestImportReportsUser(t *testing.T) {
 	t.Parallel()
-	now, err := user.Current()
+	current, err := user.Current()
 	if err != nil {
 		t.Fatal(err)
 	}
 	const personal, system = "0 2 * * * /opt/x\n", "0 2 * * * backup /opt/x\n"
 	for _, test := range []struct{ user, tab, flag, want string }{
-		{now.Username, personal, "--paused", "The commands run as " + now.Username + "."},
-		{"coflux-run", personal, "--paused", "warning: the commands run as coflux-run, not as " + now.Username + "."},
+		{current.Username, personal, "--paused", "The commands run as " + current.Username + "."},
+		{"coflux-run", personal, "--paused", "warning: the commands run as coflux-run, not as " + current.Username + "."},
 		{"coflux-run", system, "--user=backup", "start 'coflux worker --run-as backup --name alpha-backup coflux.shell' as root"},
 		{"backup", system, "--user=backup", "The commands run as backup."},
-		{"", system, "--user=backup", "The commands run as the user that tasks run as on alpha,"},
+		{"", system, "--user=backup", "The commands run as the user that runs tasks on alpha,"},
 	} {
 		n := newCronNode(t)
 		n.user = test.user

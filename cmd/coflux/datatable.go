@@ -22,13 +22,13 @@ type dataTable struct {
 	Width   int                 `json:"width"` // columns
 }
 
-// shownRows is the maximum number of rows of a list of dicts shown on a terminal, the same as for a
-// DataFrame.
-const shownRows = 100
+// maxShownRows is the maximum number of rows of a list of dicts shown on a terminal, the same as
+// for a DataFrame.
+const maxShownRows = 100
 
-// printReadable shows a result on a terminal if JSON would hide what it is: a table, a text of
-// several lines, or a dict that has one of them. It says whether it has done so. Programs get every
-// value as JSON.
+// printReadable prints a result on a terminal if it would be hard to read as JSON: a table, a
+// multi-line string, or a dict that contains either. It reports whether it printed the result.
+// Non-terminal output is always JSON.
 func (a *app) printReadable(ctx context.Context, c *client.Client, head string, r *client.Result) (shown bool, err error) {
 	for r.Result != nil {
 		r = r.Result
@@ -96,8 +96,8 @@ func formatCell(r *render.Renderer, v any) string {
 	return human.OneLine(r.Any(v))
 }
 
-// asDataTable returns the table that a value is: a DataFrame, or a list of several dicts with the
-// same keys and nothing nested. It is nil for anything else.
+// asDataTable returns v as a table if it is a DataFrame, or a list of several flat dicts with the
+// same keys. Otherwise it returns nil.
 func asDataTable(r *render.Renderer, v any) *dataTable {
 	var t *dataTable
 	if m, ok := v.(map[string]any); ok && m["type"] == "ref" {
@@ -115,7 +115,7 @@ func asDataTable(r *render.Renderer, v any) *dataTable {
 		var columns, row []json.RawMessage
 		for pair := range slices.Chunk(dictItems(record), 2) {
 			value := "null"
-			if n < shownRows { // rendering may have to load the value
+			if n < maxShownRows { // rendering may have to load the value
 				value = r.Any(pair[1])
 			}
 			if value[0] == '{' || value[0] == '[' {
@@ -129,7 +129,7 @@ func asDataTable(r *render.Renderer, v any) *dataTable {
 		if len(columns) == 0 || !slices.EqualFunc(columns, t.Columns, slices.Equal) {
 			return nil
 		}
-		if n < shownRows {
+		if n < maxShownRows {
 			t.Rows = append(t.Rows, row)
 		}
 	}

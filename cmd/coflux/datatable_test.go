@@ -39,14 +39,14 @@ func TestResultsOnATerminal(t *testing.T) {
 		}
 		a.stdoutTTY = false
 		if shown, _ := a.printReadable(t.Context(), nil, "", result); shown {
-			t.Errorf("%.80s: a pipe does not get JSON", data)
+			t.Errorf("%.80s: output to a pipe is not JSON", data)
 		}
 	}
 }
 
-// TestAWideTableSaysWhatIsMissing checks that hidden columns are counted, and that rows from
+// TestWideTableReportsHiddenColumns checks that hidden columns are counted, and that rows from
 // another program may be too long or too short.
-func TestAWideTableSaysWhatIsMissing(t *testing.T) {
+func TestWideTableReportsHiddenColumns(t *testing.T) {
 	t.Parallel()
 	n := newFakeNode()
 	defer n.Close()

@@ -23,29 +23,35 @@ import (
 )
 
 const deployHelp = `
-DIR is the current directory if it is not given. The mesh keeps its files, and gives them to each node that serves the workspace, also to one that
-joins later. Nodes need neither Git nor the internet for that.
+DIR defaults to the current directory. The mesh stores its files and distributes them to every node
+that serves the workspace, including nodes that join later. Nodes need neither Git nor internet
+access.
 
-The deployment has the files that Git tracks or does not ignore. .venv, coflux-data, .env*, *.pem and *.key are left out, unless pyproject.toml
-names them:
+The deployment contains the files that Git tracks or does not ignore. .venv, coflux-data, .env*,
+*.pem and *.key are excluded, unless pyproject.toml lists them:
 
   [tool.coflux]
-  name = "shop"                # otherwise the project's name
-  modules = ["shop.flows"]     # otherwise all modules that import coflux
-  include = ["models/*.bin"]   # files to add although they are ignored
-  packages = false             # the nodes have the packages already
+  name = "shop"                # default: the project's name
+  modules = ["shop.flows"]     # default: all modules that import coflux
+  include = ["models/*.bin"]   # files to add even though they are ignored
+  packages = false             # the nodes already have the packages
 
-If the project has uv.lock, requirements.txt or dependencies in pyproject.toml, or names its packages for Poetry, pipenv or setuptools, the command chooses
-and downloads them for the machines and the versions of Python of all nodes. The nodes install them without the internet. This needs uv on your machine,
-and wheels: a package that has none for some node is refused. Without such a file, the modules run with the Python of each node.
+If the project has uv.lock, requirements.txt or dependencies in pyproject.toml, or declares its
+packages for Poetry, pipenv or setuptools, the command resolves and downloads them for the platforms
+and Python versions of all nodes. The nodes install them offline. This requires uv on your machine,
+and wheels: a package that has no wheel for one of the nodes is refused. Without such a file, the
+modules run with each node's own Python.
 
-One node imports the modules before the new version becomes the current one. If that fails, the command shows the error, and nothing changes. New
-runs use the new version. Runs that have begun keep theirs.
+One node imports the modules before the new version becomes current. If the import fails, the
+command shows the error and nothing changes. New runs use the new version. Runs that have already
+started keep their version.
 
-If the current version is a repair by 'coflux fix --done' that your files lack, the command warns, and asks on a terminal.
+If the current version is a repair made by 'coflux fix --done' that is missing from your files, the
+command warns you and, on a terminal, asks for confirmation.
 
-The command lists the triggers that it adds and removes. If one looks renamed, it asks on a terminal whether to carry over its state and pause.
-Without a terminal it warns, and the trigger starts afresh unless you give --carry-over.
+The command lists the triggers that it adds and removes. If a trigger appears to have been renamed,
+the command asks on a terminal whether to carry over its state and whether it is paused. Without a
+terminal it prints a warning, and the trigger starts from scratch unless you pass --carry-over.
 `
 
 // deployOptions implements 'coflux deploy', which sends a project to all nodes.
@@ -60,30 +66,30 @@ type deployOptions struct {
 }
 
 func (o *deployOptions) AddFlags(f *pflag.FlagSet) {
-	f.StringVar(&o.name, "name", "", "call the deployment `NAME`, instead of what the project is called")
-	f.BoolVar(&o.replace, "replace", false, "take over modules that another deployment, or a node by itself, serves; new runs use yours")
-	f.BoolVarP(&o.yes, "yes", "y", false, "do not ask before a repair by 'coflux fix' is undone, or about renamed triggers")
+	f.StringVar(&o.name, "name", "", "name the deployment `NAME`, instead of using the project name")
+	f.BoolVar(&o.replace, "replace", false, "take over modules that are served by another deployment or directly by a node; new runs use yours")
+	f.BoolVarP(&o.yes, "yes", "y", false, "do not prompt before undoing a repair made by 'coflux fix', or about renamed triggers")
 	o.renameOptions.AddFlags(f)
-	f.BoolVar(&o.watch, "watch", false, "deploy again whenever a file changes, until Ctrl-C")
-	f.StringVar(&o.maxSize, "max-size", "100MB", "allow so many bytes, `SIZE`, of files")
+	f.BoolVar(&o.watch, "watch", false, "redeploy whenever a file changes, until Ctrl-C")
+	f.StringVar(&o.maxSize, "max-size", "100MB", "allow files up to a total of `SIZE` bytes")
 }
 
 func (o *deployOptions) run(ctx context.Context, a *app, args []string) error {
 	dir := slices.Concat(args, []string{"."})[0]
 	if !o.watch {
-		return o.once(ctx, a, dir)
+		return o.deployOnce(ctx, a, dir)
 	}
 	if a.json() {
-		return errors.New("--watch prints no JSON: leave -o json out")
+		return errors.New("--watch does not support JSON output: omit -o json")
 	}
 	last, lastMessage := "", ""
 	for ctx.Err() == nil {
 		now, err := deploy.Stamp(dir)
 		changed := err == nil && now != last
 		if changed {
-			last, err = now, o.once(ctx, a, dir)
+			last, err = now, o.deployOnce(ctx, a, dir)
 		}
-		if errors.Is(err, deploy.ErrOvertaken) {
+		if errors.Is(err, deploy.ErrSuperseded) {
 			return err
 		}
 		if err != nil && ctx.Err() == nil && (changed || err.Error() != lastMessage) {
@@ -98,22 +104,22 @@ func (o *deployOptions) run(ctx context.Context, a *app, args []string) error {
 // watchPoll is how often --watch checks for changed files.
 const watchPoll = 300 * time.Millisecond
 
-// once deploys a project and prints the outcome.
-func (o *deployOptions) once(ctx context.Context, a *app, dir string) error {
-	began := a.now()
+// deployOnce deploys a project and prints the outcome.
+func (o *deployOptions) deployOnce(ctx context.Context, a *app, dir string) error {
+	start := a.now()
 	maxSize, err := bytesize.ParseSI(o.maxSize)
 	if err != nil || maxSize == 0 || maxSize > 1<<40 {
-		return fmt.Errorf("%q is not a size: write --max-size 500MB", o.maxSize)
+		return fmt.Errorf("%q is not a valid size: use a value such as --max-size 500MB", o.maxSize)
 	}
 	p, err := deploy.ReadProject(dir, o.name, int64(maxSize))
 	if err != nil {
 		return err
 	}
-	for _, link := range p.Bundle.Left {
-		a.say("left out %s: %s", link.Path, link.Why)
+	for _, link := range p.Bundle.Skipped {
+		a.logf("skipped %s: %s", link.Path, link.Reason)
 	}
 	for _, m := range p.Misnamed {
-		a.say("warning: the workflows and tasks of %s are left out: its name cannot be the name of a Python module. Rename it %s", m.File, m.Better)
+		a.logf("warning: skipped the workflows and tasks in %s: its name is not a valid Python module name. Rename it to %s", m.File, m.Suggested)
 	}
 	c, workspace, err := a.ensureWorkspace(ctx)
 	if err != nil {
@@ -124,15 +130,15 @@ func (o *deployOptions) once(ctx context.Context, a *app, dir string) error {
 		return err
 	}
 	o.last = d.Version
-	warnOfCalendars(ctx, a, c, workspace)
+	warnAboutCalendars(ctx, a, c, workspace)
 	if a.json() {
 		return a.printJSONValue(d)
 	}
-	return a.printDeployment(d, a.now().Sub(began))
+	return a.printDeployment(d, a.now().Sub(start))
 }
 
-// If there is no terminal, the command says what it waits for after lasting, and repeats that every
-// reminderInterval.
+// Without a terminal, the command prints what it is waiting for after firstReminder, and again
+// every reminderInterval.
 const (
 	firstReminder    = 10 * time.Second
 	reminderInterval = time.Minute
@@ -171,7 +177,7 @@ func (a *app) remind(text string) (stop func()) {
 	var printing sync.WaitGroup
 	printing.Go(func() {
 		for pause := firstReminder; wait.Sleep(ctx, pause) == nil; pause = reminderInterval {
-			a.say("waiting: %s", text)
+			a.logf("waiting: %s", text)
 		}
 	})
 	return func() {
@@ -180,7 +186,7 @@ func (a *app) remind(text string) (stop func()) {
 	}
 }
 
-// unmetWarning warns of what a target needs and no node has.
+// unmetWarning returns the warning for a target's requirement that no node meets.
 func unmetWarning(reason string) string {
 	return "warning: " + printable(reason) + ". It waits until such a node joins"
 }
@@ -191,14 +197,14 @@ func (a *app) printDeployment(d *deploy.Result, took time.Duration) error {
 		if why := d.Nodes[node]; why == "" {
 			ready++
 		} else {
-			a.say("%s %s", node, why)
+			a.logf("%s %s", node, why)
 		}
 	}
 	for _, reason := range d.Unmet {
-		a.say("%s", unmetWarning(reason))
+		a.logf("%s", unmetWarning(reason))
 	}
 	if !d.Changed {
-		_, err := fmt.Fprintf(a.stdout, "%s %d is deployed already, on %s\n", d.Name, d.Version, human.Count(ready, "node"))
+		_, err := fmt.Fprintf(a.stdout, "%s %d is already deployed, on %s\n", d.Name, d.Version, human.Count(ready, "node"))
 		return err
 	}
 	_, err := fmt.Fprintf(a.stdout, "%s %d → %s: %s of code, %s   ready in %s\n", d.Name, d.Version, human.Count(ready, "node"), humanize.Bytes(uint64(d.Size)), d.Environment, human.FormatElapsed(took))
@@ -212,7 +218,7 @@ func (o *deployOptions) deploy(ctx context.Context, a *app, c *client.Client, wo
 		Replace: o.replace, Script: o.script, Repair: o.repair, Last: o.last,
 		Now: a.now, Progress: a.progress(), LoadSeen: a.seenVersions,
 		CheckRepairs: func(current client.Deployment) error { return o.checkRepairs(ctx, a, c, p, current) },
-		Introduce: func(send func(client.Renames) error) (*deploy.TriggerChanges, error) {
+		Activate: func(send func(client.Renames) error) (*deploy.TriggerChanges, error) {
 			return o.activate(ctx, a, c, workspace, send)
 		},
 	}
@@ -237,11 +243,11 @@ func (o *deployOptions) checkRepairs(ctx context.Context, a *app, c *client.Clie
 	}
 	switch files, err := deploy.UndoneFiles(ctx, c, p, d); {
 	case err != nil:
-		a.say("warning: version %d of %s is a repair by 'coflux fix', which this deployment may undo. The files could not be compared: %v", d.Version, p.Name, err)
+		a.logf("warning: version %d of %s is a repair made by 'coflux fix', which this deployment may undo. The files could not be compared: %v", d.Version, p.Name, err)
 	case len(files) == 0:
 		return nil
 	default:
-		a.say("warning: this deployment undoes a repair: version %d of %s has changes by 'coflux fix' that are missing from your %s", d.Version, p.Name, strings.Join(files, ", "))
+		a.logf("warning: this deployment undoes a repair: version %d of %s has changes made by 'coflux fix' that are missing from your %s", d.Version, p.Name, strings.Join(files, ", "))
 	}
 	if o.yes || a.terminalInput() == nil {
 		return nil

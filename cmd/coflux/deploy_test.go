@@ -9,7 +9,7 @@ import (
 
 // Without a terminal, the command repeatedly reports what it is waiting for, so that a CI job shows
 // why it has not finished.
-func TestALogSaysWhatADeploymentWaitsFor(t *testing.T) {
+func TestDeployProgressWithoutTerminal(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		a, _, errs := plainApp()

@@ -19,14 +19,16 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-const rollbackHelp = `Has new runs use an older version of a deployment, the one before the current if --to names no other. It gets a new number, and becomes
-the current version when a node has imported it. Runs that have begun keep their version.
+const rollbackHelp = `Makes new runs use an older version of a deployment: the previous version, unless --to specifies
+another. That version gets a new number, and becomes current once a node has imported it. Runs that
+have already started keep their version.
 
   coflux rollback shop
   coflux rollback shop --to 4`
 
-const undeployHelp = `Removes a deployment from the workspace. Its workflows can no longer be submitted, the schedules and triggers in its code end, and the nodes delete its code.
-This is refused while unfinished runs need it. Finished runs keep their results.`
+const undeployHelp = `Removes a deployment from the workspace. Its workflows can no longer be submitted, the schedules and
+triggers declared in its code are removed, and the nodes delete its code. Removal is refused while
+unfinished runs need the deployment. Finished runs keep their results.`
 
 // listDeployments lists what is deployed in the workspace.
 func listDeployments(ctx context.Context, a *app, c *client.Client, id string, _ []string) error {
@@ -41,11 +43,11 @@ func listDeployments(ctx context.Context, a *app, c *client.Client, id string, _
 	for _, name := range slices.Sorted(maps.Keys(doc.Value)) {
 		d := doc.Value[name]
 		if d.TakenOver {
-			warnings = append(warnings, fmt.Sprintf("Another deployment has taken over from %s. New runs take these modules from %s: %s.", name, name, cmp.Or(strings.Join(d.Modules, ", "), "none")))
+			warnings = append(warnings, fmt.Sprintf("Another deployment has taken over from %s. New runs still use these modules from %s: %s.", name, name, cmp.Or(strings.Join(d.Modules, ", "), "none")))
 		}
 		for _, node := range slices.Sorted(maps.Keys(d.Nodes)) {
 			if why := d.Nodes[node]; why != "" {
-				warnings = append(warnings, fmt.Sprintf("%s does not run version %d of %s yet: %s", node, d.Version, name, printable(why)))
+				warnings = append(warnings, fmt.Sprintf("%s is not running version %d of %s yet: %s", node, d.Version, name, printable(why)))
 			}
 		}
 		for _, reason := range d.Unmet {
@@ -100,7 +102,7 @@ type rollbackOptions struct {
 }
 
 func (o *rollbackOptions) AddFlags(f *pflag.FlagSet) {
-	f.IntVar(&o.to, "to", 0, "go back to this `VERSION`; if not given: the newest whose code differs from the current one")
+	f.IntVar(&o.to, "to", 0, "roll back to this `VERSION`; defaults to the newest version whose code differs from the current one")
 	o.renameOptions.AddFlags(f)
 }
 
@@ -121,7 +123,7 @@ func (o *rollbackOptions) run(ctx context.Context, a *app, c *client.Client, id 
 	if err != nil {
 		return err
 	}
-	return a.report(now, "New runs use version %d of %s, which has the code of an older one.\n", now.Version, now.Name)
+	return a.report(now, "New runs use version %d of %s, which has the code of an older version.\n", now.Version, now.Name)
 }
 
 // removeDeployment removes a deployment.
@@ -147,17 +149,17 @@ func removeDeployment(ctx context.Context, a *app, c *client.Client, id string, 
 	if after, err := c.Triggers(ctx, id, ""); err == nil {
 		maps.DeleteFunc(before.Value, func(name string, _ client.Trigger) bool { _, stays := after.Value[name]; return stays })
 		if len(before.Value) > 0 {
-			a.say("Its triggers have ended, too: %s.", strings.Join(slices.Sorted(maps.Keys(before.Value)), ", "))
+			a.logf("Its triggers were also removed: %s.", strings.Join(slices.Sorted(maps.Keys(before.Value)), ", "))
 		}
 	}
 	for _, name := range left {
-		a.say("warning: the schedule %s still starts a workflow of it: 'coflux schedules delete %s' ends that", name, name)
+		a.logf("warning: schedule %s still starts one of its workflows: remove it with 'coflux schedules delete %s'", name, name)
 	}
 	return nil
 }
 
-// deploymentSchedules returns the schedules that end with a deployment because they are in its
-// code, and those that were made by hand for its workflows.
+// deploymentSchedules returns the schedules that are declared in a deployment's code, and thus
+// removed with it, and the schedules that were created manually for its workflows.
 func deploymentSchedules(ctx context.Context, c *client.Client, workspace, name string) (declared, manual []string, err error) {
 	deployments, err := c.Deployments(ctx, workspace)
 	if err != nil {

@@ -35,38 +35,38 @@ func TestDeployToRealNodes(t *testing.T) {
 		ended <- dev.main(ctx, []string{"dev", "--nodes", "2", "--path", filepath.Join(dir, "served"), "--repo", "flows"})
 	}()
 	host := waitForHost(t, ended, out, errs)
-	see := func(want string, args ...string) {
+	expectOutput := func(want string, args ...string) {
 		t.Helper()
 		if got := run(t, host, args...); !strings.Contains(got, want) {
 			t.Errorf("coflux %s: %q, want %q", strings.Join(args, " "), got, want)
 		}
 	}
-	see("project 1 → 2 nodes: ", "deploy", filepath.Join(dir, "project"))
-	see("project 1 is deployed already, on 2 nodes", "deploy", filepath.Join(dir, "project"))
-	see("42\n", "submit", "--result", "shop.flows/price")
-	see("7\n", "run", write("double.py", workflow+"half(n: int): return n // 2\n"), "--result", "14")
-	see("8\n", "run", filepath.Join(dir, "double.py"), "half", "--result", "16")
-	see("2\n", "run", write("two.py", workflow+"one(): return 1\n@workflow\ndef two(): return 2\n"), "two", "--result")
-	see(`"echo"`, "run", write("word.py", workflow+"echo(word=None): return word\n"), "echo", "--result")
-	see("3\n", "run", write("trial/trial.py", "from coflux import workflow\n@workflow(name='daily-etl')\ndef f(): return 3\n"), "--result")
+	expectOutput("project 1 → 2 nodes: ", "deploy", filepath.Join(dir, "project"))
+	expectOutput("project 1 is already deployed, on 2 nodes", "deploy", filepath.Join(dir, "project"))
+	expectOutput("42\n", "submit", "--result", "shop.flows/price")
+	expectOutput("7\n", "run", write("double.py", workflow+"half(n: int): return n // 2\n"), "--result", "14")
+	expectOutput("8\n", "run", filepath.Join(dir, "double.py"), "half", "--result", "16")
+	expectOutput("2\n", "run", write("two.py", workflow+"one(): return 1\n@workflow\ndef two(): return 2\n"), "two", "--result")
+	expectOutput(`"echo"`, "run", write("word.py", workflow+"echo(word=None): return word\n"), "echo", "--result")
+	expectOutput("3\n", "run", write("trial/trial.py", "from coflux import workflow\n@workflow(name='daily-etl')\ndef f(): return 3\n"), "--result")
 	tried := write("tried/trial.py", "from coflux import workflow\n@workflow(name='daily-etl')\ndef f(): return 4\n")
-	see("tried 1 → ", "deploy", filepath.Dir(tried))
-	see("4\n", "submit", "--result", "trial/daily-etl")
+	expectOutput("tried 1 → ", "deploy", filepath.Dir(tried))
+	expectOutput("4\n", "submit", "--result", "trial/daily-etl")
 	a, _, refusal := plainApp()
-	if code := a.main(t.Context(), []string{"--host", host, "run", filepath.Join(dir, "trial", "trial.py")}); code == 0 || !strings.Contains(refusal.String(), "the schedules in its code stop") {
-		t.Errorf("a file whose module a project has taken over: status %d: %s", code, refusal.String())
+	if code := a.main(t.Context(), []string{"--host", host, "run", filepath.Join(dir, "trial", "trial.py")}); code == 0 || !strings.Contains(refusal.String(), "the schedules in that module's code stop") {
+		t.Errorf("running a file whose module now belongs to a project: status %d: %s", code, refusal.String())
 	}
 	a, _, refusal = plainApp()
-	if code := a.main(t.Context(), []string{"--host", host, "run", write("third.py", workflow+"third(n: int): return n // 3\n"), "1", "2"}); code == 0 || !strings.Contains(refusal.String(), "third takes one argument, and 2 were given") {
+	if code := a.main(t.Context(), []string{"--host", host, "run", write("third.py", workflow+"third(n: int): return n // 3\n"), "1", "2"}); code == 0 || !strings.Contains(refusal.String(), "third takes one argument, but 2 were given") {
 		t.Errorf("status %d: %s", code, refusal.String())
 	}
 	if got := run(t, host, "deployments"); strings.Contains(got, "third") || !strings.Contains(got, "double") {
-		t.Errorf("after a run that was refused: %s", got)
+		t.Errorf("after a refused run: %s", got)
 	}
 	write("project/src/shop/prices.txt", "43")
 	// A temporarily busy node is not counted, and receives the version later.
-	see("project 2 → ", "deploy", filepath.Join(dir, "project"))
-	see("43\n", "submit", "--result", "shop.flows/price")
+	expectOutput("project 2 → ", "deploy", filepath.Join(dir, "project"))
+	expectOutput("43\n", "submit", "--result", "shop.flows/price")
 	cancel()
 	if code := <-ended; code != 0 {
 		t.Errorf("status %d: %s", code, errs.String())

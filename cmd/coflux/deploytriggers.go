@@ -24,7 +24,7 @@ type renameOptions struct {
 }
 
 func (o *renameOptions) AddFlags(f *pflag.FlagSet) {
-	f.BoolVar(&o.carryOver, "carry-over", false, "give triggers that look renamed the state and pause of the old ones, without asking")
+	f.BoolVar(&o.carryOver, "carry-over", false, "carry over the state and paused status to triggers that appear to be renamed, without prompting")
 }
 
 // activate calls send to make a version current, and reports the effect on triggers. If a trigger
@@ -53,32 +53,32 @@ func (o *renameOptions) activate(ctx context.Context, a *app, c *client.Client, 
 		return nil, nil
 	}
 	changes := a.reportTriggers(before.Value, after.Value)
-	warnOfExpectations(ctx, a, c, workspace, after.Value)
-	warnOfFollowers(ctx, a, c, workspace, after.Value)
+	warnAboutExpectations(ctx, a, c, workspace, after.Value)
+	warnAboutFollowers(ctx, a, c, workspace, after.Value)
 	return changes, nil
 }
 
 // ask reports whether the triggers that appear to be renamed should keep their state.
 func (o *renameOptions) ask(a *app, renamed map[string]string, before map[string]client.Trigger) (carryOver bool, err error) {
 	for _, name := range slices.Sorted(maps.Keys(renamed)) {
-		old, effect := before[renamed[name]], "what it has processed can get another run"
+		old, effect := before[renamed[name]], "events that it has already processed may start another run"
 		if old.Source.SkipExisting {
 			effect = "files that have no run yet never get one"
 		} else if old.Source.Kind == "finished" {
-			effect = "the runs that it has still to start are dropped"
+			effect = "the runs that it has yet to start are dropped"
 		}
 		if old.Paused {
 			effect += ", and it is no longer paused"
 		}
-		a.say("warning: the trigger %s looks like %s under a new name. Without the old state, %s.", name, renamed[name], effect)
+		a.logf("warning: trigger %s appears to be %s under a new name. Without the old state, %s.", name, renamed[name], effect)
 	}
 	readLine := a.terminalInput()
 	if o.yes || readLine == nil {
-		a.say("The state is not carried over. That takes --carry-over, or a name= on the trigger before it is renamed.")
+		a.logf("The state is not carried over. To keep it, pass --carry-over, or set name= on the trigger before renaming it.")
 		return false, nil
 	}
 	for {
-		fmt.Fprint(a.stderr, "Carry over the state and pause? [Y/n] ")
+		fmt.Fprint(a.stderr, "Carry over the state and paused status? [Y/n] ")
 		answer, err := readLine()
 		if err != nil {
 			return false, clierr.Failed(errors.New("nothing was changed"))
@@ -105,21 +105,21 @@ func (a *app) reportTriggers(before, after map[string]client.Trigger) *deploy.Tr
 		}
 		if _, renamed := before[t.Succeeds]; renamed && !existed {
 			changes.Renamed[name] = t.Succeeds
-			a.say("trigger renamed: %s to %s, with its state%s", t.Succeeds, name, paused)
+			a.logf("trigger renamed: %s to %s, with its state%s", t.Succeeds, name, paused)
 			old, existed = before[t.Succeeds]
 		} else if !existed {
 			changes.Added = append(changes.Added, name)
-			a.say("trigger added: %s watches %s%s", name, t.Watches, paused)
+			a.logf("trigger added: %s watches %s%s", name, t.Watches, paused)
 		}
 		if effect := changeEffect(old.Source, t.Source); existed && effect != "" {
 			changes.Changed = append(changes.Changed, name)
-			a.say("trigger changed: %s watches %s%s", name, t.Watches, effect)
+			a.logf("trigger changed: %s watches %s%s", name, t.Watches, effect)
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(before)) {
 		if _, stays := after[name]; !stays && !slices.Contains(slices.Collect(maps.Values(changes.Renamed)), name) {
 			changes.Removed = append(changes.Removed, name)
-			a.say("trigger removed: %s watched %s", name, before[name].Watches)
+			a.logf("trigger removed: %s watched %s", name, before[name].Watches)
 		}
 	}
 	if len(changes.Added)+len(changes.Removed)+len(changes.Changed)+len(changes.Renamed) == 0 {
@@ -139,11 +139,11 @@ func changeEffect(old, s client.Source) string {
 	case s.SkipExisting:
 		return ". Files that match for the first time get runs, unless they are older than the trigger (existing=False)."
 	}
-	return ". All files that match for the first time get runs, also old ones."
+	return ". All files that match for the first time get runs, including old ones."
 }
 
-// warnOfExpectations warns of each expect= that cannot raise an alert.
-func warnOfExpectations(ctx context.Context, a *app, c *client.Client, workspace string, triggers map[string]client.Trigger) {
+// warnAboutExpectations warns about each expect= that cannot raise an alert.
+func warnAboutExpectations(ctx context.Context, a *app, c *client.Client, workspace string, triggers map[string]client.Trigger) {
 	var alerts client.Document[[]client.Alert]
 	for _, name := range slices.Sorted(maps.Keys(triggers)) {
 		t := triggers[name]
@@ -151,7 +151,7 @@ func warnOfExpectations(ctx context.Context, a *app, c *client.Client, workspace
 			continue
 		}
 		if t.ExpectedBy == 0 && t.Overdue != "" {
-			a.say("warning: trigger %s: %s", name, t.Overdue)
+			a.logf("warning: trigger %s: %s", name, t.Overdue)
 		}
 		if alerts.Raw == nil {
 			var err error
@@ -162,13 +162,14 @@ func warnOfExpectations(ctx context.Context, a *app, c *client.Client, workspace
 		if !slices.ContainsFunc(alerts.Value, func(alert client.Alert) bool {
 			return slices.Contains(alert.On, "missed") && (alert.Workflow == nil || *alert.Workflow == name)
 		}) {
-			a.say("warning: trigger %s has expect=, but no alert on 'missed' covers it, so nobody is notified: see 'coflux alerts add --help'", name)
+			a.logf("warning: trigger %s has expect=, but no alert on 'missed' covers it, so nobody is notified: see 'coflux alerts add --help'", name)
 		}
 	}
 }
 
-// warnOfFollowers warns of each finished() that names no workflow, as after a rename.
-func warnOfFollowers(ctx context.Context, a *app, c *client.Client, workspace string, triggers map[string]client.Trigger) {
+// warnAboutFollowers warns about each finished() that refers to a nonexistent workflow, for example
+// after a rename.
+func warnAboutFollowers(ctx context.Context, a *app, c *client.Client, workspace string, triggers map[string]client.Trigger) {
 	followers := slices.DeleteFunc(slices.Sorted(maps.Keys(triggers)), func(name string) bool { return triggers[name].Source.Kind != "finished" })
 	if len(followers) == 0 {
 		return
@@ -181,7 +182,7 @@ func warnOfFollowers(ctx context.Context, a *app, c *client.Client, workspace st
 		for _, followed := range triggers[name].Source.What {
 			module, target, _ := strings.Cut(followed, "/")
 			if _, exists := manifests.Value[module][target]; !exists {
-				a.say("warning: trigger %s follows %s, which does not exist. If that was renamed, change finished(...) now: runs that end meanwhile are not followed", name, followed)
+				a.logf("warning: trigger %s follows %s, which does not exist. If it was renamed, update finished(...) now: runs that finish in the meantime are not followed", name, followed)
 			}
 		}
 	}

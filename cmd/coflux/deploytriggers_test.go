@@ -9,17 +9,17 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-func TestAskingAboutRenamedTriggers(t *testing.T) {
+func TestRenamedTriggerPrompt(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
-		answers        []string // nil = no terminal
-		yes            bool
-		carries, stops bool
+		answers            []string // nil = no terminal
+		yes                bool
+		carryOver, wantErr bool
 	}{
 		{answers: nil},
-		{answers: []string{"\n"}, carries: true},
+		{answers: []string{"\n"}, carryOver: true},
 		{answers: []string{"maybe\n", "No\n"}},
-		{answers: []string{}, stops: true},
+		{answers: []string{}, wantErr: true},
 		{answers: []string{"y\n"}, yes: true},
 	} {
 		var stderr bytes.Buffer
@@ -34,9 +34,9 @@ func TestAskingAboutRenamedTriggers(t *testing.T) {
 			}
 		}
 		before := map[string]client.Trigger{"m/old": {Source: client.Source{Kind: "files", SkipExisting: true}}}
-		carries, err := (&renameOptions{yes: c.yes}).ask(a, map[string]string{"m/new": "m/old"}, before)
-		if carries != c.carries || (err != nil) != c.stops || !strings.Contains(stderr.String(), "never get one") {
-			t.Errorf("%+v: %t, %v after:\n%s", c, carries, err, &stderr)
+		carryOver, err := (&renameOptions{yes: c.yes}).ask(a, map[string]string{"m/new": "m/old"}, before)
+		if carryOver != c.carryOver || (err != nil) != c.wantErr || !strings.Contains(stderr.String(), "never get one") {
+			t.Errorf("%+v: %t, %v after:\n%s", c, carryOver, err, &stderr)
 		}
 	}
 }

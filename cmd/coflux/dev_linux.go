@@ -20,10 +20,12 @@ import (
 )
 
 const devHelp = `
-Starts real nodes on loopback, with their state in a temporary directory, and waits until the mesh is ready.
+Starts real nodes on loopback, with their state in a temporary directory, and waits until the mesh
+is ready.
 
-With --run, it serves MODULE, runs its workflow TARGET, shows its steps and its output, and stops the mesh again. The exit status is 0 if
-the workflow returned a value, and 1 if not. Without --run, the mesh stays up until Ctrl-C.
+With --run, the command serves MODULE, runs its workflow TARGET, shows the steps and output, and
+then stops the mesh. The exit status is 0 if the workflow returned a value, and 1 otherwise. Without
+--run, the mesh stays up until Ctrl-C.
 
   coflux dev --run shop/report 2026-12             # the function report in shop.py
   coflux dev --nodes 3 --path src --repo shop
@@ -48,9 +50,9 @@ func (o *devOptions) AddFlags(f *pflag.FlagSet) {
 	f.StringSliceVar(&o.repos, "repo", nil, "serve this `MODULE` (repeatable)")
 	f.StringVar(&o.module, "run", "", "run the workflow `MODULE/TARGET` with the arguments that follow, and stop")
 	o.moduleOptions.AddFlags(f)
-	f.IntVar(&o.concurrency, "concurrency", 0, "run at most `N` executions at once on each node; if not given: the default of a node")
-	f.IntVar(&o.basePort, "base-port", 0, "use the ports from `PORT` on, three for each node; if not given: free ones")
-	f.BoolVar(&o.reload, "reload", true, "use changed code at once; --reload=false turns that off")
+	f.IntVar(&o.concurrency, "concurrency", 0, "run at most `N` concurrent executions on each node; defaults to the node's default")
+	f.IntVar(&o.basePort, "base-port", 0, "use ports starting at `PORT`, three for each node; defaults to free ports")
+	f.BoolVar(&o.reload, "reload", true, "reload code as soon as it changes; --reload=false disables this")
 	f.BoolVar(&o.keep, "keep", false, "keep the temporary directory with state and logs")
 }
 
@@ -91,15 +93,15 @@ func (o *devOptions) check(args []string) (target string, arguments []string, er
 	}
 	if o.module == "" {
 		if len(args) > 0 {
-			return "", nil, fmt.Errorf("the argument %q is not expected: name what to run with --run MODULE/TARGET ARGUMENTS", args[0])
+			return "", nil, fmt.Errorf("unexpected argument %q: specify what to run with --run MODULE/TARGET ARGUMENTS", args[0])
 		}
 		if len(o.repos) == 0 {
-			return "", nil, errors.New("nothing to serve: name a module with --repo MODULE, or run a workflow with --run MODULE/TARGET ARGUMENTS")
+			return "", nil, errors.New("nothing to serve: specify a module with --repo MODULE, or run a workflow with --run MODULE/TARGET ARGUMENTS")
 		}
 		return "", nil, nil
 	}
 	if name, isFile := strings.CutSuffix(o.module, ".py"); isFile {
-		return "", nil, fmt.Errorf("--run %s names a file: write %s, as in an import statement", o.module, strings.ReplaceAll(strings.TrimPrefix(name, "./"), "/", "."))
+		return "", nil, fmt.Errorf("--run %s is a file name: use %s, as in an import statement", o.module, strings.ReplaceAll(strings.TrimPrefix(name, "./"), "/", "."))
 	}
 	if module, t, ok := strings.Cut(o.module, "/"); ok {
 		o.module, args = module, append([]string{t}, args...)
@@ -120,7 +122,7 @@ func (o *devOptions) start(a *app, defaultPorts bool) (*localmesh.Mesh, error) {
 	}
 	return localmesh.Start(localmesh.Config{
 		Nodes: o.nodes, Repos: repos, Required: required, Path: o.path, Python: o.python, Concurrency: o.concurrency,
-		Workspace: a.opts.workspace, Project: a.opts.project, Reload: o.reload, BasePort: o.basePort, UsualPorts: defaultPorts,
+		Workspace: a.opts.workspace, Project: a.opts.project, Reload: o.reload, BasePort: o.basePort, DefaultPorts: defaultPorts,
 		Drain: devDrain, Progress: func(s string) { fmt.Fprintln(a.stderr, s) },
 	})
 }
@@ -180,7 +182,7 @@ func (o *devOptions) suggest(ctx context.Context, a *app, out io.Writer, mesh *l
 	}
 	fmt.Fprintf(out, "\nTry, in another terminal:\n  %s\n", submit)
 	if len(mesh.Nodes) > 2 {
-		fmt.Fprintf(out, "  kill -9 %d        # ends %s; durable runs and the mesh go on\n", mesh.Nodes[2].PID(), mesh.Nodes[2].Name)
+		fmt.Fprintf(out, "  kill -9 %d        # kills %s; durable runs and the mesh keep running\n", mesh.Nodes[2].PID(), mesh.Nodes[2].Name)
 	}
 	if workspace, err := mesh.WorkspaceID(ctx); err == nil {
 		if text := pausedTriggers(ctx, mesh.Nodes[0].Client, workspace, coflux); text != "" {
@@ -247,7 +249,7 @@ func (o *devOptions) keepRunning(ctx context.Context, a *app, out io.Writer, mes
 			if n.Err() != nil {
 				how = n.Err().Error()
 			}
-			fmt.Fprintf(out, "Node %s (pid %d) ended: %s\n", n.Name, n.PID(), how)
+			fmt.Fprintf(out, "Node %s (pid %d) exited: %s\n", n.Name, n.PID(), how)
 		}
 	}
 }
@@ -279,12 +281,12 @@ func (o *devOptions) runOnce(ctx context.Context, a *app, out io.Writer, mesh *l
 // awaitMeshIdle waits for threads and exit handlers that are still running after the result, as
 // Python does at the end of a script.
 func awaitMeshIdle(ctx context.Context, a *app, mesh *localmesh.Mesh) {
-	notified, began := false, time.Now()
+	notified, start := false, time.Now()
 	for _, n := range mesh.Nodes {
 		for busy(ctx, n) {
-			if !notified && time.Since(began) > 2*time.Second {
+			if !notified && time.Since(start) > 2*time.Second {
 				notified = true
-				fmt.Fprintln(a.stderr, "Threads or exit handlers of the run still work; Ctrl-C ends them")
+				fmt.Fprintln(a.stderr, "The run's threads or exit handlers are still running; press Ctrl-C to stop them")
 			}
 			select {
 			case <-ctx.Done():

@@ -71,7 +71,7 @@ func (v *devLines) attempt(s *client.Step, attempt int, e *client.Execution) {
 			l = append(l, term.Plain("  "+note))
 		}
 		if e.Result.Retry != nil {
-			l = append(l, term.Plain(", to be tried again"))
+			l = append(l, term.Plain(", will be retried"))
 		}
 	}
 	fmt.Fprintln(v.out, l.Render(0, false))

@@ -27,7 +27,7 @@ import (
 // snippet is a code block or inline code in a document.
 type snippet struct {
 	at       string // document:line
-	sentence bool   // inline code
+	inline   bool   // inline code
 	language string
 	mark     string // the text after the language tag
 	code     string
@@ -48,9 +48,9 @@ func snippets(t *testing.T) (all []snippet) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		add := func(offset int, sentence bool, language, mark, code string) {
+		add := func(offset int, inline bool, language, mark, code string) {
 			line := 1 + strings.Count(string(source[:offset]), "\n")
-			all = append(all, snippet{fmt.Sprintf("%s:%d", strings.TrimPrefix(file, "../../"), line), sentence, language, mark, code})
+			all = append(all, snippet{fmt.Sprintf("%s:%d", strings.TrimPrefix(file, "../../"), line), inline, language, mark, code})
 		}
 		_ = ast.Walk(goldmark.DefaultParser().Parse(text.NewReader(source)), func(n ast.Node, entering bool) (ast.WalkStatus, error) {
 			switch n := n.(type) {
@@ -84,16 +84,16 @@ func TestCommandsInDocuments(t *testing.T) {
 		switch s.language {
 		case "", "sh", "console", "crontab":
 		case "toml":
-			code = flagsOf(t, s)
+			code = settingsCommand(t, s)
 		default:
 			continue
 		}
-		if s.sentence { // "[--to DIR]" is optional
+		if s.inline { // "[--to DIR]" is optional
 			code = strings.NewReplacer("[", "", "]", "").Replace(code)
 		}
 		for _, args := range commandsIn(code) {
 			found++
-			if err := checkCommand(args, s.sentence); err != nil {
+			if err := checkCommand(args, s.inline); err != nil {
 				t.Errorf("%s: %q: %v", s.at, strings.Join(args, " "), err)
 			}
 		}
@@ -108,8 +108,8 @@ func TestCommandsInDocuments(t *testing.T) {
 	}
 }
 
-// flagsOf converts a node's settings to command-line flags.
-func flagsOf(t *testing.T, s snippet) string {
+// settingsCommand converts a node's settings to a command line with the equivalent flags.
+func settingsCommand(t *testing.T, s snippet) string {
 	t.Helper()
 	settings := map[string]any{}
 	if err := toml.Unmarshal([]byte(s.code), &settings); err != nil {
@@ -172,7 +172,7 @@ func commandsIn(code string) (all [][]string) {
 
 // checkCommand returns an error if a command is invalid. A command that is only mentioned in a
 // sentence needs no arguments.
-func checkCommand(args []string, sentence bool) error {
+func checkCommand(args []string, inline bool) error {
 	if args[0] == "coflux-node" {
 		var errs strings.Builder
 		if daemon.Main(args[0], append(args[1:], "--help"), func(string) (string, bool) { return "", false }, io.Discard, &errs) != 0 {
@@ -186,7 +186,7 @@ func checkCommand(args []string, sentence bool) error {
 	}
 	c := findCommand(words, &rest)
 	if c == nil {
-		return errors.New("there is no such command")
+		return errors.New("unknown command")
 	}
 	flags := newFlagSet(c.name)
 	c.options().AddFlags(flags)
@@ -194,14 +194,14 @@ func checkCommand(args []string, sentence bool) error {
 	if err := flags.Parse(rest); err != nil || c.rawArgs {
 		return err
 	}
-	if sentence && flags.NArg() == 0 {
+	if inline && flags.NArg() == 0 {
 		return nil
 	}
 	return c.checkArgs(flags.NArg())
 }
 
-// example is a module with a workflow, and what a call of that gives. A block of Python in a
-// document is one if it is a whole module. Its mark says the rest, all in JSON:
+// example is a module with a workflow, and the expected result of calling it. A Python block in a
+// document is an example if it is a whole module. Its mark specifies the rest, with JSON values:
 //
 //	```python shop.ship(7, "Joe") == "shipped", answering true
 type example struct {
@@ -226,19 +226,19 @@ func examples(t *testing.T) (all []example, others []snippet) {
 			continue
 		}
 		if parts == nil {
-			t.Errorf("%s: the mark %q is not understood", s.at, s.mark)
+			t.Errorf("%s: cannot parse mark %q", s.at, s.mark)
 			continue
 		}
 		e := example{at: s.at, code: s.code, module: parts[1], workflow: parts[2], answer: json.RawMessage(parts[5])}
 		var arguments []json.RawMessage
 		if err := errors.Join(json.Unmarshal([]byte("["+parts[3]+"]"), &arguments), json.Unmarshal([]byte(parts[4]), &e.want)); err != nil {
-			t.Errorf("%s: the mark %q is not JSON: %v", s.at, s.mark, err)
+			t.Errorf("%s: mark %q is not valid JSON: %v", s.at, s.mark, err)
 		}
 		for _, a := range arguments {
 			e.arguments = append(e.arguments, string(a))
 		}
 		if slices.ContainsFunc(all, func(other example) bool { return other.module == e.module }) {
-			t.Errorf("%s: another example is called %s", s.at, e.module)
+			t.Errorf("%s: another example is already named %s", s.at, e.module)
 		}
 		all = append(all, e)
 	}
@@ -246,7 +246,7 @@ func examples(t *testing.T) (all []example, others []snippet) {
 }
 
 // checkPython checks that module fragments are valid Python and import only names that the package
-// has.
+// exports.
 const checkPython = `
 import ast, json, sys, coflux
 for at, code in json.load(sys.stdin):
@@ -287,6 +287,6 @@ func TestPythonInDocuments(t *testing.T) {
 		t.Error(problems)
 	}
 	if got := check([][2]string{{"a", "if:"}, {"b", "from coflux import nothing"}}); strings.Count(got, "\n") != 2 {
-		t.Errorf("wrong code is accepted: %q", got)
+		t.Errorf("invalid code was accepted: %q", got)
 	}
 }

@@ -13,16 +13,18 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-const nodesDrainHelp = `The node finishes what it runs and takes no new work, except for calls of its running work that no other node can run. It still votes and
-answers clients. The drain lasts through restarts, until 'coflux nodes back'. A worker can be drained in the same way.
+const nodesDrainHelp = `The node finishes its running work and accepts no new work, except for calls made by its running
+work that no other node can run. It still votes and serves clients. The drain persists across
+restarts, until you run 'coflux nodes back'. A worker can be drained in the same way.
 
-Durable workflows that only wait do not count as running, because they go on elsewhere when the node stops.`
+Durable workflows that are only waiting do not count as running, because they resume elsewhere when
+the node stops.`
 
 // nodesDrainOptions implements 'coflux nodes drain', which stops a node from taking new work.
 type nodesDrainOptions struct{ wait bool }
 
 func (o *nodesDrainOptions) AddFlags(f *pflag.FlagSet) {
-	f.BoolVar(&o.wait, "wait", false, "wait until nothing runs there any more")
+	f.BoolVar(&o.wait, "wait", false, "wait until nothing is running on the node")
 }
 
 func (o *nodesDrainOptions) run(ctx context.Context, a *app, c *client.Client, args []string) error {
@@ -32,22 +34,22 @@ func (o *nodesDrainOptions) run(ctx context.Context, a *app, c *client.Client, a
 	for lastBusy := -1; ; {
 		doc, err := c.Nodes(ctx)
 		if err != nil {
-			return fmt.Errorf("node %s is drained, but what runs there is not known: %w", args[0], err)
+			return fmt.Errorf("node %s is drained, but its running work could not be listed: %w", args[0], err)
 		}
 		name := doc.Value.NameOf(args[0])
 		drain, drained := doc.Value.Drains[name]
 		if !drained {
-			return fmt.Errorf("somebody has ended the drain of %s", name)
+			return fmt.Errorf("the drain of %s was canceled by someone else", name)
 		}
 		takesWork := func(n client.Node) bool {
 			_, drained := doc.Value.Drains[n.Name]
 			return n.State == "alive" && !drained
 		}
 		if lastBusy < 0 && !slices.ContainsFunc(doc.Value.Nodes, takesWork) {
-			a.say("all nodes are drained now: new runs wait, unless a worker takes them")
+			a.logf("all nodes are now drained: new runs will wait, unless a worker takes them")
 		}
 		if drain.Busy != lastBusy {
-			a.note("%s takes no new work until 'coflux nodes back %s'. %s", printable(name), printable(name), formatBusy(drain))
+			a.note("%s accepts no new work until you run 'coflux nodes back %s'. %s", printable(name), printable(name), formatBusy(drain))
 		}
 		if lastBusy = drain.Busy; lastBusy == 0 || !o.wait {
 			if a.json() {
@@ -65,11 +67,11 @@ func (o *nodesDrainOptions) run(ctx context.Context, a *app, c *client.Client, a
 
 func formatBusy(d client.Drain) string {
 	if d.Busy == 0 {
-		return "Nothing runs there."
+		return "Nothing is running on it."
 	}
-	text := "It is still busy with " + human.Count(d.Busy, "execution")
+	text := "It is still running " + human.Count(d.Busy, "execution")
 	if len(d.Runs) > 0 {
-		text += ", for example of " + strings.Join(d.Runs, ", ")
+		text += ", for example in " + strings.Join(d.Runs, ", ")
 	}
 	return text + "."
 }
@@ -77,11 +79,11 @@ func formatBusy(d client.Drain) string {
 // undrainNode ends a drain.
 func undrainNode(ctx context.Context, a *app, c *client.Client, args []string) error {
 	if err := c.DrainNode(ctx, args[0], true); err != nil {
-		return fmt.Errorf("failed to end the drain of node %s: %w", args[0], err)
+		return fmt.Errorf("failed to cancel the drain of node %s: %w", args[0], err)
 	}
 	if a.json() {
 		return a.printJSONValue(map[string]string{"back": args[0]})
 	}
-	a.note("%s is not drained any more.", printable(args[0]))
+	a.note("%s is no longer drained.", printable(args[0]))
 	return nil
 }

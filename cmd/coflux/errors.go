@@ -20,9 +20,9 @@ import (
 
 // Exit statuses, which scripts can act on. They are documented in node/docs/scripts.md.
 const (
-	statusFailed   = 1 // the operation failed: a run failed, or a file cannot be written
-	statusUsage    = 2 // invalid command, setting or name: a retry would fail too
-	statusNoAnswer = 3 // no node responded in time, or the mesh has no quorum: a retry may help
+	statusFailed     = 1 // the operation failed: a run failed, or a file cannot be written
+	statusUsage      = 2 // invalid command, setting or name: a retry would fail too
+	statusNoResponse = 3 // no node responded in time, or the mesh has no quorum: a retry may help
 )
 
 // errQuiet makes a command exit with status 1 after it has printed its own messages.
@@ -44,8 +44,8 @@ func (e *usageError) Error() string { return e.msg }
 // windowsRefused is WSAECONNREFUSED. No other system uses this error number.
 const windowsRefused = syscall.Errno(10061)
 
-// exitStatus is the exit status after an error. Most errors that a command makes itself are about
-// what was typed.
+// exitStatus returns the exit status for err. Most errors that a command itself creates are usage
+// errors.
 func exitStatus(err error) int {
 	var exit *exitError
 	var refused *client.Error
@@ -58,7 +58,7 @@ func exitStatus(err error) int {
 	case errors.Is(err, errQuiet), errors.Is(err, context.Canceled), errors.As(err, new(clierr.OutcomeError)):
 		return statusFailed
 	case errors.As(err, &refused) && (refused.Status == http.StatusServiceUnavailable || refused.Status == http.StatusBadGateway || refused.Status == http.StatusGatewayTimeout):
-		return statusNoAnswer
+		return statusNoResponse
 	case errors.As(err, &refused) && refused.Status >= 500:
 		return statusFailed
 	case errors.As(err, &refused):
@@ -71,7 +71,7 @@ func exitStatus(err error) int {
 		}
 		return statusFailed
 	case errors.As(err, new(*client.SilentError)), errors.As(err, new(*client.LostError)), errors.As(err, &network), errors.Is(err, context.DeadlineExceeded):
-		return statusNoAnswer
+		return statusNoResponse
 	}
 	return statusUsage
 }
@@ -85,7 +85,7 @@ type errorDocument struct {
 }
 
 // errorCodes maps exit statuses to the codes of errors that are not refusals by a node.
-var errorCodes = map[int]string{statusFailed: "failed", statusUsage: "wrong_call", statusNoAnswer: "no_answer"}
+var errorCodes = map[int]string{statusFailed: "failed", statusUsage: "wrong_call", statusNoResponse: "no_answer"}
 
 func (a *app) printError(err error) {
 	text, hint := clierr.Message(err), hintFor(err)
@@ -99,9 +99,9 @@ func (a *app) printError(err error) {
 			return
 		}
 	}
-	a.say("%s", text)
+	a.logf("%s", text)
 	if hint != "" {
-		a.say("hint: %s", hint)
+		a.logf("hint: %s", hint)
 	}
 }
 
@@ -115,22 +115,22 @@ func hintFor(err error) string {
 	var unknown x509.UnknownAuthorityError
 	switch {
 	case errors.As(err, &usage) && usage.cmd != nil:
-		return fmt.Sprintf("it is 'coflux %s'; 'coflux help %s' explains it", strings.TrimSpace(usage.cmd.name+" "+usage.cmd.args), usage.cmd.name)
+		return fmt.Sprintf("the usage is 'coflux %s'; see 'coflux help %s' for details", strings.TrimSpace(usage.cmd.name+" "+usage.cmd.args), usage.cmd.name)
 	case errors.As(err, new(*client.SilentError)):
-		return "ask another node with --host or COFLUX_HOST; if this one does not recover, restart it"
+		return "try another node with --host or COFLUX_HOST; if this node does not recover, restart it"
 	case client.IsCode(err, client.CodeNoQuorum):
-		return "a majority of the voting nodes must be up; 'coflux nodes' shows who is missing"
+		return "a majority of the voting nodes must be up; 'coflux nodes' shows which are missing"
 	case errors.As(err, &unknown):
-		return "a token of the mesh, which begins with " + trust.APIPrefix + ", says which certificate to trust: coflux login URL, or COFLUX_TOKEN"
+		return "a mesh token, which starts with " + trust.APIPrefix + ", identifies the certificate to trust: use coflux login URL, or set COFLUX_TOKEN"
 	case errors.Is(err, trust.ErrOtherMesh):
-		return "log in there with a token of that mesh: coflux login URL"
+		return "log in with a token for that mesh: coflux login URL"
 	case errors.Is(err, trust.ErrClock):
-		return "set the clocks right: they may differ by two days"
+		return "correct the clocks: they may differ by at most two days"
 	case errors.As(err, &refused):
 		return refused.Hint
 	}
 	if errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, windowsRefused) {
-		return "is a node running there? 'coflux dev' starts one; 'coflux login' or --host names one on another machine"
+		return "is a node running there? 'coflux dev' starts one; 'coflux login' or --host selects one on another machine"
 	}
 	if strings.Contains(err.Error(), "server gave HTTP response to HTTPS client") {
 		return "the node speaks plain HTTP: use --host http://HOST:PORT or COFLUX_SECURE=false"

@@ -13,7 +13,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-func TestStatusOf(t *testing.T) {
+func TestExitStatus(t *testing.T) {
 	t.Parallel()
 	_, missing := os.ReadFile(filepath.Join(t.TempDir(), "missing"))
 	_, unreadable := os.ReadFile(t.TempDir())
@@ -27,14 +27,14 @@ func TestStatusOf(t *testing.T) {
 		{&fs.PathError{Op: "write", Path: "f", Err: errors.New("disk full")}, 1},
 		{clierr.WithHint(clierr.Failed(errors.New("2 runs failed")), "run them again"), 1},
 		{&client.Error{Status: 500, Code: "internal"}, 1},
-		{errors.New("--memo and --no-memo exclude each other"), 2},
+		{errors.New("--memo and --no-memo are mutually exclusive"), 2},
 		{&usageError{nil, "unknown flag"}, 2},
 		{missing, 2},
 		{unreadable, 1},
 		{fmt.Errorf("failed to submit workflow: %w", &client.Error{Status: 400, Code: client.CodeBadRequest}), 2},
 		{&client.Error{Status: 401, Code: client.CodeUnauthorized}, 2},
 		{&client.Error{Status: 503, Code: client.CodeNoQuorum}, 3},
-		{clierr.WithHint(&client.SilentError{Base: "http://n1"}, "ask another node"), 3},
+		{clierr.WithHint(&client.SilentError{Base: "http://n1"}, "try another node"), 3},
 		{&client.LostError{Node: "http://n1", Err: errors.New("EOF")}, 3},
 		{&exitError{7}, 7},
 	} {

@@ -29,12 +29,12 @@ func TestExamplesInDocuments(t *testing.T) {
 	runExamples(t, all, "--path", dir, "--repo", "documents")
 }
 
-// The examples of the repository run. COFLUX_TEST_PYTHON names an interpreter that has the packages
-// which some of them need.
+// The repository's examples run. COFLUX_TEST_PYTHON names an interpreter with the packages that
+// some of them need.
 func TestExamples(t *testing.T) {
 	t.Parallel()
 	if os.Getenv("COFLUX_SLOW") == "" {
-		t.Skip("slow: COFLUX_SLOW=1 runs it")
+		t.Skip("slow test; set COFLUX_SLOW=1 to run it")
 	}
 	python := os.Getenv("COFLUX_TEST_PYTHON")
 	if python == "" {
@@ -49,7 +49,7 @@ func TestExamples(t *testing.T) {
 			example{module: "etl", workflow: "report", arguments: []string{"3"}, want: map[string]any{"name": "sales", "files": 1.0}},
 			example{module: "sweep", workflow: "best", want: map[string]any{"C": 10.0, "gamma": 0.01}})
 	} else {
-		t.Log("matplotlib, pandas and scikit-learn are not there: the examples etl and sweep are left out")
+		t.Log("skipping the etl and sweep examples: matplotlib, pandas or scikit-learn is not installed")
 	}
 	args := []string{"--path", "../../examples", "--python", python}
 	for _, e := range all {
@@ -112,7 +112,7 @@ func (e example) run(t *testing.T, host string) {
 			t.Fatalf("%s: %s %v", e.at, text, err)
 		}
 		if diff := cmp.Diff(e.want, withWantedKeys(e.want, value)); diff != "" {
-			t.Errorf("%s: -what was promised +what came: %s", e.at, diff)
+			t.Errorf("%s: result mismatch (-want +got): %s", e.at, diff)
 		}
 		return
 	}

@@ -13,19 +13,19 @@ import (
 
 // A node dies while it handles a submission. The command fails over to another node that it
 // discovered earlier.
-func TestSubmitSurvivesItsNode(t *testing.T) {
+func TestSubmitSurvivesNodeFailure(t *testing.T) {
 	t.Parallel()
 	other := newFakeNode()
 	defer other.Close()
-	told := make(chan struct{})
+	discovered := make(chan struct{})
 	var first *httptest.Server
 	first = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
 		case "/api/nodes":
 			_, _ = fmt.Fprintf(w, `{"nodes":[{"name":"a","self":true,"state":"alive"},{"name":"b","state":"alive","http":"%s"}]}`, other.Listener.Addr())
-			close(told) // a second time would panic
+			close(discovered) // a second time would panic
 		case "/api/submit_workflow":
-			<-told
+			<-discovered
 			_ = first.Listener.Close()
 			panic(http.ErrAbortHandler) // close the connection without a response
 		default:
@@ -56,7 +56,7 @@ func TestSeveralHosts(t *testing.T) {
 	}
 	stdout.Reset()
 	if code := a.main(t.Context(), []string{"--host", hosts, "open", "Rgood"}); code != 0 || !strings.HasPrefix(stdout.String(), n.URL) {
-		t.Errorf("the page is on a dead node: status %d: %s%s", code, stdout, stderr)
+		t.Errorf("the web UI URL points to a dead node: status %d: %s%s", code, stdout, stderr)
 	}
 }
 
@@ -68,25 +68,25 @@ func TestWaitingWithoutMajority(t *testing.T) {
 	a, _, stderr := terminalApp(n, 24)
 	a.stdoutTTY = false
 	ctx, cancel := context.WithCancel(t.Context())
-	told := &notifyingWriter{Writer: stderr, about: "waiting until the mesh has a majority", then: cancel}
-	a.stderr = told
+	notifier := &notifyingWriter{Writer: stderr, match: "waiting for the mesh to regain quorum", onMatch: cancel}
+	a.stderr = notifier
 	defer time.AfterFunc(20*time.Second, cancel).Stop()
 	a.main(ctx, []string{"--host", n.Listener.Addr().String(), "--project", "minority", "runs", "inspect", "--wait", "Rwait"})
-	if !strings.Contains(stderr.String(), told.about) {
-		t.Errorf("it waits in silence: %s", stderr)
+	if !strings.Contains(stderr.String(), notifier.match) {
+		t.Errorf("the command did not report why it is waiting: %s", stderr)
 	}
 }
 
-// notifyingWriter is a writer that calls its then function when a given string is written.
+// notifyingWriter is a writer that calls onMatch when a given string is written.
 type notifyingWriter struct {
 	io.Writer
-	about string
-	then  func()
+	match   string
+	onMatch func()
 }
 
 func (s *notifyingWriter) Write(p []byte) (int, error) {
-	if strings.Contains(string(p), s.about) {
-		defer s.then()
+	if strings.Contains(string(p), s.match) {
+		defer s.onMatch()
 	}
 	return s.Writer.Write(p)
 }

@@ -93,7 +93,7 @@ const fakeLogs = `{"logs":[
 
 const fakeNodes = `{"leader":"id1","quorum":true,"term":3,"index":99,"survives":1,"standing":"survives the loss of any one node","nodes":[
  {"id":"id1","name":"alpha","address":"127.0.0.1:7946","http":"127.0.0.1:7777","peer":"127.0.0.1:7947","role":"leader","state":"alive","version":"0.1.0","slots":8,"used":2,"workspace":"default","provides":{"licence":["true"],"node":["alpha"]},"resources":{"gpu":{"has":2,"used":0.5},"memory":{"has":68719476736,"used":0}},"modules":[{"name":"example1.repo","targets":2,"error":null,"serving":true,"refused":["the task example1.repo/fit (repo.py, line 3) cannot run in its own process: it is a method"]}],"self":true,"since":1795417523552},
- {"id":"id2","name":"beta","address":"127.0.0.1:8946","http":"127.0.0.1:8777","peer":"127.0.0.1:8947","role":"voter","state":"suspect","leaving":"beta is making copies of values","version":"0.1.0","slots":null,"used":null,"divided":true,"modules":[{"name":"broken","targets":0,"error":"ImportError: no module named x\nline two","serving":false}],"self":false,"since":1795417523552}]}`
+ {"id":"id2","name":"beta","address":"127.0.0.1:8946","http":"127.0.0.1:8777","peer":"127.0.0.1:8947","role":"voter","state":"suspect","leaving":"beta is replicating values","version":"0.1.0","slots":null,"used":null,"divided":true,"modules":[{"name":"broken","targets":0,"error":"ImportError: no module named x\nline two","serving":false}],"self":false,"since":1795417523552}]}`
 
 const fakeAudit = `{"missing":["gamma"],"entries":[
  {"time":1795417523552,"node":"alpha","who":"ann","token":"T1","role":"submit","from":"10.0.0.7","request":"POST /api/submit_workflow","outcome":"allowed","about":{"runId":"Rgood","module":"example1.repo"}},
@@ -112,7 +112,7 @@ var fakeTopics = map[string]string{
  "customer:{id}":{"limit":1,"declared":[{"module":"shop","target":"bill","limit":1}],"set":null,"running":[],"waiting":0},"old":{"limit":null,"declared":[],"set":null,"running":[],"waiting":0}}`,
 	"secrets": `{"DB_URL":{"workspaceId":"W1","setAt":1795417523552,"setBy":"joe"},"API_KEY":{"workspaceId":"W3","setAt":1795417523552,"setBy":null,"locked":true}}`,
 	"schedules": `{"nightly":{"module":"example1.repo","target":"my_workflow","arguments":[{"type":"raw","data":"Joe","references":[]}],"requires":{"node":["id1"]},"cron":"0 2 * * *","every":null,"timezone":"Europe/Berlin","overlap":"skip","catchUp":3600000,"jitter":0,"declared":false,"paused":false,"reason":null,"next":1795417200000,"waiting":[1795330800000],"past":[{"at":1795071600000,"before":1795244400000,"runId":null,"skipped":"missed"},{"at":1795244400000,"runId":"Rgood","skipped":null,"status":"completed"}]},
- "example1.repo/poll":{"module":"example1.repo","target":"poll","arguments":[],"requires":{},"cron":null,"every":900000,"timezone":"UTC","overlap":"queue","catchUp":"all","jitter":0,"declared":true,"paused":true,"reason":null,"next":null,"waiting":[],"past":[{"at":1795244400000,"runId":null,"skipped":"the run before was not over"}],
+ "example1.repo/poll":{"module":"example1.repo","target":"poll","arguments":[],"requires":{},"cron":null,"every":900000,"timezone":"UTC","overlap":"queue","catchUp":"all","jitter":0,"declared":true,"paused":true,"reason":null,"next":null,"waiting":[],"past":[{"at":1795244400000,"runId":null,"skipped":"the previous run had not finished"}],
   "stranded":{"runId":"Rwait","reason":"no node that serves the workflow example1.repo/poll provides licens:true; there is licence:true"}}}`,
 	"sessions": `{"7vZHRdsHcFtSl":{"connected":true,"executing":1,"concurrency":8,"poolName":null,"node":"alpha","targets":{"example1.repo":["build_greeting","my_workflow"],"coflux.shell":["run"]},"provides":{"node":["alpha"]},"accepts":{},"workerState":"active","executions":1}}`,
 }
@@ -267,7 +267,7 @@ func (n *fakeNode) workflow(w http.ResponseWriter, r *http.Request) {
 	defer n.mu.Unlock()
 	if r.PathValue("module") == "slow" && n.importing < 5 {
 		n.importing++
-		refuse(w, 503, `{"error":"importing","message":"the node alpha still imports the module slow"}`)
+		refuse(w, 503, `{"error":"importing","message":"the node alpha is still importing module slow"}`)
 		return
 	}
 	if r.PathValue("target") == "unknown" || r.PathValue("module") != "example1.repo" && r.PathValue("module") != "slow" {
@@ -388,7 +388,7 @@ func (n *fakeNode) change(w http.ResponseWriter, r *http.Request) {
 	case r.URL.Path == "/api/archive_workspace" && body["workspaceId"] == "W1":
 		refuse(w, 400, `{"error":"bad_request","message":"","details":{"workspaceId":"has_dependencies"}}`)
 	case strings.HasPrefix(fmt.Sprint(body["cron"]), "61 "):
-		refuse(w, 400, `{"error":"bad_request","message":"the cron expression \"61 * * * *\" has no valid minute: \"61\""}`)
+		refuse(w, 400, `{"error":"bad_request","message":"the cron expression \"61 * * * *\" has an invalid minute: \"61\""}`)
 	case r.URL.Path == "/api/create_schedule" && strings.HasPrefix(fmt.Sprint(body["name"]), "alpha.known"):
 		refuse(w, 400, `{"error":"bad_request","message":"","details":{"name":"exists"}}`)
 	case step == "":

@@ -19,7 +19,7 @@ func fakeAlerts(mux *http.ServeMux) {
 			_ = json.NewDecoder(r.Body).Decode(&body)
 			text, found := reply[body.WorkspaceID+" "+body.Name]
 			if !found {
-				refuse(w, 404, `{"error":"not_found","message":"there is no alert `+body.Name+`","hint":"'coflux alerts list' shows those that exist"}`)
+				refuse(w, 404, `{"error":"not_found","message":"there is no alert `+body.Name+`","hint":"'coflux alerts list' shows the existing alerts"}`)
 				return
 			}
 			_, _ = io.WriteString(w, text)

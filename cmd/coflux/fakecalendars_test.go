@@ -29,9 +29,9 @@ func (n *fakeNode) calendarRoutes(mux *http.ServeMux, text func(string) http.Han
 		case "shop":
 			w.WriteHeader(http.StatusNoContent)
 		case "bank":
-			refuse(w, 400, `{"error":"bad_request","message":"calendar bank is in use: schedule nightly of workspace default follows it","hint":"first change or delete the schedules that name it"}`)
+			refuse(w, 400, `{"error":"bad_request","message":"calendar bank is in use: schedule nightly in workspace default uses it","hint":"first change or delete the schedules that use it"}`)
 		default:
-			refuse(w, 404, `{"error":"not_found","message":"there is no calendar `+r.Name+`","hint":"'coflux calendars' lists those that exist"}`)
+			refuse(w, 404, `{"error":"not_found","message":"there is no calendar `+r.Name+`","hint":"'coflux calendars' lists the existing calendars"}`)
 		}
 	}))
 }

@@ -15,10 +15,10 @@ import (
 
 // fakeDeploys is the part of a fake node that stores deployments.
 type fakeDeploys struct {
-	mu    sync.Mutex
-	blobs map[string]bool
-	all   map[string]client.Deployment
-	asked int
+	mu        sync.Mutex
+	blobs     map[string]bool
+	all       map[string]client.Deployment
+	listCalls int
 }
 
 func (f *fakeDeploys) routes(mux *http.ServeMux) {
@@ -60,15 +60,15 @@ func (f *fakeDeploys) deploy(w http.ResponseWriter, r *http.Request) {
 	_ = json.NewDecoder(r.Body).Decode(&d)
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	switch now := f.all[d.Name]; {
+	switch current := f.all[d.Name]; {
 	case !f.blobs[d.Bundle]:
 		refuse(w, 404, `{"error":"not_found","message":"no such bundle"}`)
-	case d.Name == "contested" || d.Expects != now.Version:
+	case d.Name == "contested" || d.Expects != current.Version:
 		refuse(w, 409, `{"error":"deployed_meanwhile","message":"ann deployed version 8 of contested a minute ago","details":{"version":8,"by":"ann"}}`)
 	case slices.Contains(d.Modules, "broken"):
 		refuse(w, 400, `{"error":"import_failed","message":"broken cannot be imported: ZeroDivisionError: division by zero","details":{"traceback":"Traceback (most recent call last):\n  File \"broken.py\", line 2, in <module>\n"}}`)
 	case slices.Contains(d.Modules, "unserved"):
-		refuse(w, 400, `{"error":"import_failed","message":"no node runs code of the workspace staging now","hint":"start a node with --workspace staging"}`)
+		refuse(w, 400, `{"error":"import_failed","message":"no node is running code for workspace staging now","hint":"start a node with --workspace staging"}`)
 	case slices.Contains(d.Modules, "needy"):
 		refuse(w, 400, `{"error":"import_failed","message":"needy cannot be imported: ModuleNotFoundError: No module named 'helper'"}`)
 	case slices.Contains(d.Modules, "taken") && !d.Replace:
@@ -78,9 +78,9 @@ func (f *fakeDeploys) deploy(w http.ResponseWriter, r *http.Request) {
 			defer refuse(w, 409, `{"error":"deployed_meanwhile","message":"ann deployed version 1 of raced just now"}`)
 			w = httptest.NewRecorder()
 		}
-		f.asked = 0
-		f.all[d.Name] = client.Deployment{Version: now.Version + 1, Modules: d.Modules, Versions: []client.DeploymentVersion{{Version: now.Version + 1, Bundle: d.Bundle, Modules: d.Modules, Environment: d.Environment}}}
-		_ = json.NewEncoder(w).Encode(client.Deployed{Name: d.Name, Version: now.Version + 1})
+		f.listCalls = 0
+		f.all[d.Name] = client.Deployment{Version: current.Version + 1, Modules: d.Modules, Versions: []client.DeploymentVersion{{Version: current.Version + 1, Bundle: d.Bundle, Modules: d.Modules, Environment: d.Environment}}}
+		_ = json.NewEncoder(w).Encode(client.Deployed{Name: d.Name, Version: current.Version + 1})
 	}
 }
 
@@ -88,9 +88,9 @@ func (f *fakeDeploys) deploy(w http.ResponseWriter, r *http.Request) {
 func (f *fakeDeploys) list(w http.ResponseWriter, _ *http.Request) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.asked++
+	f.listCalls++
 	beta := "imports the modules"
-	if f.asked > 1 {
+	if f.listCalls > 1 {
 		beta = ""
 	}
 	for name, d := range f.all {

@@ -68,7 +68,7 @@ func (n *fakeNode) triggerRoutes(mux *http.ServeMux, text func(string) http.Hand
 	mux.HandleFunc("GET /topics/workspaces/W3/webhooks", text("[]"))
 
 	noTrigger := func(w http.ResponseWriter, name string) {
-		refuse(w, 404, `{"error":"not_found","message":"there is no trigger `+name+`","hint":"'coflux triggers' shows those that exist"}`)
+		refuse(w, 404, `{"error":"not_found","message":"there is no trigger `+name+`","hint":"'coflux triggers' lists the existing triggers"}`)
 	}
 	mux.HandleFunc("POST /api/test_trigger", func(w http.ResponseWriter, r *http.Request) {
 		var request namedRequest
@@ -92,7 +92,7 @@ func (n *fakeNode) triggerRoutes(mux *http.ServeMux, text func(string) http.Hand
 		mux.HandleFunc("POST /api/"+verb+"_webhook", n.changeNamed(func(w http.ResponseWriter, r namedRequest) {
 			switch exists := r.Name == "orders" || r.Name == "pushes"; {
 			case verb == "add" && exists:
-				refuse(w, 400, `{"error":"bad_request","message":"there is a webhook `+r.Name+` already","hint":"'coflux webhooks update' changes it"}`)
+				refuse(w, 400, `{"error":"bad_request","message":"webhook `+r.Name+` already","hint":"'coflux webhooks update' to change it"}`)
 			case verb != "add" && !exists:
 				refuse(w, 404, `{"error":"not_found","message":"the workspace has no webhook `+r.Name+`"}`)
 			case verb == "add" || verb == "renew":

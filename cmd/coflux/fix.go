@@ -22,18 +22,21 @@ import (
 )
 
 const fixHelp = `
-This fetches the code, the packages and the arguments of the step that has failed into the folder fix-RUN, and runs the step on this machine. If it fails
-again, Python's debugger opens at that line. The step really runs: it writes to your databases and sends your mails.
+Fetches the code, packages and arguments of the failed step into the folder fix-RUN, and runs the
+step on this machine. If it fails again, Python's debugger opens at the failing line. This is not a
+dry run: the step writes to your databases and sends your emails.
 
   coflux fix RUN
   cd fix-RUN             # change the files in code/
   coflux fix             # runs the step again; an editor's debugger can run debug.py instead
-  coflux fix --done      # deploys the change, and the run goes on
+  coflux fix --done      # deploys the change and continues the run
 
-If the step has succeeded on this machine, --done would run it once more in the mesh. The command says so, and asks on a terminal. With
---use-local-result, the step does not run again, and the run continues with the result that it had here.
+If the step has succeeded on this machine, --done would run it again in the mesh. The command warns
+about this and, on a terminal, asks for confirmation. With --use-local-result, the step is not
+rerun, and the run continues with the local result.
 
-With --done, a workflow that was durable already keeps its finished steps. For others, the command names the steps that would run again, and asks.
+With --done, a workflow that was already durable keeps its finished steps. For other workflows, the
+command lists the steps that would be rerun, and asks for confirmation.
 `
 
 // fixOptions implements 'coflux fix', which runs a step on this machine and continues its run with
@@ -48,10 +51,10 @@ type fixOptions struct {
 func (o *fixOptions) AddFlags(f *pflag.FlagSet) {
 	f.BoolVar(&o.noRun, "no-run", false, "only fetch the step")
 	f.BoolVar(&o.current, "current", false, "fetch the current version of the code, instead of the one that the step ran with")
-	f.StringVar(&o.python, "python", "", "run this `INTERPRETER`; if not given, one with the version of the node, as far as there is one")
-	f.StringVar(&o.dir, "dir", ".", "make the folder in this `DIRECTORY`, and look for it there")
-	f.BoolVar(&o.done, "done", false, "deploy the changed code, and let the run go on")
-	f.BoolVar(&o.useLocalResult, "use-local-result", false, "with --done, use the result that the step had on this machine, instead of running it again")
+	f.StringVar(&o.python, "python", "", "run this `INTERPRETER`; defaults to one that matches the node's version, if available")
+	f.StringVar(&o.dir, "dir", ".", "create the folder in this `DIRECTORY`, and look for it there")
+	f.BoolVar(&o.done, "done", false, "deploy the changed code and continue the run")
+	f.BoolVar(&o.useLocalResult, "use-local-result", false, "with --done, use the step's result from this machine instead of rerunning it")
 	o.continueOptions.AddFlags(f)
 }
 
@@ -62,11 +65,11 @@ func (o *fixOptions) run(ctx context.Context, a *app, args []string) error {
 	case err != nil:
 		return err
 	case o.useLocalResult && !o.done:
-		return clierr.WithHint(errors.New("--use-local-result is an option of --done"), "add --done to let the run go on")
+		return clierr.WithHint(errors.New("--use-local-result requires --done"), "add --done to let the run continue")
 	case b == nil && (word == "" || o.done):
-		return clierr.WithHint(errors.New("no step was fetched into this folder"), "'coflux fix RUN' fetches the one that has failed, into the folder fix-RUN")
+		return clierr.WithHint(errors.New("no step has been fetched into this folder"), "'coflux fix RUN' fetches the failed step into the folder fix-RUN")
 	case b != nil && (o.current || o.python != ""):
-		return clierr.WithHint(fmt.Errorf("the step is in %s already", human.ShortPath(b.Dir)), "move that folder away to fetch it anew")
+		return clierr.WithHint(fmt.Errorf("the step has already been fetched into %s", human.ShortPath(b.Dir)), "move that folder away to fetch it again")
 	case o.done:
 		return o.finish(ctx, a, b)
 	case b == nil:
@@ -77,13 +80,13 @@ func (o *fixOptions) run(ctx context.Context, a *app, args []string) error {
 		a.warnIfOutdated(ctx, b)
 	}
 	for _, difference := range b.Differences {
-		a.say("unlike on the node: %s", difference)
+		a.logf("differs from the node: %s", difference)
 	}
 	if a.json() {
 		return a.printJSONValue(map[string]any{"folder": b.Dir, "stepId": b.Step, "python": b.Python, "differences": b.Differences})
 	}
 	if o.noRun {
-		a.say("To run it: %s %s", human.ShellQuote(b.Python), human.ShellQuote(filepath.Join(human.ShortPath(b.Dir), fix.DebugScript)))
+		a.logf("To run it: %s %s", human.ShellQuote(b.Python), human.ShellQuote(filepath.Join(human.ShortPath(b.Dir), fix.DebugScript)))
 		return nil
 	}
 	return a.debugStep(b)
@@ -111,7 +114,7 @@ func (a *app) warnIfOutdated(ctx context.Context, b *fix.Folder) {
 	}
 	current := all.Value[b.Deployment]
 	if key := deploy.FindVersion(current, current.Version).Bundle; key != "" && key != b.Bundle {
-		a.say("warning: version %d of %s was deployed meanwhile, so --done will not deploy other code from this folder. Move the folder away, and fetch that version with 'coflux fix %s --current'.",
+		a.logf("warning: version %d of %s was deployed in the meantime, so --done will not deploy different code from this folder. Move the folder away, and fetch that version with 'coflux fix %s --current'.",
 			current.Version, b.Deployment, b.Word)
 	}
 }
@@ -125,8 +128,8 @@ func (a *app) folderWorkspace(ctx context.Context, b *fix.Folder) (*client.Clien
 	return a.workspace(ctx)
 }
 
-// debugStep runs the step in the foreground. Ctrl-C belongs to the debugger, so it does not end the
-// process from here.
+// debugStep runs the step in the foreground. Ctrl-C is handled by the debugger, so debugStep does
+// not kill the process.
 func (a *app) debugStep(b *fix.Folder) error {
 	cmd := exec.Command(b.Python, filepath.Join(b.Dir, fix.DebugScript))
 	if b.HashSeed != 0 && os.Getenv("PYTHONHASHSEED") == "" {
@@ -146,15 +149,15 @@ func (a *app) debugStep(b *fix.Folder) error {
 	}
 	if errors.As(err, new(*exec.ExitError)) {
 		if a.password == nil {
-			a.say("No debugger opens, because there is no terminal in which you could type to it.")
+			a.logf("The debugger was not started because stdin is not a terminal.")
 		}
-		a.say("Change the code in %s%c, and run the step again with 'coflux fix%s'.", human.ShortPath(b.CodeDir()), filepath.Separator, here)
+		a.logf("Change the code in %s%c, and rerun the step with 'coflux fix%s'.", human.ShortPath(b.CodeDir()), filepath.Separator, here)
 		return errQuiet
 	}
 	if err == nil {
-		a.say("The step works here. 'coflux fix%s --done' lets the run go on, and runs the step once more in the mesh.", here)
+		a.logf("The step succeeded locally. 'coflux fix%s --done' continues the run, and reruns the step in the mesh.", here)
 		if local, _ := b.LocalResult(); local != nil && local.Problem == "" {
-			a.say("Add --use-local-result to use this result instead.")
+			a.logf("Add --use-local-result to use this result instead.")
 		}
 	}
 	return err
@@ -172,7 +175,7 @@ func (o *fixOptions) finish(ctx context.Context, a *app, b *fix.Folder) error {
 		return err
 	}
 	if root, err := c.AwaitRun(ctx, workspace, found.run, 0); err == nil && root.Result != nil && root.Result.OK() && !o.yes {
-		a.say("warning: run %s has succeeded meanwhile", found.run)
+		a.logf("warning: run %s has succeeded in the meantime", found.run)
 		if err := a.askUser("run its step " + found.Target + " again"); err != nil {
 			return err
 		}
@@ -187,23 +190,23 @@ func (o *fixOptions) finish(ctx context.Context, a *app, b *fix.Folder) error {
 		if err := local.Upload(ctx, c, b); err != nil {
 			return err
 		}
-		r.ResultValue, message = local.Value, fmt.Sprintf("Step %s, %s, has the result that it had on this machine.", b.Step, found.Target)
+		r.ResultValue, message = local.Value, fmt.Sprintf("Step %s, %s, now has the result from this machine.", b.Step, found.Target)
 	}
 	if err := o.confirmReruns(ctx, a, c, workspace, &r); err != nil {
 		return err
 	}
 	if b.Deployment == "" {
-		a.say("The nodes have %s by themselves, so nothing is deployed: the run goes on with the files that they have now.", found.Module)
+		a.logf("The nodes serve %s from their own files, so nothing is deployed: the run continues with their current files.", found.Module)
 	} else if err := a.deployFix(ctx, b, c, workspace); err != nil {
 		return err
 	}
 	return o.continueRun(ctx, a, c, workspace, r, message)
 }
 
-// deployFix sends the code of the folder if it was changed, unless that would take back what was
-// deployed meanwhile.
+// deployFix deploys the folder's code if it has changed, unless that would undo a more recent
+// deployment.
 func (a *app) deployFix(ctx context.Context, b *fix.Folder, c *client.Client, workspace string) error {
-	began := a.now()
+	start := a.now()
 	p, err := b.Project()
 	if err != nil {
 		return err
@@ -214,7 +217,7 @@ func (a *app) deployFix(ctx context.Context, b *fix.Folder, c *client.Client, wo
 	}
 	changed := deploy.ChangedFiles(b.Files, now)
 	if len(changed) == 0 {
-		a.say("No file in %s was changed, so nothing is deployed: the run goes on with the current version of %s.", human.ShortPath(b.CodeDir()), b.Deployment)
+		a.logf("No file in %s was changed, so nothing is deployed: the run continues with the current version of %s.", human.ShortPath(b.CodeDir()), b.Deployment)
 		return nil
 	}
 	all, err := c.Deployments(ctx, workspace)
@@ -223,7 +226,7 @@ func (a *app) deployFix(ctx context.Context, b *fix.Folder, c *client.Client, wo
 	}
 	current := all.Value[b.Deployment]
 	if key := deploy.FindVersion(current, current.Version).Bundle; key != b.Bundle && key != p.Bundle.Key {
-		return clierr.WithHint(fmt.Errorf("version %d of %s has other code than this folder began with, and your change would take that back", current.Version, b.Deployment),
+		return clierr.WithHint(fmt.Errorf("version %d of %s differs from the code that was fetched into this folder, and your change would revert it", current.Version, b.Deployment),
 			fmt.Sprintf("move the folder away, fetch the step with 'coflux fix %s --current', and change %s there", b.Word, strings.Join(changed, ", ")))
 	}
 	a.seenVersions().Record(workspace, b.Deployment, current.Version)
@@ -238,11 +241,11 @@ func (a *app) deployFix(ctx context.Context, b *fix.Folder, c *client.Client, wo
 	shown := *a
 	shown.stdout = a.stderr
 	if b.Script {
-		a.say("Deployed %s %d.", d.Name, d.Version)
-	} else if err := shown.printDeployment(d, a.now().Sub(began)); err != nil {
+		a.logf("Deployed %s %d.", d.Name, d.Version)
+	} else if err := shown.printDeployment(d, a.now().Sub(start)); err != nil {
 		return err
 	}
-	a.say("Copy your change to the project, or its next deployment takes it back: %s", strings.Join(changed, ", "))
+	a.logf("Copy your change to the project, or its next deployment will revert it: %s", strings.Join(changed, ", "))
 	return nil
 }
 
@@ -253,27 +256,27 @@ func (o *fixOptions) chooseLocalResult(a *app, b *fix.Folder, target string) (*f
 	case err != nil:
 		return nil, err
 	case o.useLocalResult && local == nil:
-		return nil, clierr.WithHint(fmt.Errorf("%s has not succeeded on this machine, so there is no local result", target), "run it with 'coflux fix' first, or leave --use-local-result out")
+		return nil, clierr.WithHint(fmt.Errorf("%s has not succeeded on this machine, so there is no local result", target), "run it with 'coflux fix' first, or omit --use-local-result")
 	case o.useLocalResult && local.Problem != "":
-		return nil, clierr.WithHint(fmt.Errorf("the local result of %s cannot be used: %s", target, local.Problem), "leave --use-local-result out to run the step again in the mesh")
+		return nil, clierr.WithHint(fmt.Errorf("the local result of %s cannot be used: %s", target, local.Problem), "omit --use-local-result to rerun the step in the mesh")
 	case o.useLocalResult || local == nil:
 		return local, nil
 	}
 	readLine := a.terminalInput()
 	ask := readLine != nil && !o.yes
-	warning := fmt.Sprintf("warning: %s has succeeded on this machine, and will run again in the mesh, so its effects happen twice.", target)
+	warning := fmt.Sprintf("warning: %s has succeeded on this machine and will run again in the mesh, so its side effects will happen twice.", target)
 	switch {
 	case local.Problem != "":
-		a.say("%s Its local result cannot be used: %s", warning, local.Problem)
+		a.logf("%s Its local result cannot be used: %s", warning, local.Problem)
 		if ask {
 			return nil, a.askUser("run it again")
 		}
 		return nil, nil
 	case !ask:
-		a.say("%s --use-local-result avoids that.", warning)
+		a.logf("%s Pass --use-local-result to avoid that.", warning)
 		return nil, nil
 	}
-	a.say("%s", warning)
+	a.logf("%s", warning)
 	fmt.Fprint(a.stderr, "Do you want to [u]se the local result instead, [r]un it again, or [c]ancel? [u/r/C] ")
 	answer, err := readLine()
 	switch answer = strings.ToLower(strings.TrimSpace(answer)); {
@@ -296,12 +299,12 @@ func (o *fixOptions) fetch(ctx context.Context, a *app, word string) (*fix.Folde
 		return nil, err
 	}
 	b, err := fix.Fetch(ctx, c, fix.Request{
-		WorkspaceID: workspace, WorkspaceName: a.opts.workspace, RunID: step.run, StepID: step.id(), Step: step.Step, Word: word,
+		WorkspaceID: workspace, WorkspaceName: a.opts.workspace, RunID: step.run, StepID: step.id(), Step: step.Step, StepArg: word,
 		Dir: o.dir, Python: o.python, Current: o.current, Progress: a.progress(),
 	})
 	if err != nil {
 		return nil, err
 	}
-	a.say("Fetched step %s, %s, into %s.", b.Step, runview.CallText(step.Step), human.ShortPath(b.Dir))
+	a.logf("Fetched step %s, %s, into %s.", b.Step, runview.CallText(step.Step), human.ShortPath(b.Dir))
 	return b, nil
 }

@@ -85,7 +85,7 @@ func TestRepairOnARealNode(t *testing.T) {
 		ended <- dev.main(ctx, []string{"dev", "--path", filepath.Join(dir, "served"), "--repo", "flows"})
 	}()
 	host := waitForHost(t, ended, out, errs)
-	see := func(status int, want string, args ...string) {
+	expectOutput := func(status int, want string, args ...string) {
 		t.Helper()
 		a, out, errs := plainApp()
 		if got := a.main(t.Context(), append([]string{"--host", host}, args...)); got != status || !strings.Contains(out.String()+errs.String(), want) {
@@ -95,51 +95,51 @@ func TestRepairOnARealNode(t *testing.T) {
 	fail := func(workflow string) string {
 		t.Helper()
 		id := gjson.Get(run(t, host, "submit", "--no-wait", "-o", "json", workflow), "runId").String()
-		see(1, "Error", "runs", "inspect", "--wait", id)
+		expectOutput(1, "Error", "runs", "inspect", "--wait", id)
 		return id
 	}
 	run(t, host, "deploy", filepath.Join(dir, "shop"))
 
 	id, stale := fail("shop/report"), fail("shop/report")
 	fixed := strings.Replace(brokenShop, "float(row.amount)", `float(row.amount.replace(",", "."))`, 1)
-	see(1, "could not convert string to float: '0,5'", "fix", id, "--dir", dir)
-	see(1, "No debugger opens, because there is no terminal", "fix", id, "--dir", dir)
+	expectOutput(1, "could not convert string to float: '0,5'", "fix", id, "--dir", dir)
+	expectOutput(1, "The debugger was not started because stdin is not a terminal", "fix", id, "--dir", dir)
 	write("fix-"+id+"/code/shop.py", fixed)
-	see(0, "total returned 45.0", "fix", "--dir", filepath.Join(dir, "fix-"+id, "code"))
-	see(0, "takes it back: shop.py", "fix", id, "--dir", dir, "--done")
-	see(0, "45", "runs", "result", id)
-	see(0, "repaired", "runs", "inspect", id)
-	see(0, "report returned 45.0", "fix", stale+":1", "--current", "--dir", dir)
+	expectOutput(0, "total returned 45.0", "fix", "--dir", filepath.Join(dir, "fix-"+id, "code"))
+	expectOutput(0, "will revert it: shop.py", "fix", id, "--dir", dir, "--done")
+	expectOutput(0, "45", "runs", "result", id)
+	expectOutput(0, "repaired", "runs", "inspect", id)
+	expectOutput(0, "report returned 45.0", "fix", stale+":1", "--current", "--dir", dir)
 	if effects, _ := os.ReadFile(filepath.Join(dir, "effects")); len(effects) != 6 {
-		t.Errorf("fetch has run %d times for two runs", len(effects))
+		t.Errorf("fetch ran %d times for two runs", len(effects))
 	}
-	see(0, "version 2 of shop is current by now", "fix", stale, "--dir", dir, "--no-run")
-	see(0, "warning: version 2 of shop was deployed meanwhile", "fix", stale, "--dir", dir, "--no-run")
+	expectOutput(0, "version 2 of shop is now current", "fix", stale, "--dir", dir, "--no-run")
+	expectOutput(0, "warning: version 2 of shop was deployed in the meantime", "fix", stale, "--dir", dir, "--no-run")
 	write("fix-"+stale+"/code/shop.py", fixed+"# another change\n")
-	see(2, "would take that back", "fix", stale, "--dir", dir, "--done")
+	expectOutput(2, "would revert it", "fix", stale, "--dir", dir, "--done")
 
 	id = gjson.Get(run(t, host, "submit", "--no-wait", "-o", "json", "shop/idle"), "runId").String()
-	see(0, "goes on", "runs", "repair", id+":1", "--arg", "seconds=0")
+	expectOutput(0, "goes on", "runs", "repair", id+":1", "--arg", "seconds=0")
 	if got := run(t, host, "runs", "inspect", id); !strings.Contains(got, "arguments added") || strings.Contains(got, "loss") {
 		t.Errorf("a run that was repaired before it ended: %s", got)
 	}
 
 	id = fail("shop/collect")
-	see(2, "no change of the code can make up for: fetch", "runs", "repair", id, "--value", "paid")
-	see(0, "goes on", "runs", "repair", id, "--value", "paid", "--note", "by phone", "--yes")
-	see(0, "result handed in: by phone", "runs", "inspect", id)
-	see(0, "paid", "runs", "result", id)
+	expectOutput(2, "no code change can fix: fetch", "runs", "repair", id, "--value", "paid")
+	expectOutput(0, "goes on", "runs", "repair", id, "--value", "paid", "--note", "by phone", "--yes")
+	expectOutput(0, "result provided: by phone", "runs", "inspect", id)
+	expectOutput(0, "paid", "runs", "result", id)
 	id = fail("shop/collect")
-	see(0, "goes on", "runs", "repair", id+":charge", "--arg", "1=007", "--arg", "2=2030-01-01", "--yes")
-	see(0, "007 25", "runs", "result", id)
+	expectOutput(0, "goes on", "runs", "repair", id+":charge", "--arg", "1=007", "--arg", "2=2030-01-01", "--yes")
+	expectOutput(0, "007 25", "runs", "result", id)
 
 	id = fail("shop/split")
-	see(2, "arguments of a task go by position", "runs", "repair", id+":share", "--arg", "parts=1")
-	see(1, "unsupported operand", "runs", "repair", id+":share", "--arg", "2=abc")
-	see(1, "TypeError", "runs", "repair", id, "--arg", "3=1")
-	see(0, "Run "+id+" has completed.", "runs", "repair", id+":share", "--arg", "2=4")
+	expectOutput(2, "arguments are specified by position", "runs", "repair", id+":share", "--arg", "parts=1")
+	expectOutput(1, "unsupported operand", "runs", "repair", id+":share", "--arg", "2=abc")
+	expectOutput(1, "TypeError", "runs", "repair", id, "--arg", "3=1")
+	expectOutput(0, "Run "+id+" has completed.", "runs", "repair", id+":share", "--arg", "2=4")
 	if got := run(t, host, "runs", "inspect", "-o", "json", id); len(gjson.Get(got, "steps").Map()) != 2 {
-		t.Errorf("the task was called anew: %s", got)
+		t.Errorf("the task was called again: %s", got)
 	}
 	cancel()
 	if code := <-ended; code != 0 {

@@ -68,11 +68,11 @@ func (c *command) flagError(flags *pflag.FlagSet, err error) error {
 		return &usageError{c, explained.Error()}
 	}
 	if name := unknown.GetSpecifiedName(); unknown.GetSpecifiedShortnames() == "" && flags.Lookup("arg") != nil {
-		return clierr.WithHint(explained, fmt.Sprintf("if it is an argument of the workflow, write --arg %s=VALUE. 'coflux help %s' lists the flags", name, c.name))
+		return clierr.WithHint(explained, fmt.Sprintf("if it is a workflow argument, use --arg %s=VALUE. 'coflux help %s' lists the flags", name, c.name))
 	}
 	word := "--" + unknown.GetSpecifiedName()
 	if letters := unknown.GetSpecifiedShortnames(); letters != "" {
 		word = "-" + letters
 	}
-	return clierr.WithHint(explained, fmt.Sprintf("if it is an argument of the workflow, write -- before the arguments: coflux %s %s -- %s. 'coflux help %s' lists the flags", c.name, before, human.ShellQuote(word), c.name))
+	return clierr.WithHint(explained, fmt.Sprintf("if it is a workflow argument, put -- before the arguments: coflux %s %s -- %s. 'coflux help %s' lists the flags", c.name, before, human.ShellQuote(word), c.name))
 }

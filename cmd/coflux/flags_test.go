@@ -10,7 +10,7 @@ import (
 
 // Among commands with the same first word, a given flag takes a value in all or in none, so that it
 // may appear between the command words.
-func TestFlagsAgree(t *testing.T) {
+func TestFlagValuesAreConsistent(t *testing.T) {
 	t.Parallel()
 	takes := map[string]string{}
 	for _, c := range commands() {
@@ -20,7 +20,7 @@ func TestFlagsAgree(t *testing.T) {
 			word, _, _ := strings.Cut(c.name, " ")
 			for _, name := range []string{"--" + f.Name, "-" + f.Shorthand} {
 				if other, known := takes[word+name]; known && name != "-" && other != f.NoOptDefVal {
-					t.Errorf("%s of %s takes another kind of value than with other commands", name, c.name)
+					t.Errorf("%s of %s takes a different kind of value than in other commands", name, c.name)
 				}
 				takes[word+name] = f.NoOptDefVal
 			}

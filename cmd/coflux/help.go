@@ -9,19 +9,19 @@ import (
 )
 
 const helpTail = `
-Flags may stand anywhere; "--" ends them, so that an argument may begin with "-".
-Every global flag can also be set by COFLUX_<NAME> or in the file named by --config.
+Flags may appear anywhere; "--" ends them, so that an argument can start with "-".
+Every global flag can also be set with COFLUX_<NAME> or in the file specified by --config.
 
-Exit status: 0 success; 1 a run that was waited for has failed, or something else did not work out; 2 the command is wrong, and would fail again;
-3 no node answered, or the mesh has no majority: try again.
+Exit status: 0 success; 1 an awaited run failed, or another operation failed; 2 the command is
+invalid, and would fail again; 3 no node responded, or the mesh has no quorum: try again.
 
-One minute to a result, on Linux:
+Quick start, on Linux:
   coflux-node    # a first workflow, on three nodes
 `
 
 // printOverview lists the most common commands.
 func (a *app) printOverview() {
-	a.note("coflux starts workflows on a mesh of nodes, and shows what came of them.\n")
+	a.note("coflux starts workflows on a mesh of nodes and shows their results.\n")
 	for _, g := range groups() {
 		if g.common != "" {
 			fmt.Fprintf(a.stdout, "  %-10s %s\n", g.title, flaghelp.Wrap(g.common, a.helpWidth(), 13, 13))
@@ -48,7 +48,7 @@ func (a *app) printHelp(cmd *command) {
 		fmt.Fprint(a.stdout, b.String())
 		return
 	}
-	b.WriteString(flaghelp.Lines("coflux - start workflows on a mesh of nodes and see what became of them", width) + "\n\nUsage:\n  coflux COMMAND [flags]\n")
+	b.WriteString(flaghelp.Lines("coflux - start workflows on a mesh of nodes and see their results", width) + "\n\nUsage:\n  coflux COMMAND [flags]\n")
 	for _, g := range groups() {
 		b.WriteString("\n" + g.title + ":\n" + commandList(g.commands, "", width))
 	}
@@ -84,7 +84,7 @@ func commandList(among []command, prefix string, width int) string {
 	return b.String()
 }
 
-// formatUsage is the usage line and the command's own flags.
+// formatUsage formats the usage line and the command's own flags.
 func formatUsage(cmd *command, width int) string {
 	var b strings.Builder
 	b.WriteString("Usage:\n  " + flaghelp.Wrap(strings.Join(strings.Fields("coflux "+cmd.name+" "+cmd.args+" [flags]"), " "), width, 2, 6) + "\n")

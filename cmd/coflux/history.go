@@ -18,7 +18,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/text/bytesize"
 )
 
-// showHistory shows how much is archived.
+// showHistory shows the size of the archive and the retention settings.
 func showHistory(ctx context.Context, a *app, c *client.Client, _ []string) error {
 	doc, err := c.History(ctx)
 	if err != nil {
@@ -50,7 +50,7 @@ func showHistory(ctx context.Context, a *app, c *client.Client, _ []string) erro
 	if err := a.table(rows); err != nil {
 		return err
 	}
-	_, err = fmt.Fprintf(a.stdout, "Finished runs leave memory after %s.\n", human.FormatDuration(doc.Value.ArchiveAfterMs))
+	_, err = fmt.Fprintf(a.stdout, "Finished runs are moved from memory to the archive after %s.\n", human.FormatDuration(doc.Value.ArchiveAfterMs))
 	return err
 }
 
@@ -65,13 +65,13 @@ type historySetOptions struct {
 
 func (o *historySetOptions) AddFlags(f *pflag.FlagSet) {
 	o.flags = f
-	f.StringVar(&o.archiveAfter, "archive-after", "", "archive finished runs after `TIME` (30s, 5m, 1h); this always holds for the whole mesh")
+	f.StringVar(&o.archiveAfter, "archive-after", "", "archive finished runs after `TIME` (30s, 5m, 1h); this always applies to the whole mesh")
 	flaghint.Alias(f, "pack-after", "archive-after")
-	f.StringVar(&o.keep, "keep", "", "remove runs `TIME` after their end (36h, 90d), at least a day")
+	f.StringVar(&o.keep, "keep", "", "remove runs `TIME` after they finish (36h, 90d); at least a day")
 	f.Int64Var(&o.keepRuns, "keep-runs", 0, "keep the newest `N` runs")
-	f.StringVar(&o.keepBytes, "keep-bytes", "", "keep the newest runs that take up to `SIZE` (500M, 20G) together")
-	f.BoolVar(&o.mesh, "mesh", false, "change it for all workspaces that have no setting of their own, instead of for one")
-	f.StringVar(&o.workflow, "workflow", "", "change --keep and --keep-runs for this workflow alone, `MODULE/TARGET`")
+	f.StringVar(&o.keepBytes, "keep-bytes", "", "keep the newest runs, up to a total of `SIZE` (500M, 20G)")
+	f.BoolVar(&o.mesh, "mesh", false, "apply to all workspaces that do not have their own setting, instead of to one workspace")
+	f.StringVar(&o.workflow, "workflow", "", "apply --keep and --keep-runs to the workflow `MODULE/TARGET` only")
 }
 
 func (o *historySetOptions) run(ctx context.Context, a *app, _ []string) error {
@@ -99,7 +99,7 @@ func (o *historySetOptions) run(ctx context.Context, a *app, _ []string) error {
 // change returns the change that the flags specify.
 func (o *historySetOptions) change() (h client.HistoryChange, err error) {
 	if o.mesh && o.workflow != "" {
-		return h, errors.New("--mesh and --workflow exclude each other: give one of them")
+		return h, errors.New("--mesh and --workflow are mutually exclusive: use only one of them")
 	}
 	h.Workflow = o.workflow
 	for name, to := range map[string]**int64{"archive-after": &h.ArchiveAfterMs, "keep": &h.KeepMs} {
@@ -122,7 +122,7 @@ func (o *historySetOptions) change() (h client.HistoryChange, err error) {
 		h.KeepBytes = &bytes
 	}
 	if h.ArchiveAfterMs == nil && h.KeepMs == nil && h.KeepRuns == nil && h.KeepBytes == nil {
-		return h, errors.New("nothing to change: give --archive-after, --keep, --keep-runs or --keep-bytes")
+		return h, errors.New("nothing to change: pass --archive-after, --keep, --keep-runs or --keep-bytes")
 	}
 	return h, nil
 }

@@ -15,12 +15,12 @@ func TestParseAndFormatDuration(t *testing.T) {
 	}
 	for _, bad := range []string{"", "d", "-1d", "x", "5", "-5s"} {
 		if got, err := human.ParseDuration(bad); err == nil {
-			t.Errorf("time %q is %d", bad, got)
+			t.Errorf("invalid duration %q parsed as %d", bad, got)
 		}
 	}
 	for ms, want := range map[int64]string{7_776_000_000: "90 days", 129_600_000: "36h", 300_000: "5m", 1000: "1s", 90_000: "1m30s", 5_400_000: "1h30m"} {
 		if got := human.FormatDuration(ms); got != want {
-			t.Errorf("%d ms are %q, want %q", ms, got, want)
+			t.Errorf("FormatDuration(%d) = %q, want %q", ms, got, want)
 		}
 	}
 }

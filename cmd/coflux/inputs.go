@@ -159,7 +159,7 @@ func indented(text json.RawMessage) string {
 	return b.String()
 }
 
-// formatPrompt is the template with its placeholders filled in.
+// formatPrompt returns the template with its placeholders filled in.
 func formatPrompt(ctx context.Context, c *client.Client, in *client.Input) (string, error) {
 	var pairs []string
 	for _, name := range slices.Sorted(maps.Keys(in.Placeholders)) {
@@ -173,15 +173,16 @@ func formatPrompt(ctx context.Context, c *client.Client, in *client.Input) (stri
 }
 
 const respondHelp = `
-ANSWER is one argument, JSON or plain text: yes, 7, 'a text', '{"a": 1}'. It has to fit the schema that 'coflux inputs inspect INPUT'
-shows. If the schema wants a text, 7 is a text, too. The command says what it has sent, if that is not what you typed. If several people
-answer, the first answer counts. Write "--" before an answer that begins with "-".
+ANSWER is a single argument, JSON or plain text: yes, 7, 'some text', '{"a": 1}'. It must match the
+schema that 'coflux inputs inspect INPUT' shows. If the schema expects a string, 7 is sent as a
+string. The command prints the value it sent if that differs from what you typed. If several people
+answer, the first answer wins. Put "--" before an answer that starts with "-".
 `
 
 // respondToInput answers a question.
 func respondToInput(ctx context.Context, a *app, args []string) error {
 	var value json.RawMessage
-	err := a.endInput(ctx, args[0], "responded", func(ctx context.Context, c *client.Client) error {
+	err := a.closeInput(ctx, args[0], "responded", func(ctx context.Context, c *client.Client) error {
 		doc, err := c.Input(ctx, args[0])
 		if err != nil {
 			return err
@@ -192,19 +193,19 @@ func respondToInput(ctx context.Context, a *app, args []string) error {
 		return c.RespondInput(ctx, args[0], value)
 	})
 	if err == nil && string(value) != args[1] {
-		a.say("sent: %s", string(value))
+		a.logf("sent: %s", string(value))
 	}
 	return err
 }
 
-// dismissInput ends a question without an answer.
+// dismissInput closes a question without an answer.
 func dismissInput(ctx context.Context, a *app, args []string) error {
-	return a.endInput(ctx, args[0], "dismissed", func(ctx context.Context, c *client.Client) error {
+	return a.closeInput(ctx, args[0], "dismissed", func(ctx context.Context, c *client.Client) error {
 		return c.DismissInput(ctx, args[0])
 	})
 }
 
-func (a *app) endInput(ctx context.Context, id, verb string, end func(context.Context, *client.Client) error) error {
+func (a *app) closeInput(ctx context.Context, id, verb string, end func(context.Context, *client.Client) error) error {
 	c, err := a.client()
 	if err != nil {
 		return err

@@ -14,17 +14,19 @@ import (
 	"github.com/coflux-mesh/coflux/node/text/decode"
 )
 
-const issuersHelp = `Gives people and programs access who are known to an OpenID provider, such as Keycloak, Entra ID, Google or GitLab. URL is how the provider
-names itself, the claim 'iss' of its tokens.
+const issuersHelp = `Grants access to users and programs that authenticate with an OpenID provider, such as Keycloak,
+Entra ID, Google or GitLab. URL is the provider's issuer URL, the 'iss' claim of its tokens.
 
   coflux issuers add https://login.example.com/realms/team --client-id coflux \
       --grant 'admin if groups=ops' --grant 'submit in staging,team/* if groups=dev' --grant read
 
-With --client-id, people log in on the web page. Register the client at the provider first, with the address https://NODE:7777/login/done of
-each node that people use. With --audience, programs send the provider's tokens instead of tokens of the mesh, for example in COFLUX_TOKEN.
+With --client-id, users log in through the web UI. First register the client with the provider,
+using the redirect URL https://NODE:7777/login/done for each node that users connect to. With
+--audience, programs send the provider's tokens instead of mesh tokens, for example in COFLUX_TOKEN.
 
-A grant is 'ROLE [in WORKSPACES] [if CLAIM=VALUE]', and the first that fits counts. Those for whom none fits have no access. 'coflux help
-tokens create' explains the roles. 'in {CLAIM}' takes the workspaces from a claim.`
+A grant is 'ROLE [in WORKSPACES] [if CLAIM=VALUE]', and the first matching grant applies. Users who
+match no grant have no access. 'coflux help tokens create' explains the roles. 'in {CLAIM}' takes
+the workspaces from a claim.`
 
 // issuersAddOptions implements 'coflux issuers add'.
 type issuersAddOptions struct {
@@ -33,11 +35,11 @@ type issuersAddOptions struct {
 }
 
 func (o *issuersAddOptions) AddFlags(f *pflag.FlagSet) {
-	f.StringArrayVar(&o.grants, "grant", nil, "say who may do what, `'ROLE [in WORKSPACES] [if CLAIM=VALUE]'` (repeatable)")
-	f.StringVar(&o.clientID, "client-id", "", "let people log in on the web page; the provider knows it as the client `ID`")
-	f.StringVar(&o.secretFile, "client-secret-file", "", "read the secret that the provider has given the client from `FILE`, if there is one")
-	f.StringArrayVar(&o.audiences, "audience", nil, "accept tokens that the provider has made for this `AUDIENCE` (repeatable); {host} in it stands for the host and port that a client calls")
-	f.StringVar(&o.keyset, "keys", "", "use the keys in `FILE` (JWKS) instead of asking the provider, for nodes that cannot reach it")
+	f.StringArrayVar(&o.grants, "grant", nil, "grant a role, as `'ROLE [in WORKSPACES] [if CLAIM=VALUE]'` (repeatable)")
+	f.StringVar(&o.clientID, "client-id", "", "let users log in to the web UI, using the client `ID` registered with the provider")
+	f.StringVar(&o.secretFile, "client-secret-file", "", "read the client secret issued by the provider, if any, from `FILE`")
+	f.StringArrayVar(&o.audiences, "audience", nil, "accept tokens that the provider has issued for this `AUDIENCE` (repeatable); {host} is replaced by the host and port that the client calls")
+	f.StringVar(&o.keyset, "keys", "", "use the keys in `FILE` (JWKS) instead of fetching them from the provider, for nodes that cannot reach it")
 }
 
 func (o *issuersAddOptions) run(ctx context.Context, a *app, c *client.Client, args []string) error {
@@ -50,7 +52,7 @@ func (o *issuersAddOptions) run(ctx context.Context, a *app, c *client.Client, a
 		q.Grants = append(q.Grants, g)
 	}
 	if len(q.Grants) == 0 {
-		return clierr.WithHint(errors.New("say what the users of the provider may do"), "for example --grant 'admin if email=you@example.com', or --grant read for all of them")
+		return clierr.WithHint(errors.New("specify what the provider's users may do"), "for example --grant 'admin if email=you@example.com', or --grant read for all of them")
 	}
 	if o.secretFile != "" {
 		text, err := decode.File(o.secretFile)
@@ -65,17 +67,17 @@ func (o *issuersAddOptions) run(ctx context.Context, a *app, c *client.Client, a
 			return fmt.Errorf("--keys: %w", err)
 		}
 		if !json.Valid([]byte(text)) {
-			return fmt.Errorf("--keys: %s is not JSON: save what the provider shows at its jwks_uri", o.keyset)
+			return fmt.Errorf("--keys: %s is not valid JSON: save the document at the provider's jwks_uri", o.keyset)
 		}
 		q.Keys = json.RawMessage(text)
 	}
 	if err := c.AddIssuer(ctx, q); err != nil {
 		return err
 	}
-	return a.changedIssuer("Users of %s have access now.\n", args[0])
+	return a.printIssuerChange("Users of %s now have access.\n", args[0])
 }
 
-func (a *app) changedIssuer(text, url string) error {
+func (a *app) printIssuerChange(text, url string) error {
 	return a.report(map[string]string{"url": url}, text, printable(url))
 }
 
@@ -92,7 +94,7 @@ func parseGrant(text string) (g client.Grant, err error) {
 	claim, value, compared := strings.Cut(condition, "=")
 	g.Claim, g.Value = strings.TrimSpace(claim), strings.TrimSpace(value)
 	if g.Role == "" || strings.Contains(g.Role, " ") || conditional && (!compared || g.Claim == "") {
-		return g, clierr.WithHint(fmt.Errorf("--grant %q cannot be understood", text), "write 'ROLE', 'ROLE if CLAIM=VALUE' or 'ROLE in WORKSPACES if CLAIM=VALUE', for example 'submit in team/* if groups=dev'")
+		return g, clierr.WithHint(fmt.Errorf("invalid --grant %q", text), "use 'ROLE', 'ROLE if CLAIM=VALUE' or 'ROLE in WORKSPACES if CLAIM=VALUE', for example 'submit in team/* if groups=dev'")
 	}
 	return g, nil
 }
@@ -133,5 +135,5 @@ func removeIssuer(ctx context.Context, a *app, c *client.Client, args []string) 
 	if err := c.RemoveIssuer(ctx, args[0]); err != nil {
 		return err
 	}
-	return a.changedIssuer("Users of %s have no access any more. Tokens that they have created stay valid: 'coflux tokens list' shows them.\n", args[0])
+	return a.printIssuerChange("Users of %s no longer have access. Tokens that they created remain valid: 'coflux tokens list' shows them.\n", args[0])
 }

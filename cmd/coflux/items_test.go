@@ -45,7 +45,7 @@ def plain(n):
     return total(n)
 `
 
-// TestRepairOfItemsInBatches checks after each command which items it has called.
+// TestRepairOfItemsInBatches checks which items each command calls the task for.
 func TestRepairOfItemsInBatches(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -71,7 +71,7 @@ func TestRepairOfItemsInBatches(t *testing.T) {
 	}()
 	host := waitForHost(t, ended, out, errs)
 	answer := "" // terminal input; "" = no terminal
-	see := func(status int, want, calls string, args ...string) string {
+	expectOutput := func(status int, want, calls string, args ...string) string {
 		t.Helper()
 		write("ledger", "")
 		a, out, errs := plainApp()
@@ -91,7 +91,7 @@ func TestRepairOfItemsInBatches(t *testing.T) {
 		id := gjson.Get(run(t, host, "submit", "--no-wait", "-o", "json", workflow, "3"), "runId").String()
 		a, _, _ := plainApp()
 		if status := a.main(t.Context(), []string{"--host", host, "runs", "inspect", "--wait", id}); status != 1 {
-			t.Fatalf("run %s has the status %d", id, status)
+			t.Fatalf("run %s: exit status %d", id, status)
 		}
 		return id
 	}
@@ -100,38 +100,38 @@ func TestRepairOfItemsInBatches(t *testing.T) {
 
 	id := fail("shop/bill")
 	answer = "n\n"
-	see(1, "is a batch", "", "runs", "rerun", id+":2")
-	see(1, "down", "1", "runs", "rerun", id)
-	see(0, "charge, runs with the other arguments", "10", "runs", "repair", id, "--arg", "1=10")
-	see(0, "12", "", "runs", "result", id)
+	expectOutput(1, "is a batch", "", "runs", "rerun", id+":2")
+	expectOutput(1, "down", "1", "runs", "rerun", id)
+	expectOutput(0, "charge, is running with the new arguments", "10", "runs", "repair", id, "--arg", "1=10")
+	expectOutput(0, "12", "", "runs", "result", id)
 
 	id = fail("shop/many")
-	see(2, "no step of its own", "", "runs", "repair", id, "--value", "20")
+	expectOutput(2, "no step of its own", "", "runs", "repair", id, "--value", "20")
 
 	id = fail("shop/plain")
-	see(2, "would run again", "", "runs", "repair", id, "--value", "20")
-	see(0, "charge, has the result that you gave", "0 2", "runs", "repair", id, "--value", "20", "--yes")
-	see(0, "22", "", "runs", "result", id)
+	expectOutput(2, "would run again", "", "runs", "repair", id, "--value", "20")
+	expectOutput(0, "charge, now has the result that you provided", "0 2", "runs", "repair", id, "--value", "20", "--yes")
+	expectOutput(0, "22", "", "runs", "result", id)
 
 	id, other := fail("shop/bill"), fail("shop/bill")
 	fixed := strings.NewReplacer("n in (1, 4)", "n == 4", "@task", "@task(timeout=600)").Replace(billing) // batches name their timeout
-	see(1, "charge(1)", "1", "fix", id, "--dir", dir)
-	see(2, "no local result", "", "fix", id, "--dir", dir, "--done", "--use-local-result")
-	see(1, "down", "1", "fix", id+":1", "--dir", dir)
-	see(1, "down", "1", "fix", id+":2", "--dir", dir)
+	expectOutput(1, "charge(1)", "1", "fix", id, "--dir", dir)
+	expectOutput(2, "no local result", "", "fix", id, "--dir", dir, "--done", "--use-local-result")
+	expectOutput(1, "down", "1", "fix", id+":1", "--dir", dir)
+	expectOutput(1, "down", "1", "fix", id+":2", "--dir", dir)
 	write("fix-"+id+"/code/shop.py", fixed)
-	see(0, "once more in the mesh", "1", "fix", id, "--dir", dir)
+	expectOutput(0, "in the mesh", "1", "fix", id, "--dir", dir)
 	answer = "\n"
-	see(1, "nothing was changed", "", "fix", id, "--dir", dir, "--done")
+	expectOutput(1, "nothing was changed", "", "fix", id, "--dir", dir, "--done")
 	answer = "u\n"
-	see(0, "has the result that it had on this machine", "", "fix", id, "--dir", dir, "--done")
-	see(0, "3", "", "runs", "result", id)
-	see(0, "charge returned", "1", "fix", other, "--dir", dir, "--current")
-	see(0, "will run again in the mesh", "1", "fix", other, "--dir", dir, "--done")
+	expectOutput(0, "has the result from this machine", "", "fix", id, "--dir", dir, "--done")
+	expectOutput(0, "3", "", "runs", "result", id)
+	expectOutput(0, "charge returned", "1", "fix", other, "--dir", dir, "--current")
+	expectOutput(0, "will run again in the mesh", "1", "fix", other, "--dir", dir, "--done")
 
 	answer = "n\n"
-	see(1, "undoes a repair", "", "deploy", shop)
-	see(0, "missing from your shop.py", "", "deploy", shop)
+	expectOutput(1, "undoes a repair", "", "deploy", shop)
+	expectOutput(0, "missing from your shop.py", "", "deploy", shop)
 	cancel()
 	if code := <-ended; code != 0 {
 		t.Errorf("status %d: %s", code, errs.String())
@@ -139,7 +139,7 @@ func TestRepairOfItemsInBatches(t *testing.T) {
 }
 
 // A timeout has no traceback that would name its item.
-func TestBatchBehindATimeout(t *testing.T) {
+func TestParentBatchOfTimeout(t *testing.T) {
 	t.Parallel()
 	var doc client.Run
 	if err := json.Unmarshal([]byte(`{"steps": {

@@ -11,9 +11,11 @@ import (
 	"github.com/coflux-mesh/coflux/cmd/internal/human"
 )
 
-const joinTokenHelp = `Prints the command that adds a machine to the mesh. Run it there, with what else the node is to have, for example --repo and --path.
+const joinTokenHelp = `Prints the command that adds a machine to the mesh. Run it on that machine, with any other flags
+that the node needs, such as --repo and --path.
 
-The token in it lets the machine get the secret of the mesh, so treat it as a password. The same machine counts once, however often it asks.`
+The token in the command lets the machine obtain the mesh secret, so treat it like a password.
+Repeated requests from the same machine count as one use.`
 
 // joinTokenOptions implements 'coflux join-token', which creates a join token.
 type joinTokenOptions struct {
@@ -29,7 +31,7 @@ func (o *joinTokenOptions) AddFlags(f *pflag.FlagSet) {
 
 func (o *joinTokenOptions) run(ctx context.Context, a *app, _ []string) error {
 	if o.ttl < time.Second {
-		return errors.New("--ttl is too short: give a second at least, for example 1h")
+		return errors.New("--ttl is too short: use at least one second, for example 1h")
 	}
 	c, err := a.client()
 	if err != nil {
@@ -43,7 +45,7 @@ func (o *joinTokenOptions) run(ctx context.Context, a *app, _ []string) error {
 		return a.printJSON(doc.Raw)
 	}
 	fmt.Fprintf(a.stdout, "COFLUX_JOIN_TOKEN=%s coflux-node --join %s\n", doc.Value.Token, doc.Value.Join)
-	fmt.Fprintf(a.stderr, "Valid until %s, for up to %d machines. If they are to run tasks, add --repo, and --path if the modules are not in the current directory.\n",
+	fmt.Fprintf(a.stderr, "Valid until %s, for up to %d machines. If they should run tasks, add --repo, and --path if the modules are not in the current directory.\n",
 		time.Unix(doc.Value.ExpiresAt, 0).Format("2006-01-02 15:04"), doc.Value.Uses)
 	return nil
 }

@@ -11,17 +11,17 @@ import (
 
 // addLabels adds the --label flag, which labels runs.
 func addLabels(f *pflag.FlagSet, labels *[]string, subject string) {
-	f.StringArrayVar(labels, "label", nil, "label "+subject+" `NAME=VALUE`, so that it can be found (repeatable)")
+	f.StringArrayVar(labels, "label", nil, "label "+subject+" with `NAME=VALUE`, for searching (repeatable)")
 }
 
-// parseLabels reads the labels of flags. An empty text stands for none.
+// parseLabels parses the values of --label flags. Empty strings are ignored.
 func parseLabels(given []string) (map[string]string, error) {
 	labels := map[string]string{}
 	for _, label := range given {
 		name, value, _ := strings.Cut(label, "=")
 		name, value = strings.TrimSpace(name), strings.TrimSpace(value)
 		if _, duplicate := labels[name]; duplicate || (name == "" || value == "") && label != "" {
-			return nil, fmt.Errorf("--label %s: give each label once, as NAME=VALUE", label)
+			return nil, fmt.Errorf("--label %s: pass each label once, as NAME=VALUE", label)
 		}
 		if label != "" {
 			labels[name] = value
@@ -30,7 +30,7 @@ func parseLabels(given []string) (map[string]string, error) {
 	return labels, nil
 }
 
-// formatLabels is "customer=4711, region=eu", in order.
+// formatLabels formats labels sorted by name, as in "customer=4711, region=eu".
 func formatLabels(labels map[string]string) string {
 	var parts []string
 	for _, name := range slices.Sorted(maps.Keys(labels)) {

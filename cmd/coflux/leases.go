@@ -8,9 +8,11 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-const nodesLostHelp = `Work on a node that is out of contact goes on there, and its result counts when the node is back. For up to an hour, nothing is started
-in its place. If you know that the machine is off, say so with this command: its unfinished work is then abandoned, and started again
-elsewhere if its retries or its durable workflow ask for that. If the machine is still running, that work runs twice.
+const nodesLostHelp = `Work on a node that is out of contact keeps running, and its result is accepted when the node
+reconnects. For up to an hour, no replacement is started. If you know that the machine is off, use
+this command to declare it lost: its unfinished work is then abandoned, and restarted elsewhere if
+its retry policy or its durable workflow requires that. If the machine is in fact still running,
+that work runs twice.
 
 The command refuses a node that is in contact. Use the name that 'coflux nodes' shows.`
 
@@ -22,18 +24,18 @@ func declareNodeLost(ctx context.Context, a *app, c *client.Client, args []strin
 	if a.json() {
 		return a.printJSONValue(map[string]string{"lost": args[0]})
 	}
-	a.note("Node %s is declared lost: nothing waits for what it ran any longer.", args[0])
+	a.note("Node %s is declared lost: the mesh no longer waits for its work.", args[0])
 	return nil
 }
 
-const nodesLeaseHelp = `This holds for the whole mesh, for work that begins later and that is not started again after a loss. The default is an hour. Tasks
-with @task(lease=...) keep their own time.`
+const nodesLeaseHelp = `The lease applies to the whole mesh, to work that starts after the change and is not restarted when
+lost. The default is an hour. Tasks with @task(lease=...) keep their own lease.`
 
 // setLease changes the lease of the mesh.
 func setLease(ctx context.Context, a *app, args []string) error {
 	lease, err := time.ParseDuration(args[0])
 	if err != nil {
-		return fmt.Errorf("%q is not a duration: write 30m or 2h", args[0])
+		return fmt.Errorf("%q is not a valid duration: use a value such as 30m or 2h", args[0])
 	}
 	c, err := a.client()
 	if err != nil {
@@ -45,6 +47,6 @@ func setLease(ctx context.Context, a *app, args []string) error {
 	if a.json() {
 		return a.printJSONValue(map[string]int64{"lease": lease.Milliseconds()})
 	}
-	a.note("Work that begins from now on may be out of contact for %s.", lease)
+	a.note("Work that starts from now on may be out of contact for %s.", lease)
 	return nil
 }

@@ -13,8 +13,9 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-const linksHelp = `Everybody who has the link can start this one workflow at the desk, without a login, and sees only the runs that they have started in
-their browser. The link is a token, so it is shown once. 'coflux tokens list' lists it, and 'coflux tokens revoke' ends it early.
+const linksHelp = `Anyone with the link can start this one workflow from the desk, without logging in, and sees only
+the runs started from their own browser. The link is a token, so it is shown only once.
+'coflux tokens list' lists it, and 'coflux tokens revoke' revokes it before it expires.
 
   coflux links create office/monthly_report --expires 2027-01-31 --name "tax adviser"`
 
@@ -22,13 +23,13 @@ their browser. The link is a token, so it is shown once. 'coflux tokens list' li
 type linksCreateOptions struct{ name, expires string }
 
 func (o *linksCreateOptions) AddFlags(f *pflag.FlagSet) {
-	f.StringVar(&o.name, "name", "", "who gets it, for 'coflux tokens list' and the list of runs")
-	f.StringVar(&o.expires, "expires", "", "end its access at `TIME`: in 14d or 12h, or on 2027-01-31 (required)")
+	f.StringVar(&o.name, "name", "", "name of the recipient, shown in 'coflux tokens list' and in the list of runs")
+	f.StringVar(&o.expires, "expires", "", "expire the link at `TIME`: in 14d or 12h, or on 2027-01-31 (required)")
 }
 
 func (o *linksCreateOptions) run(ctx context.Context, a *app, args []string) error {
 	if o.expires == "" {
-		return errors.New("a link needs an end: add --expires 14d, or --expires 2027-01-31")
+		return errors.New("a link needs an expiration: add --expires 14d or --expires 2027-01-31")
 	}
 	until, err := human.ParseFuture(o.expires, a.now())
 	if err != nil {
@@ -54,9 +55,9 @@ func (o *linksCreateOptions) run(ctx context.Context, a *app, args []string) err
 		return a.printJSONValue(map[string]string{"id": id, "link": link})
 	}
 	if c.Token == "" {
-		a.say("warning: this mesh asks for no tokens, so everybody who reaches it can do everything, with or without the link")
+		a.logf("warning: this mesh does not require tokens, so anyone who can reach it has full access, with or without the link")
 	}
-	a.say("This link is shown once. It works until %s, or until: coflux tokens revoke %s", formatUnixSeconds(until.Unix()), id)
+	a.logf("This link is shown only once. It works until %s, or until you run: coflux tokens revoke %s", formatUnixSeconds(until.Unix()), id)
 	_, err = fmt.Fprintln(a.stdout, link)
 	return err
 }

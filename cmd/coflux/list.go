@@ -82,7 +82,7 @@ func findItem(doc any, name string) any {
 	return nil
 }
 
-// refreshInterval is how often a live view looks again.
+// refreshInterval is how often a live view is refreshed.
 const refreshInterval = time.Second
 
 // showTable prints the result of read: the JSON document, or its rows as a table. The first row is

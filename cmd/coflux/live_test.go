@@ -49,7 +49,7 @@ func (w *cancelAfterRedraw) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// NO_COLOR turns colours off on a terminal, but not the redrawing.
+// NO_COLOR disables colors on a terminal, but not redrawing.
 func TestNoColor(t *testing.T) {
 	t.Parallel()
 	n := newFakeNode()
@@ -57,12 +57,12 @@ func TestNoColor(t *testing.T) {
 	for _, command := range []string{"submit example1.repo/my_workflow", "logs Rgood", "manifests inspect"} {
 		for noColor, styled := range map[string]bool{"": true, "1": false} {
 			a, stdout, stderr := terminalApp(n, 24)
-			others := a.env
+			baseEnv := a.env
 			a.env = func(name string) (string, bool) {
 				if name == "NO_COLOR" {
 					return noColor, true
 				}
-				return others(name)
+				return baseEnv(name)
 			}
 			if code := a.main(t.Context(), strings.Fields(command)); code != 0 {
 				t.Errorf("%s: status %d: %s", command, code, stderr)

@@ -10,7 +10,7 @@ import (
 
 // A command fails over to another node of the login when the first is down, and the next command
 // starts with that node.
-func TestLoginOutlivesItsNode(t *testing.T) {
+func TestLoginSurvivesNodeFailure(t *testing.T) {
 	t.Parallel()
 	n := newFakeNode()
 	defer n.Close()
@@ -38,7 +38,7 @@ func TestLoginOutlivesItsNode(t *testing.T) {
 	}
 }
 
-func TestWhichLoginAnAddressBelongsTo(t *testing.T) {
+func TestLoginForURL(t *testing.T) {
 	t.Parallel()
 	saved := savedContexts{Current: "a:7777", Contexts: map[string]savedContext{
 		"a:7777": {URL: "https://a:7777", Nodes: []string{"https://10.0.0.2:7777", "https://127.0.0.1:8"}},
@@ -62,7 +62,7 @@ func TestWhichLoginAnAddressBelongsTo(t *testing.T) {
 
 // A login whose token is limited to one workspace selects that workspace, unless another setting
 // overrides it.
-func TestWorkspaceOfALogin(t *testing.T) {
+func TestLoginWorkspace(t *testing.T) {
 	t.Parallel()
 	config := t.TempDir()
 	login := savedContext{URL: "http://a:7777", Token: "t", Workspace: onlyWorkspace([]string{"team/joe"})}

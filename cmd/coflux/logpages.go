@@ -22,22 +22,22 @@ const (
 	searchProgressInterval = 5 * time.Second
 )
 
-// textStyle reports whether to use colours, and returns the function that formats log text.
-func (o *logsOptions) textStyle(a *app) (colour bool, text func(string) string, err error) {
+// textStyle reports whether to use color, and returns the function that formats log text.
+func (o *logsOptions) textStyle(a *app) (color bool, text func(string) string, err error) {
 	plain := func(s string) string { return printable(escape.Plain(s)) }
 	switch {
-	case o.colour == "always", o.colour == "" && a.styled():
-		return true, escape.Coloured, nil
-	case o.colour == "never", o.colour == "" && a.stdoutTTY:
+	case o.color == "always", o.color == "" && a.styled():
+		return true, escape.Colored, nil
+	case o.color == "never", o.color == "" && a.stdoutTTY:
 		return false, plain, nil
-	case o.colour == "":
+	case o.color == "":
 		return false, printable, nil
 	}
-	return false, nil, fmt.Errorf("invalid --color '%s': give always or never", o.colour)
+	return false, nil, fmt.Errorf("invalid --color '%s': use always or never", o.color)
 }
 
 // nextLogs fetches the next lines and advances q past them. The page is empty only at the end of
-// the log: a slow search continues, and reports how far it has got to progress, if that is not nil.
+// the log: a slow search continues, and reports its position to progress, if that is not nil.
 func nextLogs(ctx context.Context, c *client.Client, q *client.LogQuery, progress io.Writer) (client.LogPage, error) {
 	for {
 		page, err := c.Logs(ctx, *q)
@@ -62,8 +62,8 @@ func printSearchProgress(w io.Writer, direction string, page client.LogPage) {
 	}
 }
 
-// once prints the existing lines. JSON output is limited to one page.
-func (o *logsOptions) once(ctx context.Context, a *app, c *client.Client, q client.LogQuery, p *logPrinter) error {
+// printOnce prints the existing lines. JSON output is limited to one page.
+func (o *logsOptions) printOnce(ctx context.Context, a *app, c *client.Client, q client.LogQuery, p *logPrinter) error {
 	silent := 0
 	for printed := false; ; printed = true {
 		page, err := nextLogs(ctx, c, &q, a.stderr)
@@ -78,7 +78,7 @@ func (o *logsOptions) once(ctx context.Context, a *app, c *client.Client, q clie
 			}
 			return printLogDocument(a, page.Logs, cursor)
 		case len(page.Logs) == 0 && !printed && page.Silent > 0:
-			fmt.Fprintln(a.stderr, "nothing was found, but not all nodes answer, and the others may have lines: 'coflux nodes' shows them")
+			fmt.Fprintln(a.stderr, "nothing was found, but some nodes did not respond and may have matching lines: 'coflux nodes' shows them")
 			return nil
 		case len(page.Logs) == 0:
 			a.warnMissingLines(silent)
@@ -97,7 +97,7 @@ func (o *logsOptions) once(ctx context.Context, a *app, c *client.Client, q clie
 // warnMissingLines warns that a log may have more lines than were printed.
 func (a *app) warnMissingLines(silent int) {
 	if silent > 0 {
-		fmt.Fprintf(a.stderr, "%s did not answer and may have more lines: 'coflux nodes' shows them\n", human.Count(silent, "node"))
+		fmt.Fprintf(a.stderr, "%s did not respond and may have more lines: 'coflux nodes' shows them\n", human.Count(silent, "node"))
 	}
 }
 
@@ -118,7 +118,7 @@ func (o *logsOptions) printTail(ctx context.Context, a *app, c *client.Client, q
 			later = page.Value.Later
 		}
 		if later == "" {
-			return errors.New("this node is of an older version, which cannot begin at the end: leave --tail out")
+			return errors.New("this node runs an older version, which cannot read from the end of the log: omit --tail")
 		}
 		if back.Before = page.Value.Earlier; back.Before == "" || len(lines) >= o.tail {
 			break

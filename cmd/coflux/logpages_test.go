@@ -8,9 +8,9 @@ import (
 	"time"
 )
 
-// TestALogWithoutSomeNodes checks that a log names the nodes that did not respond, even if there
-// are others, because lines may be missing.
-func TestALogWithoutSomeNodes(t *testing.T) {
+// TestLogsWithUnresponsiveNodes checks that the logs command reports nodes that did not respond,
+// even if others did, because lines may be missing.
+func TestLogsWithUnresponsiveNodes(t *testing.T) {
 	t.Parallel()
 	fake := newFakeNode()
 	defer fake.Close()
@@ -29,14 +29,14 @@ func TestALogWithoutSomeNodes(t *testing.T) {
 		if code := a.main(t.Context(), append(args, "--host", node.Listener.Addr().String())); code != 0 || !strings.Contains(plainText(stdout.String()), "hello") {
 			t.Errorf("%v: %d, %s", args, code, stdout)
 		}
-		if !strings.Contains(stderr.String(), "2 nodes did not answer and may have more lines") {
-			t.Errorf("%v says %s", args, stderr)
+		if !strings.Contains(stderr.String(), "2 nodes did not respond and may have more lines") {
+			t.Errorf("%v: stderr: %s", args, stderr)
 		}
 	}
 }
 
-// Scripts pass --from an increasing number that starts at 0.
-func TestLogsFromAnyNumber(t *testing.T) {
+// Scripts pass an increasing number, starting at 0, to --from.
+func TestLogsFromAcceptsAnyNumber(t *testing.T) {
 	t.Parallel()
 	now := time.UnixMilli(1_798_131_600_000)
 	for text, want := range map[string]int64{"": 0, "0": 0, "1": 1, "1798131600000": 1_798_131_600_000, "1m": 1_798_131_540_000} {

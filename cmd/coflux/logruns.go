@@ -135,7 +135,7 @@ func (t *logTree) follow(ctx context.Context, root string, f func([]client.LogEn
 	defer wg.Wait()
 	defer cancel(nil)
 	var mu sync.Mutex
-	begin := func(r *runLog) {
+	start := func(r *runLog) {
 		wg.Go(func() {
 			err := t.client.FollowLogs(ctx, r.query, func(page client.LogPage) error {
 				mu.Lock()
@@ -148,7 +148,7 @@ func (t *logTree) follow(ctx context.Context, root string, f func([]client.LogEn
 		})
 	}
 	for _, r := range t.runs {
-		begin(r)
+		start(r)
 	}
 	for wait.Sleep(ctx, calledRunsPollInterval) == nil {
 		fresh, err := t.discover(ctx, root)
@@ -156,7 +156,7 @@ func (t *logTree) follow(ctx context.Context, root string, f func([]client.LogEn
 			return err
 		}
 		for _, r := range fresh {
-			begin(r)
+			start(r)
 		}
 	}
 	return context.Cause(ctx)

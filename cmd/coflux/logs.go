@@ -28,17 +28,17 @@ type logsOptions struct {
 	level             string
 	grep              string
 	tail              int
-	colour            string
+	color             string
 }
 
 func (o *logsOptions) AddFlags(f *pflag.FlagSet) {
 	f.BoolVarP(&o.follow, "follow", "f", false, "keep showing new lines, until Ctrl-C")
-	f.BoolVarP(&o.recursive, "recursive", "r", false, "include the workflows that the run called, and name the run in each line")
+	f.BoolVarP(&o.recursive, "recursive", "r", false, "include the workflows that the run called, and show the run in each line")
 	f.StringVar(&o.from, "from", "", "skip lines that were stored before `TIME`: 30m ago, 18:30, yesterday, '2026-12-24 18:30', or milliseconds since 1970")
 	f.StringVar(&o.level, "level", "", "show only lines of this `LEVEL` or above: "+strings.Join(levelNames, ", "))
-	f.StringVar(&o.grep, "grep", "", "show only lines that match this regular expression, `RE2`. (?i) ignores case. Values are matched as JSON, text as it is seen, without its colours")
-	f.IntVarP(&o.tail, "tail", "n", 0, "show only the newest `N` lines, and with --follow what comes after them")
-	f.StringVar(&o.colour, "color", "", "`WHEN` to show the colours of the text: always, or never, which leaves their codes out. If not given: on a terminal; files and pipes have the codes as \\x1b[31m")
+	f.StringVar(&o.grep, "grep", "", "show only lines that match this `RE2` regular expression; (?i) ignores case. Values are matched as JSON, and text as displayed, without color codes")
+	f.IntVarP(&o.tail, "tail", "n", 0, "show only the newest `N` lines and, with --follow, the lines that come after them")
+	f.StringVar(&o.color, "color", "", "`WHEN` to show the colors in the text: always, or never, which strips the color codes. By default, colors are shown on a terminal, and files and pipes get the codes as \\x1b[31m")
 }
 
 // levelNames are the names of the levels 0 to 5, as accepted by --level.
@@ -57,7 +57,7 @@ func parseLevel(name string) (int, error) {
 	if strings.EqualFold(name, "warn") {
 		return 4, nil
 	}
-	return 0, fmt.Errorf("invalid --level '%s': give one of %s", name, strings.Join(levelNames, ", "))
+	return 0, fmt.Errorf("invalid --level '%s': use one of %s", name, strings.Join(levelNames, ", "))
 }
 
 // logsFrom parses --from. It also accepts small millisecond timestamps, because scripts start at 0.
@@ -93,7 +93,7 @@ func (o *logsOptions) run(ctx context.Context, a *app, args []string) error {
 	if err != nil {
 		return fmt.Errorf("--from: %w", err)
 	}
-	colour, text, err := o.textStyle(a)
+	color, text, err := o.textStyle(a)
 	if err != nil {
 		return err
 	}
@@ -101,7 +101,7 @@ func (o *logsOptions) run(ctx context.Context, a *app, args []string) error {
 	if err != nil {
 		return err
 	}
-	p := &logPrinter{out: a.stdout, colour: colour, text: text, client: c, inLine: o.recursive, docs: map[string]*client.Run{},
+	p := &logPrinter{out: a.stdout, color: color, text: text, client: c, inLine: o.recursive, docs: map[string]*client.Run{},
 		load: func(ctx context.Context, run string) (*client.Run, error) {
 			d, err := c.Run(ctx, workspace, run)
 			return &d.Value, err
@@ -129,11 +129,11 @@ func (o *logsOptions) run(ctx context.Context, a *app, args []string) error {
 	}
 	switch {
 	case o.recursive && q.Execution != "":
-		return errors.New("--recursive is about a whole run: leave it or the step out")
+		return errors.New("--recursive applies to a whole run: omit either the flag or the step")
 	case o.tail < 0 || o.tail > maxTail:
-		return fmt.Errorf("--tail takes a number from 1 to %d", maxTail)
+		return fmt.Errorf("--tail must be a number from 1 to %d", maxTail)
 	case o.recursive && o.tail > 0:
-		return errors.New("--tail is about one run: leave --recursive out")
+		return errors.New("--tail applies to a single run: omit --recursive")
 	case o.tail > 0:
 		if err := o.printTail(ctx, a, c, q, p); err != nil || o.follow || a.json() || o.grep != "" {
 			return err
@@ -146,7 +146,7 @@ func (o *logsOptions) run(ctx context.Context, a *app, args []string) error {
 	case o.follow:
 		err = c.FollowLogs(ctx, q, func(page client.LogPage) error { return p.print(ctx, page.Logs) })
 	default:
-		if err := o.once(ctx, a, c, q, p); err != nil || a.json() || o.grep != "" {
+		if err := o.printOnce(ctx, a, c, q, p); err != nil || a.json() || o.grep != "" {
 			return err
 		}
 		return printEnd(a.stdout, doc, args[len(args)-1])
@@ -239,7 +239,7 @@ func printCompact(w io.Writer, entries []client.LogEntry) error {
 func checkLogFilter(run, filter string, doc *client.Run) (string, error) {
 	e, err := parseExecution(filter)
 	if err != nil || e.step == 0 && e.task == "" || e.run != run {
-		return "", fmt.Errorf("%q is no part of the run %s: give %s:STEP or %s:STEP:ATTEMPT", filter, run, run, run)
+		return "", fmt.Errorf("%q is not part of run %s: use %s:STEP or %s:STEP:ATTEMPT", filter, run, run, run)
 	}
 	if err := e.resolveStep(doc); err != nil {
 		return "", err
@@ -262,7 +262,7 @@ func checkLogFilter(run, filter string, doc *client.Run) (string, error) {
 // shown either as a heading or in each line.
 type logPrinter struct {
 	out       io.Writer
-	colour    bool
+	color     bool
 	text      func(string) string // prepares an entry's text for display
 	client    *client.Client
 	inLine    bool
@@ -281,11 +281,11 @@ func (p *logPrinter) print(ctx context.Context, entries []client.LogEntry) error
 		at := time.UnixMilli(e.Timestamp)
 		if d := at.Format("2006-01-02 MST"); d != p.date {
 			p.date = d
-			fmt.Fprintln(p.out, term.Line{term.Dim("-- " + d + " --")}.Render(0, p.colour))
+			fmt.Fprintln(p.out, term.Line{term.Dim("-- " + d + " --")}.Render(0, p.color))
 		}
 		if e.ExecutionID != p.exe && !p.inLine {
 			p.exe = e.ExecutionID
-			fmt.Fprintln(p.out, term.Line{term.Bold(p.title(ctx, e.ExecutionID))}.Render(0, p.colour))
+			fmt.Fprintln(p.out, term.Line{term.Bold(p.title(ctx, e.ExecutionID))}.Render(0, p.color))
 		}
 		text, err := formatLogEntry(ctx, p.client, e)
 		if err != nil {
@@ -296,13 +296,13 @@ func (p *logPrinter) print(ctx context.Context, entries []client.LogEntry) error
 			level = levels[e.Level]
 		}
 		mark := term.Plain(fmt.Sprintf("%-6s ", level.name))
-		if p.colour {
+		if p.color {
 			mark = term.Span{Style: level.style, Text: "● "}
 		}
-		head := term.Line{term.Dim(at.Format("15:04:05.000") + " "), mark}.Render(0, p.colour)
+		head := term.Line{term.Dim(at.Format("15:04:05.000") + " "), mark}.Render(0, p.color)
 		if p.inLine {
 			run, _, _ := strings.Cut(e.ExecutionID, ":")
-			head += term.Line{term.Dim(run + " " + p.title(ctx, e.ExecutionID) + " │ ")}.Render(0, p.colour)
+			head += term.Line{term.Dim(run + " " + p.title(ctx, e.ExecutionID) + " │ ")}.Render(0, p.color)
 		}
 		if _, err := fmt.Fprintln(p.out, head+p.text(text)); err != nil {
 			return err
@@ -333,8 +333,8 @@ func (p *logPrinter) title(ctx context.Context, id string) string {
 
 var placeholder = regexp.MustCompile(`\{[A-Za-z_][A-Za-z0-9_]*\}`)
 
-// formatLogEntry is an entry's message: the template with its placeholders filled, other values
-// behind it.
+// formatLogEntry returns an entry's message: the template with its placeholders filled in, followed
+// by any other values.
 func formatLogEntry(ctx context.Context, c *client.Client, e client.LogEntry) (text string, err error) {
 	if e.Template != nil {
 		text = *e.Template

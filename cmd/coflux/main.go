@@ -54,8 +54,8 @@ func Main() int {
 		}
 	}
 	status := a.main(ctx, os.Args[1:])
-	if damage := interpreter.Collision(); damage != "" && !slices.Contains(os.Args, "__complete") {
-		fmt.Fprintln(os.Stderr, "warning:", damage)
+	if warning := interpreter.Collision(); warning != "" && !slices.Contains(os.Args, "__complete") {
+		fmt.Fprintln(os.Stderr, "warning:", warning)
 	}
 	return status
 }
@@ -116,8 +116,8 @@ func (a *app) dispatch(ctx context.Context, args []string) error {
 		return err
 	}
 	flags.Visit(func(f *pflag.Flag) {
-		if notice := flaghint.DeprecationWarning(f); notice != "" {
-			a.say("%s", notice)
+		if warning := flaghint.DeprecationWarning(f); warning != "" {
+			a.logf("%s", warning)
 		}
 	})
 	if a.opts.version {
@@ -201,8 +201,8 @@ func newFlagSet(name string) *pflag.FlagSet {
 func unknownCommand(words []string) error {
 	name := strings.Join(words, " ")
 	hint := "'coflux help all' lists the commands"
-	if meant := similarCommand(words); meant != "" {
-		hint = fmt.Sprintf("did you mean 'coflux %s'? %s", meant, hint)
+	if suggestion := similarCommand(words); suggestion != "" {
+		hint = fmt.Sprintf("did you mean 'coflux %s'? %s", suggestion, hint)
 	}
 	return clierr.WithHint(fmt.Errorf("unknown command %q", name), hint)
 }

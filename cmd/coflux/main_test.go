@@ -210,7 +210,7 @@ func TestTreeOfRetries(t *testing.T) {
 	}
 }
 
-func TestALossIsSaidInWords(t *testing.T) {
+func TestRetriesNote(t *testing.T) {
 	t.Parallel()
 	for kind, want := range map[string]string{"abandoned": "after the loss of a node", "timeout": "after a timeout"} {
 		doc := decodeRun(t, fakeRun(fakeStep("R1", 1, "retried", "null", "", `{"type":"`+kind+`","retry":2}`, valueOK)))
@@ -221,7 +221,7 @@ func TestALossIsSaidInWords(t *testing.T) {
 }
 
 // Ctrl-C leaves the run running, and prints how to watch it again and how to cancel it.
-func TestAnInterruptedWaitSaysWhatToDo(t *testing.T) {
+func TestInterruptedWaitPrintsHints(t *testing.T) {
 	t.Parallel()
 	n := newFakeNode()
 	defer n.Close()
@@ -236,9 +236,9 @@ func TestAnInterruptedWaitSaysWhatToDo(t *testing.T) {
 	if err := a.waitTree(ctx, c, "W1", "Rgood", nil); err != nil {
 		t.Fatal(err)
 	}
-	for _, said := range []string{human.OneLine(stderr.String()), detached(ctx, "Rgood", ctx.Err()).Error()} {
-		if !strings.Contains(said, "'coflux runs inspect --wait Rgood'") || !strings.Contains(said, "'coflux runs cancel Rgood' stops it") {
-			t.Error(said)
+	for _, msg := range []string{human.OneLine(stderr.String()), detached(ctx, "Rgood", ctx.Err()).Error()} {
+		if !strings.Contains(msg, "'coflux runs inspect --wait Rgood'") || !strings.Contains(msg, "'coflux runs cancel Rgood' stops it") {
+			t.Error(msg)
 		}
 	}
 }
@@ -281,16 +281,16 @@ func TestBaseURL(t *testing.T) {
 }
 
 // A submission is one request.
-func TestSubmitAsksOnce(t *testing.T) {
+func TestSubmitSendsOneRequest(t *testing.T) {
 	t.Parallel()
 	var mu sync.Mutex
-	var asked []string
+	var paths []string
 	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		mu.Lock()
 		defer mu.Unlock()
-		asked = append(asked, r.URL.Path)
+		paths = append(paths, r.URL.Path)
 		if body, err := io.ReadAll(r.Body); err != nil || !strings.Contains(string(body), `"namedArguments":{}`) {
-			t.Errorf("a workflow that is not registered would wait for ever: %s %v", body, err)
+			t.Errorf("an unregistered workflow would wait forever: %s %v", body, err)
 		}
 		_, _ = io.WriteString(w, `{"runId":"R1","stepId":"R1:1","executionId":"R1:1:1","workspaceId":"W1"}`)
 	}))
@@ -300,7 +300,7 @@ func TestSubmitAsksOnce(t *testing.T) {
 	}
 	mu.Lock()
 	defer mu.Unlock()
-	if diff := cmp.Diff([]string{"/api/submit_workflow"}, asked); diff != "" {
+	if diff := cmp.Diff([]string{"/api/submit_workflow"}, paths); diff != "" {
 		t.Error(diff)
 	}
 }

@@ -51,7 +51,8 @@ func (o *manifestsInspectOptions) run(ctx context.Context, a *app, c *client.Cli
 	}
 }
 
-// formatLimits says what each process of a workflow may use, "" if there are no limits.
+// formatLimits formats the resource limits of each process of a workflow. It returns "" if there
+// are none.
 func formatLimits(l *client.Limits) string {
 	if l == nil {
 		return ""
@@ -92,7 +93,7 @@ func parameterNames(m client.Definition) string {
 	return strings.Join(names, ", ")
 }
 
-// archiveManifest makes the mesh forget a module's workflows.
+// archiveManifest unregisters a module's workflows.
 func archiveManifest(ctx context.Context, a *app, c *client.Client, workspace string, args []string) error {
 	ctx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
 	defer cancel()

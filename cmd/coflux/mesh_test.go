@@ -64,7 +64,7 @@ func TestDevStaysUp(t *testing.T) {
 	go func() { ended <- dev.main(ctx, []string{"dev", "--path", dir, "--repo", "flows", "--repo", "broken"}) }()
 	host := waitForHost(t, ended, out, errs)
 	if !strings.Contains(out.String(), "n1: module broken failed to load (not served):\n  ModuleNotFoundError: ") {
-		t.Errorf("the broken module is not told: %s", out.String())
+		t.Errorf("the broken module is not reported: %s", out.String())
 	}
 	useMesh(t, host)
 	cancel()
@@ -87,7 +87,7 @@ func waitForHost(t *testing.T, ended <-chan int, out, errs *lockedBuffer) string
 	for !strings.Contains(out.String(), "Ctrl-C stops them.") {
 		select {
 		case code := <-ended:
-			t.Fatalf("ended with status %d: %s%s", code, out.String(), errs.String())
+			t.Fatalf("exited with status %d: %s%s", code, out.String(), errs.String())
 		case <-time.After(10 * time.Millisecond):
 		}
 	}

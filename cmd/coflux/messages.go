@@ -8,8 +8,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/text/escape"
 )
 
-// say prints a diagnostic message on stderr.
-func (a *app) say(format string, args ...any) {
+// logf prints a diagnostic message on stderr.
+func (a *app) logf(format string, args ...any) {
 	a.write(a.stderr, a.stderrTTY, fmt.Sprintf(format, args...))
 }
 

@@ -7,7 +7,8 @@ import (
 	"github.com/coflux-mesh/coflux/cmd/internal/daemon"
 )
 
-// runNode runs a node in this process: what coflux-node does, so that dev needs no second program.
+// runNode runs a node in this process, as coflux-node does, so that dev does not need a second
+// binary.
 func runNode(_ context.Context, a *app, args []string) error {
 	if code := daemon.Main("coflux node", args, os.LookupEnv, a.stdout, a.stderr); code != 0 {
 		return &exitError{code}

@@ -16,13 +16,16 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-const nodesRemoveHelp = `Takes a node out of the mesh for good, whether it still runs or not. NODE is its name or its id.
+const nodesRemoveHelp = `Permanently removes a node from the mesh, whether or not it is still running. NODE is its name or
+ID.
 
-First, the mesh prepares to do without the node: another one votes in its place if there is one, running work ends, and data is copied
-to other nodes. The command says what it waits for, and ends when the node is out. You can interrupt the command: the removal goes on,
-and the same command shows how far it is. A node that still runs then stops by itself. Until then, --cancel lets it stay.
+The mesh first prepares for the removal: another node, if available, becomes a voter in its place,
+running work finishes, and data is copied to other nodes. The command shows what it is waiting for,
+and exits when the node has been removed. If you interrupt it, the removal continues; repeat the
+command to see the progress. Once removed, a running node stops automatically. Until then, --cancel
+keeps it in the mesh.
 
-If the node does not answer, removing it means that its machine is off: its running work counts as lost.`
+Removing an unresponsive node declares that its machine is off: its running work counts as lost.`
 
 // removalPoll is how often the progress of a removal is polled.
 const removalPoll = 500 * time.Millisecond
@@ -32,7 +35,7 @@ type nodesRemoveOptions struct{ destroyed, cancel bool }
 
 func (o *nodesRemoveOptions) AddFlags(f *pflag.FlagSet) {
 	f.BoolVar(&o.destroyed, "destroyed", false, "do not wait for data that only this node had, because its disk is lost")
-	f.BoolVar(&o.cancel, "cancel", false, "end the removal, and let the node stay")
+	f.BoolVar(&o.cancel, "cancel", false, "cancel the removal and keep the node")
 }
 
 func (o *nodesRemoveOptions) run(ctx context.Context, a *app, c *client.Client, args []string) error {
@@ -40,11 +43,11 @@ func (o *nodesRemoveOptions) run(ctx context.Context, a *app, c *client.Client, 
 		return o.cancelRemoval(ctx, a, c, args[0])
 	}
 	c.Learn(ctx) // the node being queried may be the one that is removed
-	node, begun, lastReason := args[0], false, ""
+	node, started, lastReason := args[0], false, ""
 	for {
 		var doc client.Document[client.Removal]
 		var err error
-		if begun {
+		if started {
 			doc, err = c.RemovalOf(ctx, node)
 		} else {
 			doc, err = c.RemoveNode(ctx, node, o.destroyed)
@@ -52,7 +55,7 @@ func (o *nodesRemoveOptions) run(ctx context.Context, a *app, c *client.Client, 
 		var refused *client.Error
 		switch {
 		case err == nil && doc.Value.Stays:
-			return fmt.Errorf("the removal of node %s was cancelled: it stays", args[0])
+			return fmt.Errorf("the removal of node %s was canceled: it stays in the mesh", args[0])
 		case err == nil && doc.Value.Removed:
 			if a.json() {
 				return a.printJSON(doc.Raw)
@@ -61,14 +64,14 @@ func (o *nodesRemoveOptions) run(ctx context.Context, a *app, c *client.Client, 
 			a.printOrphans(ctx, c, doc.Value.Name)
 			return nil
 		case err == nil:
-			node, begun = doc.Value.ID, true
+			node, started = doc.Value.ID, true
 			if w := doc.Value.WaitsFor; w != "" && stripDigits(w) != lastReason {
-				a.say("%s is being removed, waiting: %s", doc.Value.Name, w)
+				a.logf("%s is being removed, waiting: %s", doc.Value.Name, w)
 				lastReason = stripDigits(w)
 			}
-		case ctx.Err() != nil && begun:
-			return clierr.Failed(errors.New("interrupted: the removal goes on, and the same command shows how far it is; with --cancel the node stays"))
-		case !begun || errors.As(err, &refused) && refused.Status < http.StatusInternalServerError:
+		case ctx.Err() != nil && started:
+			return clierr.Failed(errors.New("interrupted: the removal continues; repeat the command to see its progress, or pass --cancel to keep the node"))
+		case !started || errors.As(err, &refused) && refused.Status < http.StatusInternalServerError:
 			return fmt.Errorf("failed to remove node %s: %w", args[0], err)
 		}
 		select {
@@ -96,7 +99,7 @@ func (a *app) printOrphans(ctx context.Context, c *client.Client, node string) {
 		}
 	}
 	if slices.Sort(names); len(names) > 0 {
-		fmt.Fprintf(a.stdout, "These schedules run only on a node named %s, and wait for the next one: %s. To move one, use 'coflux schedules update NAME --requires node:OTHER'.\n",
+		fmt.Fprintf(a.stdout, "These schedules run only on a node named %s, and will wait for a new node with that name: %s. To move one, use 'coflux schedules update NAME --requires node:OTHER'.\n",
 			printable(node), printable(strings.Join(names, ", ")))
 	}
 }
@@ -118,7 +121,7 @@ func isTagOf(tag, node string) bool {
 // cancelRemoval cancels the removal of a node.
 func (o *nodesRemoveOptions) cancelRemoval(ctx context.Context, a *app, c *client.Client, node string) error {
 	if o.destroyed {
-		return errors.New("--cancel and --destroyed do not go together: a node without its data cannot stay")
+		return errors.New("--cancel and --destroyed cannot be used together: a node that has lost its data cannot stay in the mesh")
 	}
 	doc, err := c.KeepNode(ctx, node)
 	if err != nil {
@@ -127,7 +130,7 @@ func (o *nodesRemoveOptions) cancelRemoval(ctx context.Context, a *app, c *clien
 	if a.json() {
 		return a.printJSON(doc.Raw)
 	}
-	_, err = fmt.Fprintf(a.stdout, "Node '%s' stays in the mesh and takes work.\n", printable(doc.Value.Name))
+	_, err = fmt.Fprintf(a.stdout, "Node '%s' stays in the mesh and accepts work.\n", printable(doc.Value.Name))
 	return err
 }
 

@@ -12,22 +12,22 @@ import (
 // fakeRemoval returns a handler that removes the node beta on the fourth request, and treats all
 // other nodes as unknown.
 func fakeRemoval() http.HandlerFunc {
-	var asked atomic.Int32
+	var requests atomic.Int32
 	return func(w http.ResponseWriter, r *http.Request) {
 		var body struct{ Node, Action string }
 		_ = json.NewDecoder(r.Body).Decode(&body)
-		waits := "another node has to vote in its place first (about %d s)"
-		switch n := asked.Add(1); {
+		waits := "another node must replace it as a voter first (about %d s)"
+		switch n := requests.Add(1); {
 		case body.Action == "cancel":
-			asked.Add(-1)
+			requests.Add(-1)
 			_, _ = io.WriteString(w, `{"id":"id2","name":"beta","stays":true}`)
 		case body.Node != "beta" && body.Node != "id2":
-			asked.Add(-1)
-			refuse(w, 409, `{"error":"ambiguous_node","message":"2 nodes are called \"twin\": id3, id4","hint":"name it by its id"}`)
+			requests.Add(-1)
+			refuse(w, 409, `{"error":"ambiguous_node","message":"2 nodes are named \"twin\": id3, id4","hint":"specify the node by its id"}`)
 		case n > 3:
 			_, _ = io.WriteString(w, `{"id":"id2","name":"beta","removed":true,"survives":1,"standing":"survives the loss of any one node"}`)
 		case n == 3:
-			waits = "alpha is making copies of values"
+			waits = "alpha is replicating values"
 			fallthrough
 		default:
 			if n < 3 {
@@ -38,7 +38,7 @@ func fakeRemoval() http.HandlerFunc {
 	}
 }
 
-func TestTheTagOfANode(t *testing.T) {
+func TestIsTagOf(t *testing.T) {
 	t.Parallel()
 	for tag, nodes := range map[string]map[string]bool{
 		"db1":                            {"db1": true, "db10": false, "db": false},

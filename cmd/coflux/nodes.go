@@ -20,7 +20,7 @@ import (
 type nodesOptions struct{ all bool }
 
 func (o *nodesOptions) AddFlags(f *pflag.FlagSet) {
-	f.BoolVar(&o.all, "all", false, "list also the nodes without a vote that have been away for a day")
+	f.BoolVar(&o.all, "all", false, "also list non-voting nodes that have been offline for a day")
 }
 
 func (o *nodesOptions) run(ctx context.Context, a *app, c *client.Client, _ []string) error {
@@ -39,38 +39,38 @@ func (o *nodesOptions) run(ctx context.Context, a *app, c *client.Client, _ []st
 		return err
 	}
 	if left := listed - len(doc.Value.Nodes); left > 0 {
-		a.note("\n%s without a vote, away for more than a day: 'coflux nodes --all' lists them, 'coflux nodes remove NAME' forgets one.", human.Count(left, "more node"))
+		a.note("\n%s (non-voting) offline for more than a day: 'coflux nodes --all' lists them, 'coflux nodes remove NAME' removes one.", human.Count(left, "more node"))
 	}
 	if errors := moduleErrors(doc.Value.Nodes); errors != "" {
 		a.note("%s", strings.TrimSuffix(errors, "\n"))
 	}
 	a.printVersions(doc.Value.Nodes)
-	a.printStanding(doc.Value)
+	a.printMeshStatus(doc.Value)
 	if len(doc.Value.Faults) > 0 {
-		a.note("\nThese faults do not stop it yet:")
+		a.note("\nThese faults have not stopped the mesh yet:")
 	}
 	for _, f := range doc.Value.Faults {
 		a.note("  since %s: %s", time.UnixMilli(f.Since).Format(time.DateTime), f.Text)
 	}
 	if i := slices.IndexFunc(doc.Value.Nodes, func(n client.Node) bool { return n.SilentSince != nil }); i >= 0 {
-		a.say("what runs on a node that is out of contact goes on there; if its machine is off, say so: coflux nodes lost %s", doc.Value.Nodes[i].Name)
+		a.logf("work on a node that is out of contact keeps running there; if its machine is off, declare it lost: coflux nodes lost %s", doc.Value.Nodes[i].Name)
 	}
 	if doc.Value.Paused {
-		a.say("paused: this mesh was recovered or restored, and nothing starts before 'coflux resume'")
+		a.logf("paused: this mesh was recovered or restored, and nothing starts until you run 'coflux resume'")
 	}
 	if doc.Value.Insecure {
-		a.say("insecure: every machine that reaches this node can run any command on it; start the nodes without --insecure to ask for tokens")
+		a.logf("insecure: any machine that can reach this node can run any command on it; start the nodes without --insecure to require tokens")
 	}
 	if slices.ContainsFunc(doc.Value.Nodes, func(n client.Node) bool { return n.Divided }) {
-		a.say("the replicas of the state differ, and no majority of the voters agrees on one: save a backup ('coflux backup save') and report this as a bug")
+		a.logf("the state replicas have diverged, and no majority of the voters agrees on one: save a backup ('coflux backup save') and report this as a bug")
 	}
 	if !doc.Value.Quorum {
-		a.say("no quorum: this node does not hear from a majority of the voters")
+		a.logf("no quorum: this node cannot reach a majority of the voters")
 	}
 	return nil
 }
 
-// nodesInspectOptions show one node.
+// nodesInspectOptions implements 'coflux nodes inspect'.
 type nodesInspectOptions struct{ nodesOptions }
 
 func (o *nodesInspectOptions) run(ctx context.Context, a *app, c *client.Client, args []string) error {
@@ -130,15 +130,15 @@ func nodeRows(mesh client.Nodes, terminal bool) [][]string {
 	return rows
 }
 
-// printStanding prints which nodes are drained or being removed, and how many node failures the
+// printMeshStatus prints which nodes are drained or being removed, and how many node failures the
 // mesh tolerates.
-func (a *app) printStanding(doc client.Nodes) {
+func (a *app) printMeshStatus(doc client.Nodes) {
 	for _, name := range slices.Sorted(maps.Keys(doc.Drains)) {
 		d, by := doc.Drains[name], ""
 		if d.By != "" {
 			by = " by " + d.By
 		}
-		a.note("\n%s", printable(fmt.Sprintf("%s was drained%s at %s. %s 'coflux nodes back %s' lets it take work again.", name, by, time.UnixMilli(d.At).Format(time.DateTime), formatBusy(d), name)))
+		a.note("\n%s", printable(fmt.Sprintf("%s was drained%s at %s. %s 'coflux nodes back %s' lets it accept work again.", name, by, time.UnixMilli(d.At).Format(time.DateTime), formatBusy(d), name)))
 	}
 	for _, n := range doc.Nodes {
 		if n.Leaving != "" {
@@ -160,7 +160,7 @@ func importFailure(ctx context.Context, c *client.Client, module string) string 
 	for _, n := range doc.Value.Nodes {
 		for _, m := range n.Modules {
 			if (m.Name == module || module == "") && m.Error != nil {
-				return fmt.Sprintf("the module %s failed to import on the node %s: %s", m.Name, n.Name, strings.TrimSpace(*m.Error))
+				return fmt.Sprintf("module %s failed to import on node %s: %s", m.Name, n.Name, strings.TrimSpace(*m.Error))
 			}
 		}
 	}
@@ -204,7 +204,7 @@ func (a *app) printVersions(nodes []client.Node) {
 	for _, version := range slices.Sorted(maps.Keys(names)) {
 		parts = append(parts, printable(version)+" on "+strings.Join(names[version], ", "))
 	}
-	a.note("\nThe nodes run different versions: %s.\nWhat only newer versions know can be used once every node has been upgraded.", strings.Join(parts, "; "))
+	a.note("\nThe nodes run different versions: %s.\nFeatures of newer versions become available once every node has been upgraded.", strings.Join(parts, "; "))
 }
 
 func formatSlots(n client.Node) string {
@@ -217,15 +217,15 @@ func formatSlots(n client.Node) string {
 	return fmt.Sprintf("%d/%d", *n.Used, *n.Slots)
 }
 
-// formatMachine is how busy a machine is, with all that runs on it.
+// formatMachine formats the resource utilization of a machine, including all of its processes.
 func formatMachine(m *client.MachineUse) string {
 	if m == nil || len(m.CPU) == 0 {
 		return "-"
 	}
-	return fmt.Sprintf("processor %d%%, memory %s/%s, disk %s/%s", m.CPU[len(m.CPU)-1], human.FormatSize(float64(m.MemoryUsed)), human.FormatSize(float64(m.MemoryTotal)), human.FormatSize(float64(m.DiskUsed)), human.FormatSize(float64(m.DiskTotal)))
+	return fmt.Sprintf("CPU %d%%, memory %s/%s, disk %s/%s", m.CPU[len(m.CPU)-1], human.FormatSize(float64(m.MemoryUsed)), human.FormatSize(float64(m.MemoryTotal)), human.FormatSize(float64(m.DiskUsed)), human.FormatSize(float64(m.DiskTotal)))
 }
 
-// formatResources says how much of each resource is in use.
+// formatResources formats the used and total amount of each resource.
 func formatResources(n client.Node) string {
 	var parts []string
 	for _, name := range slices.Sorted(maps.Keys(n.Resources)) {
@@ -243,7 +243,7 @@ func formatResources(n client.Node) string {
 
 func formatModules(n client.Node) string {
 	if n.Hidden {
-		return "(of another workspace)"
+		return "(in another workspace)"
 	}
 	if len(n.Modules) == 0 {
 		return "-"

@@ -8,30 +8,30 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// TestVersionsThatDiffer checks that version differences are reported, except for a program that
-// only gossips and holds no state.
-func TestVersionsThatDiffer(t *testing.T) {
+// TestVersionMismatch checks that version differences are reported, except for a program that only
+// gossips and holds no state.
+func TestVersionMismatch(t *testing.T) {
 	t.Parallel()
 	nodes := []client.Node{{Name: "a", Role: "leader", Version: "0.1.0"}, {Name: "b", Role: "voter", Version: "0.1.0"}, {Name: "c", Role: "none", Version: "0.2.0"}}
 	var out strings.Builder
 	a := &app{stdout: &out}
 	if a.printVersions(nodes); out.Len() > 0 {
-		t.Errorf("one version, and it said %q", &out)
+		t.Errorf("printed %q for a single version", &out)
 	}
 	nodes[2].Role = "replica"
 	if a.printVersions(nodes); !strings.Contains(out.String(), "0.1.0 on a, b; 0.2.0 on c.") {
-		t.Errorf("said %q", &out)
+		t.Errorf("printed %q", &out)
 	}
 }
 
-func TestAFailedImportIsTheReason(t *testing.T) {
+func TestImportFailure(t *testing.T) {
 	t.Parallel()
 	c := &client.Client{Base: newFakeNode().URL, HTTPClient: http.DefaultClient}
-	want := "the module broken failed to import on the node beta: ImportError: no module named x\nline two"
+	want := "module broken failed to import on node beta: ImportError: no module named x\nline two"
 	if got := importFailure(t.Context(), c, "broken"); got != want {
-		t.Errorf("%q, not %q", got, want)
+		t.Errorf("got %q, want %q", got, want)
 	}
 	if got := importFailure(t.Context(), c, "example1.repo"); got != "" {
-		t.Errorf("a module that is served failed: %q", got)
+		t.Errorf("import failure reported for a served module: %q", got)
 	}
 }

@@ -14,8 +14,8 @@ import (
 
 const observationsHelp = `
 A step of a durable run records what it observes: the winner of a select, empty polls, failures,
-the time, and the order of results in asyncio. When it resumes, it observes the same again. This
-command lists those records, oldest first. Without a step, it shows those of the workflow.
+the time, and the order of results in asyncio. When it resumes, it replays these observations. This
+command lists the records, oldest first. Without a step, it shows the workflow's own observations.
 `
 
 // listObservations shows what a durable step replays.
@@ -31,7 +31,7 @@ func listObservations(ctx context.Context, a *app, c *client.Client, workspace s
 	case a.json():
 		return a.printJSON(doc.Raw)
 	case len(doc.Value.Observations) == 0:
-		a.say("Nothing was recorded. Only steps of durable runs record observations.")
+		a.logf("Nothing was recorded. Only steps of durable runs record observations.")
 	}
 	done := 0
 	for _, o := range doc.Value.Observations {
@@ -56,11 +56,11 @@ func formatObservation(o client.Observation) string {
 	case "winner":
 		return name + " won a select"
 	case "loser":
-		return name + " lost a select, and was cancelled"
+		return name + " lost a select, and was canceled"
 	case "empty":
 		return fmt.Sprintf("%s had no result in %s", name, human.Count(int(o.Count), "poll"))
 	case "failure":
-		return name + " failed or was cancelled"
+		return name + " failed or was canceled"
 	case "uncaught":
 		return "the failure of " + name + " was not handled"
 	case "result":
@@ -78,19 +78,19 @@ func formatObservation(o client.Observation) string {
 	return o.Kind + " " + name
 }
 
-// confirmForgetting warns if rerunning a step would discard a failure that it has handled, and
+// confirmDiscardFailure warns if rerunning a step would discard a failure that it has handled, and
 // prompts on a terminal. If keptIfStrict is set, a strict run needs neither.
-func (a *app) confirmForgetting(ctx context.Context, c *client.Client, workspace string, e execution, yes, keptIfStrict bool, remedy string) error {
+func (a *app) confirmDiscardFailure(ctx context.Context, c *client.Client, workspace string, e execution, yes, keptIfStrict bool, remedy string) error {
 	doc, err := c.StepObservations(ctx, workspace, e.run, strconv.Itoa(max(e.step, 1)))
 	if err != nil || doc.Value.HandledFailure == "" {
 		return nil // an older node has no observations, and the request itself reports other errors
 	}
 	if doc.Value.Strict && keptIfStrict {
-		a.say("%s. The run is strict, so that failure stays, and the step does not run again. To run it, use 'coflux runs rerun --keep-failures=false %s'.",
+		a.logf("%s. The run is strict, so that failure is kept and the step is not rerun. To rerun it, use 'coflux runs rerun --keep-failures=false %s'.",
 			doc.Value.HandledFailure, e.run)
 		return nil
 	}
-	a.say("warning: %s. If that step succeeds now, the workflow takes its other path as well.%s", doc.Value.HandledFailure, remedy)
+	a.logf("warning: %s. If that step succeeds now, the workflow takes its other path as well.%s", doc.Value.HandledFailure, remedy)
 	if yes || a.terminalInput() == nil {
 		return nil
 	}

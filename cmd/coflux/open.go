@@ -14,29 +14,29 @@ import (
 )
 
 const openHelp = `
-Opens the page of a run or of a workflow in the browser, or the list of runs. Where there is no browser, as on a machine that you have reached
-by ssh, it prints the address.
+Opens a run, a workflow or the list of runs in the web UI. If no browser is available, for example
+over SSH, the command prints the URL.
 
   coflux open RhT9xQz
   coflux open shop.flows/report
 `
 
-// openPage opens a page in the browser.
-func openPage(ctx context.Context, a *app, c *client.Client, workspace string, args []string) (err error) {
-	address := a.webURL(c, "runs")
+// openWebUI opens the web UI in the browser.
+func openWebUI(ctx context.Context, a *app, c *client.Client, workspace string, args []string) (err error) {
+	link := a.webURL(c, "runs")
 	if len(args) > 0 {
-		if address, err = a.webURLFor(ctx, c, workspace, args[0]); err != nil {
+		if link, err = a.webURLFor(ctx, c, workspace, args[0]); err != nil {
 			return err
 		}
 	}
 	if a.json() {
-		return a.printJSONValue(map[string]string{"url": address})
+		return a.printJSONValue(map[string]string{"url": link})
 	}
-	if program := a.browser(); len(program) > 0 && a.stdoutTTY && startBrowser(exec.Command(program[0], append(program[1:], address)...)) {
-		a.say("Opened %s", address)
+	if program := a.browser(); len(program) > 0 && a.stdoutTTY && startBrowser(exec.Command(program[0], append(program[1:], link)...)) {
+		a.logf("Opened %s", link)
 		return nil
 	}
-	_, err = fmt.Fprintln(a.stdout, address)
+	_, err = fmt.Fprintln(a.stdout, link)
 	return err
 }
 
@@ -70,7 +70,7 @@ func (a *app) webURLFor(ctx context.Context, c *client.Client, workspace, word s
 	}
 	module, name, err := a.resolveWorkflow(ctx, word)
 	if err != nil {
-		return "", clierr.WithHint(fmt.Errorf("there is no run and no workflow %s", word), hintFor(err))
+		return "", clierr.WithHint(fmt.Errorf("there is no run or workflow %s", word), hintFor(err))
 	}
 	if _, err := registeredParameters(ctx, c, workspace, module, name); err != nil {
 		return "", err

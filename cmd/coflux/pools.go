@@ -6,9 +6,9 @@ import (
 	"fmt"
 )
 
-const noPools = "a mesh needs no pools to launch workers: each node runs work itself, and a machine that is started with 'coflux-node --join' or 'coflux worker' takes its share"
+const noPools = "a mesh needs no pools to launch workers: each node runs work itself, and a machine started with 'coflux-node --join' or 'coflux worker' shares the load"
 
-// explainPools answers users who know pools from Coflux 0.11.
+// explainPools explains to users coming from Coflux 0.11 why there are no pools.
 func explainPools(_ context.Context, a *app, args []string) error {
 	if len(args) > 0 { // an action was requested
 		return errors.New(noPools)

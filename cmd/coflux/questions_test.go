@@ -53,21 +53,21 @@ func promptingNode(t *testing.T) (a *app, stderr *bytes.Buffer, c *client.Client
 
 // Without a terminal, a run that waits for user input is reported once, with the command that
 // responds to it.
-func TestWaitSaysWhatIsAsked(t *testing.T) {
+func TestWaitReportsPendingInput(t *testing.T) {
 	t.Parallel()
 	a, stderr, c := promptingNode(t)
-	told := make(chan struct{})
+	reported := make(chan struct{})
 	a.stderr = writerFunc(func(p []byte) (int, error) {
 		if n, err := stderr.Write(p); !strings.Contains(string(p), "inputs respond") {
 			return n, err
 		}
-		close(told) // a second time would panic
+		close(reported) // a second time would panic
 		return len(p), c.RespondInput(t.Context(), "R1/i1", []byte("true"))
 	})
 	if got, err := a.awaitRoot(t.Context(), c, "W1", "R1", nil); err != nil || !got.OK() {
 		t.Errorf("%+v %v", got, err)
 	}
-	<-told
+	<-reported
 	if text := stderr.String(); !strings.HasPrefix(text, "waiting for an answer: Ship 7?\n  answer it with: ") || !strings.HasSuffix(text, " inputs respond R1/i1 true\n") {
 		t.Errorf("%q", text)
 	}
@@ -78,7 +78,7 @@ type writerFunc func([]byte) (int, error)
 func (f writerFunc) Write(p []byte) (int, error) { return f(p) }
 
 // On a terminal the prompt is shown inline, and repeated after an invalid answer.
-func TestTerminalAsks(t *testing.T) {
+func TestTerminalPrompts(t *testing.T) {
 	t.Parallel()
 	a, _, c := promptingNode(t)
 	typed := []string{"perhaps\n", "y\n"}

@@ -19,7 +19,7 @@ import (
 type queueOptions struct{ noWatch bool }
 
 func (o *queueOptions) AddFlags(f *pflag.FlagSet) {
-	f.BoolVar(&o.noWatch, "no-watch", false, "print the queue once. Without this flag, a terminal shows it live until Ctrl-C")
+	f.BoolVar(&o.noWatch, "no-watch", false, "print the queue once; by default, a terminal shows it live until Ctrl-C")
 }
 
 func (o *queueOptions) run(ctx context.Context, a *app, c *client.Client, workspace string, _ []string) error {

@@ -15,7 +15,7 @@ const referenceHead = `# Command line
 ` + "`coflux`" + ` talks to any node of a mesh. This page has every command, as ` + "`coflux help COMMAND`" + ` explains it. The program that is a node,
 ` + "`coflux-node`" + `, has [a page of its own](configuration.md).
 
-Flags may stand anywhere in the line. ` + "`--`" + ` ends them, so that an argument may begin with ` + "`-`" + `. [Commands in scripts](scripts.md) explains how to write
+Flags may stand anywhere in the line. ` + "`--`" + ` ends them, so that an argument can start with ` + "`-`" + `. [Commands in scripts](scripts.md) explains how to write
 workflows, arguments and times, what the exit status says, and what ` + "`-o json`" + ` gives.
 
 ## Global flags
@@ -64,5 +64,5 @@ func TestReference(t *testing.T) {
 			}
 		}
 	}
-	reference.Current(t, "cli.md", out.String(), "./cmd/coflux -run TestReference", *update)
+	reference.CheckUpToDate(t, "cli.md", out.String(), "./cmd/coflux -run TestReference", *update)
 }

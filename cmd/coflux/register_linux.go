@@ -29,7 +29,7 @@ type moduleOptions struct {
 }
 
 func (o *moduleOptions) AddFlags(f *pflag.FlagSet) {
-	f.StringSliceVar(&o.path, "path", nil, "look for modules in this `DIRECTORY` (repeatable); the current directory if not given")
+	f.StringSliceVar(&o.path, "path", nil, "look for modules in this `DIRECTORY` (repeatable); defaults to the current directory")
 	f.StringVar(&o.python, "python", "", "run this `INTERPRETER`; "+interpreter.Help)
 }
 
@@ -40,7 +40,7 @@ type discoverOptions struct {
 }
 
 func (o *discoverOptions) AddFlags(f *pflag.FlagSet) {
-	f.StringSliceVar(&o.adapter, "adapter", nil, "run this `COMMAND` (words separated by commas) that speaks the adapter protocol, instead of Python")
+	f.StringSliceVar(&o.adapter, "adapter", nil, "run this `COMMAND` (comma-separated words), which speaks the adapter protocol, instead of Python")
 	o.moduleOptions.AddFlags(f)
 }
 
@@ -49,11 +49,11 @@ func (o *discoverOptions) AddFlags(f *pflag.FlagSet) {
 func (o *discoverOptions) discover(ctx context.Context, a *app, args []string) (pyexec.Discovery, error) {
 	modules := firstNonEmpty(args, a.getenvList("COFLUX_WORKER_MODULES"), a.file.Worker.Modules, a.file.Modules)
 	if len(modules) == 0 {
-		return pyexec.Discovery{}, clierr.WithHint(errors.New("no modules: name those whose workflows are meant"), "for example: example1.repo")
+		return pyexec.Discovery{}, clierr.WithHint(errors.New("no modules: specify the modules that contain the workflows"), "for example: example1.repo")
 	}
 	scratch, err := os.MkdirTemp("", "coflux-discover-")
 	if err != nil {
-		return pyexec.Discovery{}, fmt.Errorf("make the scratch directory: %w", err)
+		return pyexec.Discovery{}, fmt.Errorf("create the scratch directory: %w", err)
 	}
 	defer func() { _ = os.RemoveAll(scratch) }()
 	pool, err := pyexec.New(pyexec.Config{

@@ -20,26 +20,29 @@ import (
 )
 
 const repairHelp = `
-Without a step, this repairs the one that has made the run fail, which may be one item of a map. Values are written as for submit. The run shows who has repaired it, with the note.
+Without a step, the command repairs the step that caused the run to fail, which may be one item of a
+map. Values use the same syntax as for submit. The run shows who repaired it, along with the note.
 
   coflux runs repair RUN:charge --value '{"paid": true}' --note 'the bank confirmed it by phone'
   coflux runs repair RUN:load --arg 2=2026-12-01
 
---arg names an argument by its position, from 1, and that of a workflow also by its name. The others stay as they were.
+--arg selects an argument by position, starting at 1; a workflow's arguments can also be selected by
+name. The other arguments are unchanged.
 
-A workflow that has failed goes on with the repaired step. If it was not durable when it ran, its other steps run again: the command names them and asks first.
+A failed workflow continues with the repaired step. If it was not durable when it ran, its other
+steps are rerun: the command lists them and asks for confirmation first.
 `
 
-// continueOptions specify how a run continues after a repair.
+// continueOptions specifies how a run continues after a repair.
 type continueOptions struct {
 	note        string
 	yes, noWait bool
 }
 
 func (o *continueOptions) AddFlags(f *pflag.FlagSet) {
-	f.StringVar(&o.note, "note", "", "show this `TEXT` in the run, to say why")
-	f.BoolVarP(&o.yes, "yes", "y", false, "do not ask before steps that have succeeded run again")
-	f.BoolVar(&o.noWait, "no-wait", false, "do not wait for the end of the run")
+	f.StringVar(&o.note, "note", "", "show this `TEXT` in the run as an explanation")
+	f.BoolVarP(&o.yes, "yes", "y", false, "do not prompt before rerunning steps that have succeeded")
+	f.BoolVar(&o.noWait, "no-wait", false, "do not wait for the run to finish")
 }
 
 // runsRepairOptions implements 'coflux runs repair', which gives a step different arguments or a
@@ -54,15 +57,15 @@ type runsRepairOptions struct {
 
 func (o *runsRepairOptions) AddFlags(f *pflag.FlagSet) {
 	o.flags = f
-	f.StringVar(&o.value, "value", "", "hand in this `VALUE` as the result of the step, instead of running it")
-	f.StringArrayVarP(&o.named, "arg", "a", nil, "run the step with another argument, `POSITION=VALUE` (repeatable)")
-	f.BoolVar(&o.alone, "alone", false, "do not let the workflow go on yet, because other steps need a repair, too")
+	f.StringVar(&o.value, "value", "", "use this `VALUE` as the result of the step, instead of running it")
+	f.StringArrayVarP(&o.named, "arg", "a", nil, "run the step with a different argument, `POSITION=VALUE` (repeatable)")
+	f.BoolVar(&o.alone, "alone", false, "do not continue the workflow yet, because other steps also need repairs")
 	o.continueOptions.AddFlags(f)
 }
 
 func (o *runsRepairOptions) run(ctx context.Context, a *app, args []string) error {
 	if o.flags.Changed("value") == (len(o.named) > 0) {
-		return clierr.WithHint(errors.New("give either --value or --arg"), "'coflux fix RUN' helps to repair the code")
+		return clierr.WithHint(errors.New("pass either --value or --arg"), "use 'coflux fix RUN' to repair the code")
 	}
 	c, workspace, err := a.workspace(ctx)
 	if err != nil {
@@ -73,16 +76,16 @@ func (o *runsRepairOptions) run(ctx context.Context, a *app, args []string) erro
 		return err
 	}
 	if found.itemWithoutStep {
-		return clierr.WithHint(fmt.Errorf("run %s has failed because of an item in step %s, a batch of %s, and that item has no step of its own to repair", found.run, found.id(), found.Target),
-			fmt.Sprintf("'coflux runs rerun %s' runs the failed items again, each in its own step, if all nodes have version 0.2.0 or newer. Only a durable workflow keeps the results of the others. To repair the workflow itself, name it: %[1]s:1", found.run))
+		return clierr.WithHint(fmt.Errorf("run %s failed because of an item in step %s, a batch of %s, and that item has no step of its own to repair", found.run, found.id(), found.Target),
+			fmt.Sprintf("'coflux runs rerun %s' reruns the failed items, each in its own step, if all nodes run version 0.2.0 or newer. Only a durable workflow keeps the results of the other items. To repair the workflow itself, specify it: %[1]s:1", found.run))
 	}
 	r := client.RepairRequest{Step: found.id(), Note: o.note, Alone: o.alone}
-	message := "Step %s, %s, has the result that you gave."
+	message := "Step %s, %s, now has the result that you provided."
 	if len(o.named) > 0 {
-		message = "Step %s, %s, runs with the other arguments."
+		message = "Step %s, %s, is running with the new arguments."
 		r.Arguments, err = replacedArguments(ctx, c, workspace, found.Step, o.named)
 	} else if r.Result, err = parseArgument(o.value, client.Parameter{}); err != nil {
-		err = fmt.Errorf("--value is not JSON: %w", err)
+		err = fmt.Errorf("--value is not valid JSON: %w", err)
 	}
 	if err != nil {
 		return err
@@ -108,10 +111,10 @@ func replacedArguments(ctx context.Context, c *client.Client, workspace string, 
 			position = 1 + slices.IndexFunc(parameters, func(p client.Parameter) bool { return p.Name == name })
 		}
 		if position < 1 && err != nil && len(parameters) == 0 && step.StepNumber > 1 {
-			return nil, clierr.WithHint(fmt.Errorf("--arg %s: the arguments of a task go by position, not by name", name), "count from 1, as in --arg 1=VALUE. The call was "+runview.CallText(step))
+			return nil, clierr.WithHint(fmt.Errorf("--arg %s: task arguments are specified by position, not by name", name), "count from 1, as in --arg 1=VALUE. The call was "+runview.CallText(step))
 		}
 		if position < 1 {
-			return nil, clierr.WithHint(fmt.Errorf("the mesh knows no parameter %s of %s", name, step.Target), "give its position, from 1, as in --arg 1=VALUE. The call was "+runview.CallText(step))
+			return nil, clierr.WithHint(fmt.Errorf("unknown parameter %s of %s", name, step.Target), "use its position, starting at 1, as in --arg 1=VALUE. The call was "+runview.CallText(step))
 		}
 		var parameter client.Parameter
 		if position <= len(parameters) {
@@ -120,7 +123,7 @@ func replacedArguments(ctx context.Context, c *client.Client, workspace string, 
 			parameter.Annotation = new("str")
 		}
 		if texts[strconv.Itoa(position)], err = parseArgument(typed, parameter); err != nil {
-			return nil, fmt.Errorf("--arg %s is not JSON: %w", name, err)
+			return nil, fmt.Errorf("--arg %s is not valid JSON: %w", name, err)
 		}
 	}
 	return texts, nil
@@ -138,23 +141,23 @@ func wasString(s *client.Step, position int) bool {
 	return position <= len(s.Arguments) && strings.HasPrefix(string(s.Arguments[position-1].Data), `"`)
 }
 
-// confirmReruns finds out whether a repair would be refused, and asks the user if steps would run
-// again.
+// confirmReruns checks whether a repair would be refused, and asks for confirmation if steps would
+// be rerun.
 func (o *continueOptions) confirmReruns(ctx context.Context, a *app, c *client.Client, workspace string, r *client.RepairRequest) error {
-	patient, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
+	reqCtx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
 	defer cancel()
 	dryRun := *r
 	dryRun.Check = true
-	_, err := c.RepairStep(patient, workspace, dryRun)
+	_, err := c.RepairStep(reqCtx, workspace, dryRun)
 	if e, _ := parseExecution(r.Step); err == nil && !r.Alone {
 		e.step = 1
 		codeOnly := len(r.Arguments) == 0 && r.Result == "" && r.ResultValue == ""
-		return a.confirmForgetting(ctx, c, workspace, e, o.yes, codeOnly, "")
+		return a.confirmDiscardFailure(ctx, c, workspace, e, o.yes, codeOnly, "")
 	}
 	if !client.IsCode(err, client.CodeWouldRepeat) {
 		return err
 	}
-	a.say("warning: %s", clierr.Message(err))
+	a.logf("warning: %s", clierr.Message(err))
 	if r.Repeat = true; o.yes {
 		return nil
 	}
@@ -162,20 +165,20 @@ func (o *continueOptions) confirmReruns(ctx context.Context, a *app, c *client.C
 }
 
 // continueRun sends a repair, and waits for the run.
-func (o *continueOptions) continueRun(ctx context.Context, a *app, c *client.Client, workspace string, r client.RepairRequest, did string) error {
-	patient, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
+func (o *continueOptions) continueRun(ctx context.Context, a *app, c *client.Client, workspace string, r client.RepairRequest, summary string) error {
+	reqCtx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
 	defer cancel()
-	got, err := c.RepairStep(patient, workspace, r)
+	got, err := c.RepairStep(reqCtx, workspace, r)
 	if err != nil {
 		return err
 	}
 	switch {
 	case got.GoesOn != "":
-		a.say("%s", strings.TrimSpace(did+" Run "+got.GoesOn+" goes on."))
+		a.logf("%s", strings.TrimSpace(summary+" Run "+got.GoesOn+" continues."))
 	case r.Alone:
-		a.say("%s Its workflow goes on with the next repair without --alone.", did)
+		a.logf("%s Its workflow continues after the next repair without --alone.", summary)
 	default:
-		a.say("%s", strings.TrimSpace(did+" Its caller has not failed, so it is not run again."))
+		a.logf("%s", strings.TrimSpace(summary+" Its caller has not failed, so it is not rerun."))
 	}
 	if o.noWait && a.json() {
 		return a.printJSONValue(got)
@@ -185,7 +188,7 @@ func (o *continueOptions) continueRun(ctx context.Context, a *app, c *client.Cli
 	}
 	if got.GoesOn != "" {
 		if err = a.waitRun(ctx, c, workspace, got.GoesOn, nil); err == nil {
-			a.say("Run %s has completed.", got.GoesOn)
+			a.logf("Run %s has completed.", got.GoesOn)
 		}
 		return err
 	}
@@ -194,7 +197,7 @@ func (o *continueOptions) continueRun(ctx context.Context, a *app, c *client.Cli
 		return err
 	}
 	if err = a.waitStep(ctx, c, workspace, e); err == nil {
-		a.say("Step %s has completed.", e.stepID())
+		a.logf("Step %s has completed.", e.stepID())
 	}
 	return err
 }
@@ -251,9 +254,9 @@ func (a *app) stepToRepair(ctx context.Context, c *client.Client, workspace, wor
 	}
 }
 
-// rootCause returns the call whose failure s propagated, or nil if s itself failed.
-// Of several calls with that error, it is the one that the traceback names. It is not
-// certain if the traceback names none of them.
+// rootCause returns the call whose failure s propagated, or nil if s itself failed. If several
+// calls have that error, it returns the one named in the traceback. If the traceback names none of
+// them, certain is false.
 func rootCause(doc *client.Run, s *client.Step) (cause *client.Step, certain bool) {
 	own := runview.Failure(s).Error
 	_, x := s.Latest()
@@ -281,8 +284,8 @@ func rootCause(doc *client.Run, s *client.Step) (cause *client.Step, certain boo
 // stepFrame matches the name of the traceback frame that names the step an exception came from.
 var stepFrame = regexp.MustCompile(`, step (\w+:\d+), on node `)
 
-// streamWriter returns the step whose stream has raised the error that a step has passed on, or
-// nil. That step counts as completed, because its result was the stream.
+// streamWriter returns the step whose stream raised the error that s propagated, or nil. The
+// writing step counts as completed, because its result was the stream.
 func streamWriter(doc *client.Run, s *client.Step) (writer *client.Step) {
 	own := runview.Failure(s).Error
 	if own == nil {
@@ -306,8 +309,9 @@ func streamWriter(doc *client.Run, s *client.Step) (writer *client.Step) {
 // itemFrame matches the name of the traceback frame of an item that has no step of its own.
 var itemFrame = regexp.MustCompile(`(?s)^([^(,]+).*, item (\d+)$`)
 
-// parentBatch returns the batch with the item whose failure a step has passed on, if the item has
-// no step: version 0.1.0 gave it none, and neither does a map with very many failures.
+// parentBatch returns the batch containing the item whose failure s propagated, if the item has no
+// step of its own. That is the case in version 0.1.0, and in maps with a very large number of
+// failures.
 func parentBatch(doc *client.Run, s *client.Step) *client.Step {
 	own := runview.Failure(s).Error
 	if own == nil {
@@ -344,7 +348,7 @@ func parentBatch(doc *client.Run, s *client.Step) *client.Step {
 
 // firstIndex returns the position of a batch's first item in its map.
 func firstIndex(batch *client.Step) int {
-	var settings struct{ Items []any } // keys and values in turn, see _parallel/_map.py
+	var settings struct{ Items []any } // alternating keys and values, see _parallel/_map.py
 	if len(batch.Arguments) < 2 || json.Unmarshal(batch.Arguments[1].Data, &settings) != nil {
 		return 0
 	}

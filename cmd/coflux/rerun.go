@@ -12,19 +12,22 @@ import (
 )
 
 const rerunHelp = `
-With the id of a run, this runs its workflow once more, in its workspace or in one based on it. Finished steps are reused only if the run is
-durable or memoised. With the id of a step, it runs that step alone, and the exit status tells how the step ended. A workflow that has failed
-does not go on when the step succeeds: run it again afterwards.
+With a run ID, the command reruns the run's workflow, in its workspace or in one based on it.
+Finished steps are reused only if the run is durable or memoized. With a step ID, it reruns only
+that step, and the exit status reflects the step's outcome. A failed workflow does not continue when
+the step succeeds: rerun the workflow afterward.
 
-A durable workflow runs its failed steps again. If it has made calls after a failure, for example to undo earlier steps, it may then take its
-other path as well. The command warns about that, and asks on a terminal. --keep-failures replays such failures instead.
+A durable workflow reruns its failed steps. If it made calls after a failure, for example to undo
+earlier steps, it may then take its other path as well. The command warns about this and, on a
+terminal, asks for confirmation. --keep-failures replays such failures instead.
 
-With flags instead of an id, it runs the workflows of all runs again that they select, after it has shown them and asked. Without --status, these
-are the failed ones:
+With flags instead of an ID, the command lists the matching runs, asks for confirmation, and reruns
+their workflows. Without --status, it selects failed runs:
 
   coflux runs rerun --workflow forecast --since 2d
 
-A run that another selected run called is left out, because its caller calls the workflow again.
+A run that was called by another selected run is skipped, because its caller calls the workflow
+again.
 `
 
 // runsRerunOptions implements 'coflux runs rerun', which reruns a step or several workflows.
@@ -36,25 +39,25 @@ type runsRerunOptions struct {
 
 func (o *runsRerunOptions) AddFlags(f *pflag.FlagSet) {
 	o.bulk.AddFlags(f)
-	f.BoolVar(&o.noWait, "no-wait", false, "do not wait for the end of the new attempt")
-	f.BoolVar(&o.sameVersion, "same-version", false, "use the version of deployed code with which it ran before, instead of the current one")
-	f.BoolVar(&o.keepFailures, "keep-failures", false, "do not run failed steps again if the durable workflow has handled their failure (the default of strict workflows)")
+	f.BoolVar(&o.noWait, "no-wait", false, "do not wait for the new attempt to finish")
+	f.BoolVar(&o.sameVersion, "same-version", false, "use the same version of the deployed code as before, instead of the current one")
+	f.BoolVar(&o.keepFailures, "keep-failures", false, "do not rerun failed steps if the durable workflow has handled their failure (the default for strict workflows)")
 	o.flags = f
 }
 
 func (o *runsRerunOptions) run(ctx context.Context, a *app, args []string) error {
 	switch {
-	case len(args) == 0 && !o.given():
+	case len(args) == 0 && !o.isSet():
 		return errNoRun
 	case len(args) == 0:
 		o.outermost = true // a rerun workflow calls the others again
 		return o.bulk.run(ctx, a, "start %s again", "started again", endedStatuses, []string{"failed"}, func(c *client.Client, workspace string, run client.RunSummary) error {
-			patient, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
+			reqCtx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
 			defer cancel()
-			_, err := o.rerun(patient, c, workspace, run.RunID+":1")
+			_, err := o.rerun(reqCtx, c, workspace, run.RunID+":1")
 			return err
 		})
-	case o.given():
+	case o.isSet():
 		return errIDAndSelection
 	}
 	c, workspace, err := a.workspace(ctx)
@@ -70,13 +73,13 @@ func (o *runsRerunOptions) run(ctx context.Context, a *app, args []string) error
 		return err
 	}
 	if !o.keepFailures {
-		if err := a.confirmForgetting(ctx, c, workspace, e, o.yes, !o.flags.Changed("keep-failures"), " With --keep-failures, it stays failed."); err != nil {
+		if err := a.confirmDiscardFailure(ctx, c, workspace, e, o.yes, !o.flags.Changed("keep-failures"), " With --keep-failures, it stays failed."); err != nil {
 			return err
 		}
 	}
-	patient, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
+	reqCtx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
 	defer cancel()
-	got, err := o.rerun(patient, c, workspace, e.stepID())
+	got, err := o.rerun(reqCtx, c, workspace, e.stepID())
 	if err != nil {
 		return fmt.Errorf("failed to rerun step: %w", err)
 	}
@@ -119,11 +122,11 @@ func (a *app) confirmBatch(ctx context.Context, c *client.Client, workspace stri
 	if _, x := step.Latest(); x == nil || x.FailedItems == 0 || x.FailedItems >= step.Items {
 		return nil
 	}
-	a.say("warning: step %s is a batch, so its items that have succeeded run again, too. 'coflux runs rerun %s' runs only the failed items of a durable workflow.", e.stepID(), e.run)
+	a.logf("warning: step %s is a batch, so its successful items are also rerun. 'coflux runs rerun %s' reruns only the failed items of a durable workflow.", e.stepID(), e.run)
 	if yes || a.terminalInput() == nil {
 		return nil
 	}
-	return a.askUser("run the whole batch again")
+	return a.askUser("rerun the whole batch")
 }
 
 // waitStep waits for a rerun step to finish, in attempt e.attempt or a later one, and prints its
@@ -162,7 +165,7 @@ func (a *app) waitStep(ctx context.Context, c *client.Client, workspace string, 
 		return errQuiet
 	}
 	if root := rootResult(doc, e.run); root != nil && !root.OK() {
-		a.say("Step %d has succeeded, but its workflow had failed before. 'coflux runs rerun %s:1' runs the workflow again; it reuses finished steps only if the run is durable or memoised.", e.step, e.run)
+		a.logf("Step %d succeeded, but its workflow had already failed. 'coflux runs rerun %s:1' reruns the workflow; finished steps are reused only if the run is durable or memoized.", e.step, e.run)
 	}
 	return nil
 }

@@ -19,8 +19,8 @@ import (
 // didYouMean wraps the error for an unknown name with a hint that suggests the closest known name,
 // followed by listHint, which explains how to list all names.
 func didYouMean(refusal error, name string, known []string, listHint string) error {
-	if meant := nearest(name, known); meant != "" {
-		listHint = strings.TrimSpace(fmt.Sprintf("did you mean %s? %s", meant, listHint))
+	if suggestion := nearest(name, known); suggestion != "" {
+		listHint = strings.TrimSpace(fmt.Sprintf("did you mean %s? %s", suggestion, listHint))
 	}
 	return clierr.WithHint(refusal, listHint)
 }
@@ -33,15 +33,15 @@ func notFound(message string) error {
 // nearest returns the known name that was probably intended, or "" if there is none. It also
 // matches NAME against MODULE/NAME.
 func nearest(name string, known []string) string {
-	if meant := suggest.Closest(name, known); meant != "" {
-		return meant
+	if suggestion := suggest.Closest(name, known); suggestion != "" {
+		return suggestion
 	}
 	ends := map[string]string{}
 	for _, one := range known {
 		ends[one[strings.LastIndexByte(one, '/')+1:]] = one
 	}
-	if meant, same := ends[name]; same {
-		return meant
+	if suggestion, same := ends[name]; same {
+		return suggestion
 	}
 	return ends[suggest.Closest(name, slices.Sorted(maps.Keys(ends)))]
 }
@@ -78,7 +78,7 @@ func (a *app) explain(ctx context.Context, cmd *command, args []string, refusal 
 // bareName matches a name without its module.
 var bareName = regexp.MustCompile(`^[\pL\pN_]+$`)
 
-// resolveWorkflow reads the name of a workflow: MODULE/NAME, or NAME alone if a single module has
+// resolveWorkflow resolves a workflow name: MODULE/NAME, or just NAME if only one module defines
 // it.
 func (a *app) resolveWorkflow(ctx context.Context, word string) (module, name string, err error) {
 	if i := strings.LastIndexByte(word, '/'); i > 0 && i < len(word)-1 {
@@ -108,7 +108,7 @@ func (a *app) resolveWorkflow(ctx context.Context, word string) (module, name st
 	case 0:
 		refusal, all := notFound("there is no workflow "+word), "'coflux workflows' lists them"
 		if targets := slices.Sorted(maps.Keys(doc.Value[word])); len(targets) > 0 {
-			return "", "", clierr.WithHint(refusal, fmt.Sprintf("%s is a module: name one of its workflows, such as %s/%s. %s", word, word, targets[0], all))
+			return "", "", clierr.WithHint(refusal, fmt.Sprintf("%s is a module: specify one of its workflows, such as %s/%s. %s", word, word, targets[0], all))
 		}
 		if why := importFailure(ctx, c, ""); why != "" {
 			all += ", but " + why
@@ -116,7 +116,7 @@ func (a *app) resolveWorkflow(ctx context.Context, word string) (module, name st
 		slices.Sort(names)
 		return "", "", didYouMean(refusal, word, names, all)
 	}
-	return "", "", clierr.WithHint(fmt.Errorf("%d modules have a workflow %s", len(found), word), "write "+strings.Join(found, "/"+word+" or ")+"/"+word)
+	return "", "", clierr.WithHint(fmt.Errorf("%d modules have a workflow named %s", len(found), word), "write "+strings.Join(found, "/"+word+" or ")+"/"+word)
 }
 
 // dottedTarget matches a module and a target separated by a dot or a colon.
@@ -129,11 +129,11 @@ func notATarget(word string) error {
 	if parts := dottedTarget.FindStringSubmatch(word); parts != nil {
 		hint = fmt.Sprintf("did you mean %s/%s? %s", strings.TrimSuffix(parts[1], ".py"), parts[2], hint)
 	}
-	return clierr.WithHint(fmt.Errorf("%q names no workflow: write MODULE/NAME, or the name alone", word), hint)
+	return clierr.WithHint(fmt.Errorf("%q is not a valid workflow name: use MODULE/NAME, or just the name", word), hint)
 }
 
-// resolveExecution reads how a run, a step of it or an attempt is named: RUN, RUN:STEP,
-// RUN:STEP:ATTEMPT. STEP is a number, or the name of a task that the run has called once.
+// resolveExecution resolves a reference to a run, a step or an attempt: RUN, RUN:STEP or
+// RUN:STEP:ATTEMPT. STEP is a number, or the name of a task that the run called exactly once.
 func (a *app) resolveExecution(ctx context.Context, c *client.Client, workspace, word string) (execution, error) {
 	e, err := parseExecution(word)
 	if err != nil || e.task == "" {
@@ -150,7 +150,7 @@ func (a *app) resolveExecution(ctx context.Context, c *client.Client, workspace,
 func (a *app) resolveRunOrStep(ctx context.Context, c *client.Client, workspace, word string) (execution, error) {
 	e, err := a.resolveExecution(ctx, c, workspace, word)
 	if err == nil && e.attempt != 0 {
-		err = fmt.Errorf("%q names an attempt: give RUN or RUN:STEP", word)
+		err = fmt.Errorf("%q is an attempt: use RUN or RUN:STEP", word)
 	}
 	return e, err
 }
@@ -175,6 +175,6 @@ func (e *execution) resolveStep(doc *client.Run) error {
 	case 0:
 		return didYouMean(notFound(fmt.Sprintf("run %s has no step %s", e.run, e.task)), e.task, names, fmt.Sprintf("'coflux runs inspect %s' shows its steps", e.run))
 	default:
-		return clierr.WithHint(fmt.Errorf("run %s has %d steps %s", e.run, len(found), e.task), "name one by its number: "+strings.Join(found[:shown], ", ")+strings.Repeat(", ...", min(1, len(found)-shown)))
+		return clierr.WithHint(fmt.Errorf("run %s has %d steps named %s", e.run, len(found), e.task), "specify one by its number: "+strings.Join(found[:shown], ", ")+strings.Repeat(", ...", min(1, len(found)-shown)))
 	}
 }

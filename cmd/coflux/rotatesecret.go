@@ -8,31 +8,34 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-const rotateSecretHelp = `Gives the mesh a new secret while it works, so that a machine that was removed, or somebody who has copied its disk, does not get in with the
-old one. First switch the machine off and remove it with 'coflux nodes remove'. All other nodes have to be up.
+const rotateSecretHelp = `Replaces the mesh secret while the mesh is running, so that a removed machine, or anyone who has
+copied its disk, can no longer get in with the old secret. First shut the machine down and remove it
+with 'coflux nodes remove'. All other nodes must be up.
 
-Join tokens and the first admin token end with the old secret. Other tokens stay valid. A machine with the old secret could still pretend to be a
-node and be sent such a token, so make new tokens and revoke the old ones. Also change the secrets of workspaces, which the machine knew.`
+Join tokens and the initial admin token are invalidated along with the old secret. Other tokens
+remain valid. A machine with the old secret could still impersonate a node and be sent such a token,
+so create new tokens and revoke the old ones. Also change the workspace secrets, which the machine
+had access to.`
 
 // rotateSecret replaces the secret of the mesh.
 func rotateSecret(ctx context.Context, a *app, c *client.Client, _ []string) error {
 	admin, err := c.RotateSecret(ctx)
 	if err != nil {
-		return fmt.Errorf("the mesh has no new secret yet: %w", err)
+		return fmt.Errorf("the mesh secret has not been rotated yet: %w", err)
 	}
 	renewed, err := a.renewLogins(ctx, c, admin)
 	if err != nil { // the new token is printed below, since it is stored nowhere else
-		a.say("warning: your login still has the old token: %v", err)
+		a.logf("warning: your login still has the old token: %v", err)
 	}
 	if a.json() {
 		return a.printJSONValue(map[string]any{"adminToken": admin, "loginRenewed": renewed})
 	}
-	a.say("The mesh has a new secret, and the old one opens nothing any more.")
+	a.logf("The mesh has a new secret, and the old one is no longer valid.")
 	switch {
 	case renewed:
-		a.say("You had logged in with the first admin token, which has ended. Your login has the new one.")
+		a.logf("You were logged in with the initial admin token, which is no longer valid. Your login now uses the new one.")
 	case admin != "":
-		a.say("The first admin token has ended. This one replaces it, and is shown once:")
+		a.logf("The initial admin token is no longer valid. This token replaces it, and is shown only once:")
 		fmt.Fprintln(a.stdout, admin)
 	}
 	return nil

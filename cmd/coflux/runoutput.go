@@ -18,7 +18,7 @@ type output struct {
 	stop   func()          // stops follow; nil if follow was not called
 	mu     sync.Mutex      // guards the rest
 	query  client.LogQuery // fetches the lines after those already read
-	lines  []outputLine    // that were not taken
+	lines  []outputLine    // not yet taken
 }
 
 // outputLine is one line that an execution logged or printed.
@@ -68,10 +68,10 @@ func (o *output) add(ctx context.Context, page client.LogPage) error {
 // outputTimeout is how long the outcome of a run is delayed for the next page of its output.
 const outputTimeout = 15 * time.Second
 
-// read stops following, fetches the remaining lines, and calls shown, if not nil, after each page.
+// read stops following, fetches the remaining lines, and calls onPage, if not nil, after each page.
 // An execution's output is stored before its result, but the followed stream may lag behind. The
 // error explains why lines may be missing.
-func (o *output) read(ctx context.Context, shown func()) error {
+func (o *output) read(ctx context.Context, onPage func()) error {
 	if o.stop != nil {
 		o.stop()
 	}
@@ -80,8 +80,8 @@ func (o *output) read(ctx context.Context, shown func()) error {
 		q := o.query
 		o.mu.Unlock()
 		more, err := o.readPart(ctx, q)
-		if shown != nil {
-			shown()
+		if onPage != nil {
+			onPage()
 		}
 		if err != nil || !more {
 			return err
@@ -89,9 +89,9 @@ func (o *output) read(ctx context.Context, shown func()) error {
 	}
 }
 
-// missingOutputWarning says that not all of a run's output was shown.
+// missingOutputWarning returns the warning that some of a run's output was not shown.
 func missingOutputWarning(run string, err error) string {
-	return fmt.Sprintf("lines of the output are missing here, because the node did not send them: %v. 'coflux logs %s' shows all", err, run)
+	return fmt.Sprintf("some output lines are missing because the node did not send them: %v. 'coflux logs %s' shows the full output", err, run)
 }
 
 func (o *output) readPart(ctx context.Context, q client.LogQuery) (more bool, err error) {
@@ -122,8 +122,8 @@ func (l outputLine) line(doc *client.Run) term.Line {
 	return term.Line{term.Dim("  " + l.label(doc) + " │ "), {Style: style, Text: l.text}}
 }
 
-// coloured is like line, but preserves the colours in the text, for a terminal.
-func (l outputLine) coloured(doc *client.Run) term.Line {
+// colored is like line, but preserves the colors in the text, for a terminal.
+func (l outputLine) colored(doc *client.Run) term.Line {
 	out := l.line(doc)
 	last := out[len(out)-1]
 	out = out[:len(out)-1]

@@ -8,7 +8,7 @@ import (
 )
 
 // If a node stops sending log lines, the command reports that output is missing.
-func TestMissingOutputIsTold(t *testing.T) {
+func TestMissingOutputIsReported(t *testing.T) {
 	t.Parallel()
 	other := newFakeNode()
 	defer other.Close()
@@ -26,7 +26,7 @@ func TestMissingOutputIsTold(t *testing.T) {
 	a, _, stderr := terminalApp(other, 24)
 	a.stdoutTTY = false
 	code := a.main(t.Context(), []string{"--host", n.Listener.Addr().String(), "submit", "example1.repo/my_workflow"})
-	if text := stderr.String(); code != 0 || !strings.Contains(text, "Hello, Joe!") || !strings.Contains(text, "lines of the output are missing here") || !strings.Contains(text, "the disk is broken") {
+	if text := stderr.String(); code != 0 || !strings.Contains(text, "Hello, Joe!") || !strings.Contains(text, "lines are missing") || !strings.Contains(text, "the disk is broken") {
 		t.Errorf("status %d: %s", code, text)
 	}
 }

@@ -19,23 +19,25 @@ import (
 )
 
 const inspectHelp = `
-Shows the steps of a run, where they ran, and its result, or one step with what it has called. Of a run that goes on, it shows how far that is, and ends. With --wait, it waits for
-the end of the run: live on a terminal, elsewhere silently.
+Shows the steps of a run, where they ran, and its result, or one step and the steps that it called.
+For a run in progress, the command shows its current state and exits. With --wait, it waits for the
+run to finish, with a live view on a terminal and silently otherwise.
 
-The exit status is 0 if the run has succeeded, and 1 if it has failed or goes on. With --no-wait, it only says whether the run could be shown.
+The exit status is 0 if the run succeeded, and 1 if it failed or is still in progress. With
+--no-wait, the exit status indicates only whether the run could be shown.
 `
 
 // runsInspectOptions implements 'coflux runs inspect'.
 type runsInspectOptions struct{ wait, noWait bool }
 
 func (o *runsInspectOptions) AddFlags(f *pflag.FlagSet) {
-	f.BoolVar(&o.wait, "wait", false, "wait for the end of the run, which may take days if it asks a question")
-	f.BoolVar(&o.noWait, "no-wait", false, "end with the status 0 if the run could be shown, whatever has become of it")
+	f.BoolVar(&o.wait, "wait", false, "wait for the run to finish, which may take days if it asks a question")
+	f.BoolVar(&o.noWait, "no-wait", false, "exit with status 0 if the run could be shown, regardless of its outcome")
 }
 
 func (o *runsInspectOptions) run(ctx context.Context, a *app, args []string) error {
 	if o.wait && o.noWait {
-		return errors.New("--wait and --no-wait exclude each other: give one of them")
+		return errors.New("--wait and --no-wait are mutually exclusive: use only one of them")
 	}
 	c, workspace, err := a.workspace(ctx)
 	if err != nil {
@@ -121,23 +123,23 @@ func (a *app) inspect(ctx context.Context, c *client.Client, workspace, run stri
 		questions.set(ctx, got.Questions)
 		a.printLines(questions.lines())
 	}
-	a.say("The run goes on. 'coflux runs inspect --wait %s' waits for its end.", run)
+	a.logf("The run is still in progress. 'coflux runs inspect --wait %s' waits for it to finish.", run)
 	return errQuiet
 }
 
-// formatStart says when a run was started, by whom, and how it is labelled.
+// formatStart describes when a run was started, by whom, and with which labels.
 func formatStart(doc *client.Run) string {
 	text := "Started " + human.FormatTime(doc.CreatedAt)
 	switch {
 	case doc.CreatedBy != nil:
 		text += " by " + cmp.Or(doc.CreatedBy.Name, doc.CreatedBy.ExternalID)
 	case doc.Schedule != "":
-		text += " by the schedule " + doc.Schedule
+		text += " by schedule " + doc.Schedule
 	case doc.Parent != nil:
 		text += " by " + doc.Parent.ExecutionID
 	}
 	if len(doc.Labels) > 0 {
-		text += ", with the labels " + formatLabels(doc.Labels)
+		text += ", with labels " + formatLabels(doc.Labels)
 	}
 	return text
 }
@@ -167,9 +169,9 @@ func parseExecution(s string) (execution, error) {
 	parts := strings.Split(s, ":")
 	e := execution{run: parts[0]}
 	bad := fmt.Errorf("%q is not of the form RUN, RUN:STEP or RUN:STEP:ATTEMPT", s)
-	if meant := strings.ReplaceAll(s, "/", ":"); meant != s {
-		if _, err := parseExecution(meant); err == nil {
-			return e, clierr.WithHint(bad, "did you mean "+meant+"?")
+	if suggestion := strings.ReplaceAll(s, "/", ":"); suggestion != s {
+		if _, err := parseExecution(suggestion); err == nil {
+			return e, clierr.WithHint(bad, "did you mean "+suggestion+"?")
 		}
 	}
 	if !bareName.MatchString(e.run) || len(parts) > 3 {
@@ -261,13 +263,13 @@ func (a *app) printResult(ctx context.Context, c *client.Client, r *client.Resul
 	}
 	fmt.Fprintln(a.stdout, printable(text))
 	if how := pythonResultHint(r, a.opts.host, e.run); how != "" && e.step <= 1 {
-		a.say("%s", how)
+		a.logf("%s", how)
 	}
 	return nil
 }
 
-// formatResult is the value as JSON, or else what happened. The result of another execution is
-// shown as such.
+// formatResult formats a result's value as JSON, or else describes the outcome. A result that
+// refers to another execution is resolved to that execution's result.
 func (a *app) formatResult(ctx context.Context, c *client.Client, r *client.Result) (string, error) {
 	for r.Result != nil {
 		r = r.Result

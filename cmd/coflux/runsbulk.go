@@ -28,7 +28,7 @@ type bulk struct {
 
 func (b *bulk) AddFlags(f *pflag.FlagSet) {
 	b.runSelection.AddFlags(f)
-	f.BoolVarP(&b.yes, "yes", "y", false, "do not ask before several runs are changed; needed without a terminal")
+	f.BoolVarP(&b.yes, "yes", "y", false, "do not prompt before changing multiple runs; required without a terminal")
 }
 
 const (
@@ -61,7 +61,7 @@ func (b *bulk) run(ctx context.Context, a *app, action, past string, statuses, f
 	}
 	for _, status := range query.Statuses {
 		if !slices.Contains(statuses, status) {
-			return fmt.Errorf("runs that are %s cannot be %s: give --status one of %s", status, past, strings.Join(statuses, ", "))
+			return fmt.Errorf("runs that are %s cannot be %s: --status must be one of %s", status, past, strings.Join(statuses, ", "))
 		}
 	}
 	if len(query.Statuses) == 0 {
@@ -99,7 +99,7 @@ func (b *bulk) run(ctx context.Context, a *app, action, past string, statuses, f
 	}
 	for _, run := range runs {
 		if why, failed := result.Failed[run.RunID]; failed && !a.json() {
-			a.say("%s: %s", run.RunID, clierr.Message(why))
+			a.logf("%s: %s", run.RunID, clierr.Message(why))
 		}
 	}
 	return clierr.Failed(fmt.Errorf("%s could not be %s", human.Count(len(result.Failed), "run"), past))
@@ -137,7 +137,7 @@ func (a *app) confirm(action string, runs []client.RunSummary) error {
 		return err
 	}
 	if more := len(runs) - bulkShown; more > 0 {
-		a.say("... and %d more", more)
+		a.logf("... and %d more", more)
 	}
 	return a.askUser(action)
 }
@@ -146,7 +146,7 @@ func (a *app) confirm(action string, runs []client.RunSummary) error {
 func (a *app) askUser(action string) error {
 	readLine := a.terminalInput()
 	if readLine == nil {
-		return clierr.WithHint(fmt.Errorf("this would %s, and nobody can be asked without a terminal", action), "add --yes to do it")
+		return clierr.WithHint(fmt.Errorf("cannot ask for confirmation to %s without a terminal", action), "add --yes to confirm")
 	}
 	fmt.Fprintf(a.stderr, "Do you want to %s? [y/N] ", action)
 	answer, err := readLine()
@@ -188,8 +188,9 @@ func changeRuns(runs []client.RunSummary, change func(client.RunSummary) error) 
 }
 
 const cancelHelp = `
-With the id of a run, this cancels it with all that it started. With the id of an execution, it cancels that and what it started. With flags
-instead of an id, it cancels all runs that they select and that are not over, after it has shown them and asked:
+With a run ID, the command cancels the run and everything that it started. With an execution ID, it
+cancels that execution and everything that it started. With flags instead of an ID, it lists the
+matching unfinished runs, asks for confirmation, and cancels them:
 
   coflux runs cancel --workflow forecast --since 1h
 `
@@ -199,7 +200,7 @@ instead of an id, it cancels all runs that they select and that are not over, af
 type runsCancelOptions struct{ bulk }
 
 func (o *runsCancelOptions) run(ctx context.Context, a *app, args []string) error {
-	if len(args) == 0 && !o.given() {
+	if len(args) == 0 && !o.isSet() {
 		return errNoRun
 	}
 	if len(args) == 0 {
@@ -207,7 +208,7 @@ func (o *runsCancelOptions) run(ctx context.Context, a *app, args []string) erro
 			return c.CancelExecution(ctx, workspace, run.ExecutionID)
 		})
 	}
-	if o.given() {
+	if o.isSet() {
 		return errIDAndSelection
 	}
 	c, workspace, err := a.workspace(ctx)
@@ -239,12 +240,12 @@ func (o *runsCancelOptions) run(ctx context.Context, a *app, args []string) erro
 	case !finished:
 		fmt.Fprintln(a.stdout, "Execution cancelled.")
 	case nothing:
-		fmt.Fprintf(a.stdout, "Nothing was cancelled: run %s is over.\n", e.run)
+		fmt.Fprintf(a.stdout, "Nothing was canceled: run %s has already finished.\n", e.run)
 	default:
-		fmt.Fprintln(a.stdout, "The execution was over already. What it had started and still ran was cancelled.")
+		fmt.Fprintln(a.stdout, "The execution had already finished. Its descendants that were still running were canceled.")
 	}
 	return nil
 }
 
 // errIDAndSelection is returned if both an ID and flags that select runs are given.
-var errIDAndSelection = errors.New("an id was given together with flags that select runs: leave out one of them")
+var errIDAndSelection = errors.New("an ID cannot be combined with flags that select runs: omit one or the other")

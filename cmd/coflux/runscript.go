@@ -15,11 +15,13 @@ import (
 )
 
 const runHelp = `
-The file becomes a deployment that has its name, as by 'coflux deploy'. Then the command does what 'coflux submit' does with its workflow, and takes
-the same arguments and flags. If the file has several workflows, name one after it: 'coflux run shop.py report 2026-12'.
-Files beside it are not sent. Schedules and triggers in the file do not start: use 'coflux deploy' for them.
+Deploys the file under its own name, as 'coflux deploy' would, and then submits its workflow. The
+command takes the same arguments and flags as 'coflux submit'. If the file has several workflows,
+specify one after the file name: 'coflux run shop.py report 2026-12'. Other files in the same
+directory are not sent. Schedules and triggers in the file do not start: use 'coflux deploy' for
+them.
 
-The packages that it needs stand in a comment at its top, as in other tools for single files:
+Declare the script's dependencies in a comment at the top, as with other single-file script tools:
 
   # /// script
   # dependencies = ["pandas"]
@@ -36,7 +38,7 @@ type runScriptOptions struct {
 func (o *runScriptOptions) AddFlags(f *pflag.FlagSet) {
 	o.submit.AddFlags(f)
 	f.StringVar(&o.workflow, "workflow", "", "run the workflow `NAME`, if the file has several")
-	f.BoolVar(&o.replace, "replace", false, "take over the module if something else serves one of that name, or a project is deployed under it; new runs use yours")
+	f.BoolVar(&o.replace, "replace", false, "take over the module if a module with that name is already served, or a project is deployed under that name; new runs use yours")
 }
 
 func (o *runScriptOptions) run(ctx context.Context, a *app, args []string) error {
@@ -74,18 +76,18 @@ func (o *runScriptOptions) choose(ctx context.Context, a *app, c *client.Client,
 	}
 	all := slices.Sorted(maps.Keys(doc.Value[module]))
 	if len(args) > 0 && slices.Contains(all, args[0]) {
-		takes := doc.Value[module][args[0]].Parameters
-		if len(all) > 1 || len(args)+len(o.submit.named) > len(takes) {
+		parameters := doc.Value[module][args[0]].Parameters
+		if len(all) > 1 || len(args)+len(o.submit.named) > len(parameters) {
 			return args[0], args[1:], nil
 		}
-		a.say("%q is the first argument of the workflow. If it was to name the workflow, leave it out: the file has only this one.", args[0])
+		a.logf("%q is passed as the first argument of the workflow. If you meant it as the workflow name, omit it: the file has only one workflow.", args[0])
 	}
 	switch len(all) {
 	case 0:
-		return "", nil, fmt.Errorf("%s.py has no workflow: write @workflow() above a function, after 'from coflux import workflow'", module)
+		return "", nil, fmt.Errorf("%s.py has no workflow: add @workflow() above a function, after 'from coflux import workflow'", module)
 	case 1:
 		return all[0], args, nil
 	default:
-		return "", nil, fmt.Errorf("%s.py has several workflows, %s: name one after the file, as in '%s.py %s'", module, strings.Join(all, ", "), module, all[0])
+		return "", nil, fmt.Errorf("%s.py has several workflows, %s: specify one after the file name, as in '%s.py %s'", module, strings.Join(all, ", "), module, all[0])
 	}
 }

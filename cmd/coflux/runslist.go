@@ -35,16 +35,16 @@ var (
 )
 
 func (s *runSelection) AddFlags(f *pflag.FlagSet) {
-	f.StringSliceVar(&s.statuses, "status", nil, "select runs that are `STATUS`: queued, running, waiting (for a person), completed, failed (also because they were abandoned), cancelled or abandoned. Several with commas")
+	f.StringSliceVar(&s.statuses, "status", nil, "select runs with this `STATUS`: queued, running, waiting (for human input), completed, failed (including abandoned), cancelled or abandoned. Separate multiple values with commas")
 	f.StringVar(&s.workflow, "workflow", "", "select runs of this `WORKFLOW`: its name, or MODULE/NAME")
-	f.StringVar(&s.search, "search", "", "select runs with these `WORDS` in their arguments, errors, ids or questions: '4711 by:ann'. by:, schedule:, node:, version: and label: as in 'coflux help runs list'")
+	f.StringVar(&s.search, "search", "", "select runs with these `WORDS` in their arguments, errors, IDs or questions: '4711 by:ann'. See 'coflux help runs list' for by:, schedule:, node:, version: and label:")
 	f.StringArrayVar(&s.labels, "label", nil, "select runs with the label `NAME=VALUE`, or NAME with any value (repeatable)")
 	f.StringVar(&s.since, "since", "", "select runs that were started since `TIME`: 2d, 36h or 30m ago, 18:30, yesterday, 2026-12-24, '2026-12-24 18:30'")
 	f.StringVar(&s.until, "until", "", "select runs that were started before `TIME`")
 }
 
-// given reports whether any of the flags is set.
-func (s *runSelection) given() bool {
+// isSet reports whether any of the flags is set.
+func (s *runSelection) isSet() bool {
 	return len(s.statuses) > 0 || s.workflow != "" || s.search != "" || len(s.labels) > 0 || s.since != "" || s.until != ""
 }
 
@@ -53,16 +53,16 @@ func (s *runSelection) query(now time.Time) (q client.RunQuery, err error) {
 	for _, status := range s.statuses {
 		if !slices.Contains(openStatuses, status) && !slices.Contains(endedStatuses, status) {
 			all := slices.Concat(openStatuses, endedStatuses)
-			return q, didYouMean(fmt.Errorf("there is no status %q: give --status one of %s", status, strings.Join(all, ", ")), status, all, "")
+			return q, didYouMean(fmt.Errorf("unknown status %q: --status must be one of %s", status, strings.Join(all, ", ")), status, all, "")
 		}
 	}
 	if s.search != "" && strings.Trim(s.search, "\" \t\n") == "" { // e.g. an unset "$ID", which must not select all runs
-		return q, errors.New("--search has no words")
+		return q, errors.New("--search is empty")
 	}
 	q.Statuses, q.Workflow, q.Search = s.statuses, s.workflow, s.search
 	for _, label := range s.labels {
 		if strings.TrimSpace(label) == "" || strings.Contains(label, `"`) {
-			return q, fmt.Errorf("--label %s: give NAME=VALUE, or NAME", label)
+			return q, fmt.Errorf("--label %s: use NAME=VALUE or NAME", label)
 		}
 		q.Search = strings.TrimSpace(q.Search + ` label:"` + label + `"`)
 	}
@@ -75,8 +75,9 @@ func (s *runSelection) query(now time.Time) (q client.RunQuery, err error) {
 	return q, nil
 }
 
-const listHelp = `Words select the runs that have them in their arguments, errors, ids, or questions. by: and schedule: name who or what started a run,
-node: and version: where and with which version of the code it ran, and label: how it was labelled.
+const listHelp = `Search words select runs that contain them in their arguments, errors, IDs or questions. by: and
+schedule: filter by who or what started a run, node: and version: by where it ran and with which
+version of the code, and label: by its labels.
 
   coflux runs list 4711
   coflux runs list "no store" by:ann --status failed --since 2d
@@ -87,7 +88,7 @@ node: and version: where and with which version of the code it ran, and label: h
 // "ValueError: no store", is part of that word.
 var searchKey = regexp.MustCompile(`^(by|node|schedule|label|version):`)
 
-// searchQuery is a line of words of the shell, of which each is one word of the search.
+// searchQuery joins command-line arguments into a search query in which each argument is one term.
 func searchQuery(words []string) string {
 	var line []string
 	for _, word := range words {
@@ -110,12 +111,12 @@ type runsListOptions struct {
 func (o *runsListOptions) AddFlags(f *pflag.FlagSet) {
 	o.runSelection.AddFlags(f)
 	f.IntVar(&o.limit, "limit", 50, "show at most `N` runs")
-	f.StringVar(&o.before, "before", "", "go on behind this `CURSOR`, which an earlier list ended with")
+	f.StringVar(&o.before, "before", "", "continue after this `CURSOR`, which was printed at the end of a previous list")
 }
 
 func (o *runsListOptions) run(ctx context.Context, a *app, words []string) error {
 	if o.limit < 1 {
-		return fmt.Errorf("the limit %d is not a positive number: check --limit", o.limit)
+		return fmt.Errorf("limit %d is not a positive number: check --limit", o.limit)
 	}
 	query, err := o.query(a.now())
 	if err != nil {
@@ -138,7 +139,7 @@ func (o *runsListOptions) run(ctx context.Context, a *app, words []string) error
 		fmt.Fprintln(a.stdout, "No runs found.")
 		if o.workflow != "" {
 			if _, _, err := a.resolveWorkflow(ctx, o.workflow); client.IsCode(err, client.CodeNotFound) {
-				a.say("%s: %s", clierr.Message(err), hintFor(err))
+				a.logf("%s: %s", clierr.Message(err), hintFor(err))
 			}
 		}
 		return nil
@@ -147,7 +148,7 @@ func (o *runsListOptions) run(ctx context.Context, a *app, words []string) error
 		return err
 	}
 	if doc.Value.Cursor != nil && *doc.Value.Cursor != "" {
-		a.say("There are more: --before %s", *doc.Value.Cursor)
+		a.logf("There are more runs: --before %s", *doc.Value.Cursor)
 	}
 	return nil
 }
@@ -177,7 +178,7 @@ func runRows(runs []client.RunSummary) [][]string {
 		}
 		status := r.Status
 		if r.Writes && r.CompletedAt != nil {
-			status += ", writes a stream"
+			status += ", writing a stream"
 		}
 		rows = append(rows, row([]string{r.RunID, r.Module + "/" + r.Target}, term.Truncate(r.Arguments, 30), cmp.Or(r.By, r.Schedule, "-"),
 			[]string{human.FormatTime(r.CreatedAt), took, status, strconv.Itoa(r.Steps)}, term.Truncate(formatReason(r), 100)))
@@ -185,7 +186,7 @@ func runRows(runs []client.RunSummary) [][]string {
 	return rows
 }
 
-// formatReason is the error of a run with the call that has raised it, or its question.
+// formatReason formats a run's error and the call that raised it, or the run's question.
 func formatReason(r client.RunSummary) string {
 	if r.Call != "" {
 		return r.Error + " in " + r.Call
@@ -195,4 +196,4 @@ func formatReason(r client.RunSummary) string {
 
 // errNoRun is returned if a command that changes runs is given neither a run nor flags that select
 // runs.
-var errNoRun = errors.New("no run was named: give its id, or select several with --status, --workflow, --since or --until")
+var errNoRun = errors.New("no run specified: pass its ID, or select several with --status, --workflow, --since or --until")

@@ -2,7 +2,7 @@ package main
 
 import "testing"
 
-func TestSearchOf(t *testing.T) {
+func TestSearchQuery(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		words []string

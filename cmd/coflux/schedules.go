@@ -24,11 +24,14 @@ import (
 )
 
 const schedulesHelp = `
-The mesh starts the workflow at each due time, once, whichever machines are lost. Arguments are given as to submit.
+The mesh starts the workflow exactly once at each due time, even if machines fail. Arguments use the
+same syntax as for submit.
 
---cron takes the five fields minute, hour, day of the month, month and day of the week, with names (mon-fri), L (the last day of the month; 5L: the
-last Friday) and # (mon#2: the second Monday), or @hourly, @daily, @weekly, @monthly, @yearly. A local time that the clock skips counts when it
-goes on, and one that comes twice counts once. It also takes words that count working days, such as 'first working day after the 15th at 9:00'.
+--cron takes the five fields minute, hour, day of the month, month and day of the week, with names
+(mon-fri), L (the last day of the month; 5L: the last Friday) and # (mon#2: the second Monday), or
+@hourly, @daily, @weekly, @monthly, @yearly. A local time that a clock change skips is due right
+after the change, and a time that occurs twice is due once. --cron also accepts phrases that count
+working days, such as 'first working day after the 15th at 9:00'.
 
   coflux schedules create nightly shop.flows/report --cron '0 2 * * *' --timezone Europe/Berlin
   coflux schedules create poll shop.flows/fetch eu --every 15m --overlap queue
@@ -60,8 +63,8 @@ func listSchedules(ctx context.Context, a *app, c *client.Client, workspace stri
 // callWidth is the maximum length of a call in a list.
 const callWidth = 70
 
-// formatScheduledCall is what a schedule starts: the workflow with its arguments. Of a shell
-// command, only the command counts.
+// formatScheduledCall formats the workflow that a schedule starts, with its arguments. For a shell
+// command, the only argument shown is the command.
 func formatScheduledCall(ctx context.Context, c *client.Client, s client.Schedule) string {
 	text, arguments := s.Module+"/"+s.Target, s.Arguments
 	if s.Module == crontab.ShellModule {
@@ -98,8 +101,8 @@ func formatNextRun(s client.Schedule) string {
 	return formatTimeInZone(*s.Next, s.Timezone)
 }
 
-// formatTimeInZone is a time on the clock of a time zone, with the name of that: a schedule says "0
-// 2 * * *" of its own zone.
+// formatTimeInZone formats a time in the given time zone, with the zone's abbreviation, because a
+// schedule's "0 2 * * *" refers to its own zone.
 func formatTimeInZone(ms int64, zone string) string {
 	timezones.Refresh()
 	loc, err := timezones.Load(zone)
@@ -109,12 +112,12 @@ func formatTimeInZone(ms int64, zone string) string {
 	return time.UnixMilli(ms).In(loc).Format(time.DateTime + " MST")
 }
 
-// formatStranded says which run waits for what no node has.
+// formatStranded describes a run that is waiting for something that no node provides.
 func formatStranded(s *client.StrandedRun) string {
-	return s.RunID + " waits: " + s.Reason
+	return s.RunID + " is waiting: " + s.Reason
 }
 
-// formatOutcome are the run of a due time and its status, or why there is none.
+// formatOutcome returns the run for a due time and its status, or the reason why there is no run.
 func formatOutcome(o client.ScheduleOutcome) (run, status string) {
 	if o.RunID == nil {
 		return "-", "skipped: " + *o.Skipped
@@ -133,7 +136,7 @@ func inspectSchedule(ctx context.Context, a *app, c *client.Client, workspace st
 	}
 	s, ok := doc.Value[args[0]]
 	if !ok {
-		return &client.Error{Status: http.StatusNotFound, Code: client.CodeNotFound, Message: "schedule not found: " + args[0], Hint: "'coflux schedules' lists those that exist"}
+		return &client.Error{Status: http.StatusNotFound, Code: client.CodeNotFound, Message: "schedule not found: " + args[0], Hint: "'coflux schedules' lists the existing schedules"}
 	}
 	if a.json() {
 		var all map[string]json.RawMessage
@@ -146,7 +149,7 @@ func inspectSchedule(ctx context.Context, a *app, c *client.Client, workspace st
 	if ms, err := strconv.ParseInt(string(s.CatchUp), 10, 64); err == nil {
 		catchUp = "the latest missed time, if it is less than " + human.FormatDuration(ms) + " old"
 	}
-	from := "made by hand"
+	from := "created manually"
 	if s.Declared {
 		from = "the code of " + s.Module
 	}
@@ -189,7 +192,7 @@ func inspectSchedule(ctx context.Context, a *app, c *client.Client, workspace st
 		rows = append(rows, []string{due, run, status})
 	}
 	for _, at := range s.Waiting {
-		rows = append(rows, []string{formatTimeInZone(at, s.Timezone), "-", "waits for the end of the run before"})
+		rows = append(rows, []string{formatTimeInZone(at, s.Timezone), "-", "waiting for the previous run to finish"})
 	}
 	return a.table(rows)
 }
@@ -207,17 +210,17 @@ type schedulesPutOptions struct {
 
 func (o *schedulesPutOptions) AddFlags(f *pflag.FlagSet) {
 	o.flags = f
-	f.StringVar(&o.cron, "cron", "", "start it when this `EXPRESSION` says")
-	f.StringVar(&o.every, "every", "", "start it every `TIME` (15m, 6h, 1d), counted from midnight UTC")
-	f.StringVar(&o.timezone, "timezone", "", "the `ZONE` that --cron means, as in Europe/Berlin; UTC if not given")
-	f.StringVar(&o.calendar, "calendar", "", "start it only on the working days of this `CALENDAR`; '' takes it away")
-	f.StringVar(&o.freeDay, "free-day", "", "the `WAY` to treat a due time on a free day: skip it, or move it to the working day before or after; skip if not given")
-	f.StringVar(&o.overlap, "overlap", "", "the `WAY` to go on if the run before is not over: skip this one, queue it, cancel the one before, or allow both; skip if not given")
-	f.StringVar(&o.catchUp, "catch-up", "", "after an outage, make up for the latest missed time if it is less than `TIME` old, or for all; 1h if not given")
-	f.StringVar(&o.jitter, "jitter", "", "start it later by a fixed part of `TIME`, which differs between schedules")
-	f.StringArrayVarP(&o.named, "arg", "a", nil, "give an argument by its name, `NAME=VALUE` (repeatable)")
-	f.StringSliceVar(&o.requires, "requires", nil, "run only where this tag, `NAME:VALUE`, is provided (repeatable), whatever the workflow says")
-	f.IntVar(&o.priority, "priority", 0, "let its runs start before others, with a `PRIORITY` of up to 9, or after them, down to 0; if not given: as the workflow says, or 5")
+	f.StringVar(&o.cron, "cron", "", "start the workflow according to this cron `EXPRESSION`")
+	f.StringVar(&o.every, "every", "", "start the workflow every `TIME` (15m, 6h, 1d), counted from midnight UTC")
+	f.StringVar(&o.timezone, "timezone", "", "the time `ZONE` for --cron, such as Europe/Berlin; defaults to UTC")
+	f.StringVar(&o.calendar, "calendar", "", "start the workflow only on the working days of this `CALENDAR`; '' removes the calendar")
+	f.StringVar(&o.freeDay, "free-day", "", "the `WAY` to handle a due time on a non-working day: skip it, or move it to the working day before or after; defaults to skip")
+	f.StringVar(&o.overlap, "overlap", "", "the `WAY` to proceed if the previous run has not finished: skip this run, queue it, cancel the previous run, or allow both; defaults to skip")
+	f.StringVar(&o.catchUp, "catch-up", "", "after an outage, catch up on the latest missed time if it is less than `TIME` old, or on all; defaults to 1h")
+	f.StringVar(&o.jitter, "jitter", "", "delay each start by a fixed fraction of `TIME`, which differs between schedules")
+	f.StringArrayVarP(&o.named, "arg", "a", nil, "pass an argument by name, as `NAME=VALUE` (repeatable)")
+	f.StringSliceVar(&o.requires, "requires", nil, "run only where this tag, `NAME:VALUE`, is provided (repeatable), regardless of the workflow's settings")
+	f.IntVar(&o.priority, "priority", 0, "`PRIORITY` of the runs, from 0 (start after others) to 9 (start before others); defaults to the workflow's priority, or 5")
 	addLabels(f, &o.labels, "each run")
 	if o.create {
 		f.BoolVar(&o.paused, "paused", false, "start nothing until 'coflux schedules resume'")
@@ -276,7 +279,7 @@ func (o *schedulesPutOptions) run(ctx context.Context, a *app, args []string) er
 	}
 	name, rest := args[0], args[1:]
 	if !o.create && len(options)+len(rest)+len(o.named) == 0 {
-		return errors.New("nothing to change: give arguments, or flags as to 'coflux schedules create'")
+		return errors.New("nothing to change: pass arguments, or the same flags as for 'coflux schedules create'")
 	}
 	c, workspace, err := a.workspace(ctx)
 	if err != nil {
@@ -329,18 +332,18 @@ func (o *schedulesPutOptions) put(ctx context.Context, a *app, c *client.Client,
 		return err
 	}
 	if minutes := longStep.FindStringSubmatch(o.cron); minutes != nil {
-		a.say("warning: as in cron, */%s means once an hour. --every %sm starts it every %s minutes", minutes[1], minutes[1], minutes[1])
+		a.logf("warning: as in cron, */%s means once an hour. --every %sm starts it every %s minutes", minutes[1], minutes[1], minutes[1])
 	}
 	next, err := c.ScheduleTimes(ctx, r.WorkspaceID, r.Name, 1)
 	if err != nil {
-		return fmt.Errorf("schedule %s is saved, but its next due time cannot be read: %w", r.Name, err)
+		return fmt.Errorf("schedule %s was saved, but its next due time cannot be read: %w", r.Name, err)
 	}
 	if a.json() {
 		return a.printJSON(next.Raw)
 	}
 	due := ""
 	if len(next.Value.Times) > 0 {
-		due = " It is due next at " + next.Value.Times[0] + "."
+		due = " It is next due at " + next.Value.Times[0] + "."
 	}
 	_, err = fmt.Fprintf(a.stdout, "%s schedule '%s'.%s\n", verb, printable(r.Name), due)
 	return err
@@ -352,7 +355,7 @@ func listDueTimes(ctx context.Context, a *app, args []string) error {
 	if len(args) > 1 {
 		n, err := strconv.Atoi(args[1])
 		if err != nil {
-			return fmt.Errorf("%q is no number of due times", args[1])
+			return fmt.Errorf("%q is not a valid number of due times", args[1])
 		}
 		count = n
 	}
@@ -385,7 +388,7 @@ func runSchedule(ctx context.Context, a *app, c *client.Client, workspace string
 		return a.printJSONValue(map[string]string{"runId": run})
 	}
 	if run == "" {
-		_, err = fmt.Fprintln(a.stdout, "The failed runs of the backfill are run again.")
+		_, err = fmt.Fprintln(a.stdout, "Rerunning the failed runs of the backfill.")
 		return err
 	}
 	_, err = fmt.Fprintf(a.stdout, "Workflow submitted (run: %s).\n", run)
@@ -393,13 +396,13 @@ func runSchedule(ctx context.Context, a *app, c *client.Client, workspace string
 }
 
 // changeSchedule returns a command that applies one change to a schedule.
-func changeSchedule(did string, change func(*client.Client, context.Context, string, string) error) runFunc {
+func changeSchedule(verb string, change func(*client.Client, context.Context, string, string) error) runFunc {
 	return inWorkspace(func(ctx context.Context, a *app, c *client.Client, workspace string, args []string) error {
 		ctx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
 		defer cancel()
 		if err := change(c, ctx, workspace, args[0]); err != nil {
 			return err
 		}
-		return a.report(map[string]string{"name": args[0]}, "%s schedule '%s'.\n", did, printable(args[0]))
+		return a.report(map[string]string{"name": args[0]}, "%s schedule '%s'.\n", verb, printable(args[0]))
 	})
 }

@@ -10,13 +10,14 @@ import (
 )
 
 const sdkInstallHelp = `
-Nodes bring the Python package coflux with them, so they need no installation. Install it where your editor,
-'python flow.py', a debugger, pytest or a notebook should find it. Outside of a run, tasks and workflows
-run in the process that calls them.
+Nodes bundle the coflux Python package, so they do not need it installed. Install it wherever your
+editor, 'python flow.py', a debugger, pytest or a notebook needs to find it. Outside a run, tasks
+and workflows run in the calling process.
 
-The package goes into the environment that a node would use: the active virtual environment, .venv, venv, or the
-one of poetry or uv. Run the command again after an upgrade. 'pip uninstall coflux' removes the package. The wheel of coflux-node
-has it already: there, the command only repairs files that another package has damaged.
+The package is installed into the environment that a node would use: the active virtual environment,
+.venv, venv, or the poetry or uv environment. Rerun the command after an upgrade.
+'pip uninstall coflux' removes the package. The coflux-node wheel already includes it; in that case,
+the command only repairs files that another package has damaged.
 `
 
 // sdkInstallOptions implements 'coflux sdk install', which installs the Python package into an

@@ -22,15 +22,17 @@ import (
 	"github.com/coflux-mesh/coflux/node/text/decode"
 )
 
-const secretsSetHelp = `Gives a secret of the workspace a value. It is read from stdin, or from a file with --file, and never from an argument,
-because other users can see those. On a terminal it is asked for and not shown. One line end behind it is left out, and so is what
-Windows adds to text: a byte order mark, and the carriage return of each line end.
+const secretsSetHelp = `Sets a secret in the workspace. The value is read from stdin, or from a file with --file, and never
+from an argument, because other users can see command-line arguments. On a terminal, the command
+prompts for the value without echoing it. One trailing newline is stripped, as are the byte order
+mark and the carriage returns that Windows adds to text.
 
   coflux secrets set DB_URL
   coflux secrets set API_KEY < key.txt
   coflux secrets set TLS_KEY --file server.pem
 
-Tasks that name it, as in @task(secrets=("DB_URL",)), find it in os.environ. Workspaces that are based on this one inherit it.`
+Tasks that declare the secret, as in @task(secrets=("DB_URL",)), find it in os.environ. Workspaces
+based on this one inherit it.`
 
 // secretsSetOptions implements 'coflux secrets set', which sets a secret in the configured
 // workspace.
@@ -43,8 +45,8 @@ func (o *secretsSetOptions) AddFlags(f *pflag.FlagSet) {
 func (o *secretsSetOptions) run(ctx context.Context, a *app, args []string) error {
 	name, _, hasValue := strings.Cut(args[0], "=")
 	if hasValue || len(args) > 1 {
-		return clierr.WithHint(errors.New("the value of a secret cannot be an argument, because other users can see those"),
-			"run 'coflux secrets set "+name+"' and type it, or give it on stdin")
+		return clierr.WithHint(errors.New("the value of a secret cannot be passed as an argument, because other users can see command-line arguments"),
+			"run 'coflux secrets set "+name+"' and type it, or pass it on stdin")
 	}
 	c, id, err := a.workspace(ctx)
 	if err != nil {
@@ -59,7 +61,7 @@ func (o *secretsSetOptions) run(ctx context.Context, a *app, args []string) erro
 	if err := c.SetSecret(ctx, id, name, value); err != nil {
 		return err
 	}
-	return a.changedSecret("Set", name)
+	return a.printSecretChange("Set", name)
 }
 
 // value reads the secret's value from the file, the terminal or stdin.
@@ -77,18 +79,18 @@ func (o *secretsSetOptions) value(ctx context.Context, a *app, name string) (str
 		text, err = io.ReadAll(a.stdin)
 	}
 	if err != nil {
-		return "", fmt.Errorf("the value was not read: %w", err)
+		return "", fmt.Errorf("failed to read the value: %w", err)
 	}
 	value, err := decode.Clean(text)
 	if err == nil && !utf8.ValidString(value) {
-		err = errors.New("it is not in UTF-8, as environment variables are: encode it, for example with base64")
+		err = errors.New("it is not valid UTF-8, which environment variables require: encode it, for example with base64")
 	}
 	if err != nil {
 		return "", fmt.Errorf("the value cannot be stored: %w", err)
 	}
 	value = strings.TrimSuffix(value, "\n")
 	if ends := describeWhitespace(value); ends != "" {
-		a.say("warning: the value of %s %s, which is stored with it", name, ends)
+		a.logf("warning: the value of %s %s, which is stored as part of it", name, ends)
 	}
 	return value, nil
 }
@@ -104,11 +106,11 @@ func describeWhitespace(value string) string {
 		switch lines := strings.Count(end.blanks, "\n"); {
 		case end.blanks == "":
 		case lines == len(end.blanks):
-			found = append(found, end.verb+" "+human.Count(lines, "more line end"))
+			found = append(found, end.verb+" "+human.Count(lines, "extra newline"))
 		case strings.Trim(end.blanks, " ") == "":
 			found = append(found, end.verb+" "+human.Count(len(end.blanks), "space"))
 		default:
-			found = append(found, end.verb+" spaces, tabs or line ends")
+			found = append(found, end.verb+" spaces, tabs or newlines")
 		}
 	}
 	return strings.Join(found, " and ")
@@ -135,8 +137,8 @@ func readPassword(ctx context.Context) (line []byte, err error) {
 	}
 }
 
-// changedSecret prints a confirmation that a secret was changed.
-func (a *app) changedSecret(verb, name string) error {
+// printSecretChange prints a confirmation that a secret was changed.
+func (a *app) printSecretChange(verb, name string) error {
 	return a.report(map[string]string{"name": name}, "%s secret %s in workspace '%s'.\n", verb, name, printable(a.opts.workspace))
 }
 
@@ -171,17 +173,17 @@ func listSecrets(ctx context.Context, a *app, c *client.Client, id string, _ []s
 		rows = append(rows, []string{name, set, by, workspaces.Value[s.WorkspaceID].Name})
 	}
 	if locked {
-		a.say("Some secrets were encrypted with the secret of another mesh: set them anew, or restore the backup again and start its nodes with that secret.")
+		a.logf("Some secrets were encrypted with another mesh's secret: set them again, or restore the backup again and start its nodes with that secret.")
 	}
 	return a.table(rows)
 }
 
-// deleteSecret forgets a secret of the workspace that the settings name.
+// deleteSecret deletes a secret from the configured workspace.
 func deleteSecret(ctx context.Context, a *app, c *client.Client, id string, args []string) error {
 	ctx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
 	defer cancel()
 	if err := c.DeleteSecret(ctx, id, args[0]); err != nil {
 		return err
 	}
-	return a.changedSecret("Deleted", args[0])
+	return a.printSecretChange("Deleted", args[0])
 }

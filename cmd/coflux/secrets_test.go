@@ -7,15 +7,15 @@ import (
 
 // Characters that editors add to a value are stripped. Characters that users may not see are stored
 // and reported.
-func TestSecretAsItIsSaved(t *testing.T) {
+func TestSecretValueNormalization(t *testing.T) {
 	t.Parallel()
-	for _, c := range []struct{ given, want, named string }{
+	for _, c := range []struct{ given, want, wantMessage string }{
 		{"secret", "secret", ""},
 		{"\xef\xbb\xbfse cret\r\n", "se cret", ""},
 		{"-----BEGIN\r\nx\r\n", "-----BEGIN\nx", ""},
-		{"secret\n\n", "secret\n", "ends with 1 more line end"},
+		{"secret\n\n", "secret\n", "ends with 1 extra newline"},
 		{" secret  \n", " secret  ", "begins with 1 space and ends with 2 spaces"},
-		{"secret\t\n", "secret\t", "ends with spaces, tabs or line ends"},
+		{"secret\t\n", "secret\t", "ends with spaces, tabs or newlines"},
 		{"  ", "  ", "begins with 2 spaces"},
 		{"\xff\xfes\x00", "", "UTF-16"},
 		{"gr\xfc\xdfe", "", "UTF-8"},
@@ -23,12 +23,12 @@ func TestSecretAsItIsSaved(t *testing.T) {
 		a, _, stderr := terminalApp(nil, 24)
 		a.stdin = strings.NewReader(c.given)
 		got, err := (&secretsSetOptions{}).value(t.Context(), a, "E")
-		said := stderr.String()
+		message := stderr.String()
 		if err != nil {
-			said += err.Error()
+			message += err.Error()
 		}
-		if got != c.want || !strings.Contains(said, c.named) || c.named == "" && said != "" {
-			t.Errorf("%q: %q, %s", c.given, got, said)
+		if got != c.want || !strings.Contains(message, c.wantMessage) || c.wantMessage == "" && message != "" {
+			t.Errorf("%q: %q, %s", c.given, got, message)
 		}
 	}
 }

@@ -24,20 +24,20 @@ type globalOptions struct {
 	config, host, project, token, workspace, output string
 	flagToken                                       string // from --token, which is refused
 	secure                                          *bool  // nil = depends on the host
-	workspaceSet                                    bool   // by a flag, a variable or the configuration file
+	workspaceSet                                    bool   // by a flag, the environment or the config file
 	help, version                                   bool
 }
 
 func (g *globalOptions) flags() *pflag.FlagSet {
 	f := newFlagSet("coflux")
 	f.StringVarP(&g.config, "config", "c", "coflux.toml", "read settings from this `FILE`")
-	f.StringVar(&g.host, "host", "localhost:7777", "ask this node, `NAME[:PORT]`; any node of the mesh will do. Of several with commas, the next one is asked if one does not answer. If not given, that of 'coflux login' is asked")
+	f.StringVar(&g.host, "host", "localhost:7777", "connect to this node, `NAME[:PORT]`; any node of the mesh will do. With a comma-separated list, the next node is tried if one does not respond. Defaults to the node saved by 'coflux login'")
 	f.StringVarP(&g.workspace, "workspace", "w", "default", "use the workspace `NAME`")
 	f.StringVarP(&g.output, "output", "o", "", "print one `json` document on stdout")
 	f.StringVar(&g.project, "project", "", "use the project `ID`")
 	f.StringVar(&g.flagToken, "token", "", "")
 	_ = f.MarkHidden("token") // the flag exists
-	f.BoolVarP(&g.help, "help", "h", false, "explain the command")
+	f.BoolVarP(&g.help, "help", "h", false, "show help for the command")
 	f.BoolVar(&g.version, "version", false, "print the version")
 	return f
 }
@@ -79,11 +79,11 @@ func readSettings(name string, required bool) (s fileSettings, err error) {
 		return s, nil
 	}
 	if err != nil {
-		return s, settingsError{fmt.Errorf("the configuration file cannot be read: %w", err)}
+		return s, settingsError{fmt.Errorf("cannot read the configuration file: %w", err)}
 	}
 	meta, err := toml.Decode(text, &s)
 	if err != nil {
-		return s, settingsError{fmt.Errorf("the configuration file %s cannot be read: %w", name, err)}
+		return s, settingsError{fmt.Errorf("cannot read the configuration file %s: %w", name, err)}
 	}
 	for _, key := range meta.Undecoded() {
 		known := settingKeys
@@ -93,11 +93,11 @@ func readSettings(name string, required bool) (s fileSettings, err error) {
 		case len(key) > 1:
 			known = map[string][]string{"worker": workerKeys, "blobs": blobsKeys}[key[0]]
 		}
-		unknown := fmt.Errorf("the configuration file %s has the unknown key %s", name, key)
-		if meant := suggest.Closest(strings.ToLower(key[len(key)-1]), known); meant != "" {
-			return s, settingsError{clierr.WithHint(unknown, "did you mean "+meant+"?")}
+		unknown := fmt.Errorf("the configuration file %s has an unknown key %s", name, key)
+		if suggestion := suggest.Closest(strings.ToLower(key[len(key)-1]), known); suggestion != "" {
+			return s, settingsError{clierr.WithHint(unknown, "did you mean "+suggestion+"?")}
 		}
-		return s, settingsError{clierr.WithHint(unknown, "the keys are "+strings.Join(settingKeys, ", "))}
+		return s, settingsError{clierr.WithHint(unknown, "valid keys are "+strings.Join(settingKeys, ", "))}
 	}
 	return s, nil
 }
@@ -107,11 +107,11 @@ func readSettings(name string, required bool) (s fileSettings, err error) {
 func (a *app) resolve(flags *pflag.FlagSet) error {
 	g := &a.opts
 	if flags.Changed("token") {
-		return errTokenShown
+		return errTokenOnCommandLine
 	}
 	var err error
 	if a.saved, err = a.readContexts(); err != nil {
-		a.say("warning: %v", err)
+		a.logf("warning: %v", err)
 	}
 	if !flags.Changed("host") {
 		g.host = a.saved.host()
@@ -147,7 +147,7 @@ func (a *app) resolve(flags *pflag.FlagSet) error {
 	g.secure = file.Secure
 	g.token, g.output = strings.TrimSpace(g.token), strings.ToLower(g.output)
 	if strings.HasPrefix(g.token, trust.JoinPrefix) {
-		return errors.New("COFLUX_TOKEN has a join token, which only lets machines join; make a token for people and programs with 'coflux tokens create'")
+		return errors.New("COFLUX_TOKEN contains a join token, which only lets machines join; create a token for users and programs with 'coflux tokens create'")
 	}
 	if v := a.getenv("COFLUX_SECURE"); v != "" {
 		b, err := strconv.ParseBool(v)
@@ -157,7 +157,7 @@ func (a *app) resolve(flags *pflag.FlagSet) error {
 		g.secure = &b
 	}
 	if g.output != "" && g.output != "json" {
-		return fmt.Errorf("the output format %q is unknown: use \"json\", or leave --output, COFLUX_OUTPUT and output out", g.output)
+		return fmt.Errorf("unknown output format %q: use \"json\", or omit --output, COFLUX_OUTPUT and output", g.output)
 	}
 	return nil
 }

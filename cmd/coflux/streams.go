@@ -15,7 +15,7 @@ import (
 // streamWait is how long a node waits for the next item before it returns an empty page.
 const streamWait = 30 * time.Second
 
-// resultStream is the id of the stream that a result is, "" if it is something else.
+// resultStream returns the stream ID if the result is a stream, and "" otherwise.
 func resultStream(r *client.Result) string {
 	var value struct{ Type, ID string }
 	if r.Value == nil || json.Unmarshal(r.Value.Data, &value) != nil || value.Type != "stream" {

@@ -11,7 +11,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-func TestItemsOfAStreamAreLines(t *testing.T) {
+func TestStreamPrintsOneItemPerLine(t *testing.T) {
 	t.Parallel()
 	for end, want := range map[string]string{
 		`{"reason":"complete","error":null}`:  "",
@@ -38,16 +38,16 @@ func TestItemsOfAStreamAreLines(t *testing.T) {
 			t.Errorf("printed %q", got)
 		}
 		if errors.Is(err, errQuiet) != (stderr.Len() > 0) {
-			t.Errorf("%s: said %q", end, stderr.String())
+			t.Errorf("%s: stderr: %q", end, stderr.String())
 		}
 		node.Close()
 	}
 	value := &client.Value{Type: "raw", Data: []byte(`{"type":"stream","id":"R:1_0"}`)}
 	if got := resultStream(&client.Result{Type: client.ResultValue, Value: value}); got != "R:1_0" {
-		t.Errorf("the stream of a result is %q", got)
+		t.Errorf("resultStream of a stream = %q", got)
 	}
 	value.Data = []byte(`{"type":"dict","items":[]}`)
 	if got := resultStream(&client.Result{Type: client.ResultValue, Value: value}); got != "" {
-		t.Errorf("a dict is stream %q", got)
+		t.Errorf("resultStream of a dict = %q", got)
 	}
 }

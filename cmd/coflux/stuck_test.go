@@ -13,7 +13,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-const noNode = "no node serves the task steps/clean in this workspace: deploy it, or start one with --repo steps. If it has the module, 'coflux nodes' says why that cannot be imported"
+const noNode = "no node serves the task steps/clean in this workspace: deploy it, or start a node with --repo steps. If a node has the module, 'coflux nodes' shows why it cannot be imported"
 
 // A step that no node can run is reported to the waiting user once, after a delay.
 func TestStuckSteps(t *testing.T) {
@@ -34,13 +34,13 @@ func TestStuckSteps(t *testing.T) {
 			t.Errorf("after %s: %q", c.after, got)
 		}
 		lines.tick(doc, now)
-		if said := strings.Count(out.String(), noNode); said != strings.Count(c.want, noNode) {
-			t.Errorf("after %s it was said %d times: %s", c.after, said, &out)
+		if count := strings.Count(out.String(), noNode); count != strings.Count(c.want, noNode) {
+			t.Errorf("after %s the reason was printed %d times: %s", c.after, count, &out)
 		}
 	}
 }
 
-func TestSubmitSaysWhatIsStuck(t *testing.T) {
+func TestSubmitReportsStuckSteps(t *testing.T) {
 	t.Parallel()
 	polls := 0
 	routes := http.NewServeMux()

@@ -20,19 +20,22 @@ import (
 )
 
 const submitHelp = `
-An argument is JSON or plain text: Joe, 42, '{"a": 1}'. If the parameter is annotated as str, everything is text, even 42.
-A text with quotes of its own, '"42"', is text for every parameter. True, False and None can be written as in Python.
-The workflow gets each argument as its annotation says, for example as a date, a path or a dataclass. Arguments that do not fit are
-refused before there is a run. For a parameter that is annotated as File, give the path of a file on this machine, which is sent along.
-A list[File] takes '["a.csv", "b.csv"]', or all remaining arguments if it is the last parameter.
+An argument is JSON or plain text: Joe, 42, '{"a": 1}'. If the parameter is annotated as str, every
+value is a string, even 42. A quoted value, '"42"', is a string for any parameter. True, False and
+None can be written as in Python. Each argument is converted according to its annotation, for
+example to a date, a path or a dataclass. Invalid arguments are refused before a run is created. For
+a parameter annotated as File, pass the path of a local file, which is uploaded. A list[File] takes
+'["a.csv", "b.csv"]', or all remaining arguments if it is the last parameter.
 
-On a terminal, the command shows the steps live: which node runs what, and for how long. Ctrl-C leaves the workflow running. Elsewhere,
-it prints the run's id on stdout and waits for the end, while stderr shows what the workflow prints. With --result, stdout gets the
-workflow's result as JSON instead, which 'coflux help runs result' explains. If that is a stream, each item is a line of its own, which is
-there as soon as the item is. With -o json, it gets the whole run document.
+On a terminal, the command shows the steps live: which node runs what, and for how long. Ctrl-C
+leaves the workflow running. Without a terminal, it prints the run ID on stdout and waits for the
+run to finish, showing the workflow's output on stderr. With --result, stdout gets the workflow's
+result as JSON instead; see 'coflux help runs result'. If the result is a stream, each item is
+printed on its own line as soon as it arrives. With -o json, stdout gets the whole run document.
 
-If the run asks people something, the command shows the question and how to answer it. On a terminal, you can answer at once. If no node
-can take a step, the command says why. The exit status is 0 if the workflow returned a value, and 1 if not.
+If the run asks a question, the command shows it and explains how to answer. On a terminal, you can
+answer directly. If no node can run a step, the command explains why. The exit status is 0 if the
+workflow returned a value, and 1 otherwise.
 
   coflux submit --result shop/total 2026-12 | jq .revenue
 `
@@ -58,19 +61,19 @@ type submitOptions struct {
 
 func (o *submitOptions) AddFlags(f *pflag.FlagSet) {
 	o.flags = f
-	f.StringArrayVarP(&o.named, "arg", "a", nil, "give an argument by its name, `NAME=VALUE` (repeatable)")
-	f.BoolVar(&o.noWait, "no-wait", false, "return right after the submission, and say 'Workflow submitted (run: ID).', or the same as JSON with -o json")
+	f.StringArrayVarP(&o.named, "arg", "a", nil, "pass an argument by name, as `NAME=VALUE` (repeatable)")
+	f.BoolVar(&o.noWait, "no-wait", false, "return right after submitting, and print 'Workflow submitted (run: ID).', or the equivalent JSON with -o json")
 	f.BoolVar(&o.result, "result", false, "print the workflow's result as JSON, and nothing else, on stdout")
 	f.StringVar(&o.idempotencyKey, "idempotency-key", "", "return the run that was submitted with this `KEY` within the last 24 hours, if there is one")
-	f.Var((*human.SecondsFlag)(&o.delay), "delay", "start after so many `SECONDS`, or after 5m, instead of the workflow's own delay")
-	f.StringVar(&o.at, "at", "", "start at `TIME`, and return at once: 18:30, 2h (from now), 'tomorrow 8:00', '2026-12-24 18:30' on the clock of this machine, or with a zone, 2026-12-24T18:30:00Z")
-	f.IntVar(&o.priority, "priority", 0, "let the run and all that it calls start before others, with a `PRIORITY` of up to 9, or after them, down to 0; if not given: as the workflow says, or 5")
+	f.Var((*human.SecondsFlag)(&o.delay), "delay", "start after this many `SECONDS`, or a duration such as 5m, instead of the workflow's own delay")
+	f.StringVar(&o.at, "at", "", "start at `TIME`, and return immediately: 18:30, 2h (from now), 'tomorrow 8:00', '2026-12-24 18:30' in local time, or with a time zone, 2026-12-24T18:30:00Z")
+	f.IntVar(&o.priority, "priority", 0, "`PRIORITY` of the run and everything it calls, from 0 (start after others) to 9 (start before others); defaults to the workflow's priority, or 5")
 	addLabels(f, &o.labels, "the run")
-	f.IntVar(&o.retries, "retries", 0, "if the workflow fails, try it `N` more times, at once; 0 means not at all")
-	f.StringSliceVar(&o.requires, "requires", nil, "run only on nodes that provide this tag, `NAME:VALUE`, instead of the workflow's own tags. NAME alone means NAME:true. Repeatable: of several values of one name, one has to fit")
-	f.BoolVar(&o.noRequires, "no-requires", false, "run on any node, whatever tags the workflow requires")
-	f.BoolVar(&o.memo, "memo", false, "let equal calls within the run share one result, even if the workflow does not say so")
-	f.BoolVar(&o.noMemo, "no-memo", false, "do not let equal calls share a result, unless their task says so")
+	f.IntVar(&o.retries, "retries", 0, "if the workflow fails, retry it up to `N` times, without delay; 0 disables retries")
+	f.StringSliceVar(&o.requires, "requires", nil, "run only on nodes that provide this tag, `NAME:VALUE`, instead of the workflow's own tags. NAME alone means NAME:true. Repeatable: if a name has several values, one of them must match")
+	f.BoolVar(&o.noRequires, "no-requires", false, "run on any node, regardless of the tags that the workflow requires")
+	f.BoolVar(&o.memo, "memo", false, "let identical calls within the run share one result, even if the workflow does not enable this")
+	f.BoolVar(&o.noMemo, "no-memo", false, "do not let identical calls share a result, unless their task enables this")
 }
 
 func (o *submitOptions) run(ctx context.Context, a *app, args []string) error {
@@ -79,7 +82,7 @@ func (o *submitOptions) run(ctx context.Context, a *app, args []string) error {
 		return err
 	}
 	if o.flags.Changed("delay") && !(o.delay >= 0 && o.delay <= math.MaxInt32) {
-		return fmt.Errorf("the delay %v is not a number of seconds from 0 on: check --delay", o.delay)
+		return fmt.Errorf("delay %v is not a non-negative number of seconds: check --delay", o.delay)
 	}
 	if o.at != "" {
 		if o.start, err = human.ParseFuture(o.at, a.now()); err != nil {
@@ -87,16 +90,16 @@ func (o *submitOptions) run(ctx context.Context, a *app, args []string) error {
 		}
 	}
 	if o.retries < 0 || o.retries > 1_000_000_000 {
-		return fmt.Errorf("%d is not a number of retries from 0 on: check --retries", o.retries)
+		return fmt.Errorf("%d is not a valid number of retries (0 or more): check --retries", o.retries)
 	}
 	if o.flags.Changed("requires") && o.noRequires {
-		return errors.New("--requires and --no-requires exclude each other: give one of them")
+		return errors.New("--requires and --no-requires are mutually exclusive: use only one of them")
 	}
 	if o.result && (o.noWait || a.json()) {
-		return errors.New("--result needs the end of the run, and prints nothing else: leave --no-wait and -o json out")
+		return errors.New("--result waits for the run to finish and prints nothing else: omit --no-wait and -o json")
 	}
 	if o.memo && o.noMemo {
-		return errors.New("--memo and --no-memo exclude each other: give one of them")
+		return errors.New("--memo and --no-memo are mutually exclusive: use only one of them")
 	}
 	c, err := a.client()
 	if err != nil {
@@ -109,10 +112,10 @@ func (o *submitOptions) run(ctx context.Context, a *app, args []string) error {
 	workspace := got.WorkspaceID
 	o.submitted = true
 	if got.Warning != "" {
-		a.say("warning: %s", got.Warning)
+		a.logf("warning: %s", got.Warning)
 	}
 	if a.stdoutTTY && !a.json() {
-		a.say("%s", a.webURL(c, "run", got.RunID))
+		a.logf("%s", a.webURL(c, "run", got.RunID))
 	}
 	o.noWait = o.noWait || o.at != "" && !o.result
 	switch {
@@ -156,9 +159,9 @@ func (a *app) ensureWorkspace(ctx context.Context) (*client.Client, string, erro
 }
 
 func (a *app) createWorkspace(ctx context.Context, c *client.Client) (string, error) {
-	patient, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
+	reqCtx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
 	defer cancel()
-	id, err := c.CreateWorkspace(patient, a.opts.workspace, "")
+	id, err := c.CreateWorkspace(reqCtx, a.opts.workspace, "")
 	var refused *client.Error
 	if errors.As(err, &refused) && strings.Contains(string(refused.Details), `"exists"`) {
 		// Another client created it first.
@@ -170,18 +173,18 @@ func (a *app) createWorkspace(ctx context.Context, c *client.Client) (string, er
 	if err != nil {
 		return "", fmt.Errorf("failed to create workspace %s: %w", a.opts.workspace, err)
 	}
-	a.say("There was no workspace %s: it is new.", a.opts.workspace)
+	a.logf("Workspace %s did not exist and was created.", a.opts.workspace)
 	return id, nil
 }
 
 // definition returns the registered definition of a workflow. It waits if a node is still importing
 // the module.
 func definition(ctx context.Context, c *client.Client, workspace, module, target string) (client.Document[client.Workflow], error) {
-	patient, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
+	waitCtx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
 	defer cancel()
 	for {
 		def, err := c.Workflow(ctx, workspace, module, target)
-		if !client.IsCode(err, client.CodeImporting) || wait.Sleep(patient, wait.ImportPollInterval) != nil {
+		if !client.IsCode(err, client.CodeImporting) || wait.Sleep(waitCtx, wait.ImportPollInterval) != nil {
 			return def, err
 		}
 		if c.OnRetry != nil {
@@ -298,7 +301,7 @@ func withArgumentHint(refusal error, args, named []string, parameters []client.P
 	}
 	for _, arg := range args {
 		if name, _, named := strings.Cut(arg, "="); named && slices.Contains(known, name) {
-			return clierr.WithHint(refusal, "to give an argument by its name, write --arg "+human.ShellQuote(arg))
+			return clierr.WithHint(refusal, "to pass an argument by name, use --arg "+human.ShellQuote(arg))
 		}
 	}
 	return refusal
@@ -322,7 +325,7 @@ func (o *submitOptions) send(ctx context.Context, c *client.Client, r client.Sub
 func registeredParameters(ctx context.Context, c *client.Client, workspace, module, target string) ([]client.Parameter, error) {
 	def, err := definition(ctx, c, workspace, module, target)
 	if err == nil && def.Value.Configuration == nil { // known only from past runs
-		err = &client.Error{Status: 404, Code: client.CodeNotFound, Message: fmt.Sprintf("workflow %s/%s is not registered any more", module, target)}
+		err = &client.Error{Status: 404, Code: client.CodeNotFound, Message: fmt.Sprintf("workflow %s/%s is no longer registered", module, target)}
 	}
 	if err == nil {
 		return def.Value.Parameters, nil
@@ -332,7 +335,7 @@ func registeredParameters(ctx context.Context, c *client.Client, workspace, modu
 		return nil, clierr.WithHint(err, why)
 	}
 	if client.IsCode(err, client.CodeNotFound) && hintFor(err) == "" {
-		err = clierr.WithHint(err, "'coflux workflows' lists the workflows, 'coflux nodes' says which modules failed to load")
+		err = clierr.WithHint(err, "'coflux workflows' lists the workflows, and 'coflux nodes' shows which modules failed to load")
 	}
 	return nil, err
 }

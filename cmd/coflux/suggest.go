@@ -32,7 +32,7 @@ func similarCommand(words []string) string {
 			return name
 		}
 	}
-	best, minDistance := "", 3 // letters that differ
+	best, minDistance := "", 3 // edit distance
 	for _, c := range commands() {
 		rest, inside := strings.CutPrefix(c.name, group)
 		known, _, _ := strings.Cut(rest, " ")

@@ -12,12 +12,12 @@ func TestSimilarCommands(t *testing.T) {
 		"runs show": "runs inspect", "runs lst": "runs list", "runs RhT9xQz": "runs inspect RhT9xQz", "secrets remove": "secrets delete", "runs frobnicate": "", "frobnicate": "",
 	} {
 		if got := similarCommand(strings.Fields(typed)); got != want {
-			t.Errorf("%s: %q, not %q", typed, got, want)
+			t.Errorf("%s: got %q, want %q", typed, got, want)
 		}
 	}
 }
 
-func TestWhichTargetWasMeant(t *testing.T) {
+func TestTargetSuggestions(t *testing.T) {
 	t.Parallel()
 	for typed, want := range map[string]string{
 		"shop.flows.echo": "did you mean shop.flows/echo? ", "shop.flows:echo": "did you mean shop.flows/echo? ", "shop.py:echo": "did you mean shop/echo? ",
@@ -25,7 +25,7 @@ func TestWhichTargetWasMeant(t *testing.T) {
 	} {
 		err := notATarget(typed)
 		if got, _, _ := strings.Cut(hintFor(err), "'coflux"); got != want {
-			t.Errorf("%s: %q, not %q", typed, got, want)
+			t.Errorf("%s: got %q, want %q", typed, got, want)
 		}
 	}
 }

@@ -22,23 +22,23 @@ func (a *app) table(rows [][]string) error {
 		}
 	}
 	if len(dropped) > 0 {
-		a.say("%s", term.OmittedNote(dropped))
+		a.logf("%s", term.OmittedNote(dropped))
 	}
 	if a.paused != "" {
-		a.say("%s", a.paused)
+		a.logf("%s", a.paused)
 	}
 	return nil
 }
 
-// printFields prints names with what they mean, one a line. Long texts go on below themselves on a
-// terminal.
+// printFields prints name-value pairs, one per line. On a terminal, long values wrap with a hanging
+// indent.
 func (a *app) printFields(rows [][]string) error {
-	names := 0
+	nameWidth := 0
 	for _, row := range rows {
-		names = max(names, term.Width(row[0]))
+		nameWidth = max(nameWidth, term.Width(row[0]))
 	}
 	for _, row := range rows {
-		indent := names + term.ColumnGap
+		indent := nameWidth + term.ColumnGap
 		text := printable(row[1])
 		if a.stdoutTTY {
 			maxWidth, _ := a.size()

@@ -9,8 +9,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// parseTags reads tags as they are given to flags: name:value, or name for name:true; semicolons
-// separate them too.
+// parseTags parses tags as passed to flags: name:value, or name for name:true. Tags may also be
+// separated by semicolons.
 func parseTags(items []string) map[string][]string {
 	tags := map[string][]string{}
 	for _, item := range items {
@@ -27,7 +27,7 @@ func parseTags(items []string) map[string][]string {
 	return tags
 }
 
-// formatTags is "k:v, k:v" in order.
+// formatTags formats tags as "k:v, k:v", sorted by name.
 func formatTags(tags map[string][]string) string {
 	var parts []string
 	for _, k := range slices.Sorted(maps.Keys(tags)) {

@@ -6,7 +6,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-func TestTagsOf(t *testing.T) {
+func TestParseTags(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {
 		items []string

@@ -16,19 +16,21 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-const tokensHelp = `A token gives a person or a program access to the mesh. Its role says what it may do:
+const tokensHelp = `A token grants a user or a program access to the mesh. Its role determines what it may do:
 
-  read     look at everything
-  submit   also start, cancel and repeat runs, answer questions, change schedules, register workflows
-  worker   also run tasks ('coflux worker') and send any Python object: as much as a shell on every node
-  operate  as submit, and set secrets and limits, change workspaces, state that a machine is off
-  admin    everything, also alerts, tokens, backups and the machines of the mesh
-  desk:GROUP  start the workflows with share="GROUP" at /do/, and see one's own runs there; desk:office,sales is in two groups
+  read     view everything
+  submit   also start, cancel and rerun runs, answer questions, change schedules, register workflows
+  worker   also run tasks ('coflux worker') and send any Python object: like a shell on every node
+  operate  like submit, plus set secrets and limits, change workspaces, declare a machine lost
+  admin    everything, including alerts, tokens, backups and the machines of the mesh
+  desk:GROUP  start the workflows with share="GROUP" at /do/, and view your own runs there;
+              desk:office,sales belongs to two groups
 
-It may be confined to workspaces: NAME is one, PREFIX/* are those below a prefix. A new token cannot allow more than yours. The mesh keeps only a
-hash of the token, so it is shown once; give it to programs in COFLUX_TOKEN.`
+A token can be restricted to workspaces: NAME matches one workspace, and PREFIX/* matches all
+workspaces under a prefix. A new token cannot grant more than your own. The mesh stores only a hash
+of the token, so it is shown only once; pass it to programs in COFLUX_TOKEN.`
 
-// listTokens lists the tokens that give access.
+// listTokens lists the access tokens.
 func listTokens(ctx context.Context, a *app, c *client.Client, _ []string) error {
 	doc, err := c.Tokens(ctx)
 	if err != nil {
@@ -75,7 +77,7 @@ func formatWorkspaces(t client.Token) string {
 		text = "(all)"
 	}
 	if t.Project != nil {
-		text += " of the project " + *t.Project
+		text += " in project " + *t.Project
 	}
 	return text
 }
@@ -87,10 +89,10 @@ type tokensCreateOptions struct {
 }
 
 func (o *tokensCreateOptions) AddFlags(f *pflag.FlagSet) {
-	f.StringVar(&o.name, "name", "", "who or what uses it, for 'coflux tokens list'")
+	f.StringVar(&o.name, "name", "", "who or what uses the token, shown in 'coflux tokens list'")
 	f.StringVar(&o.role, "role", "submit", "`ROLE`: read, submit, worker, operate, admin or desk:GROUP")
-	f.StringSliceVar(&o.workspaces, "workspaces", nil, "confine it to these `PATTERNS`, with commas between them (default: those of your own token)")
-	f.StringVar(&o.expires, "expires", "", "end its access at `TIME`: in 90d or 12h, or on 2027-01-31 (default: never)")
+	f.StringSliceVar(&o.workspaces, "workspaces", nil, "restrict the token to these comma-separated `PATTERNS` (default: the workspaces of your own token)")
+	f.StringVar(&o.expires, "expires", "", "expire the token at `TIME`: in 90d or 12h, or on 2027-01-31 (default: never)")
 }
 
 func (o *tokensCreateOptions) run(ctx context.Context, a *app, c *client.Client, _ []string) error {
@@ -109,7 +111,7 @@ func (o *tokensCreateOptions) run(ctx context.Context, a *app, c *client.Client,
 	if a.json() {
 		return a.printJSONValue(map[string]string{"id": id, "token": text})
 	}
-	a.say("This token is shown once. Put it into COFLUX_TOKEN, or log in with it: coflux login")
+	a.logf("This token is shown only once. Set it as COFLUX_TOKEN, or log in with it: coflux login")
 	_, err = fmt.Fprintf(a.stdout, "Token: %s\n", text)
 	return err
 }
@@ -117,7 +119,7 @@ func (o *tokensCreateOptions) run(ctx context.Context, a *app, c *client.Client,
 // revokeToken revokes a token.
 func revokeToken(ctx context.Context, a *app, args []string) error {
 	if strings.HasPrefix(args[0], "cflx_") {
-		return clierr.WithHint(errors.New("this is the token itself: give its id"), "'coflux tokens list' shows the ids; everybody on this machine could read that token just now")
+		return clierr.WithHint(errors.New("this is the token itself: pass its ID instead"), "'coflux tokens list' shows the IDs; that token was just visible to every user of this machine")
 	}
 	c, err := a.client()
 	if err != nil {

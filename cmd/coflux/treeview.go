@@ -24,16 +24,16 @@ type liveRun struct {
 func (a *app) follow(ctx context.Context, c *client.Client, workspace, run string, output *output) (l *liveRun, stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	l = &liveRun{questions: a.newQuestions(c), output: output}
-	var ended func()
-	l.progress, ended = runview.FollowProgress(ctx, c, workspace, run)
-	answered := l.questions.follow(ctx, workspace, run)
+	var waitProgress func()
+	l.progress, waitProgress = runview.FollowProgress(ctx, c, workspace, run)
+	stopQuestions := l.questions.follow(ctx, workspace, run)
 	if output != nil {
 		output.follow(ctx)
 	}
 	return l, func() {
 		cancel()
-		ended()
-		answered()
+		waitProgress()
+		stopQuestions()
 		if output != nil {
 			output.stop()
 		}
@@ -81,7 +81,7 @@ func (v *treeView) print(doc *client.Run) {
 		if v.screen.Plain {
 			lines = append(lines, l.line(doc))
 		} else {
-			lines = append(lines, l.coloured(doc))
+			lines = append(lines, l.colored(doc))
 		}
 	}
 	v.screen.Print(lines)

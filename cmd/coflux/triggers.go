@@ -16,7 +16,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-const triggersHelp = `A trigger starts its workflow when something happens. The code declares it, and it has the name of its workflow:
+const triggersHelp = `A trigger starts its workflow when an event occurs. It is declared in code and named after its
+workflow:
 
   @workflow(on=new_files("/drop/*.csv"))
   @workflow(on=new_rows(connect, "orders"))
@@ -24,23 +25,24 @@ const triggersHelp = `A trigger starts its workflow when something happens. The 
   @workflow(on=new_tickets)               a function with @trigger(every="1m")
 `
 
-const forgetHelp = `The trigger forgets which files or things it has seen, and drops those that wait for their runs. At its next poll, all that is
-there gets a run again, also with existing=False, except for new_mail and new_rows. Pause it first, and use 'coflux triggers test', to
-see how much that is.
+const forgetHelp = `Clears the trigger's record of the files or items that it has seen, and drops any that are waiting
+for a run. At its next poll, everything that it finds starts a run again, even with existing=False,
+except for new_mail and new_rows. Pause the trigger first, and use 'coflux triggers test' to see how
+many runs would start.
 `
 
 // triggerCommands returns the "triggers" commands.
 func triggerCommands() []command {
 	return []command{
-		{name: "triggers list", short: "List the triggers: what each watches, and how its latest poll went", long: triggersHelp, run: inWorkspace(listTriggers)},
-		{name: "triggers inspect", args: "TRIGGER", short: "Show a trigger, what it waits for, and its latest and failed runs", min: 1, max: 1, run: inspectTrigger},
-		{name: "triggers test", args: "TRIGGER", short: "Show what a trigger would find now, and start nothing", min: 1, max: 1, run: testTrigger},
+		{name: "triggers list", short: "List the triggers: what each one watches, and the outcome of its latest poll", long: triggersHelp, run: inWorkspace(listTriggers)},
+		{name: "triggers inspect", args: "TRIGGER", short: "Show a trigger, what it is waiting for, and its latest and failed runs", min: 1, max: 1, run: inspectTrigger},
+		{name: "triggers test", args: "TRIGGER", short: "Show what a trigger would find now, without starting anything", min: 1, max: 1, run: testTrigger},
 		{name: "triggers poll", args: "TRIGGER", short: "Poll a trigger now, and start runs for what it finds", min: 1, max: 1, run: changeTriggers("look", "Requested a poll of")},
 		{name: "triggers look", args: "TRIGGER", short: "The same as 'triggers poll'", min: 1, max: 1, hidden: true, run: changeTriggers("look", "Requested a poll of")},
 		{name: "triggers pause", args: "TRIGGER...", short: "Pause triggers, so that they neither poll nor start runs", min: 1, max: -1, run: changeTriggers("pause", "Paused")},
-		{name: "triggers resume", args: "TRIGGER...", short: "Start triggers that are paused", min: 1, max: -1, run: changeTriggers("resume", "Resumed")},
+		{name: "triggers resume", args: "TRIGGER...", short: "Resume triggers that are paused", min: 1, max: -1, run: changeTriggers("resume", "Resumed")},
 		{name: "triggers start", args: "TRIGGER...", short: "The same as 'triggers resume'", min: 1, max: -1, hidden: true, run: changeTriggers("resume", "Resumed")},
-		{name: "triggers forget", args: "TRIGGER", short: "Clear the state of a trigger, so that everything is new to it", long: forgetHelp, min: 1, max: 1,
+		{name: "triggers forget", args: "TRIGGER", short: "Clear the state of a trigger, so that it treats everything as new", long: forgetHelp, min: 1, max: 1,
 			run: changeTriggers("forget", "Cleared the state of")},
 	}
 }
@@ -55,7 +57,7 @@ func listTriggers(ctx context.Context, a *app, c *client.Client, workspace strin
 		return a.printJSON(doc.Raw)
 	}
 	if why := importFailure(ctx, c, ""); why != "" {
-		defer a.say("warning: triggers may be missing or run older code, because %s", why)
+		defer a.logf("warning: triggers may be missing or run older code, because %s", why)
 	}
 	if len(doc.Value) == 0 {
 		fmt.Fprintln(a.stdout, "No triggers found.")
@@ -83,7 +85,7 @@ func listTriggers(ctx context.Context, a *app, c *client.Client, workspace strin
 func triggerState(t client.Trigger) string {
 	waiting := ""
 	if t.Waiting > 0 {
-		waiting = fmt.Sprintf(", and has %s still to start", human.Count(t.Waiting, "run"))
+		waiting = fmt.Sprintf(", with %s still to start", human.Count(t.Waiting, "run"))
 	}
 	if t.Overdue != "" {
 		waiting += "; " + t.Overdue
@@ -146,7 +148,7 @@ func inspectTrigger(ctx context.Context, a *app, args []string) error {
 	}
 	t, ok := doc.Value[name]
 	if !ok {
-		return clierr.WithHint(notFound("there is no trigger "+name), "'coflux triggers' shows those that exist")
+		return clierr.WithHint(notFound("there is no trigger "+name), "'coflux triggers' lists the existing triggers")
 	}
 	if a.json() {
 		return a.printJSONValue(t)
@@ -159,13 +161,13 @@ func inspectTrigger(ctx context.Context, a *app, args []string) error {
 		}
 	}
 	if t.Resembles != "" {
-		rows = append(rows, []string{"Note", "it looks like " + t.Resembles + " under a new name, and has started without that trigger's state"})
+		rows = append(rows, []string{"Note", "it appears to be " + t.Resembles + " under a new name, and started without that trigger's state"})
 	}
 	if t.ExpectedBy > 0 && t.Overdue == "" {
 		rows = append(rows, []string{"Expected by", human.FormatTime(t.ExpectedBy)})
 	}
 	if t.Looking {
-		rows = append(rows, []string{"Next poll", "is in progress"})
+		rows = append(rows, []string{"Next poll", "in progress"})
 	} else if t.Next != nil {
 		rows = append(rows, []string{"Next poll", human.FormatTime(*t.Next)})
 	}
@@ -190,7 +192,7 @@ func (a *app) printFailedRuns(ctx context.Context, c *client.Client, workspace, 
 	query := client.RunQuery{Statuses: []string{"failed", "abandoned"}, Workflow: name, Search: "label:trigger=" + t.Source.Kind, Limit: 10}
 	page, err := c.Runs(ctx, workspace, query)
 	if err != nil {
-		a.say("warning: the failed runs cannot be listed: %v", err)
+		a.logf("warning: cannot list the failed runs: %v", err)
 		return nil
 	}
 	var rows [][]string
@@ -203,7 +205,7 @@ func (a *app) printFailedRuns(ctx context.Context, c *client.Client, workspace, 
 	if page.Value.Cursor != nil {
 		a.note("\nThere are more: coflux runs --workflow %s --status failed,abandoned", name)
 	}
-	a.note("\nThe trigger does not start them again. 'coflux runs rerun RUN' does.")
+	a.note("\nThe trigger does not retry them. Use 'coflux runs rerun RUN' to rerun one.")
 	return nil
 }
 
@@ -232,25 +234,25 @@ func sourceRows(s client.Source) (rows [][]string) {
 		gets = "a copy of the file"
 	}
 	if s.Batch != 0 && !s.Bare {
-		gets += ", for several files in a list"
+		gets += ", as a list for several files"
 	}
-	readyWhen := "at once"
+	readyWhen := "immediately"
 	if s.Marker != "" {
-		readyWhen = "when its marker " + s.Marker + " is there"
+		readyWhen = "when its marker " + s.Marker + " exists"
 	} else if s.Rest > 0 {
 		readyWhen = "when it has not changed for " + human.FormatDuration(s.Rest)
 	}
 	if s.ByContent {
-		readyWhen += ", unless its content has had a run"
+		readyWhen += ", unless its content has already had a run"
 	}
 	return append(rows, []string{"Takes a file", readyWhen}, []string{"A run gets", gets})
 }
 
-func formatPollResult(look client.Look) string {
+func formatPollResult(poll client.Look) string {
 	switch {
-	case look.Runs > 0:
-		return "found something for " + human.Count(look.Runs, "run")
-	case look.Error != "":
+	case poll.Runs > 0:
+		return "found events for " + human.Count(poll.Runs, "run")
+	case poll.Error != "":
 		return "failed"
 	}
 	return "found nothing to start"
@@ -316,10 +318,10 @@ func (a *app) printTestPoll(poll client.Look) {
 }
 
 // changeTriggers returns a command that applies one change to each trigger in its arguments.
-func changeTriggers(verb, did string) runFunc {
+func changeTriggers(verb, doneText string) runFunc {
 	return func(ctx context.Context, a *app, args []string) error {
 		for _, word := range args {
-			if err := a.changeTrigger(ctx, verb, did, word); err != nil {
+			if err := a.changeTrigger(ctx, verb, doneText, word); err != nil {
 				return err
 			}
 		}
@@ -327,7 +329,7 @@ func changeTriggers(verb, did string) runFunc {
 	}
 }
 
-func (a *app) changeTrigger(ctx context.Context, verb, did, word string) error {
+func (a *app) changeTrigger(ctx context.Context, verb, doneText, word string) error {
 	c, workspace, name, err := a.resolveTrigger(ctx, word)
 	if err != nil {
 		return err
@@ -337,7 +339,7 @@ func (a *app) changeTrigger(ctx context.Context, verb, did, word string) error {
 	if err := c.ChangeTrigger(ctx, verb, workspace, name); err != nil {
 		return err
 	}
-	return a.report(map[string]string{"name": name}, "%s trigger '%s'.\n", did, printable(name))
+	return a.report(map[string]string{"name": name}, "%s trigger '%s'.\n", doneText, printable(name))
 }
 
 func readTriggers(ctx context.Context, _ *completer, from *client.Client, workspace string) []candidate {
@@ -358,5 +360,5 @@ func pausedTriggers(ctx context.Context, c *client.Client, workspace, program st
 	if len(names) > 10 {
 		names, which = names[:10], fmt.Sprintf("the first ten of %d triggers", len(names))
 	}
-	return fmt.Sprintf("Triggers and schedules begin paused here. This starts %s:\n  %s triggers resume %s", which, program, strings.Join(names, " "))
+	return fmt.Sprintf("Triggers and schedules are initially paused here. To start %s:\n  %s triggers resume %s", which, program, strings.Join(names, " "))
 }

@@ -15,7 +15,7 @@ import (
 // coflux is only a client.
 
 const (
-	unsupportedHelp = "This command needs Linux. On this system coflux talks to nodes that run elsewhere: --host names one."
+	unsupportedHelp = "This command requires Linux. On this system, coflux is a client for nodes that run elsewhere: select one with --host."
 	workerHelp      = unsupportedHelp
 	devHelp         = unsupportedHelp
 	benchHelp       = unsupportedHelp
@@ -26,14 +26,15 @@ var readLine func() (string, error)
 
 func supervisorMain() bool { return false }
 
-// unsupportedOptions say that a command is for Linux, whatever its flags are.
+// unsupportedOptions implements a Linux-only command by returning an error, regardless of its
+// flags.
 type unsupportedOptions struct{}
 
 func (o *unsupportedOptions) AddFlags(f *pflag.FlagSet) { f.ParseErrorsAllowlist.UnknownFlags = true }
 
 func (o *unsupportedOptions) run(context.Context, *app, []string) error {
-	return clierr.WithHint(errors.New("this command needs Linux, because it runs Python as a node does"),
-		"the other commands work here: --host or COFLUX_HOST names a node of the mesh")
+	return clierr.WithHint(errors.New("this command requires Linux, because it runs Python the way a node does"),
+		"the other commands work on this system: select a node of the mesh with --host or COFLUX_HOST")
 }
 
 type (

@@ -85,7 +85,7 @@ func (u uploader) argument(ctx context.Context, p client.Parameter, typed string
 	for i, path := range paths {
 		var err error
 		if files[i], err = u.upload(ctx, path); err != nil {
-			return "", fmt.Errorf("the argument %s is a file, which cannot be sent: %w", p.Name, err)
+			return "", fmt.Errorf("cannot upload the file for argument %s: %w", p.Name, err)
 		}
 	}
 	var given any = files

@@ -61,7 +61,7 @@ func TestValuesAreJSON(t *testing.T) {
 	} {
 		got, err := (&render.Renderer{References: refs, Load: load}).Render([]byte(in))
 		if err != nil || !json.Valid([]byte(got)) || printable(got) != got {
-			t.Errorf("%s: %s is no JSON that can be printed: %v", in, got, err)
+			t.Errorf("%s: %s is not printable JSON: %v", in, got, err)
 		}
 		if diff := cmp.Diff(want, got); diff != "" {
 			t.Errorf("%s: %s", in, diff)
@@ -84,12 +84,12 @@ func TestParseExecution(t *testing.T) {
 	}
 }
 
-func TestValuesThatJSONLacksAreReadInPython(t *testing.T) {
+func TestPythonResultHint(t *testing.T) {
 	t.Parallel()
 	table := &client.Result{Value: &client.Value{References: []client.Reference{{Type: "fragment"}}}}
-	want := `JSON does not have all of this value; in Python: coflux.Client("localhost:7777").run("R1").result()`
+	want := `JSON cannot fully represent this value; in Python: coflux.Client("localhost:7777").run("R1").result()`
 	if got := pythonResultHint(&client.Result{Result: table}, "localhost:7777", "R1"); got != want {
-		t.Errorf("%q, not %q", got, want)
+		t.Errorf("got %q, want %q", got, want)
 	}
 	if got := pythonResultHint(&client.Result{Value: &client.Value{}}, "localhost:7777", "R1"); got != "" {
 		t.Errorf("plain JSON: %q", got)

@@ -68,14 +68,14 @@ func (a *app) printOutcome(ctx context.Context, c *client.Client, workspace, run
 		if err := a.printStream(ctx, c, workspace, stream); err == nil || ctx.Err() == nil {
 			return err
 		}
-		return clierr.Failed(fmt.Errorf("interrupted: 'coflux runs result %s' prints the items again, from the first one on", run))
+		return clierr.Failed(fmt.Errorf("interrupted: 'coflux runs result %s' prints the items again from the beginning", run))
 	}
 	text, err := a.formatResult(ctx, c, result)
 	if err != nil {
 		return err
 	}
 	if how := pythonResultHint(result, a.opts.host, run); how != "" {
-		a.say("%s", how)
+		a.logf("%s", how)
 	}
 	_, err = fmt.Fprintln(a.stdout, text)
 	return err
@@ -97,21 +97,21 @@ func (a *app) awaitRoot(ctx context.Context, c *client.Client, workspace, run st
 				}
 			})
 			if missing != nil && ctx.Err() == nil && err == nil && got.Done {
-				a.say("%s", missingOutputWarning(run, missing))
+				a.logf("%s", missingOutputWarning(run, missing))
 			}
 		}
 		for _, q := range questions.set(ctx, got.Questions) {
-			a.say("%s", questions.text(q))
+			a.logf("%s", questions.text(q))
 		}
 		for _, reason := range got.Reasons {
 			if waited >= runview.StuckAfter && !reported[reason] {
 				reported[reason] = true
-				a.say("queued: %s", reason)
+				a.logf("queued: %s", reason)
 			}
 		}
 		if c.Stale && !(err == nil && got.Done) && !reported[client.CodeNoQuorum] {
 			reported[client.CodeNoQuorum] = true
-			a.say("waiting until the mesh has a majority again, because nothing ends before: 'coflux nodes' says who is missing")
+			a.logf("waiting for the mesh to regain quorum, because no run can finish without it: 'coflux nodes' shows which nodes are missing")
 		}
 		switch {
 		case err != nil && ctx.Err() != nil:
@@ -135,9 +135,9 @@ func detached(ctx context.Context, run string, err error) error {
 		if refused := (*client.Error)(nil); errors.As(err, &refused) {
 			return err
 		}
-		return clierr.WithHint(err, fmt.Sprintf("run %s goes on without this command; when a node answers again, 'coflux runs inspect --wait %s' waits for it", run, run))
+		return clierr.WithHint(err, fmt.Sprintf("run %s continues without this command; once a node responds again, 'coflux runs inspect --wait %s' waits for it", run, run))
 	}
-	return clierr.Failed(fmt.Errorf("interrupted: run %s goes on; 'coflux runs inspect --wait %s' waits for it again, and 'coflux runs cancel %s' stops it", run, run, run))
+	return clierr.Failed(fmt.Errorf("interrupted: run %s continues; 'coflux runs inspect --wait %s' waits for it again, and 'coflux runs cancel %s' stops it", run, run, run))
 }
 
 // waitTree shows the live tree until every step's latest attempt has a result.
@@ -147,7 +147,7 @@ func (a *app) waitTree(ctx context.Context, c *client.Client, workspace, run str
 	defer stop()
 	doc, err := a.watch(ctx, c, workspace, run, a.newTreeView(run, live), allDone)
 	if err != nil && ctx.Err() != nil {
-		a.say("Detached. Workflow still running: 'coflux runs inspect --wait %s' watches it again, and 'coflux runs cancel %s' stops it.", run, run)
+		a.logf("Detached. Workflow still running: 'coflux runs inspect --wait %s' watches it again, and 'coflux runs cancel %s' stops it.", run, run)
 		return nil
 	}
 	if err != nil {
@@ -177,7 +177,7 @@ func (a *app) concludeTree(ctx context.Context, c *client.Client, run string, do
 	if text, err := a.formatResult(ctx, c, root); err == nil && text != "null" {
 		fmt.Fprintf(a.stdout, "Result: %s\n", printable(text))
 		if how := pythonResultHint(root, a.opts.host, run); how != "" {
-			a.say("%s", how)
+			a.logf("%s", how)
 		}
 	}
 	return nil
@@ -284,7 +284,8 @@ func (a *app) printFailure(r *client.Result) {
 	fmt.Fprintln(a.stderr, printable(text))
 }
 
-// formatFailure is the traceback and message of an error, or the outcome in words.
+// formatFailure returns the traceback and message of an error, or else a description of the
+// outcome.
 func formatFailure(r *client.Result) string {
 	switch r.Type {
 	case client.ResultError:

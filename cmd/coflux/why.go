@@ -6,8 +6,9 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-const whyHelp = `Says what a run or one of its steps waits for, and what would free it: a limit and what uses it up, a tag or module that no node has, a
-paused workspace, a time, an answer, or a free slot. It also names the streams that are read and written.
+const whyHelp = `Explains what a run or one of its steps is waiting for, and what would unblock it: a limit and what
+is consuming it, a tag or module that no node provides, a paused workspace, a time, an answer, or a
+free slot. It also lists the streams that are being read and written.
 
   coflux why RhT9xQz
   coflux why RhT9xQz:3`
@@ -32,9 +33,9 @@ func explainWait(ctx context.Context, a *app, c *client.Client, workspace string
 		return nil
 	}
 	if run, err := c.Run(ctx, workspace, e.run); err == nil && e.step <= 1 && !allDone(&run.Value) {
-		a.note("%s is over, but steps that it has started go on: 'coflux runs inspect %s' shows them, 'coflux runs cancel %s' ends them.", args[0], e.run, e.run)
+		a.note("%s has finished, but steps that it started are still running: 'coflux runs inspect %s' shows them, 'coflux runs cancel %s' cancels them.", args[0], e.run, e.run)
 		return nil
 	}
-	a.note("%s is over and waits for nothing: 'coflux runs result %s' shows what came out.", args[0], args[0])
+	a.note("%s has finished and is not waiting for anything: 'coflux runs result %s' shows its result.", args[0], args[0])
 	return nil
 }

@@ -18,7 +18,7 @@ var views = []string{
 }
 
 // No line of a view, help text or error message is wider than the terminal.
-func TestNothingIsTooWide(t *testing.T) {
+func TestOutputFitsTerminalWidth(t *testing.T) {
 	t.Parallel()
 	n := newFakeNode()
 	defer n.Close()
@@ -35,7 +35,7 @@ func TestNothingIsTooWide(t *testing.T) {
 			code := a.main(t.Context(), strings.Fields(line))
 			text := plainText(stdout.String() + stderr.String())
 			if strings.TrimSpace(text) == "" {
-				t.Errorf("coflux %s says nothing: status %d", line, code)
+				t.Errorf("coflux %s printed nothing: status %d", line, code)
 			}
 			for row := range strings.Lines(text) {
 				if row = strings.TrimRight(row, "\n"); term.Width(row) > width && strings.Contains(strings.TrimSpace(row), " ") {

@@ -18,20 +18,23 @@ import (
 )
 
 const workerHelp = `
-Runs the tasks and workflows of Python modules for a mesh, through the node that --host names. It needs only the HTTP port of that
-node, so it also works from behind NAT and through a proxy. A worker keeps no state and does not vote, so you can have as many as you
-like, and they may come and go. Like a node, it registers the workflows of its modules before it takes work.
+Runs the tasks and workflows of Python modules for a mesh, through the node specified by --host. A
+worker needs only that node's HTTP port, so it also works from behind NAT and through a proxy. It
+keeps no state and does not vote, so you can run as many workers as you like, and they may come and
+go. Like a node, a worker registers the workflows of its modules before it accepts work.
 
   coflux agent.run --reload example1.repo
   coflux --host 10.0.0.2 worker --watch --concurrency 8 shop.flows shop.reports
 
-It goes on when the node restarts or the leader changes. After SIGTERM or Ctrl-C, it takes no new work, waits for what runs
-(--drain-timeout), and ends with status 0. A second signal ends it at once.
+The worker keeps running when the node restarts or the leader changes. After SIGTERM or Ctrl-C, it
+stops accepting work, waits for running work to finish (--drain-timeout), and exits with status 0. A
+second signal stops it immediately.
 
-Security: a worker and the nodes of its mesh trust each other, because each unpickles the values of the others. If the mesh asks for tokens, a
-worker needs one with the role worker, which is as much as a shell on every node.
+Security: a worker and the nodes of its mesh trust each other, because they unpickle each other's
+values. If the mesh requires tokens, a worker needs one with the worker role, which is equivalent to
+a shell on every node.
 
-The modules can also be named in the configuration file, or in COFLUX_WORKER_MODULES:
+The modules can also be specified in the configuration file, or in COFLUX_WORKER_MODULES:
 
   [worker]
   modules = ["shop.flows"]
@@ -65,23 +68,23 @@ func (o *workerOptions) AddFlags(f *pflag.FlagSet) {
 		f.BoolVar(&o.watch, "reload", false, "watch the modules' files: new executions use the new code")
 	} else {
 		f.BoolVar(&o.watch, "watch", false, "watch the modules' files: new executions use the new code")
-		f.BoolVar(&o.register, "register", true, "register the workflows, so that they can be submitted; with --register=false 'coflux manifests register' has to do it")
+		f.BoolVar(&o.register, "register", true, "register the workflows, so that they can be submitted; with --register=false, use 'coflux manifests register' instead")
 		f.BoolVar(&o.dev, "dev", false, "the same as --watch --register")
 	}
-	f.IntVar(&o.concurrency, "concurrency", 0, "run at most `N` executions at once; if not given: the number of processors + 4, at most 32")
-	f.StringSliceVar(&o.provides, "provides", nil, "offer this tag, `NAME:VALUE` (NAME alone is NAME:true; repeatable, or with commas), to tasks and workflows that require it")
-	f.StringSliceVar(&o.accepts, "accepts", nil, "offer this tag, `NAME:VALUE`, and run only what requires it; several values of a name are alternatives")
-	f.StringSliceVar(&o.resources, "resource", nil, "have so much of a resource for tasks that need it, `NAME=AMOUNT`: memory=64G, gpu=2, licence=1 (repeatable, or with commas); if not given: all memory, processors (cpu) and NVIDIA GPUs (gpu) of the machine")
+	f.IntVar(&o.concurrency, "concurrency", 0, "run at most `N` executions concurrently; defaults to the number of CPUs + 4, at most 32")
+	f.StringSliceVar(&o.provides, "provides", nil, "offer this tag, `NAME:VALUE` (NAME alone is NAME:true; repeatable or comma-separated), to tasks and workflows that require it")
+	f.StringSliceVar(&o.accepts, "accepts", nil, "offer this tag, `NAME:VALUE`, and run only work that requires it; multiple values for a name are alternatives")
+	f.StringSliceVar(&o.resources, "resource", nil, "offer this amount of a resource to tasks that need it, `NAME=AMOUNT`: memory=64G, gpu=2, licence=1 (repeatable or comma-separated); defaults to all of the machine's memory, CPUs (cpu) and NVIDIA GPUs (gpu)")
 	o.moduleOptions.AddFlags(f)
-	f.StringSliceVar(&o.adapter, "adapter", nil, "run this `COMMAND` (words separated by commas) that speaks the adapter protocol, instead of Python")
-	f.StringVar(&o.executor, "executor", "", "how to start the process of an execution, `WAY`: fork, from a process that has imported its module, or spawn, a new interpreter; if not given: fork, or spawn with an --adapter")
-	f.StringVar(&o.runAs, "run-as", "", "run Python as this `USER`; the worker has to be root, or to have the capabilities CAP_SETUID, CAP_SETGID and CAP_KILL")
-	f.StringVar(&o.name, "name", "", "`NAME` of this worker, for people; if not given: the host's name and the process id")
-	f.StringSliceVar(&o.limits, "limit", nil, "bound what each process of an execution may use, `NAME=VALUE`: memory=2G, cpu=60 (seconds of processor time), files=1024 (repeatable, or with commas)")
-	f.DurationVar(&o.grace, "kill-grace", 5*time.Second, "ask an execution that is cancelled or out of time to end, and programs that a function has left running, with SIGTERM, and kill them after this `DURATION`; 0s means to kill them at once")
-	f.DurationVar(&o.linger, "linger", 5*time.Minute, "let threads and exit handlers of an execution go on for this `DURATION` after it has returned a value, at most until its timeout; the execution keeps its slot meanwhile")
-	f.DurationVar(&o.drain, "drain-timeout", 2*time.Minute, "when the worker stops, wait for running work, at most for this `DURATION`; 0s means for ever")
-	f.StringVar(&o.logLevel, "log-level", "", "`LEVEL` of the log on stderr: debug, info, warn, error; if not given: info")
+	f.StringSliceVar(&o.adapter, "adapter", nil, "run this `COMMAND` (comma-separated words), which speaks the adapter protocol, instead of Python")
+	f.StringVar(&o.executor, "executor", "", "the `WAY` to start an execution's process: fork, from a process that has imported its module, or spawn, a new interpreter; defaults to fork, or spawn with --adapter")
+	f.StringVar(&o.runAs, "run-as", "", "run Python as this `USER`; the worker must be root, or have the capabilities CAP_SETUID, CAP_SETGID and CAP_KILL")
+	f.StringVar(&o.name, "name", "", "display `NAME` of this worker; defaults to the hostname and the process ID")
+	f.StringSliceVar(&o.limits, "limit", nil, "limit what each process of an execution may use, `NAME=VALUE`: memory=2G, cpu=60 (seconds of CPU time), files=1024 (repeatable or comma-separated)")
+	f.DurationVar(&o.grace, "kill-grace", 5*time.Second, "send SIGTERM to an execution that is canceled or timed out, and to programs that a function has left running, and kill them after this `DURATION`; 0s kills them immediately")
+	f.DurationVar(&o.linger, "linger", 5*time.Minute, "let an execution's threads and exit handlers keep running for this `DURATION` after it has returned a value, at most until its timeout; the execution keeps its slot in the meantime")
+	f.DurationVar(&o.drain, "drain-timeout", 2*time.Minute, "when the worker stops, wait up to this `DURATION` for running work; 0s means forever")
+	f.StringVar(&o.logLevel, "log-level", "", "`LEVEL` of the log on stderr: debug, info, warn, error; defaults to info")
 }
 
 func (o *workerOptions) run(ctx context.Context, a *app, args []string) error {
@@ -131,12 +134,12 @@ func (o *workerOptions) config(a *app, args []string) (worker.Config, error) {
 		Limits: o.limits, KillGrace: o.grace, Linger: o.linger, Resources: o.resources}}
 	for _, s := range a.file.Blobs.Stores {
 		if s.Type == "s3" {
-			a.say("warning: blobs.stores of %s does nothing: values go to the node, which keeps them in S3 if it was started with --blob-store", a.opts.config)
+			a.logf("warning: blobs.stores in %s has no effect: values are sent to the node, which stores them in S3 if it was started with --blob-store", a.opts.config)
 		}
 	}
 	var err error
 	if cfg.Repos = firstNonEmpty(args, a.getenvList("COFLUX_WORKER_MODULES"), a.file.Worker.Modules, a.file.Modules); len(cfg.Repos) == 0 {
-		return cfg, clierr.WithHint(errors.New("no modules: name those whose tasks and workflows this worker runs"),
+		return cfg, clierr.WithHint(errors.New("no modules: specify the modules whose tasks and workflows this worker should run"),
 			"for example: coflux worker example1.repo")
 	}
 	cfg.Adapter = firstNonEmpty(o.adapter, a.getenvList("COFLUX_WORKER_ADAPTER"), a.file.Worker.Adapter)
@@ -165,7 +168,7 @@ func (o *workerOptions) config(a *app, args []string) (worker.Config, error) {
 		}
 	}
 	if hclog.LevelFromString(o.logLevel) == hclog.NoLevel {
-		return cfg, fmt.Errorf("the log level %q is unknown: use debug, info, warn or error", o.logLevel)
+		return cfg, fmt.Errorf("unknown log level %q: use debug, info, warn or error", o.logLevel)
 	}
 	return cfg, cfg.Validate()
 }

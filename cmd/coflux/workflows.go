@@ -24,7 +24,7 @@ func listWorkflows(ctx context.Context, a *app, c *client.Client, workspace stri
 		return a.printJSON(doc.Raw)
 	}
 	if len(doc.Value) == 0 {
-		a.note("No workflows found. 'coflux deploy' brings some, and 'coflux nodes' says which modules failed to load.")
+		a.note("No workflows found. 'coflux deploy' adds some, and 'coflux nodes' shows which modules failed to load.")
 		return nil
 	}
 	schedules, err := c.Schedules(ctx, workspace)
@@ -93,7 +93,7 @@ func inspectWorkflow(ctx context.Context, a *app, args []string) error {
 		a.note("\n%s", strings.TrimSpace(*doc.Value.Instruction))
 	}
 	if doc.Value.Configuration == nil {
-		a.note("\nIt is not registered any more.")
+		a.note("\nIt is no longer registered.")
 	}
 	if err := a.section("Arguments", parameterRows(doc.Value.Parameters)); err != nil {
 		return err
@@ -144,9 +144,9 @@ func parameterRows(parameters []client.Parameter) (rows [][]string) {
 		text := cmp.Or(typeAnnotation(p), "any value")
 		switch {
 		case p.Default != nil:
-			text += ", " + *p.Default + " if not given"
+			text += ", " + *p.Default + " by default"
 		case p.Optional:
-			text += ", may be left out"
+			text += ", optional"
 		}
 		rows = append(rows, []string{p.Name, text})
 	}

@@ -70,8 +70,8 @@ func workspaceList(ctx context.Context, c *client.Client) ([]byte, [][]string, e
 	return b, rows, err
 }
 
-// formatWorkspacePause says who has paused a workspace, and when, as far as that is known; "" if
-// nobody has.
+// formatWorkspacePause describes who paused a workspace and when, if known. It returns "" if the
+// workspace is not paused.
 func formatWorkspacePause(w client.Workspace) string {
 	if w.State != "paused" {
 		return ""
@@ -108,7 +108,7 @@ func (a *app) printWorkspaceChange(doneText, id, name string) error {
 type workspacesCreateOptions struct{ base string }
 
 func (o *workspacesCreateOptions) AddFlags(f *pflag.FlagSet) {
-	f.StringVar(&o.base, "base", "", "inherit from the workspace `NAME`: its cached and memoised results, its steps for re-runs")
+	f.StringVar(&o.base, "base", "", "inherit from the workspace `NAME`: its cached and memoized results, and its steps for reruns")
 }
 
 func (o *workspacesCreateOptions) run(ctx context.Context, a *app, c *client.Client, args []string) (err error) {
@@ -136,9 +136,9 @@ type workspacesUpdateOptions struct {
 
 func (o *workspacesUpdateOptions) AddFlags(f *pflag.FlagSet) {
 	o.flags = f
-	f.StringVar(&o.name, "name", "", "call it `NAME` from now on; its id stays")
+	f.StringVar(&o.name, "name", "", "rename the workspace to `NAME`; its ID is unchanged")
 	f.StringVar(&o.base, "base", "", "inherit from the workspace `NAME`")
-	f.BoolVar(&o.noBase, "no-base", false, "inherit from none")
+	f.BoolVar(&o.noBase, "no-base", false, "do not inherit from any workspace")
 }
 
 func (o *workspacesUpdateOptions) run(ctx context.Context, a *app, _ []string) error {
@@ -146,11 +146,11 @@ func (o *workspacesUpdateOptions) run(ctx context.Context, a *app, _ []string) e
 	rebase := o.flags.Changed("base")
 	switch {
 	case rebase && o.noBase:
-		return errors.New("--base and --no-base exclude each other: give one of them")
+		return errors.New("--base and --no-base are mutually exclusive: use only one of them")
 	case o.flags.Changed("name") && o.name == "" || rebase && o.base == "":
-		return errors.New("a workspace's name cannot be empty: check --name and --base")
+		return errors.New("a workspace name cannot be empty: check --name and --base")
 	case o.name == "" && !rebase && !o.noBase:
-		return errors.New("nothing to change: give --name, --base or --no-base")
+		return errors.New("nothing to change: pass --name, --base or --no-base")
 	}
 	c, id, err := a.workspace(ctx)
 	if err != nil {
@@ -178,13 +178,13 @@ func (o *workspacesUpdateOptions) run(ctx context.Context, a *app, _ []string) e
 }
 
 // changeWorkspace returns a command that applies one change to the configured workspace.
-func changeWorkspace(did string, change func(*client.Client, context.Context, string) error) runFunc {
+func changeWorkspace(doneText string, change func(*client.Client, context.Context, string) error) runFunc {
 	return inWorkspace(func(ctx context.Context, a *app, c *client.Client, id string, _ []string) error {
 		ctx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
 		defer cancel()
 		if err := change(c, ctx, id); err != nil {
 			return err
 		}
-		return a.printWorkspaceChange(did, id, a.opts.workspace)
+		return a.printWorkspaceChange(doneText, id, a.opts.workspace)
 	})
 }

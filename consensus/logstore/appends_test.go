@@ -13,10 +13,10 @@ func TestTypicalAppends(t *testing.T) {
 		want time.Duration
 	}{
 		"fast":                    {nil, 2 * ms},
-		"one bad moment":          {[]time.Duration{3000 * ms}, 2 * ms},
-		"two":                     {[]time.Duration{3000 * ms, 3000 * ms}, 2 * ms},
+		"one slow append":         {[]time.Duration{3000 * ms}, 2 * ms},
+		"two slow appends":        {[]time.Duration{3000 * ms, 3000 * ms}, 2 * ms},
 		"a very slow disk":        {[]time.Duration{3000 * ms, 900 * ms, 3000 * ms}, 900 * ms},
-		"it is better":            {[]time.Duration{3000 * ms, 3000 * ms, 3000 * ms, ms}, 2 * ms},
+		"the disk has recovered":  {[]time.Duration{3000 * ms, 3000 * ms, 3000 * ms, ms}, 2 * ms},
 		"slow, for three appends": {[]time.Duration{200 * ms, 200 * ms, 200 * ms}, 2 * ms},
 	} {
 		var a appendTimes

@@ -38,18 +38,18 @@ func Create(file string) error {
 		err = errors.Join(os.Rename(unfinished, file), atomicfile.SyncDir(filepath.Dir(file)))
 	}
 	if err != nil {
-		return fmt.Errorf("make the log %s: %w", file, err)
+		return fmt.Errorf("create the log %s: %w", file, err)
 	}
 	return nil
 }
 
-// Open opens a log; see On for halt.
+// Open opens a log; see New for halt.
 func Open(file string, halt func(error)) (*Store, error) {
 	bolt, err := openBolt(file)
 	if err != nil {
 		return nil, err
 	}
-	s := On(bolt, halt)
+	s := New(bolt, halt)
 	s.file, s.close = file, bolt.Close
 	return s, nil
 }
@@ -62,9 +62,9 @@ func OpenReadOnly(file string) (*Store, error) {
 	bolt, err := raftboltdb.New(raftboltdb.Options{Path: file, MsgpackUseNewTimeFormat: true,
 		BoltOptions: &bbolt.Options{Timeout: time.Second, ReadOnly: true}})
 	if err != nil {
-		return nil, fmt.Errorf("the log %s cannot be opened: %w", file, err)
+		return nil, fmt.Errorf("cannot open the log %s: %w", file, err)
 	}
-	s := On(bolt, nil)
+	s := New(bolt, nil)
 	s.file, s.close = file, bolt.Close
 	return s, nil
 }
@@ -75,7 +75,7 @@ func openBolt(file string) (store *raftboltdb.BoltStore, err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
 		if r := recover(); r != nil {
-			err = &DamageError{File: file, Reason: "it can not be opened", Err: fmt.Errorf("%v", r)}
+			err = &DamageError{File: file, Reason: "it cannot be opened", Err: fmt.Errorf("%v", r)}
 		}
 	}()
 	if err := checkBolt(file); err != nil {
@@ -84,7 +84,7 @@ func openBolt(file string) (store *raftboltdb.BoltStore, err error) {
 	store, err = raftboltdb.New(boltOptions(file))
 	for _, damage := range []error{bolterrors.ErrInvalid, bolterrors.ErrChecksum, bolterrors.ErrVersionMismatch} {
 		if errors.Is(err, damage) {
-			return nil, &DamageError{File: file, Reason: "it can not be opened", Err: err}
+			return nil, &DamageError{File: file, Reason: "it cannot be opened", Err: err}
 		}
 	}
 	if err != nil {

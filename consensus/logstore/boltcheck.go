@@ -11,21 +11,21 @@ import (
 	"syscall"
 )
 
-// checkBolt walks the pages of a bbolt file before bbolt does. bbolt checks its tree at open on a
-// goroutine of its own, where a damaged page ends the process with a stack trace, and it reads a
-// page whose count of entries was damaged as if the rest had never been there. Pages carry no
-// checksum, but they are written without gaps: header, elements, then key and value of each element
-// in order, so a damaged count, position or size does not add up.
+// checkBolt validates the pages of a bbolt file before bbolt reads them. On open, bbolt checks its
+// tree on a separate goroutine, where a damaged page crashes the process with a stack trace, and it
+// reads a page with a damaged entry count as if the remaining entries had never existed. Pages have
+// no checksum, but they are written without gaps: header, elements, then the key and value of each
+// element in order. A damaged count, position or size therefore does not add up.
 //
 //	page     id u64 | flags u16 | count u16 | overflow u32
 //	branch   pos u32 | ksize u32 | page u64                    per element; pos counts from the element
 //	leaf     flags u32 | pos u32 | ksize u32 | vsize u32       per element; flags 1 = the value is a bucket
 //	bucket   root u64 | sequence u64 | page, when root is 0
 //	meta     magic u32 | version u32 | page size u32 | flags u32 | root u64 | sequence u64 | freelist u64 | end u64 |
-//	         transaction u64 | fnv64a of what stands before u64
+//	         transaction u64 | fnv64a of the preceding fields u64
 //
-// Both metas must be right: bbolt goes back to the older one, and so loses the last commit, where
-// the newer is damaged.
+// Both meta pages must be valid: if the newer one is damaged, bbolt falls back to the older one and
+// loses the last commit.
 func checkBolt(file string) error {
 	raw, err := mapFile(file)
 	if err != nil {
@@ -38,7 +38,7 @@ func checkBolt(file string) error {
 		err = c.page(root, nil, nil)
 	}
 	if err != nil {
-		return &DamageError{File: file, Reason: "its pages do not fit together", Err: err}
+		return &DamageError{File: file, Reason: "its pages are inconsistent", Err: err}
 	}
 	return nil
 }
@@ -55,7 +55,7 @@ func mapFile(file string) ([]byte, error) {
 	defer f.Close()
 	info, err := f.Stat()
 	if err != nil {
-		return nil, fmt.Errorf("look at the log %s: %w", file, err)
+		return nil, fmt.Errorf("stat the log %s: %w", file, err)
 	}
 	if info.Size() == 0 {
 		return nil, &DamageError{File: file, Reason: "it is empty"}
@@ -88,11 +88,11 @@ var little = binary.LittleEndian
 // metas verifies both meta pages and returns the root of the newer one.
 func (c *boltCheck) metas() (root uint64, err error) {
 	if len(c.raw) < boltHeader+64 {
-		return 0, errors.New("the file ends in its first page")
+		return 0, errors.New("the file is truncated within its first page")
 	}
 	c.size = uint64(little.Uint32(c.raw[boltHeader+8:]))
 	if c.size < 512 || c.size > 1<<20 || uint64(len(c.raw)) < 2*c.size {
-		return 0, fmt.Errorf("the first meta speaks of pages of %d bytes", c.size)
+		return 0, fmt.Errorf("the first meta page specifies a page size of %d bytes", c.size)
 	}
 	newest := uint64(0)
 	for i := range uint64(2) {
@@ -100,14 +100,14 @@ func (c *boltCheck) metas() (root uint64, err error) {
 		sum := fnv.New64a()
 		sum.Write(m[:56])
 		if little.Uint32(m) != boltMagic || little.Uint64(m[56:]) != sum.Sum64() {
-			return 0, fmt.Errorf("meta %d does not fit its checksum", i)
+			return 0, fmt.Errorf("meta page %d does not match its checksum", i)
 		}
 		if tx := little.Uint64(m[48:]); tx >= newest {
 			newest, root, c.end = tx, little.Uint64(m[16:]), little.Uint64(m[40:])
 		}
 	}
 	if c.end > uint64(len(c.raw))/c.size {
-		return 0, fmt.Errorf("the file holds %d bytes of %d pages of %d", len(c.raw), c.end, c.size)
+		return 0, fmt.Errorf("the file has %d bytes, too few for %d pages of %d bytes", len(c.raw), c.end, c.size)
 	}
 	return root, nil
 }
@@ -121,7 +121,7 @@ func (c *boltCheck) page(id uint64, low, high []byte) error {
 	p := c.raw[id*c.size:]
 	pages := 1 + uint64(little.Uint32(p[12:]))
 	if little.Uint64(p) != id || pages > c.end-id {
-		return fmt.Errorf("page %d calls itself %d and is %d pages long", id, little.Uint64(p), pages)
+		return fmt.Errorf("page %d has ID %d in its header and is %d pages long", id, little.Uint64(p), pages)
 	}
 	for i := uint64(1); i < pages; i++ {
 		c.seen[id+i] = true
@@ -140,7 +140,7 @@ func (c *boltCheck) content(p []byte, low, high []byte) error {
 	}
 	flags := little.Uint16(p[8:])
 	if flags != boltBranch && flags != boltLeaf {
-		return fmt.Errorf("it is of the unknown kind %x", flags)
+		return fmt.Errorf("unknown page type %x", flags)
 	}
 	keys, values := make([][]byte, count), make([][]byte, count)
 	for i := range count {
@@ -151,7 +151,7 @@ func (c *boltCheck) content(p []byte, low, high []byte) error {
 			pos, ksize, vsize = little.Uint32(e[4:]), little.Uint32(e[8:]), little.Uint32(e[12:])
 		}
 		if uint64(at)+uint64(pos) != uint64(next) || uint64(next)+uint64(ksize)+uint64(vsize) > uint64(len(p)) {
-			return fmt.Errorf("element %d of %d does not begin where the one before it ends", i, count)
+			return fmt.Errorf("element %d of %d does not start where the previous one ends", i, count)
 		}
 		keys[i] = p[next : next+int(ksize)]
 		values[i] = p[next+int(ksize) : next+int(ksize+vsize)]

@@ -84,31 +84,31 @@ func mustDetect(t *testing.T, k int, change func(raw []byte)) {
 		t.Fatal(err)
 	}
 	if readWhole(t, file, k) == nil {
-		t.Error("the damage was not noticed")
+		t.Error("the damage was not detected")
 	}
 }
 
-func TestFlippedStableValueIsNoticed(t *testing.T) {
+func TestFlippedStableValueIsDetected(t *testing.T) {
 	t.Parallel()
 	file := writeLog(t, 5)
 	s, err := Open(file, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	term, err := s.under.Get(keyTerm)
+	term, err := s.backend.Get(keyTerm)
 	if err != nil {
 		t.Fatal(err)
 	}
 	term[7] ^= 1
-	if err := errors.Join(s.under.Set(keyTerm, term), s.Close()); err != nil {
+	if err := errors.Join(s.backend.Set(keyTerm, term), s.Close()); err != nil {
 		t.Fatal(err)
 	}
 	if readWhole(t, file, 5) == nil {
-		t.Error("the damage was not noticed")
+		t.Error("the damage was not detected")
 	}
 }
 
-func TestTruncatedLogIsNoticed(t *testing.T) {
+func TestTruncatedLogIsDetected(t *testing.T) {
 	t.Parallel()
 	for _, part := range []int64{4, 2} {
 		file := writeLog(t, 200)
@@ -120,13 +120,13 @@ func TestTruncatedLogIsNoticed(t *testing.T) {
 			t.Fatal(err)
 		}
 		if readWhole(t, file, 200) == nil {
-			t.Logf("a file cut to 1/%d still holds everything", part)
+			t.Logf("a file truncated to 1/%d still contains all entries", part)
 		}
 	}
 }
 
 // Damage anywhere in the file is either reported or has no effect on what is read. Nothing panics.
-func TestRandomDamageIsNeverBelieved(t *testing.T) {
+func TestRandomDamageIsDetectedOrHarmless(t *testing.T) {
 	t.Parallel()
 	good, err := os.ReadFile(writeLog(t, 100))
 	if err != nil {
@@ -134,7 +134,7 @@ func TestRandomDamageIsNeverBelieved(t *testing.T) {
 	}
 	rng := rand.New(rand.NewSource(1))
 	work := t.TempDir()
-	noticed := 0
+	detected := 0
 	for i := range 300 {
 		raw := bytes.Clone(good)
 		at := rng.Intn(len(raw))
@@ -151,17 +151,17 @@ func TestRandomDamageIsNeverBelieved(t *testing.T) {
 			t.Fatal(err)
 		}
 		if readWhole(t, file, 100) != nil {
-			noticed++
+			detected++
 		}
 	}
-	if noticed < 20 {
-		t.Fatalf("only %d of 300 damages were noticed", noticed)
+	if detected < 20 {
+		t.Fatalf("only %d of 300 corruptions were detected", detected)
 	}
-	t.Logf("%d of 300 damages lay where something is kept, and were noticed", noticed)
+	t.Logf("%d of 300 corruptions hit stored data and were detected", detected)
 }
 
 // bbolt silently rolls back one commit if its newer meta page is damaged.
-func TestFlippedMetaIsNoticed(t *testing.T) {
+func TestFlippedMetaIsDetected(t *testing.T) {
 	t.Parallel()
 	for meta := range 2 {
 		mustDetect(t, 10, func(raw []byte) { raw[meta*os.Getpagesize()+boltHeader+20] ^= 1 })
@@ -170,18 +170,18 @@ func TestFlippedMetaIsNoticed(t *testing.T) {
 
 // A page that has lost its last entry is indistinguishable from the page before that entry was
 // added.
-func TestForgottenEntryIsNoticed(t *testing.T) {
+func TestDroppedEntryIsDetected(t *testing.T) {
 	t.Parallel()
 	mustDetect(t, 100, func(raw []byte) {
-		forgot := 0
+		dropped := 0
 		for at := 2 * os.Getpagesize(); at < len(raw); at += os.Getpagesize() {
 			p := raw[at : at+os.Getpagesize()]
 			if n := little.Uint16(p[10:]); little.Uint16(p[8:]) == boltLeaf && n > 1 && bytes.Contains(p, []byte("entry-0099")) {
 				little.PutUint16(p[10:], n-1)
-				forgot++
+				dropped++
 			}
 		}
-		if forgot == 0 {
+		if dropped == 0 {
 			t.Fatal("the page was not found")
 		}
 	})

@@ -16,7 +16,7 @@ func (e *DamageError) Error() string {
 	if e.Err != nil {
 		msg += fmt.Sprintf(" (%v)", e.Err)
 	}
-	return msg + "; move the data directory aside and start again with --join to come back as a new replica, or if this was the only node, restore a backup or see with 'coflux-node recover' what is left"
+	return msg + "; move the data directory aside and restart with --join to rejoin as a new replica, or if this was the only node, restore a backup or run 'coflux-node recover' to see what can be recovered"
 }
 
 func (e *DamageError) Unwrap() error { return e.Err }
@@ -29,7 +29,7 @@ type HaltError struct {
 }
 
 func (e *HaltError) Error() string {
-	return fmt.Sprintf("this node stopped itself: %s: %v; mend the cause and start it again", e.What, e.Err)
+	return fmt.Sprintf("this node stopped itself: %s: %v; fix the cause and restart it", e.What, e.Err)
 }
 
 func (e *HaltError) Unwrap() error { return e.Err }

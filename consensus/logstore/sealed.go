@@ -10,12 +10,13 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/atomicfile"
 )
 
-// A sealed file is a small one whose damage is noticed:
+// A sealed file is a small file with a checksum that detects damage:
 //
 //	one line of JSON
 //	crc32c of that line, eight hexadecimal digits
 
-// WriteSealed replaces a sealed file. After a crash, either the old or the new content is there.
+// WriteSealed atomically replaces a sealed file. After a crash, the file has either the old or the
+// new content.
 func WriteSealed(path string, v any) error {
 	body, err := json.Marshal(v)
 	if err != nil {
@@ -37,10 +38,10 @@ func ReadSealed(path string, v any) error {
 	}
 	body, sum, ok := bytes.Cut(raw, []byte{'\n'})
 	if !ok || string(sum) != fmt.Sprintf("%08x\n", crc32.Checksum(body, castagnoli)) {
-		return &DamageError{File: path, Reason: "its content does not fit its checksum"}
+		return &DamageError{File: path, Reason: "its content does not match its checksum"}
 	}
 	if err := json.Unmarshal(body, v); err != nil {
-		return &DamageError{File: path, Reason: "its content is of another kind", Err: err}
+		return &DamageError{File: path, Reason: "its content has an unexpected format", Err: err}
 	}
 	return nil
 }

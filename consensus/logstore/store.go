@@ -23,17 +23,17 @@ type Backend interface {
 	raft.StableStore
 }
 
-// Store is what Raft keeps its log and its few stable values in. It notices damage. bbolt returns
-// flipped bits as good entries, so every entry carries
+// Store holds Raft's log and its few stable values, and detects damage. bbolt returns entries with
+// flipped bits as if they were valid, so every entry carries
 //
 //	Extensions = 0x01 | crc32c(index, term, type, data), big endian
 //
-// written where an entry is first stored and verified wherever it is stored again (a follower thus
-// checks the leader's bytes) or read; and every stable value is followed by its crc32c. It also
-// decides what a failed operation means: a full disk refuses the write, and anything else stops the
-// node, because the content of the disk is unknown after a failed fsync.
+// which is written when an entry is first stored, and verified whenever it is read or stored again
+// (so a follower checks the leader's bytes). Every stable value is followed by its crc32c. Store
+// also handles failed operations: a full disk fails the write, and any other error halts the node,
+// because the disk's contents are unknown after a failed fsync.
 type Store struct {
-	under   Backend
+	backend Backend
 	file    string // named in errors
 	close   func() error
 	halt    func(error)
@@ -45,10 +45,10 @@ type Store struct {
 
 var _ Backend = (*Store)(nil)
 
-// On returns a Store that writes to a backend. halt is called when the node must not continue; see
+// New returns a Store that writes to a backend. halt is called when the node must not continue; see
 // Run.
-func On(under Backend, halt func(error)) *Store {
-	return &Store{under: under, file: "the log in memory", close: func() error { return nil }, halt: halt, stopped: make(chan struct{})}
+func New(backend Backend, halt func(error)) *Store {
+	return &Store{backend: backend, file: "the in-memory log", close: func() error { return nil }, halt: halt, stopped: make(chan struct{})}
 }
 
 // File returns the path of the log.
@@ -61,7 +61,7 @@ func (s *Store) Damage() *DamageError { return s.damaged.Load() }
 // Size returns the index of the first entry and the size on disk in bytes. Unlike the other
 // methods, it never terminates the calling goroutine.
 func (s *Store) Size() (firstIndex uint64, bytes int64) {
-	s.recovered(func() (err error) { firstIndex, err = s.under.FirstIndex(); return err })
+	s.recovered(func() (err error) { firstIndex, err = s.backend.FirstIndex(); return err })
 	if info, err := os.Stat(s.file); err == nil {
 		bytes = info.Size()
 	}
@@ -103,25 +103,25 @@ func sealed(l *raft.Log) bool {
 }
 
 func (s *Store) FirstIndex() (i uint64, err error) {
-	err = s.guard("read the first index", func() (e error) { i, e = s.under.FirstIndex(); return })
+	err = s.guard("read the first index", func() (e error) { i, e = s.backend.FirstIndex(); return })
 	return i, err
 }
 
 func (s *Store) LastIndex() (i uint64, err error) {
-	err = s.guard("read the last index", func() (e error) { i, e = s.under.LastIndex(); return })
+	err = s.guard("read the last index", func() (e error) { i, e = s.backend.LastIndex(); return })
 	return i, err
 }
 
 func (s *Store) GetLog(index uint64, l *raft.Log) error {
 	return s.guard("read an entry", func() error {
-		if err := s.under.GetLog(index, l); err != nil {
+		if err := s.backend.GetLog(index, l); err != nil {
 			if errors.Is(err, raft.ErrLogNotFound) {
 				return err
 			}
-			return s.damage(fmt.Sprintf("entry %d can not be read", index), err)
+			return s.damage(fmt.Sprintf("entry %d cannot be read", index), err)
 		}
 		if l.Index != index || !sealed(l) {
-			return s.damage(fmt.Sprintf("entry %d does not fit its checksum", index), nil)
+			return s.damage(fmt.Sprintf("entry %d does not match its checksum", index), nil)
 		}
 		return nil
 	})
@@ -134,32 +134,32 @@ func (s *Store) StoreLogs(logs []*raft.Log) error {
 		if len(l.Extensions) == 0 {
 			l.Extensions = seal(l)
 		} else if !sealed(l) {
-			return fmt.Errorf("entry %d arrived damaged: it does not fit the checksum its leader gave it", l.Index)
+			return fmt.Errorf("entry %d arrived damaged: it does not match the leader's checksum", l.Index)
 		}
 	}
-	defer func(began time.Time) { s.appends.record(time.Since(began)) }(time.Now())
-	return s.guard("store entries", func() error { return s.under.StoreLogs(logs) })
+	defer func(start time.Time) { s.appends.record(time.Since(start)) }(time.Now())
+	return s.guard("store entries", func() error { return s.backend.StoreLogs(logs) })
 }
 
 func (s *Store) DeleteRange(from, to uint64) error {
-	return s.guard("delete entries", func() error { return s.under.DeleteRange(from, to) })
+	return s.guard("delete entries", func() error { return s.backend.DeleteRange(from, to) })
 }
 
 func (s *Store) Set(key, val []byte) error {
 	return s.retryWhileFull("store "+string(key), func() error {
-		return s.under.Set(key, binary.BigEndian.AppendUint32(append([]byte(nil), val...), crc32.Checksum(val, castagnoli)))
+		return s.backend.Set(key, binary.BigEndian.AppendUint32(append([]byte(nil), val...), crc32.Checksum(val, castagnoli)))
 	})
 }
 
 func (s *Store) Get(key []byte) (val []byte, err error) {
 	err = s.guard("read "+string(key), func() error {
-		raw, err := s.under.Get(key)
+		raw, err := s.backend.Get(key)
 		if err != nil {
 			return err // Raft detects a missing value by the exact error string
 		}
 		n := len(raw) - 4
 		if n < 0 || binary.BigEndian.Uint32(raw[n:]) != crc32.Checksum(raw[:n], castagnoli) {
-			return s.damage(fmt.Sprintf("the value %s does not fit its checksum", key), nil)
+			return s.damage(fmt.Sprintf("the value %s does not match its checksum", key), nil)
 		}
 		val = raw[:n]
 		return nil
@@ -177,7 +177,7 @@ func (s *Store) GetUint64(key []byte) (uint64, error) {
 		return 0, err
 	}
 	if len(raw) != 8 {
-		return 0, s.guard("read "+string(key), func() error { return s.damage(fmt.Sprintf("the value %s is no number", key), nil) })
+		return 0, s.guard("read "+string(key), func() error { return s.damage(fmt.Sprintf("the value %s is not a number", key), nil) })
 	}
 	return binary.BigEndian.Uint64(raw), nil
 }
@@ -203,7 +203,7 @@ func (s *Store) guard(what string, op func() error) error {
 		return err
 	}
 	if damage == nil {
-		err = &HaltError{What: "it can not " + what + " in " + s.file, Err: err}
+		err = &HaltError{What: "it cannot " + what + " in " + s.file, Err: err}
 	}
 	s.halt(err)
 	runtime.Goexit()
@@ -214,7 +214,7 @@ func (s *Store) recovered(op func() error) (err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
 		if r := recover(); r != nil {
-			err = s.damage("the log store can not be read", fmt.Errorf("%v", r))
+			err = s.damage("the log store cannot be read", fmt.Errorf("%v", r))
 		}
 	}()
 	return op()

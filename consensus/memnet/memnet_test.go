@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-func TestCutKeepsWhatIsWritten(t *testing.T) {
+func TestCutBuffersWrites(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		n := New()
@@ -31,13 +31,13 @@ func TestCutKeepsWhatIsWritten(t *testing.T) {
 		s.SetReadDeadline(time.Now().Add(time.Second))
 		buf := make([]byte, 8)
 		if _, err := s.Read(buf); !errors.Is(err, os.ErrDeadlineExceeded) {
-			t.Fatalf("a read through a cut: %v", err)
+			t.Fatalf("read across a cut link: %v", err)
 		}
 		s.SetReadDeadline(time.Time{})
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		if _, err := n.Host("b").Dial(ctx, ln.Addr().String()); !errors.Is(err, context.DeadlineExceeded) {
-			t.Fatalf("a dial through a cut: %v", err)
+			t.Fatalf("dial across a cut link: %v", err)
 		}
 		n.Cut("b", "a", false)
 		if k, err := s.Read(buf); err != nil || string(buf[:k]) != "late" {
@@ -45,15 +45,15 @@ func TestCutKeepsWhatIsWritten(t *testing.T) {
 		}
 		c.Close()
 		if _, err := s.Read(buf); err != io.EOF {
-			t.Fatalf("after the end: %v", err)
+			t.Fatalf("after Close: %v", err)
 		}
 		s.Close()
 		n.Kill("a")
 		if _, err := ln.Accept(); err == nil {
-			t.Fatal("a dead host accepts")
+			t.Fatal("a dead host accepted a connection")
 		}
 		if _, err := n.Host("b").Dial(t.Context(), ln.Addr().String()); err == nil {
-			t.Fatal("a dead host is reached")
+			t.Fatal("a dead host is reachable")
 		}
 	})
 }

@@ -2,7 +2,8 @@ package state
 
 import "iter"
 
-// Alert is a rule that says where to send a notification when an event of the given kinds occurs.
+// Alert is a rule that specifies where to send a notification when an event of the given kinds
+// occurs.
 type Alert struct {
 	rowCommon
 	// Workspace is the ID of the workspace that the rule covers, or "" for all workspaces.
@@ -14,7 +15,7 @@ type Alert struct {
 	On []string `codec:"o"`
 	// After is how long a condition must last, in milliseconds; 0 = the default for its kind.
 	After int64 `codec:"a,omitempty"`
-	// To is the encrypted destination of notifications, an address of package
+	// To is the encrypted destination of notifications, in the format of package
 	// node/telemetry/notify.
 	To        []byte `codec:"t"`
 	CreatedAt int64  `codec:"c"`
@@ -23,10 +24,10 @@ type Alert struct {
 	Calls string `codec:"c2,omitempty"`
 	// Seen is the log time before which finished runs need not be evaluated again.
 	Seen int64 `codec:"s"`
-	// Told lists the conditions that still hold and have been reported, or need not be.
-	Told []string `codec:"h,omitempty"`
-	// SentAt is when a notification was last delivered. LastError is the delivery error of the latest
-	// one.
+	// Reported lists the conditions that still hold and have been reported, or need not be.
+	Reported []string `codec:"h,omitempty"`
+	// SentAt is when a notification was last delivered. LastError is the delivery error of the
+	// latest notification.
 	SentAt    int64  `codec:"l,omitempty"`
 	LastError string `codec:"x,omitempty"`
 }

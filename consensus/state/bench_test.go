@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// BenchmarkPackedRuns measures what a million finished runs that are packed cost: heap and
-// snapshot, per run, and the time to restore.
+// BenchmarkPackedRuns measures the cost of a million finished, packed runs: the heap and snapshot
+// size per run, and the restore time.
 //
 //	go test ./consensus/state -run xxx -bench PackedRuns -benchtime 1x
 func BenchmarkPackedRuns(b *testing.B) {
@@ -52,14 +52,14 @@ func BenchmarkPackedRuns(b *testing.B) {
 	b.Run("find", func(b *testing.B) {
 		for i := range b.N {
 			if v.Packed(fmt.Sprintf("R%06x", (i%(packs*each)*7919)%0xffffff)) == nil {
-				b.Fatal("a run is not found")
+				b.Fatal("run not found")
 			}
 		}
 	})
 	b.Run("find none", func(b *testing.B) {
 		for range b.N {
 			if v.Packed("Rnobody") != nil {
-				b.Fatal("found")
+				b.Fatal("found a nonexistent run")
 			}
 		}
 	})

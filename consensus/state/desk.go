@@ -15,18 +15,18 @@ type DeskRun struct {
 	// Parameters are the names of the arguments at the time the run was started.
 	Parameters []string `codec:"p,omitempty"`
 	CreatedAt  int64    `codec:"c"`
-	// Mail is the email address to notify when the run ends, and Link the URL in that email. Notice
-	// is the ID of the email's notification, once it has been created.
-	Mail   string `codec:"a,omitempty"`
-	Link   string `codec:"l,omitempty"`
-	Notice string `codec:"n,omitempty"`
+	// Mail is the email address to notify when the run ends, and Link the URL in that email.
+	// NotificationID is the ID of the email's notification, once it has been created.
+	Mail           string `codec:"a,omitempty"`
+	Link           string `codec:"l,omitempty"`
+	NotificationID string `codec:"n,omitempty"`
 }
 
 func (*DeskRun) table() Table  { return TableDeskRuns }
 func (r *DeskRun) key() string { return join(r.Owner, r.Run) }
 
 // MailRequested reports whether an email must be created when the run ends.
-func (r *DeskRun) MailRequested() bool { return r.Mail != "" && r.Notice == "" }
+func (r *DeskRun) MailRequested() bool { return r.Mail != "" && r.NotificationID == "" }
 
 // DeskRun returns the owner's record of a run, or nil if the owner did not start it.
 func (v *View) DeskRun(owner, run string) *DeskRun {

@@ -44,13 +44,13 @@ func TestDigestAt(t *testing.T) {
 		at    uint64
 		known bool
 	}{
-		"the last":                {s, keptDigests + 100, true},
-		"the first that is kept":  {s, 101, true},
-		"one that is too old":     {s, 100, false},
-		"one to come":             {s, keptDigests + 101, false},
-		"that of the snapshot":    {restored, keptDigests, true},
-		"one before the snapshot": {restored, keptDigests - 1, false},
-		"one after the snapshot":  {restored, keptDigests + 7, true},
+		"the latest index":             {s, keptDigests + 100, true},
+		"the oldest retained index":    {s, 101, true},
+		"an index that is too old":     {s, 100, false},
+		"a future index":               {s, keptDigests + 101, false},
+		"the index of the snapshot":    {restored, keptDigests, true},
+		"an index before the snapshot": {restored, keptDigests - 1, false},
+		"an index after the snapshot":  {restored, keptDigests + 7, true},
 	} {
 		if got, known := r.store.DigestAt(r.at); known != r.known || known && got != want[r.at] {
 			t.Errorf("%s: %s, want %s", index, fmt.Sprint(got, known), fmt.Sprint(want[r.at], r.known))

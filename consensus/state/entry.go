@@ -21,9 +21,9 @@ const (
 
 // ErrRefused is returned for an entry that was decided on a different state than the one it is
 // applied to. Nothing was changed.
-var ErrRefused = errors.New("entry refused: it was made on another state than this one")
+var ErrRefused = errors.New("entry refused: it was based on a different state")
 
-// Entry is what the log carries: the effects of one batch of decisions.
+// Entry is a record in the log: the effects of one batch of decisions.
 //
 //	byte 0      version
 //	byte 1...   msgpack array [base, time, effects], an effect being [table, row] or [table, nil, key]
@@ -68,7 +68,7 @@ func (e *Entry) Encode() ([]byte, error) {
 // without advancing.
 func DecodeEntry(data []byte) (*Entry, error) {
 	if len(data) == 0 || data[0] != entryVersion {
-		return nil, &TooOld{Reason: "an entry of the log has a form that this version does not know"}
+		return nil, &TooOld{Reason: "a log entry has a format that this version does not support"}
 	}
 	e := &Entry{}
 	if err := decode(data[1:], e); err != nil {
@@ -78,7 +78,7 @@ func DecodeEntry(data []byte) (*Entry, error) {
 }
 
 func unknownTable(t Table) error {
-	return &TooOld{Reason: fmt.Sprintf("the mesh writes to %v, which this version does not know", t)}
+	return &TooOld{Reason: fmt.Sprintf("the mesh writes to %v, which this version does not support", t)}
 }
 
 // row decodes the row of an effect and sets its share of the digest.
@@ -93,7 +93,7 @@ func (e Effect) row() (Row, error) {
 	}
 	r.common().share = share(e.Table, e.Row)
 	if s, ok := r.(interner); ok {
-		s.shared(func(text *string) { *text = unique.Make(*text).Value() })
+		s.intern(func(text *string) { *text = unique.Make(*text).Value() })
 	}
 	return r, nil
 }

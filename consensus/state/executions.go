@@ -45,15 +45,15 @@ type Execution struct {
 	Requires string `codec:"rq,omitempty"`
 	// Failures is the number of consecutive failed attempts immediately before this one.
 	Failures int `codec:"f,omitempty"`
-	// Wait means that it is not placed until something else is final. The rows of table waits say
-	// what.
+	// Wait means that it is not placed until something else is final. The rows of the waits table
+	// identify what it is waiting for.
 	Wait WaitMode `codec:"wm,omitempty"`
 	// Losses is the number of attempts of a durable step immediately before this one that were lost
 	// without completing a step.
 	Losses int `codec:"lo,omitempty"`
-	// Lap is the attempt with which the current recurrence began, or 0 for the first. In durable
-	// runs, calls from an earlier recurrence are not reused.
-	Lap int `codec:"lp,omitempty"`
+	// RecurrenceStart is the attempt with which the current recurrence started, or 0 for the first.
+	// In durable runs, calls from an earlier recurrence are not reused.
+	RecurrenceStart int `codec:"lp,omitempty"`
 	// MemoKey is copied from the step.
 	MemoKey string `codec:"mk,omitempty"`
 	// Once, DeferKey and CacheKey are copied from the step. Once is also set if an execution that
@@ -62,13 +62,13 @@ type Execution struct {
 	DeferKey string `codec:"dk,omitempty"`
 	CacheKey string `codec:"ck,omitempty"`
 	// Lease is how long it may be out of contact, in milliseconds: 0 = the session's lease,
-	// LeaseOver = the lease has ended. A longer lease stays in force after the result, until the
+	// LeaseEnded = the lease has ended. A longer lease stays in force after the result, until the
 	// process is known to be gone.
 	Lease int64 `codec:"ls,omitempty"`
-	// Behind is the name of the limit that it is waiting for, so that it is skipped while that
+	// BlockedBy is the name of the limit that it is waiting for, so that it is skipped while that
 	// limit is full. It is set only for names that contain the value of an argument; for other
 	// names, checking the target is enough.
-	Behind string `codec:"bh,omitempty"`
+	BlockedBy string `codec:"bh,omitempty"`
 	// Priority is copied from the run.
 	Priority int `codec:"pr,omitempty"`
 	// Order is the sequence number of its run among a trigger's runs, which start in that order. It
@@ -84,9 +84,9 @@ type Execution struct {
 	CreatedBy string `codec:"by,omitempty"`
 	// Used is its resource usage, or nil until its node has reported that.
 	Used *Usage `codec:"~u,omitempty"`
-	// Expects is its expected memory use in bytes if an earlier attempt ran out of memory, and
-	// otherwise 0.
-	Expects int64 `codec:"~x,omitempty"`
+	// ExpectedMemory is its expected memory use in bytes if an earlier attempt ran out of memory,
+	// and otherwise 0.
+	ExpectedMemory int64 `codec:"~x,omitempty"`
 	// FailedItems is the number of calls in a batch that failed permanently, although the batch has
 	// a value.
 	FailedItems int `codec:"~f,omitempty"`
@@ -95,15 +95,15 @@ type Execution struct {
 	// ReplaysFrom is the first of the interrupted attempts that this one resumes, or 0 if it starts
 	// after a failure, a rerun or suspend().
 	ReplaysFrom int `codec:"~p,omitempty"`
-	// KeepsFailures and ForgetsFailures are what a rerun was asked to do with handled failures.
+	// KeepsFailures and ForgetsFailures record how a rerun was asked to treat handled failures.
 	KeepsFailures   bool `codec:"~k,omitempty"`
 	ForgetsFailures bool `codec:"~g,omitempty"`
-	// Warnings say where a replay may have repeated or dropped a call.
+	// Warnings describe where a replay may have repeated or dropped a call.
 	Warnings []string `codec:"~w,omitempty"`
 }
 
-// LeaseOver is the Lease of an execution whose processes can no longer be alive.
-const LeaseOver = -1
+// LeaseEnded is the Lease of an execution whose processes can no longer be alive.
+const LeaseEnded = -1
 
 func (*Execution) table() Table { return TableExecutions }
 
@@ -131,10 +131,10 @@ func (e *Execution) ID() ExecutionID {
 }
 
 // Queued reports whether the execution is waiting for a session.
-func (e *Execution) Queued() bool { return e.Timely() && e.Wait == WaitNone }
+func (e *Execution) Queued() bool { return e.DueAndUnassigned() && e.Wait == WaitNone }
 
-// Timely reports whether the execution is due but not yet assigned.
-func (e *Execution) Timely() bool { return e.Result == nil && e.Session == "" && e.Due }
+// DueAndUnassigned reports whether the execution is due but not yet assigned.
+func (e *Execution) DueAndUnassigned() bool { return e.Result == nil && e.Session == "" && e.Due }
 
 // Class identifies the queue of an execution. All executions in a class can run on the same
 // sessions.
@@ -145,7 +145,7 @@ type Class struct {
 	Code string
 	// Requires is the canonical string of the required tags.
 	Requires string
-	// Behind is the name of the limit that the class is waiting for, or "" for none.
+	// BlockedBy is the name of the limit that the class is waiting for, or "" for none.
 	Behind string
 }
 
@@ -154,13 +154,13 @@ func (c Class) target() string {
 	return join(c.Workspace, c.Module, c.Target, string(c.Type), c.Code)
 }
 
-// behindMark sorts the classes that are waiting for limits after the other classes of their target,
-// so that one seek skips them.
-const behindMark = "\xfe"
+// blockedMark sorts the classes that are waiting for limits after the other classes of their
+// target, so that one seek skips them.
+const blockedMark = "\xfe"
 
 func (c Class) key() string {
 	if c.Behind != "" {
-		return c.target() + behindMark + join(c.Behind, c.Requires)
+		return c.target() + blockedMark + join(c.Behind, c.Requires)
 	}
 	return c.target() + join(c.Requires)
 }
@@ -188,11 +188,11 @@ func (c Class) PastTarget() string {
 
 // Class returns the execution's class.
 func (e *Execution) Class() Class {
-	return Class{e.Workspace, e.Module, e.Target, e.Type, e.Code, e.Requires, e.Behind}
+	return Class{e.Workspace, e.Module, e.Target, e.Type, e.Code, e.Requires, e.BlockedBy}
 }
 
 func (e *Execution) queueKey() string {
-	return e.Class().key() + string([]byte{byte(e.Tier)}) + be8(e.Turn(0)) + be8(e.Order) + e.key()
+	return e.Class().key() + string([]byte{byte(e.Tier)}) + be8(e.SortKey(0)) + be8(e.Order) + e.key()
 }
 
 // priorityLead is the head start, in milliseconds of waiting time, that each level of priority is
@@ -203,10 +203,10 @@ const priorityLead = 10 * 60 * 1000
 // Runs therefore finish before new ones begin, and yet a very long run does not starve new ones.
 const NewRunsWait = 60 * 1000
 
-// Turn returns the execution's sort key in the queue; the lowest goes first. It is the time at
-// which the execution began to wait, or at which its target was last served if that is later, minus
-// a head start for its priority.
-func (e *Execution) Turn(served int64) int64 {
+// SortKey returns the execution's sort key in the queue; the lowest goes first. It is the time at
+// which the execution started waiting, or at which its target was last served if that is later,
+// minus a head start for its priority.
+func (e *Execution) SortKey(served int64) int64 {
 	turn := max(e.ExecuteAfter, e.CreatedAt, served) - int64(e.Priority)*priorityLead
 	if e.Tier == TierRoot {
 		turn += NewRunsWait
@@ -243,24 +243,24 @@ func (v *View) AllServed(workspace string) iter.Seq[*Served] {
 	return walk[*Served](v, TableServed, "id", join(workspace), "")
 }
 
-// memoisable reports whether a later call with the same key may reuse the execution: it is
+// memoizable reports whether a later call with the same key may reuse the execution: it is
 // unfinished, returned a value, has the outcome of another execution, or was lost and must not be
 // called again. A retried step is found by its newest attempt.
-func (e *Execution) memoisable() bool {
+func (e *Execution) memoizable() bool {
 	return e.MemoKey != "" && (e.Result == nil || e.Result.Type == ResultValue || e.Result.Link != "" || e.Once && e.Result.Lost())
 }
 
 func (e *Execution) memoKey() string {
 	key := e.MemoKey
-	if !e.memoisable() {
+	if !e.memoizable() {
 		key = failedMark + key
 	}
 	return join(e.Run, e.Workspace, key) + be8(e.CreatedAt) + e.key()
 }
 
-// Memoised walks the executions of a run in a workspace that have the memo key and are unfinished
+// Memoized walks the executions of a run in a workspace that have the memo key and are unfinished
 // or returned a value, newest first.
-func (v *View) Memoised(run, workspace, key string) iter.Seq[*Execution] {
+func (v *View) Memoized(run, workspace, key string) iter.Seq[*Execution] {
 	return walkBack[*Execution](v, TableExecutions, "memo", join(run, workspace, key), 0, "")
 }
 
@@ -269,7 +269,7 @@ const failedMark = "failed "
 
 // failed reports whether the execution ended without a value and no attempt follows it.
 func (e *Execution) failed() bool {
-	return e.MemoKey != "" && e.Result != nil && e.Result.Retry == 0 && !e.memoisable()
+	return e.MemoKey != "" && e.Result != nil && e.Result.Retry == 0 && !e.memoizable()
 }
 
 // Failed walks the executions of a run in a workspace that have the memo key and failed
@@ -344,8 +344,8 @@ func (v *View) Queue(c Class) iter.Seq[*Execution] {
 
 // ClassFrom returns the first class at or after a position in the queues, where "" is the start. It
 // returns false if there is none. It costs one seek, regardless of the size of the class.
-func (v *View) ClassFrom(place string) (Class, bool) {
-	for e := range walk[*Execution](v, TableExecutions, "queue", "", place) {
+func (v *View) ClassFrom(position string) (Class, bool) {
+	for e := range walk[*Execution](v, TableExecutions, "queue", "", position) {
 		return e.Class(), true
 	}
 	return Class{}, false

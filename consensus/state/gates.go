@@ -2,8 +2,9 @@ package state
 
 import "iter"
 
-// Gate records that executions of a target are waiting for a named limit (Execution.Behind), and
-// when to check them again. A full limit therefore costs nothing, however many there are.
+// Gate records that executions of a target are waiting for a named limit (Execution.BlockedBy), and
+// when to check them again. A full limit therefore costs nothing, however many executions are
+// waiting.
 type Gate struct {
 	rowCommon
 	Workspace string     `codec:"w"`
@@ -12,11 +13,11 @@ type Gate struct {
 	Type      TargetType `codec:"y"`
 	Code      string     `codec:"co,omitempty"`
 	Name      string     `codec:"n"`
-	// Opens is the log time before which the limit has no capacity, as long as the limits are those
-	// identified by Under. If it may have capacity at any time, Opens is when an execution waiting
-	// for it was last served, so that names take turns.
-	Opens int64 `codec:"o,omitempty"`
-	Under int64 `codec:"u,omitempty"`
+	// OpensAt is the log time before which the limit has no capacity, as long as the limits are
+	// those identified by LimitsVersion. If it may have capacity at any time, OpensAt is when an
+	// execution waiting for it was last served, so that names take turns.
+	OpensAt       int64 `codec:"o,omitempty"`
+	LimitsVersion int64 `codec:"u,omitempty"`
 }
 
 func (*Gate) table() Table  { return TableGates }
@@ -31,7 +32,7 @@ func (g *Gate) shared(share func(*string)) {
 }
 
 func (g *Gate) opensKey() string {
-	return g.Class().target() + be8(g.Under) + be8(g.Opens) + g.Name
+	return g.Class().target() + be8(g.LimitsVersion) + be8(g.OpensAt) + g.Name
 }
 
 // Class returns the class of the gate's target, without tags.
@@ -64,12 +65,12 @@ func (v *View) Gated() iter.Seq[Class] {
 // that open after now under the current limits. Gates recorded under other limits come first, then
 // those that have waited longest. It calls later with the time at which the first remaining gate
 // opens.
-func (v *View) DueGates(c Class, under, now int64, later func(at int64)) iter.Seq[*Gate] {
+func (v *View) DueGates(c Class, limitsVersion, now int64, later func(at int64)) iter.Seq[*Gate] {
 	return func(yield func(*Gate) bool) {
 		prefix := c.target()
-		for _, from := range []string{"", prefix + be8(under+1)} { // on both sides of the current limits
+		for _, from := range []string{"", prefix + be8(limitsVersion+1)} { // on both sides of the current limits
 			for g := range walk[*Gate](v, TableGates, "opens", prefix, from) {
-				if from == "" && g.Under >= under {
+				if from == "" && g.LimitsVersion >= limitsVersion {
 					break
 				}
 				if !yield(g) {
@@ -77,12 +78,12 @@ func (v *View) DueGates(c Class, under, now int64, later func(at int64)) iter.Se
 				}
 			}
 		}
-		for g := range walk[*Gate](v, TableGates, "opens", prefix, prefix+be8(under)) {
-			if g.Under != under {
+		for g := range walk[*Gate](v, TableGates, "opens", prefix, prefix+be8(limitsVersion)) {
+			if g.LimitsVersion != limitsVersion {
 				return
 			}
-			if g.Opens > now {
-				later(g.Opens)
+			if g.OpensAt > now {
+				later(g.OpensAt)
 				return
 			}
 			if !yield(g) {
@@ -92,9 +93,9 @@ func (v *View) DueGates(c Class, under, now int64, later func(at int64)) iter.Se
 	}
 }
 
-// Behind walks the classes of a target that are waiting for the named limit, or for no limit if
-// name is "".
-func (v *View) Behind(c Class, name string) iter.Seq[Class] {
+// ClassesBlockedBy walks the classes of a target that are waiting for the named limit, or for no
+// limit if name is "".
+func (v *View) ClassesBlockedBy(c Class, name string) iter.Seq[Class] {
 	return func(yield func(Class) bool) {
 		c.Requires, c.Behind = "", name
 		for next, ok := v.ClassFrom(c.key()); ok && next.Behind == name && next.Untagged() == c.Untagged() && yield(next); {

@@ -13,7 +13,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-var update = flag.Bool("update", false, "write golden files anew")
+var update = flag.Bool("update", false, "rewrite the golden files")
 
 // goldenRows returns a row of each table with every field set. The encodings are permanent: every
 // log or snapshot ever written must stay readable and produce the same digest.
@@ -36,7 +36,7 @@ func goldenRows() []Row {
 			Retries: &Retries{Limit: &limit, BackoffMin: 5, BackoffMax: 6}, DeferKey: "ab",
 			Cache: &Cache{Params: []int{1}, All: true, MaxAge: &age, Namespace: "n", Version: "v"}, CacheKey: "cd"},
 		&Execution{Run: "R1", Step: 2, Attempt: 1, Workspace: "W1", Module: "m", Target: "t", Type: TypeTask, Tier: TierRoot,
-			CreatedAt: 5, ExecuteAfter: 6, Due: true, Session: "S1", AssignedAt: 7, CompletedAt: 8, Node: "N1", Requires: "a:1;", Failures: 2, Losses: 1, Lap: 2, Wait: WaitAny,
+			CreatedAt: 5, ExecuteAfter: 6, Due: true, Session: "S1", AssignedAt: 7, CompletedAt: 8, Node: "N1", Requires: "a:1;", Failures: 2, Losses: 1, RecurrenceStart: 2, Wait: WaitAny,
 			MemoKey: "ab", Once: true, DeferKey: "ab", CacheKey: "cd",
 			Result: &Result{Type: ResultError, Value: &value, Reason: "why", Retry: 2, Link: "R2:1:1", Error: &Error{Type: "E", Message: "m", Retryable: &retry, Vanished: true,
 				Frames: []Frame{{File: "f", Line: 3, Name: "n", Code: "c"}}}}},
@@ -56,9 +56,9 @@ func goldenRows() []Row {
 		&Wait{Execution: "R1:3:2", Kind: KindExecution, On: "R1:2:1"},
 		&Pack{ID: "P1", Workspace: "W1", BlobKey: "ab", Size: 14, First: 15, Last: 16, Runs: "R8\nR9\n", Removed: "R7\n", Targets: []string{"m/t"}, RefsKey: "cd"},
 		&Tally{Session: "S1", Executions: 9},
-		&Kept{Workspace: "W1", Key: "ab", Execution: "R8:1:1", CreatedAt: 17, CompletedAt: 18, Value: value},
+		&CachedValue{Workspace: "W1", Key: "ab", Execution: "R8:1:1", CreatedAt: 17, CompletedAt: 18, Value: value},
 		&Asset{ID: "A1", Name: "n", Count: 1, Size: 19, BlobKey: "ab", Entry: &AssetEntry{Path: "a/b", BlobKey: "cd", Size: 19, Metadata: []byte(`{"type":"t"}`)}, UsedAt: 20},
-		&Alert{Workspace: "W1", Name: "a", Workflow: "m/t", On: []string{"failed"}, After: 1, To: []byte{1}, CreatedAt: 2, Seen: 3, Told: []string{"c"}, SentAt: 4, LastError: "why"},
+		&Alert{Workspace: "W1", Name: "a", Workflow: "m/t", On: []string{"failed"}, After: 1, To: []byte{1}, CreatedAt: 2, Seen: 3, Reported: []string{"c"}, SentAt: 4, LastError: "why"},
 		&Notification{ID: "A1", Workspace: "W1", Alert: "a", CreatedAt: 2, Content: []byte("{}")},
 		&Persisted{Execution: "R1:1:1", Asset: "A1", BlobKey: "ab"},
 		&JoinToken{Hash: "hash", Uses: 2, Machines: []string{"m"}, ExpiresAt: 25},
@@ -78,9 +78,9 @@ func goldenRows() []Row {
 		&Issuer{ID: "I1", URL: "https://login.example.com", Audiences: []string{"mesh"}, ClientID: "coflux", ClientSecret: []byte("sealed"), Project: "p",
 			Grants: []Grant{{Role: "submit", Workspaces: []string{"a/*"}, Claim: "groups", Value: "dev"}}, Keys: []byte(`{"keys":[]}`), Fixed: true, CreatedAt: 30},
 		&Token{ID: "T2", Issuer: "I1", User: "ann"},
-		&Session{ID: "S3", Targets: []DeclaredTarget{{Module: "m", Name: "t", Type: TypeTask, Limits: []DeclaredLimit{{Name: "a:{b}", Most: 1, Params: []LimitParam{{Index: 1, Default: "2"}}}}}}},
-		&Execution{Run: "R2", Step: 1, Attempt: 1, Behind: "a:2"},
-		&Limit{Workspace: "W1", Name: "a", Most: 30, SetAt: 31, SetBy: "who"},
+		&Session{ID: "S3", Targets: []DeclaredTarget{{Module: "m", Name: "t", Type: TypeTask, Limits: []DeclaredLimit{{Name: "a:{b}", Max: 1, Params: []LimitParam{{Index: 1, Default: "2"}}}}}}},
+		&Execution{Run: "R2", Step: 1, Attempt: 1, BlockedBy: "a:2"},
+		&Limit{Workspace: "W1", Name: "a", Max: 30, SetAt: 31, SetBy: "who"},
 		&Run{ID: "R3", Priority: -1},
 		&Run{ID: "R4", Labels: Labels{"customer": "4711", "area": "Süd"}},
 		&Execution{Run: "R3", Step: 1, Attempt: 1, Priority: -1},
@@ -93,9 +93,9 @@ func goldenRows() []Row {
 		&Session{ID: "S5", Resources: Amounts{"gpu": 2000}, Targets: []DeclaredTarget{{Module: "m", Name: "t", Type: TypeTask, Needs: Amounts{"gpu": 500}}}},
 		&Hold{Workspace: "W1", Execution: "R2:2:1", Session: "S1", Uses: Amounts{"gpu": 500}, GPUs: []int{1}},
 		&Session{ID: "S6", Targets: []DeclaredTarget{{Module: "m", Name: "t", Type: TypeTask, Limits: []DeclaredLimit{{Name: "a", Rate: &Rate{Count: 1, Period: 2}}}}}},
-		&Limit{Workspace: "W1", Name: "b", Most: MostNotSet, SetAt: 31, Rate: &Rate{Count: 1, Period: 2}},
+		&Limit{Workspace: "W1", Name: "b", Max: MaxNotSet, SetAt: 31, Rate: &Rate{Count: 1, Period: 2}},
 		&Starts{Workspace: "W1", Name: "a", Counts: []StartCount{{At: 33, N: 2}}, Until: 34},
-		&Gate{Workspace: "W1", Module: "m", Target: "t", Type: TypeTask, Code: "d@ab", Name: "a:2", Opens: 35, Under: 36},
+		&Gate{Workspace: "W1", Module: "m", Target: "t", Type: TypeTask, Code: "d@ab", Name: "a:2", OpensAt: 35, LimitsVersion: 36},
 		&Deployment{Workspace: "W1", Name: "e", Versions: []DeployedVersion{{Number: 1, Code: "e@ab"}}, Script: true},
 		&Checkpoint{Run: "R1", Step: 2, Workspace: "W1", Name: "page", Value: &value},
 		&Stream{Run: "R1", Step: 2, Index: 1, Workspace: "W1", Attempt: 3, Position: 1, Paused: true, Ending: &Ending{Reason: "errored", Error: &Error{Type: "E", Message: "m"}}},
@@ -120,23 +120,23 @@ func laterRows() []Row {
 		&Setting{Name: "schema", Value: 2, Release: "0.1.0"},
 		&Drain{Name: "beta", At: 1, By: "ann"},
 		&Webhook{Workspace: "W1", Name: "push", ID: "H1", Sealed: []byte{1}, SetAt: 1, SetBy: "ann", PausedAt: 2, PausedBy: "bo", UsedAt: 3, Outcome: "started", Run: "R1", RefusedAt: 4, Refusal: "why", OpenedAt: 5, Started: 6,
-			Terms: WebhookTerms{Module: "m", Target: "t", Body: "payload", Headers: Labels{"event": "X-Event"}, Wait: 7, PerMinute: 8, MaxSize: 9}},
+			Terms: WebhookConfig{Module: "m", Target: "t", Body: "payload", Headers: Labels{"event": "X-Event"}, Wait: 7, PerMinute: 8, MaxSize: 9}},
 		&Calendar{Name: "bank", Country: "DE-BY", Weekend: []int{0}, OwnWeekend: true, Days: []CalendarDay{{Date: "12-24", Name: "Eve", Working: true}},
 			Imports: []CalendarImport{{File: "a.ics", Days: []CalendarDay{{Date: "2027-01-04"}}, Until: "2040-12-31"}}, At: 1, By: "ann"},
 		&Schedule{Workspace: "W2", Name: "close", Plan: Plan{Cron: "@daily", Calendar: "bank", FreeDay: "after"}},
 		&Trigger{Workspace: "W2", Module: "m", Target: "t", Paused: true, PausedBy: "ann", Reason: "r", LastError: "t", Removed: true, Version: 3, LastPoll: "L1", Waiting: 1, Staging: "L2",
-			Staged: 2, HasOrphans: true, Started: 4, State: []TriggerStatePart{{Name: "state", Value: Value{Data: []byte("1")}}}, Past: []Triggered{{At: 1, Run: "R5", What: "a"}},
+			Staged: 2, HasOrphans: true, Started: 4, State: []TriggerStatePart{{Name: "state", Value: Value{Data: []byte("1")}}}, Past: []Triggered{{At: 1, Run: "R5", Description: "a"}},
 			Source: Source{Kind: SourceFiles, What: []string{"/a/*"}, Every: 1, Timeout: 2, Batch: 3, Bare: true, Requires: map[string][]string{"a": {"1"}}, Secrets: []string{"S"},
 				Node: "n", Rest: 4, Marker: ".done", Copy: true, SkipExisting: true, Failed: true}},
-		&TriggerEvent{Workspace: "W2", Trigger: "m/t", ResultOf: "R5:1:1", Number: 4, Argument: Value{Data: []byte("1")}, What: "a"},
+		&TriggerEvent{Workspace: "W2", Trigger: "m/t", ResultOf: "R5:1:1", Number: 4, Argument: Value{Data: []byte("1")}, Description: "a"},
 		&Step{Run: "R7", Number: 2, Edited: true},
-		&Execution{Run: "R7", Step: 2, Attempt: 2, Repair: &Repair{HandedIn: true, Former: []Argument{{Index: 1, Value: Value{Data: []byte("7")}}}, Note: "by phone"}},
+		&Execution{Run: "R7", Step: 2, Attempt: 2, Repair: &Repair{ResultProvided: true, Former: []Argument{{Index: 1, Value: Value{Data: []byte("7")}}}, Note: "by phone"}},
 		&Session{ID: "S8", State: SessionDraining, Drained: true},
-		&Execution{Run: "R5", Step: 1, Attempt: 2, FailedItems: 2, Expects: 8 << 30, Used: &Usage{CPU: 1, Read: 2, Written: 300, Memory: 4 << 30, Exact: true, Of: 8 << 30, OOMKilled: true}},
+		&Execution{Run: "R5", Step: 1, Attempt: 2, FailedItems: 2, ExpectedMemory: 8 << 30, Used: &Usage{CPU: 1, Read: 2, Written: 300, Memory: 4 << 30, Exact: true, Available: 8 << 30, OOMKilled: true}},
 		&Run{ID: "R6", Parent: "R5:2:1", FirstBy: "T1", FirstSchedule: "nightly"},
 		&Served{Workspace: "W2", Module: "m", Target: "t", At: 1, Peaks: []int64{1 << 30, 5}},
-		&Hold{Workspace: "W2", Execution: "R5:1:2", Session: "S8", Expects: 8 << 30},
-		&DeskRun{Owner: "ab", Run: "R1", Workspace: "W1", Module: "m", Target: "t", Parameters: []string{"a"}, CreatedAt: 1, Mail: "a@b", Link: "l", Notice: "A1"},
+		&Hold{Workspace: "W2", Execution: "R5:1:2", Session: "S8", ExpectedMemory: 8 << 30},
+		&DeskRun{Owner: "ab", Run: "R1", Workspace: "W1", Module: "m", Target: "t", Parameters: []string{"a"}, CreatedAt: 1, Mail: "a@b", Link: "l", NotificationID: "A1"},
 	}
 }
 
@@ -153,7 +153,7 @@ func golden(t *testing.T, name, now string) string {
 		t.Fatal(err)
 	}
 	if diff := cmp.Diff(string(was), now); diff != "" {
-		t.Errorf("%s: encodings are for ever, this one changed\n%s", name, diff)
+		t.Errorf("%s: encodings must never change, but this one did\n%s", name, diff)
 	}
 	return string(was)
 }
@@ -172,7 +172,7 @@ func TestGoldenRows(t *testing.T) {
 	}
 	for _, s := range specs {
 		if !tables[s.number] {
-			t.Errorf("no golden row of %v", s.number)
+			t.Errorf("no golden row for %v", s.number)
 		}
 	}
 	rows := slices.Concat(goldenRows(), laterRows(), schema3Rows())
@@ -187,7 +187,7 @@ func TestGoldenRows(t *testing.T) {
 			t.Fatal(err)
 		}
 		if fmt.Sprintf("%x", again) != strings.Fields(line)[2] {
-			t.Errorf("%v is not written as it was read", rows[i].table())
+			t.Errorf("%v does not round-trip", rows[i].table())
 		}
 	}
 }
@@ -220,13 +220,13 @@ func TestGoldenLogReplaysToTheSameDigest(t *testing.T) {
 		}
 		index, digest := replay.Digest()
 		if got := fmt.Sprintf("%d %016x", index, digest); got != f[1]+" "+f[2] {
-			t.Errorf("replayed to %s, recorded is %s %s", got, f[1], f[2])
+			t.Errorf("replayed to %s, want %s %s", got, f[1], f[2])
 		}
 	}
 }
 
 // The numbers of tables and enumerations are stored in logs, so their meaning must never change.
-func TestNumbersAreForEver(t *testing.T) {
+func TestStoredNumbersNeverChange(t *testing.T) {
 	t.Parallel()
 	var now strings.Builder
 	for _, s := range specs {
@@ -275,7 +275,7 @@ func FuzzDecodeEntry(f *testing.F) {
 				t.Fatal(err)
 			}
 			if _, err := DecodeEntry(again); err != nil {
-				t.Errorf("written anew it can not be read: %v", err)
+				t.Errorf("the re-encoded entry cannot be decoded: %v", err)
 			}
 		}
 	})

@@ -12,7 +12,7 @@ type Observations struct {
 	// Number orders the batches of an attempt.
 	Number int64         `codec:"n"`
 	List   []Observation `codec:"l"`
-	// More reports that the batch only counts together with the next one.
+	// More reports that the batch is only valid together with the next one.
 	More bool `codec:"m,omitempty"`
 }
 
@@ -25,15 +25,15 @@ type Observation struct {
 	// Key and Value depend on the kind.
 	Key   string `codec:"y,omitempty" json:"key,omitempty"`
 	Value int64  `codec:"v,omitempty" json:"value,omitempty"`
-	// Call identifies a call by its content and by how many equal calls came before it.
+	// Call identifies a call by its content and by the number of identical calls that preceded it.
 	Call string `codec:"c,omitempty" json:"call,omitempty"`
-	// Checkpoint names the checkpoint whose write has made the record.
+	// Checkpoint names the checkpoint whose write created the record.
 	Checkpoint string `codec:"p,omitempty" json:"checkpoint,omitempty"`
 	// Request is the number of the attempt's next request. It orders observations and calls.
 	Request int64 `codec:"q,omitempty" json:"request,omitempty"`
 }
 
-// ObservationKind says what was observed. The values are stored.
+// ObservationKind identifies what was observed. The values are persisted.
 type ObservationKind string
 
 // The kinds of observations.
@@ -42,36 +42,38 @@ const (
 	ObservedWinner ObservationKind = "winner"
 	// ObservedEmpty: Value polls of the handle Key found nothing.
 	ObservedEmpty ObservationKind = "empty"
-	// ObservedResult: the event loop was given the result that the wait Key asked for.
+	// ObservedResult: the event loop received the result for the wait Key.
 	ObservedResult ObservationKind = "result"
 	// ObservedTimer: the event loop's timer Key fired Value times in a row.
 	ObservedTimer ObservationKind = "timer"
 	// ObservedNow: now() returned Value, in microseconds since 1970.
 	ObservedNow ObservationKind = "now"
-	// ObservedSleep: a sleep of Key milliseconds began at Value, in microseconds since 1970.
+	// ObservedSleep: a sleep of Key milliseconds started at Value, in microseconds since 1970.
 	ObservedSleep ObservationKind = "sleep"
 	// ObservedFailure: the step saw the handle or stream Key fail, or cancelled it.
 	ObservedFailure ObservationKind = "failure"
 	// ObservedUncaught: the step ended without handling the failure of Key. The calls after that
 	// failure came from other threads or coroutines.
 	ObservedUncaught ObservationKind = "uncaught"
-	// ObservedLoser: the execution Key lost a select, and was cancelled for it.
+	// ObservedLoser: the execution Key lost a select, and was cancelled as a result.
 	ObservedLoser ObservationKind = "loser"
-	// ObservedCall: Call, which has a memo option, was answered with the execution Key.
+	// ObservedCall: Call, which has a memo option, resolved to the execution Key.
 	ObservedCall ObservationKind = "call"
 	// ObservedCheckpoint: the step set a checkpoint, so later attempts may skip earlier calls.
 	ObservedCheckpoint ObservationKind = "checkpoint"
-	// ObservedDone: Call belongs to a turn of a loop that a checkpoint has completed, so an equal
-	// call of a later attempt is a new one. With a Key, that only holds outside the call site Key.
+	// ObservedDone: Call belongs to a loop iteration that a checkpoint has completed, so an
+	// identical call in a later attempt is a new call. If Key is set, this only applies outside the
+	// call site Key.
 	ObservedDone ObservationKind = "done"
-	// ObservedSite: Call came before a checkpoint, so only the call site Key finds it again.
+	// ObservedSite: Call preceded a checkpoint, so it can only be matched from the call site Key.
 	ObservedSite ObservationKind = "site"
-	// ObservedRewind: Checkpoint was put back to its start, and what it has completed is replayed.
+	// ObservedRewind: Checkpoint was reset to its start, and the work that it had completed is
+	// replayed.
 	ObservedRewind ObservationKind = "rewind"
 	// ObservedSkip: the observation with the ID Value will not be made again.
 	ObservedSkip ObservationKind = "skip"
-	// ObservedTurn precedes the done and skip records of a turn that may be the last of its loop.
-	// ObservedUndo takes those back, and ObservedRedo restores them
+	// ObservedTurn precedes the done and skip records of an iteration that may be the last of its
+	// loop. ObservedUndo reverts those records, and ObservedRedo restores them
 	// (sdk/coflux/_durable/_last_iteration.py).
 	ObservedTurn ObservationKind = "turn"
 	ObservedUndo ObservationKind = "undo"

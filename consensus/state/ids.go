@@ -33,8 +33,8 @@ func (id ExecutionID) IsZero() bool { return id.Run == "" }
 // ParseStepID parses an ID of the form `R:3`. ok is false for anything else.
 func ParseStepID(s string) (id StepID, ok bool) {
 	run, rest, found := strings.Cut(s, ":")
-	n, good := positive(rest)
-	if !found || run == "" || !good {
+	n, valid := positive(rest)
+	if !found || run == "" || !valid {
 		return StepID{}, false
 	}
 	return StepID{Run: run, Number: n}, true
@@ -47,8 +47,8 @@ func ParseExecutionID(s string) (id ExecutionID, ok bool) {
 		return ExecutionID{}, false
 	}
 	step, ok := ParseStepID(s[:i])
-	n, good := positive(s[i+1:])
-	if !ok || !good {
+	n, valid := positive(s[i+1:])
+	if !ok || !valid {
 		return ExecutionID{}, false
 	}
 	return ExecutionID{Run: step.Run, Step: step.Number, Attempt: n}, true

@@ -17,14 +17,14 @@ func (id InputID) String() string { return id.Run + "/i" + strconv.Itoa(id.Numbe
 // ParseInputID parses an ID of the form `R/i3`. ok is false for anything else.
 func ParseInputID(s string) (id InputID, ok bool) {
 	run, rest, found := strings.Cut(s, "/i")
-	n, good := positive(rest)
-	if !found || run == "" || !good {
+	n, valid := positive(rest)
+	if !found || run == "" || !valid {
 		return InputID{}, false
 	}
 	return InputID{Run: run, Number: n}, true
 }
 
-// Input is a question to a person. Only Response and ReusedBy ever change.
+// Input is a question for a user. Only Response and ReusedBy ever change.
 type Input struct {
 	rowCommon
 	Run    string `codec:"r"`
@@ -32,7 +32,7 @@ type Input struct {
 	// Workspace is the workspace of the execution that asked.
 	Workspace string `codec:"w"`
 	// Execution is the execution that asked, and Request the number of its request. Together they
-	// are the cause, by which a duplicate is detected.
+	// are the cause, which is used to detect duplicates.
 	Execution string `codec:"e"`
 	Request   int64  `codec:"q"`
 	// Key identifies the input for later questions within the run; "" = none.
@@ -65,16 +65,16 @@ type Placeholder struct {
 	Value Value  `codec:"v"`
 }
 
-// ResponseType says how an input ended. The values are stored: append new ones, and never reuse
-// one.
+// ResponseType indicates how an input ended. The values are persisted: append new ones, and never
+// reuse one.
 type ResponseType uint8
 
 const (
 	// ResponseNone is the zero value: the input is open.
 	ResponseNone ResponseType = iota
-	// ResponseValue means that a person answered.
+	// ResponseValue means that a user answered.
 	ResponseValue
-	// ResponseDismissed means that a person declined to answer.
+	// ResponseDismissed means that a user declined to answer.
 	ResponseDismissed
 	// ResponseCancelled means that an execution withdrew the question.
 	ResponseCancelled
@@ -101,8 +101,8 @@ type Response struct {
 	Value *Value `codec:"v,omitempty"`
 	// CreatedAt is the log time in milliseconds.
 	CreatedAt int64 `codec:"c"`
-	// RequestID is the ULID of the request that submitted the response, by which a duplicate is
-	// detected. It is "" for a cancellation.
+	// RequestID is the ULID of the request that submitted the response, and is used to detect
+	// duplicates. It is "" for a cancellation.
 	RequestID string `codec:"q,omitempty"`
 	// CreatedBy is who responded, as in Run.
 	CreatedBy string `codec:"by,omitempty"`

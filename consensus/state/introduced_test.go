@@ -102,9 +102,9 @@ type olderExecution struct {
 	Result    *Result    `codec:"z"`
 }
 
-func TestOlderNodesWriteUsageAsItWasRead(t *testing.T) {
+func TestOlderNodesPreserveUsage(t *testing.T) {
 	t.Parallel()
-	written, err := encode(&Execution{Run: "R1", Result: &Result{Type: ResultValue}, Used: &Usage{CPU: 200, Read: 70_000, Written: 5, Memory: 5 << 30, Exact: true, Of: 3 << 30}})
+	written, err := encode(&Execution{Run: "R1", Result: &Result{Type: ResultValue}, Used: &Usage{CPU: 200, Read: 70_000, Written: 5, Memory: 5 << 30, Exact: true, Available: 3 << 30}})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// Labels are name-value pairs by which users identify a run, such as customer=4711.
+// Labels are name-value pairs that users attach to identify a run, such as customer=4711.
 type Labels map[string]string
 
 // Sorted walks the labels by name.
@@ -22,9 +22,9 @@ func (l Labels) Sorted() iter.Seq2[string, string] {
 
 // With returns a copy of l overlaid with others. Labels with an empty value are removed.
 func (l Labels) With(others Labels) Labels {
-	with := Labels{}
-	maps.Copy(with, l)
-	maps.Copy(with, others)
-	maps.DeleteFunc(with, func(_, value string) bool { return value == "" })
-	return with
+	merged := Labels{}
+	maps.Copy(merged, l)
+	maps.Copy(merged, others)
+	maps.DeleteFunc(merged, func(_, value string) bool { return value == "" })
+	return merged
 }

@@ -11,8 +11,8 @@ type DeclaredLimit struct {
 	// Name may contain a parameter name in braces, which is replaced by the argument's value:
 	// customer:{customer_id}.
 	Name string `codec:"n"`
-	// Most is the maximum concurrency. With a Rate, 0 means unlimited.
-	Most int `codec:"m"`
+	// Max is the maximum concurrency. With a Rate, 0 means unlimited.
+	Max int `codec:"m"`
 	// Params are the parameters in Name, in order.
 	Params []LimitParam `codec:"p,omitempty"`
 	// Rate is the rate limit on starts, or nil for none.
@@ -41,8 +41,8 @@ type Limit struct {
 	// Name may contain braces like the name of a DeclaredLimit, in which case it applies to all
 	// matching names.
 	Name string `codec:"n"`
-	// Most is the maximum concurrency, or MostNotSet if only the rate was set.
-	Most int `codec:"m"`
+	// Max is the maximum concurrency, or MaxNotSet if only the rate was set.
+	Max int `codec:"m"`
 	// SetAt is the log time in milliseconds. SetBy is the name of the caller, or "" if it had none.
 	SetAt int64  `codec:"t"`
 	SetBy string `codec:"b,omitempty"`
@@ -50,8 +50,8 @@ type Limit struct {
 	Rate *Rate `codec:"r,omitempty"`
 }
 
-// MostNotSet is the Most of a Limit that does not limit concurrency.
-const MostNotSet = -1
+// MaxNotSet is the Max of a Limit that does not limit concurrency.
+const MaxNotSet = -1
 
 func (*Limit) table() Table  { return TableLimits }
 func (l *Limit) key() string { return join(l.Workspace, l.Name) }
@@ -79,12 +79,12 @@ type Hold struct {
 	// Uses are the resources that it holds, and GPUs the numbers of the GPUs among them.
 	Uses Amounts `codec:"u,omitempty"`
 	GPUs []int   `codec:"g,omitempty"`
-	// Expects is its expected memory use in bytes, if its target declares no requirement.
-	Expects int64 `codec:"x,omitempty"`
+	// ExpectedMemory is its expected memory use in bytes, if its target declares no requirement.
+	ExpectedMemory int64 `codec:"x,omitempty"`
 }
 
 // Memory returns how many bytes the execution needs or is expected to use.
-func (h *Hold) Memory() int64 { return h.Uses[ResourceMemory]/One + h.Expects }
+func (h *Hold) Memory() int64 { return h.Uses[ResourceMemory]/One + h.ExpectedMemory }
 
 func (*Hold) table() Table  { return TableHolds }
 func (h *Hold) key() string { return join(h.Workspace, h.Execution) }
@@ -136,7 +136,7 @@ func (v *View) Starts(workspace, name string) *Starts {
 	return one[*Starts](v, TableStarts, "id", join(workspace, name))
 }
 
-// OldStarts walks the Starts rows in order of expiry.
-func (v *View) OldStarts() iter.Seq[*Starts] {
+// StartsByExpiry walks the Starts rows in order of expiry.
+func (v *View) StartsByExpiry() iter.Seq[*Starts] {
 	return walk[*Starts](v, TableStarts, "until", "", "")
 }

@@ -34,7 +34,7 @@ func (m *Member) key() string { return m.ID }
 // Member returns the member with the given ID, or nil if there is none.
 func (v *View) Member(id string) *Member { return one[*Member](v, TableMembers, "id", id) }
 
-// Members walks all members by id.
+// Members walks all members by ID.
 func (v *View) Members() iter.Seq[*Member] { return walk[*Member](v, TableMembers, "id", "", "") }
 
 // NodeName returns the name of a node or worker, or its ID if the name is no longer known.

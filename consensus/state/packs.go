@@ -85,8 +85,8 @@ func (v *View) Pack(id string) *Pack { return one[*Pack](v, TablePacks, "id", id
 // Packs walks all packs.
 func (v *View) Packs() iter.Seq[*Pack] { return walk[*Pack](v, TablePacks, "id", "", "") }
 
-// AnyPacks returns an arbitrary pack, or nil if there is none.
-func (v *View) AnyPacks() *Pack { return first[*Pack](v, TablePacks, "id", "") }
+// AnyPack returns an arbitrary pack, or nil if there is none.
+func (v *View) AnyPack() *Pack { return first[*Pack](v, TablePacks, "id", "") }
 
 // PacksOf walks the packs of a workspace, starting with the one that has the newest run.
 func (v *View) PacksOf(workspace string) iter.Seq[*Pack] {
@@ -111,8 +111,8 @@ func (v *View) Packed(run string) *Pack {
 	return nil
 }
 
-// Kept is the value of a packed execution that later calls with its cache key may reuse.
-type Kept struct {
+// CachedValue is the value of a packed execution that later calls with its cache key may reuse.
+type CachedValue struct {
 	rowCommon
 	Workspace string `codec:"w"`
 	Key       string `codec:"k"`
@@ -123,16 +123,18 @@ type Kept struct {
 	Value       Value  `codec:"v"`
 }
 
-func (*Kept) table() Table  { return TableKept }
-func (k *Kept) key() string { return join(k.Workspace, k.Key) + be8(k.CreatedAt) + k.Execution }
+func (*CachedValue) table() Table  { return TableCachedValues }
+func (k *CachedValue) key() string { return join(k.Workspace, k.Key) + be8(k.CreatedAt) + k.Execution }
 
-// Kept walks the values that are kept for a cache key in a workspace, newest first.
-func (v *View) Kept(workspace, key string) iter.Seq[*Kept] {
-	return walkBack[*Kept](v, TableKept, "id", join(workspace, key), 0, "")
+// CachedValues walks the values that are kept for a cache key in a workspace, newest first.
+func (v *View) CachedValues(workspace, key string) iter.Seq[*CachedValue] {
+	return walkBack[*CachedValue](v, TableCachedValues, "id", join(workspace, key), 0, "")
 }
 
-// OldestKept walks the kept values, oldest first.
-func (v *View) OldestKept() iter.Seq[*Kept] { return walk[*Kept](v, TableKept, "age", "", "") }
+// OldestCachedValues walks the cached values, oldest first.
+func (v *View) OldestCachedValues() iter.Seq[*CachedValue] {
+	return walk[*CachedValue](v, TableCachedValues, "age", "", "")
+}
 
 // packIndex maps packed runs to packs. It is only a hint, which is verified against the rows of a
 // view. It is derived from table packs and is not part of the state. It has one entry for each run

@@ -12,28 +12,28 @@ import (
 
 // Every table is explicitly classified as belonging to runs or not, so that a new table is not
 // overlooked when runs are packed.
-func TestEveryTableIsOfRunsOrNot(t *testing.T) {
+func TestEveryTableIsClassifiedForPacking(t *testing.T) {
 	t.Parallel()
 	others := map[Table]bool{TableMeta: true, TableSettings: true, TableWorkspaces: true, TableSessions: true, TableRuns: true, TableRequests: true,
-		TableSweeps: true, TableMembers: true, TableWorkflows: true, TablePacks: true, TableKept: true, TableTallies: true, TableAssets: true, TableSecrets: true, TableTokens: true, TableJoinTokens: true, TableAlerts: true, TableNotifications: true,
+		TableSweeps: true, TableMembers: true, TableWorkflows: true, TablePacks: true, TableCachedValues: true, TableTallies: true, TableAssets: true, TableSecrets: true, TableTokens: true, TableJoinTokens: true, TableAlerts: true, TableNotifications: true,
 		TableDeskRuns:  true,
 		TableWebhooks:  true,
 		TableCalendars: true, TableTriggers: true, TableTriggerEvents: true,
 		TableSchedules: true, TableReleases: true, TableIssuers: true, TableLimits: true, TableHolds: true, TableServed: true, TableDeployments: true, TableStarts: true, TableGates: true, TableDrains: true}
 	for _, s := range specs {
-		of := slices.ContainsFunc(runTables, func(r struct {
+		isRunTable := slices.ContainsFunc(runTables, func(r struct {
 			table  Table
 			prefix func(string) string
 		}) bool {
 			return r.table == s.number
 		})
-		if of == others[s.number] {
-			t.Errorf("%v: say in runTables what its keys begin with, or here that its rows are of no run", s.number)
+		if isRunTable == others[s.number] {
+			t.Errorf("%v: add its key prefix to runTables, or list it here if its rows belong to no run", s.number)
 		}
 	}
 }
 
-func TestRunRowsAreThoseOfTheRun(t *testing.T) {
+func TestRunRowsReturnsOnlyRowsOfThatRun(t *testing.T) {
 	t.Parallel()
 	s := New()
 	rows := func(run string) []Row {
@@ -58,19 +58,19 @@ func TestRunRowsAreThoseOfTheRun(t *testing.T) {
 		t.Fatal(err)
 	}
 	if again, _, _ := EncodeRun(packed, "R1"); RowsDigest(again) != digest {
-		t.Error("rows change on their way through a view of their own")
+		t.Error("rows changed in a round trip through a separate view")
 	}
-	both := s.View().Beside(packed)
+	both := s.View().WithFallback(packed)
 	n := 0
 	for range both.RunRows("R1") {
 		n++
 	}
 	if n != len(got) {
-		t.Errorf("%d rows of which %d are twice", n, n-len(got))
+		t.Errorf("%d rows, of which %d are duplicates", n, n-len(got))
 	}
-	empty := New().View().Beside(packed)
+	empty := New().View().WithFallback(packed)
 	if empty.Run("R1") == nil || empty.LatestAttempt(StepID{"R1", 1}) == nil || empty.Run("R12") != nil {
-		t.Error("what is beside is not seen")
+		t.Error("the packed rows are not visible in the combined view")
 	}
 }
 
@@ -110,11 +110,11 @@ func TestPackedRunsAreFound(t *testing.T) {
 	check(s.View(), "R1 P3 true false", "R2 P3 false true", "R22 P3 true false", "R4 P3 true false")
 	check(before, "R1 P1 true false", "R2 P1 false true", "R22 P1 true false", "R3 P1 true false", "R4 P2 true false")
 	if n := len(s.packed.packs); n != 3 {
-		t.Errorf("%d packs are remembered, of which one is there", n)
+		t.Errorf("%d pack slots are tracked, with one pack in use", n)
 	}
 	commit(t, s, 4, put(&Pack{ID: "P4", Workspace: "W", Runs: Lines("R6")})) // reuses the slot of a deleted pack
 	if n := len(s.packed.packs); n != 3 || find(s.View(), "R6") != "P4 true false" {
-		t.Errorf("%d packs are remembered, R6 is in %q", n, find(s.View(), "R6"))
+		t.Errorf("%d pack slots are tracked, R6 is in %q", n, find(s.View(), "R6"))
 	}
 	check(before, "R1 P1 true false", "R2 P1 false true", "R22 P1 true false", "R3 P1 true false", "R4 P2 true false")
 	restored := New()

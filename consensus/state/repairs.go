@@ -2,8 +2,8 @@ package state
 
 // Repair records a manual change to a step in one attempt. Execution.CreatedBy names the user.
 type Repair struct {
-	// HandedIn means that the result was supplied manually, and no code ran.
-	HandedIn bool `codec:"h,omitempty"`
+	// ResultProvided means that the result was supplied manually, and no code ran.
+	ResultProvided bool `codec:"h,omitempty"`
 	// Former are the arguments that were replaced. An argument that was added has no value.
 	Former []Argument `codec:"a,omitempty"`
 	Note   string     `codec:"n,omitempty"`

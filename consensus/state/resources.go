@@ -41,9 +41,9 @@ func SizeText(bytes int64) string {
 // sizeText formats a size with a one-letter binary unit and at most one decimal place.
 func sizeText(bytes int64) string {
 	for i, unit := range []string{"T", "G", "M", "K"} {
-		one := int64(1) << (40 - 10*i)
-		if bytes >= one {
-			return strconv.FormatFloat(math.Round(float64(bytes)/float64(one)*10)/10, 'f', -1, 64) + unit
+		unitSize := int64(1) << (40 - 10*i)
+		if bytes >= unitSize {
+			return strconv.FormatFloat(math.Round(float64(bytes)/float64(unitSize)*10)/10, 'f', -1, 64) + unit
 		}
 	}
 	return strconv.FormatInt(bytes, 10)

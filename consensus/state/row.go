@@ -22,7 +22,7 @@ type Row interface {
 
 // interner is a row with strings that many rows have in common, which are interned to save memory.
 type interner interface {
-	shared(share func(text *string))
+	intern(share func(text *string))
 }
 
 // rowCommon holds the fields that every row has. It is embedded in each row type.
@@ -74,8 +74,8 @@ func encode(v any) ([]byte, error) {
 // Equal reports whether two rows are stored as the same bytes.
 func Equal(a, b Row) bool {
 	first, err := encode(a)
-	second, other := encode(b)
-	return err == nil && other == nil && bytes.Equal(first, second)
+	second, secondErr := encode(b)
+	return err == nil && secondErr == nil && bytes.Equal(first, second)
 }
 
 func decode(data []byte, v any) error {

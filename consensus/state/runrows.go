@@ -95,11 +95,11 @@ func NewView(rows []Effect) (*View, error) {
 	return &View{txn: newReadTxn(txn.trees)}, nil
 }
 
-// Beside returns a view of v's rows that falls back to other for keys that v does not have. It is
-// meant for lookups by key: an ordered walk of a whole table yields the rows of other last.
-func (v *View) Beside(other *View) *View {
+// WithFallback returns a view of v's rows that falls back to other for keys that v does not have.
+// It is meant for lookups by key: an ordered walk of a whole table yields the rows of other last.
+func (v *View) WithFallback(other *View) *View {
 	both := *v
-	both.beside = other
+	both.fallback = other
 	return &both
 }
 

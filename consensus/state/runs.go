@@ -21,7 +21,7 @@ type Run struct {
 	Parent string `codec:"p,omitempty"`
 	// Requires are the tags that its steps inherit.
 	Requires Tags `codec:"rq,omitempty"`
-	// Memo means that its steps are memoised unless they specify otherwise.
+	// Memo means that its steps are memoized unless they specify otherwise.
 	Memo bool `codec:"mo,omitempty"`
 	// Inputs is the number of inputs so far; the next one gets Inputs+1.
 	Inputs int `codec:"in,omitempty"`
@@ -73,7 +73,7 @@ func (v *View) Run(id string) *Run { return one[*Run](v, TableRuns, "id", id) }
 
 // AnyRun reports whether any run exists, archived or not.
 func (v *View) AnyRun() bool {
-	return first[*Run](v, TableRuns, "id", "") != nil || v.AnyPacks() != nil
+	return first[*Run](v, TableRuns, "id", "") != nil || v.AnyPack() != nil
 }
 
 // RunsByWorkspace walks a workspace's runs, newest first, starting with those created before

@@ -39,8 +39,8 @@ type Schedule struct {
 	// Past are the outcomes of the latest due times, newest last.
 	Past []Outcome `codec:"o,omitempty"`
 	// Started is the number of values of a backfill for which a run has been started. Numbers are
-	// the indexes of the values in Runs, Failed the indexes of those whose run failed, and Waiting
-	// the indexes of those that are to be run again.
+	// the indexes of the values in Runs, Failed the indexes of the values whose run failed, and
+	// Waiting the indexes of the values that are to be rerun.
 	Started int   `codec:"b,omitempty"`
 	Numbers []int `codec:"i,omitempty"`
 	Failed  []int `codec:"f,omitempty"`
@@ -135,9 +135,9 @@ func (s *Schedule) Startable() bool {
 	return e != nil && s.Active() && len(s.Runs) < e.AtMost && (len(s.Waiting) > 0 || s.Started < len(e.Values))
 }
 
-// waits reports whether a run is to start once others have finished, or the end of runs is to be
-// recorded.
-func (s *Schedule) waits() bool {
+// isWaiting reports whether the schedule is waiting for runs to finish, either to start another run
+// or to record their outcome.
+func (s *Schedule) isWaiting() bool {
 	return s.Active() && len(s.Waiting) > 0 || s.Startable() || s.Plan.Each != nil && len(s.Runs) > 0
 }
 

@@ -141,10 +141,10 @@ func (f Formats) ofRow(row Row) Format {
 	return f.used(row, func(format Format) bool { return format.Table == row.table() })
 }
 
-func (f Formats) used(value any, concerns func(Format) bool) Format {
+func (f Formats) used(value any, applies func(Format) bool) Format {
 	uses := Format{Schema: Baseline}
 	for _, format := range f {
-		if format.Schema > uses.Schema && concerns(format) &&
+		if format.Schema > uses.Schema && applies(format) &&
 			(format.Field == "" || isSet(reflect.ValueOf(value), format.Field)) {
 			uses = format
 		}
@@ -171,11 +171,13 @@ func isSet(v reflect.Value, path string) bool {
 	return isSet(v.FieldByName(name), rest)
 }
 
-// NotYet is the error that rolls back a decision that would write a format before the committed
-// schema number allows it.
-type NotYet struct{ Format }
+// SchemaNotCommittedError is the error that rolls back a decision that would write a format before
+// the committed schema number allows it.
+type SchemaNotCommittedError struct{ Format }
 
-func (n *NotYet) Error() string { return fmt.Sprintf("%s needs schema %d", n.What, n.Schema) }
+func (n *SchemaNotCommittedError) Error() string {
+	return fmt.Sprintf("%s needs schema %d", n.What, n.Schema)
+}
 
 // Schema returns the committed schema number. Newer formats may not be written yet.
 func (v *View) Schema() int { return int(v.Setting(SettingSchema, Baseline)) }
@@ -200,9 +202,9 @@ type TooOld struct {
 func (t *TooOld) Error() string {
 	install := "the version that the other nodes run"
 	if t.Release != "" {
-		install = "version " + t.Release + " or a newer one"
+		install = "version " + t.Release + " or newer"
 	}
-	return fmt.Sprintf("this program is too old for its mesh: %s. The node stopped before it changed anything: install %s and start it again", t.Reason, install)
+	return fmt.Sprintf("this program is too old for its mesh: %s. The node stopped without changing anything: install %s and restart it", t.Reason, install)
 }
 
 // checkSchema returns a TooOld error if row sets the mesh's schema number higher than these formats
@@ -212,5 +214,5 @@ func (f Formats) checkSchema(row Row) error {
 	if !ok || s.Name != SettingSchema || int(s.Value) <= f.Supports() {
 		return nil
 	}
-	return &TooOld{Reason: fmt.Sprintf("the mesh uses schema %d, and this version understands schema %d", s.Value, f.Supports()), Release: s.Release}
+	return &TooOld{Reason: fmt.Sprintf("the mesh uses schema %d, but this version supports schema %d", s.Value, f.Supports()), Release: s.Release}
 }

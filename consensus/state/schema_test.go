@@ -21,10 +21,10 @@ func TestIntroducedIsComplete(t *testing.T) {
 	numbers := map[int]string{}
 	for i, f := range Introduced {
 		if f.Schema <= Baseline || f.What == "" || !regexp.MustCompile(`^\d+\.\d+\.\d+$`).MatchString(f.Release) {
-			t.Errorf("row %d needs a schema number above %d, what it is for, and a release", i, Baseline)
+			t.Errorf("row %d needs a schema number above %d, a description, and a release", i, Baseline)
 		}
 		if other, ok := numbers[f.Schema]; ok && other != f.Release {
-			t.Errorf("schema %d came with release %s and with %s", f.Schema, other, f.Release)
+			t.Errorf("schema %d is introduced by both release %s and %s", f.Schema, other, f.Release)
 		}
 		numbers[f.Schema] = f.Release
 		if s, ok := known.byNumber[f.Table]; f.Table != 0 && (!ok || f.Field != "" && !hasField(s.empty(), f.Field)) {
@@ -53,7 +53,7 @@ func TestNewFormatsWaitForTheSchemaNumber(t *testing.T) {
 	refused := func(schema int, rows ...Row) {
 		t.Helper()
 		sc := s.Scratch()
-		var early *NotYet
+		var early *SchemaNotCommittedError
 		if err := sc.Try(put(rows...)); !errors.As(err, &early) || early.Schema != schema || !sc.Empty() {
 			t.Errorf("%+v: %v, and effects: %v", rows, err, !sc.Empty())
 		}
@@ -78,7 +78,7 @@ func TestOlderVersionStopsBeforeTheNewFormats(t *testing.T) {
 		before, digest := old.Digest()
 		err := old.Apply(data)
 		if after, changed := old.Digest(); err != nil && (after != before || changed != digest) {
-			t.Errorf("%v, and the state has changed", err)
+			t.Errorf("%v, but the state has changed", err)
 		}
 		return err
 	}

@@ -16,9 +16,9 @@ type Scratch struct {
 	// at is the index of each row's effect in effects, so that a row that is put twice appears in
 	// the entry once.
 	at map[rowID]int
-	// born holds the rows that are not in the base state. Deleting one leaves no effect at all.
-	born  map[rowID]bool
-	bytes int
+	// created holds the rows that are not in the base state. Deleting one leaves no effect at all.
+	created map[rowID]bool
+	bytes   int
 }
 
 // ErrBatchFull rolls back a decision that would fit in an entry of its own, but not in the current
@@ -34,7 +34,7 @@ type rowID struct {
 func (s *Store) Scratch() *Scratch {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	scratch := &Scratch{txn: newWriteTxn(s.trees), packed: s.packed, formats: s.formats, at: map[rowID]int{}, born: map[rowID]bool{}}
+	scratch := &Scratch{txn: newWriteTxn(s.trees), packed: s.packed, formats: s.formats, at: map[rowID]int{}, created: map[rowID]bool{}}
 	scratch.base = scratch.View().Index()
 	return scratch
 }
@@ -110,7 +110,7 @@ func (s *Scratch) allowed() error {
 			continue
 		}
 		if format := s.formats.ofRow(c.after); format.Schema > committed {
-			return &NotYet{format}
+			return &SchemaNotCommittedError{format}
 		}
 	}
 	return nil
@@ -124,10 +124,10 @@ func (s *Scratch) add(effects []idEffect) {
 		i, seen := s.at[e.id]
 		if !seen {
 			i = len(s.effects)
-			s.at[e.id], s.born[e.id] = i, e.created
+			s.at[e.id], s.created[e.id] = i, e.created
 			s.effects = append(s.effects, Effect{})
 		}
-		if len(e.Row) == 0 && s.born[e.id] {
+		if len(e.Row) == 0 && s.created[e.id] {
 			e.Effect = Effect{} // created and deleted within the batch
 		}
 		s.bytes += e.Size() - s.effects[i].Size()
@@ -166,7 +166,7 @@ func effectsOf(changes []change) ([]idEffect, error) {
 type TooLarge struct{ Bytes int }
 
 func (t *TooLarge) Error() string {
-	return fmt.Sprintf("the change takes %d bytes, the limit of one is %d", t.Bytes, MaxEntry)
+	return fmt.Sprintf("the change is %d bytes, but the limit per change is %d", t.Bytes, MaxEntry)
 }
 
 // Tx is the transaction of one decision. Reads see its own writes.

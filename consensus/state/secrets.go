@@ -32,7 +32,7 @@ func (v *View) Secrets(workspace string) iter.Seq[*Secret] {
 // AllSecrets walks the secrets of all workspaces.
 func (v *View) AllSecrets() iter.Seq[*Secret] { return walk[*Secret](v, TableSecrets, "id", "", "") }
 
-// InheritedSecret returns the workspace's own secret with the given name, or else that of the
+// InheritedSecret returns the workspace's own secret with the given name, or else the secret of the
 // nearest workspace that it inherits from.
 func (v *View) InheritedSecret(workspace, name string) *Secret {
 	for w := range v.Lineage(workspace) {

@@ -56,7 +56,7 @@ func (s *Session) FilesOf(c Class) string {
 	return ""
 }
 
-// Session is one registration of an agent. Its id is the fencing token: an agent gets a new one at
+// Session is one registration of an agent. Its ID is the fencing token: an agent gets a new one at
 // each start and after each loss.
 type Session struct {
 	rowCommon
@@ -89,8 +89,8 @@ type Session struct {
 	Drained bool `codec:"dr,omitempty"`
 }
 
-// Stays reports whether the session is open, or would be if its machine were not drained.
-func (s *Session) Stays() bool {
+// OpenOrDrained reports whether the session is open, or would be if its machine were not drained.
+func (s *Session) OpenOrDrained() bool {
 	return s.State == SessionOpen || s.State == SessionDraining && s.Drained
 }
 
@@ -126,7 +126,7 @@ func (v *View) Tally(session string) *Tally { return one[*Tally](v, TableTallies
 // Session returns the session with the given ID, or nil if there is none.
 func (v *View) Session(id string) *Session { return one[*Session](v, TableSessions, "id", id) }
 
-// Sessions walks all sessions by id.
+// Sessions walks all sessions by ID.
 func (v *View) Sessions() iter.Seq[*Session] { return walk[*Session](v, TableSessions, "id", "", "") }
 
 // SessionsByNode walks the sessions of one node.

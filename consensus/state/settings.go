@@ -52,11 +52,11 @@ func Scoped(name, workspace, workflow string) string {
 // itself if workflow is "". It uses the workflow's value, else the workspace's, else the mesh's,
 // else fallback.
 func (v *View) ScopedSetting(name, workspace, workflow string, fallback int64) int64 {
-	of := v.Setting(Scoped(name, workspace, ""), v.Setting(name, fallback))
+	workspaceValue := v.Setting(Scoped(name, workspace, ""), v.Setting(name, fallback))
 	if workflow == "" {
-		return of
+		return workspaceValue
 	}
-	return v.Setting(Scoped(name, workspace, workflow), of)
+	return v.Setting(Scoped(name, workspace, workflow), workspaceValue)
 }
 
 // Paused reports whether the whole mesh is paused.

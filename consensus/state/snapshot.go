@@ -102,7 +102,7 @@ func (s *Store) Restore(r io.Reader) error {
 	in := io.TeeReader(src, sum)
 	magic := make([]byte, len(snapshotMagic))
 	if _, err := io.ReadFull(in, magic); err != nil || string(magic) != snapshotMagic {
-		return fmt.Errorf("%w: it does not begin as a snapshot does", ErrDamaged)
+		return fmt.Errorf("%w: invalid header", ErrDamaged)
 	}
 	txn := newTrees()
 	digest, err := s.restoreRecords(in, txn)
@@ -111,7 +111,7 @@ func (s *Store) Restore(r io.Reader) error {
 	}
 	want := make([]byte, 8)
 	if _, err := io.ReadFull(src, want); err != nil || binary.LittleEndian.Uint64(want) != sum.Sum64() {
-		return fmt.Errorf("%w: its checksum does not fit its content", ErrDamaged)
+		return fmt.Errorf("%w: its checksum does not match its content", ErrDamaged)
 	}
 	s.replace(txn, digest)
 	if s.observer != nil {
@@ -140,13 +140,13 @@ func (s *Store) restoreRecords(in io.Reader, txn *txn) (uint64, error) {
 	defer end()
 	for {
 		if _, err := io.ReadFull(in, head[:1]); err != nil {
-			return 0, fmt.Errorf("%w: it ends too early", ErrDamaged)
+			return 0, fmt.Errorf("%w: it is truncated", ErrDamaged)
 		}
 		if head[0] == 0 {
 			break
 		}
 		if _, err := io.ReadFull(in, head[1:13]); err != nil {
-			return 0, fmt.Errorf("%w: it ends too early", ErrDamaged)
+			return 0, fmt.Errorf("%w: it is truncated", ErrDamaged)
 		}
 		n := binary.LittleEndian.Uint32(head[9:])
 		if n > MaxEntry {
@@ -154,7 +154,7 @@ func (s *Store) restoreRecords(in io.Reader, txn *txn) (uint64, error) {
 		}
 		effect := Effect{Table: Table(head[0]), Row: make([]byte, n)}
 		if _, err := io.ReadFull(in, effect.Row); err != nil {
-			return 0, fmt.Errorf("%w: it ends too early", ErrDamaged)
+			return 0, fmt.Errorf("%w: it is truncated", ErrDamaged)
 		}
 		row, err := effect.row()
 		if err == nil {
@@ -169,10 +169,10 @@ func (s *Store) restoreRecords(in io.Reader, txn *txn) (uint64, error) {
 		put(row)
 	}
 	if _, err := io.ReadFull(in, head[1:]); err != nil {
-		return 0, fmt.Errorf("%w: it ends too early", ErrDamaged)
+		return 0, fmt.Errorf("%w: it is truncated", ErrDamaged)
 	}
 	if binary.LittleEndian.Uint64(head[1:]) != digest || binary.LittleEndian.Uint64(head[9:]) != records {
-		return 0, fmt.Errorf("%w: its rows do not add up to its digest", ErrDamaged)
+		return 0, fmt.Errorf("%w: its rows do not match its digest", ErrDamaged)
 	}
 	return digest, nil
 }

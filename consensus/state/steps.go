@@ -24,7 +24,7 @@ type Step struct {
 	// Parent is the execution that made the call, "" for a root step.
 	Parent string `codec:"p,omitempty"`
 	// Request is the number of the call among its parent's requests. (Parent, Request) is the
-	// step's cause, by which a request that is retried after a lost response is detected.
+	// step's cause, which is used to detect a request that is retried after a lost response.
 	Request   int64   `codec:"q,omitempty"`
 	Group     *int    `codec:"g,omitempty"`
 	Arguments []Value `codec:"a,omitempty"`
@@ -49,7 +49,7 @@ type Step struct {
 	// removes it.
 	Requires Tags `codec:"rq,omitempty"`
 	// MemoKey identifies the step for later calls within the run. It is "" if the step is not
-	// memoised.
+	// memoized.
 	MemoKey string `codec:"mk,omitempty"`
 	// Alias is what MemoKey would be with the canonical keys of the arguments; "" if they have
 	// none.
@@ -63,7 +63,7 @@ type Step struct {
 	// Once means that a lost attempt is never followed by another, neither because its run is
 	// durable nor as a retry.
 	Once bool `codec:"on,omitempty"`
-	// Memo means that the run created by this call of a workflow is memoised.
+	// Memo means that the run created by this call of a workflow is memoized.
 	Memo bool `codec:"mo,omitempty"`
 	// Lease is the lease that its executions get once they have run for a while, in milliseconds; 0
 	// = the mesh's setting.
@@ -146,7 +146,8 @@ func (v *View) Children(parent ExecutionID) iter.Seq[*Step] {
 	return walk[*Step](v, TableSteps, "cause", join(parent.String()), "")
 }
 
-// StepByAlias returns a step of the run with the alias, or nil. All such steps have one MemoKey.
+// StepByAlias returns a step of the run with the alias, or nil. All such steps have the same
+// MemoKey.
 func (v *View) StepByAlias(run, alias string) *Step {
 	return first[*Step](v, TableSteps, "alias", join(run, alias))
 }

@@ -61,7 +61,7 @@ func TestApplyPutsAndDeletesBlindly(t *testing.T) {
 	}
 }
 
-func TestApplyRefusesAnotherBase(t *testing.T) {
+func TestApplyRefusesStaleBase(t *testing.T) {
 	s := New()
 	stale := s.Scratch()
 	if err := stale.Try(put(exec("R1", 1))); err != nil {
@@ -78,7 +78,7 @@ func TestApplyRefusesAnotherBase(t *testing.T) {
 	}
 }
 
-func TestApplyHaltsOnWhatItDoesNotKnow(t *testing.T) {
+func TestApplyHaltsOnUnknownEntries(t *testing.T) {
 	for name, data := range map[string][]byte{
 		"empty":         {},
 		"newer version": {entryVersion + 1, 0x93, 0, 0, 0x90},
@@ -96,7 +96,7 @@ func TestApplyHaltsOnWhatItDoesNotKnow(t *testing.T) {
 	}
 }
 
-func TestTryLeavesNoTraceOfARefusedDecision(t *testing.T) {
+func TestTryRollsBackRefusedDecision(t *testing.T) {
 	s := New()
 	sc := s.Scratch()
 	refused := errors.New("no")
@@ -135,11 +135,11 @@ func TestScratchKeepsOneEffectPerRow(t *testing.T) {
 		t.Fatal(err)
 	}
 	if s.View().Execution(ExecutionID{"R1", 1, 1}).AssignedAt != 2 {
-		t.Error("not the last version of the row")
+		t.Error("the row is not at its latest version")
 	}
 }
 
-func TestAFullBatchStaysBelowTheCap(t *testing.T) {
+func TestFullBatchStaysBelowMaxEntry(t *testing.T) {
 	t.Parallel()
 	for name, pad := range map[string]int{"tiny rows": 0, "small rows": 200, "large rows": 100_000} {
 		t.Run(name, func(t *testing.T) {
@@ -195,7 +195,7 @@ func TestSnapshotRestoresTheSameState(t *testing.T) {
 	}
 }
 
-func TestRestoreNoticesEveryFlippedByte(t *testing.T) {
+func TestRestoreDetectsEveryFlippedByte(t *testing.T) {
 	s := New()
 	commit(t, s, 1, put(exec("R1", 1)))
 	var buf bytes.Buffer
@@ -205,7 +205,7 @@ func TestRestoreNoticesEveryFlippedByte(t *testing.T) {
 		data[i] ^= 0x10
 		r := New()
 		if err := r.Restore(bytes.NewReader(data)); err == nil {
-			t.Errorf("byte %d flipped and nobody noticed", i)
+			t.Errorf("flipped byte %d was not detected", i)
 		}
 		if r.Index() != 0 {
 			t.Errorf("byte %d: a damaged snapshot changed the state", i)
@@ -213,7 +213,7 @@ func TestRestoreNoticesEveryFlippedByte(t *testing.T) {
 	}
 	for n := range buf.Len() {
 		if err := New().Restore(bytes.NewReader(buf.Bytes()[:n])); err == nil {
-			t.Errorf("cut at %d and nobody noticed", n)
+			t.Errorf("truncation at %d was not detected", n)
 		}
 	}
 }
@@ -299,16 +299,16 @@ func TestRunsNewestFirstInPages(t *testing.T) {
 	}
 }
 
-func TestWatchingFiresOnWhatWasRead(t *testing.T) {
+func TestWatchingFiresOnlyForRowsRead(t *testing.T) {
 	s := New()
 	commit(t, s, 1, put(exec("R1", 1), exec("R2", 1)))
 	v := s.View().Watching()
 	for range v.RunExecutions("R1", 0) {
 	}
 	commit(t, s, 2, put(exec("R2", 2)))
-	over, cancel := context.WithCancel(t.Context())
+	canceled, cancel := context.WithCancel(t.Context())
 	cancel()
-	if err := v.Changed().Wait(over); err == nil {
+	if err := v.Changed().Wait(canceled); err == nil {
 		t.Error("fired for another run")
 	}
 	e := *s.View().Execution(ExecutionID{"R1", 1, 1})
@@ -344,12 +344,12 @@ func TestIDs(t *testing.T) {
 	}
 }
 
-func TestRowLeavesTheIndexesItNoLongerBelongsTo(t *testing.T) {
+func TestUpdateRemovesRowFromStaleIndexes(t *testing.T) {
 	s := New()
 	e := exec("R1", 1)
 	e.Due, e.ExecuteAfter = false, 50
 	commit(t, s, 1, put(e))
-	places := func() (out []string) {
+	indexes := func() (out []string) {
 		v := s.View()
 		if v.NextDue() != nil {
 			out = append(out, "due")
@@ -378,7 +378,7 @@ func TestRowLeavesTheIndexesItNoLongerBelongsTo(t *testing.T) {
 		stage.change(&next)
 		e = &next
 		commit(t, s, 1, put(e))
-		if diff := cmp.Diff(stage.want, places()); diff != "" {
+		if diff := cmp.Diff(stage.want, indexes()); diff != "" {
 			t.Error(diff)
 		}
 	}

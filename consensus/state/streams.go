@@ -50,8 +50,8 @@ type Ending struct {
 	// Reason is one of the values that readers recognize: complete, errored, cancelled, abandoned,
 	// crashed, timeout, recurred.
 	Reason string `codec:"r"`
-	// Error is the exception that the writer raised. If the writer was lost, the message may say
-	// how.
+	// Error is the exception that the writer raised. If the writer was lost, the message may
+	// explain how.
 	Error *Error `codec:"e,omitempty"`
 }
 

@@ -2,7 +2,7 @@ package state
 
 import "iter"
 
-// SweepKind says what a sweep does. The values must never change.
+// SweepKind identifies what a sweep does. The values must never change.
 type SweepKind uint8
 
 const (

@@ -25,7 +25,7 @@ const (
 	TableInputs        Table = 15
 	TableWaits         Table = 16
 	TablePacks         Table = 17
-	TableKept          Table = 18
+	TableCachedValues  Table = 18
 	TableTallies       Table = 19
 	TableAssets        Table = 20
 	TablePersisted     Table = 21
@@ -68,7 +68,7 @@ type spec struct {
 }
 
 // index is a secondary index of a table. key returns a row's key in it; ok is false if the row is
-// not in the index. A key ends with the row's primary key unless it is unique by itself.
+// not in the index. A key ends with the row's primary key unless it is already unique.
 type index struct {
 	name string
 	key  func(Row) (key string, ok bool)
@@ -119,7 +119,7 @@ var specs = []spec{
 		by("session", func(e *Execution) (string, bool) {
 			return join(e.Session) + e.key(), e.Session != "" && (e.Result == nil || e.Lease > 0)
 		}),
-		by("memo", func(e *Execution) (string, bool) { return e.memoKey(), e.memoisable() || e.failed() }),
+		by("memo", func(e *Execution) (string, bool) { return e.memoKey(), e.memoizable() || e.failed() }),
 		by("linked", func(e *Execution) (string, bool) {
 			if e.Result == nil || e.Result.Link == "" {
 				return "", false
@@ -165,8 +165,8 @@ var specs = []spec{
 	{TablePacks, "packs", func() Row { return &Pack{} }, []index{
 		by("last", func(p *Pack) (string, bool) { return join(p.Workspace) + be8(p.Last) + p.ID, true }),
 	}, 0},
-	{TableKept, "kept", func() Row { return &Kept{} }, []index{
-		by("age", func(k *Kept) (string, bool) { return be8(k.CreatedAt) + k.key(), true }),
+	{TableCachedValues, "kept", func() Row { return &CachedValue{} }, []index{
+		by("age", func(k *CachedValue) (string, bool) { return be8(k.CreatedAt) + k.key(), true }),
 	}, 0},
 	{TableTallies, "tallies", func() Row { return &Tally{} }, nil, 0},
 	{TableAssets, "assets", func() Row { return &Asset{} }, nil, 0},
@@ -182,7 +182,7 @@ var specs = []spec{
 		by("due", func(s *Schedule) (string, bool) {
 			return be8(s.Due+s.Delay()) + s.key(), s.Active() && s.Due > 0 && len(s.Waiting) < MaxWaiting
 		}),
-		by("waiting", func(s *Schedule) (string, bool) { return s.key(), s.waits() }),
+		by("waiting", func(s *Schedule) (string, bool) { return s.key(), s.isWaiting() }),
 	}, 0},
 	{TableReleases, "releases", func() Row { return &Release{} }, nil, 0},
 	{TableIssuers, "issuers", func() Row { return &Issuer{} }, nil, 0},

@@ -6,7 +6,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-func TestTagsHaveOneText(t *testing.T) {
+func TestTagsHaveCanonicalText(t *testing.T) {
 	t.Parallel()
 	for want, tags := range map[string][]Tags{
 		"":                              {nil, {}, {"gpu": {}}},
@@ -16,7 +16,7 @@ func TestTagsHaveOneText(t *testing.T) {
 	} {
 		for _, tags := range tags {
 			if got := tags.Text(); got != want {
-				t.Errorf("%v has the text %q, want %q", tags, got, want)
+				t.Errorf("%v is formatted as %q, want %q", tags, got, want)
 			}
 		}
 		again := Tags{}
@@ -24,7 +24,7 @@ func TestTagsHaveOneText(t *testing.T) {
 			again[r.Name] = r.Values
 		}
 		if got := again.Text(); got != want {
-			t.Errorf("%q was read as %v", want, again)
+			t.Errorf("%q was parsed as %v", want, again)
 		}
 	}
 }
@@ -46,7 +46,7 @@ func TestClassesDifferByRequirements(t *testing.T) {
 		n := 0
 		for e := range v.Queue(c) {
 			if e.Class() != c {
-				t.Errorf("%s stands in the queue of %v", e.ID(), c)
+				t.Errorf("%s is in the queue of %v", e.ID(), c)
 			}
 			n++
 		}
@@ -59,10 +59,10 @@ func TestClassesDifferByRequirements(t *testing.T) {
 	first, _ := v.ClassFrom("")
 	for past, want := range map[string]string{"": "u ", "\x00": "t gpu:a;", "gpu:": "t gpux:1;", "gpu:a;": "t gpu:b;"} {
 		if c, ok := v.ClassFrom(first.Past(past)); !ok || c.Target+" "+c.Requires != want {
-			t.Errorf("past %q comes %v, want %q", past, c, want)
+			t.Errorf("the class after %q is %v, want %q", past, c, want)
 		}
 	}
 	if c, ok := v.ClassFrom((Class{Workspace: "W1", Module: "m", Target: "u", Type: TypeTask}).Past("")); ok {
-		t.Errorf("past the last comes %v", c)
+		t.Errorf("got class %v after the last one", c)
 	}
 }

@@ -6,7 +6,7 @@ import (
 )
 
 // Every new field that holds the time of a past event must be handled by NotAfter.
-func TestEveryTimeIsKnown(t *testing.T) {
+func TestEveryTimeFieldIsClassified(t *testing.T) {
 	t.Parallel()
 	// Numbers that are not times, times that may be in the future, and times that the scheduler
 	// adjusts itself.
@@ -19,7 +19,7 @@ func TestEveryTimeIsKnown(t *testing.T) {
 		row := reflect.TypeOf(s.empty()).Elem()
 		for i := range row.NumField() {
 			if f := row.Field(i); f.IsExported() && f.Type.Kind() == reflect.Int64 && !eventTimeFields[f.Name] && !others[f.Name] {
-				t.Errorf("%s.%s: add it to happened, or to others here", row.Name(), f.Name)
+				t.Errorf("%s.%s: add it to eventTimeFields, or to others here", row.Name(), f.Name)
 			}
 		}
 	}
@@ -33,6 +33,6 @@ func TestNotAfter(t *testing.T) {
 		t.Errorf("%v: %+v of %+v", changed, next, old)
 	}
 	if _, changed := NotAfter(old, 150); changed {
-		t.Error("nothing was later, and something has changed")
+		t.Error("NotAfter changed a row that has no later time")
 	}
 }

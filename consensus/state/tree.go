@@ -118,8 +118,8 @@ func (t *txn) put(r Row) (old Row) {
 	before := t.set(s.first, at[0].key, r)
 	for i, ix := range s.indexes {
 		if before != nil {
-			if was, had := ix.key(before); had && (!at[1+i].ok || was != at[1+i].key) {
-				t.unset(s.first+1+i, was)
+			if oldKey, wasIndexed := ix.key(before); wasIndexed && (!at[1+i].ok || oldKey != at[1+i].key) {
+				t.unset(s.first+1+i, oldKey)
 			}
 		}
 		if at[1+i].ok {
@@ -171,8 +171,8 @@ func (t *txn) remove(r Row) bool {
 	}
 	before := t.unset(s.first, r.key())
 	for i, ix := range s.indexes {
-		if was, had := ix.key(before); had {
-			t.unset(s.first+1+i, was)
+		if oldKey, wasIndexed := ix.key(before); wasIndexed {
+			t.unset(s.first+1+i, oldKey)
 		}
 	}
 	t.tracked.record(r, before, nil)
@@ -209,7 +209,7 @@ func (c *changes) record(r, before, after Row) {
 		return
 	}
 	id := rowID{r.table(), r.key()}
-	if i, again := c.at[id]; again {
+	if i, seen := c.at[id]; seen {
 		before, c.list[i] = c.list[i].before, change{}
 	}
 	c.at[id] = len(c.list)

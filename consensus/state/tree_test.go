@@ -50,7 +50,7 @@ func churn(tx *Tx, random *rand.Rand) {
 // A decision that is refused or panics is rolled back completely, including for an iterator opened
 // in it. After a successful one, each row appears once in each index, at the position that its keys
 // determine.
-func TestDecisionsAreKeptOrUndone(t *testing.T) {
+func TestDecisionsCommitOrRollBack(t *testing.T) {
 	t.Parallel()
 	refused := errors.New("refused")
 	for seed := range uint64(25) {
@@ -65,11 +65,11 @@ func TestDecisionsAreKeptOrUndone(t *testing.T) {
 				for e := range scratch.View().EndedRoots() {
 					walked = append(walked, e.ID().String())
 				}
-				var met []string
+				var visited []string
 				err := scratch.Try(func(tx *Tx) error {
 					next := scratch.View().EndedRoots()
 					for e := range next {
-						met = append(met, e.ID().String())
+						visited = append(visited, e.ID().String())
 						churn(tx, random)
 					}
 					churn(tx, random)
@@ -81,14 +81,14 @@ func TestDecisionsAreKeptOrUndone(t *testing.T) {
 					}
 					return nil
 				})
-				if diff := cmp.Diff(walked, met); diff != "" {
-					t.Fatalf("seed %d: a walk met changes: %s", seed, diff)
+				if diff := cmp.Diff(walked, visited); diff != "" {
+					t.Fatalf("seed %d: an iterator saw later changes: %s", seed, diff)
 				}
 				if err == nil {
 					continue
 				}
 				if diff := cmp.Diff(before, dump(scratch.View())); diff != "" {
-					t.Fatalf("seed %d: not undone: %s", seed, diff)
+					t.Fatalf("seed %d: not rolled back: %s", seed, diff)
 				}
 			}
 			if diff := cmp.Diff(committed, dump(s.View())); diff != "" {
@@ -130,7 +130,7 @@ func checkIndexes(t *testing.T, v *View) {
 }
 
 // A view is unaffected by later commits and by a leader's tentative changes.
-func TestViewsStayAsTheyAre(t *testing.T) {
+func TestViewsAreImmutable(t *testing.T) {
 	t.Parallel()
 	s := New()
 	commit(t, s, 1, put(exec("R1", 1), exec("R2", 1)))

@@ -28,7 +28,7 @@ type Trigger struct {
 	LastError string `codec:"x,omitempty"`
 
 	// State is the trigger state, which each poll passes to the next. Version increases with each
-	// change to Memory or Source, and only a poll that began at the current version is committed.
+	// change to State or Source, and only a poll that started at the current version is committed.
 	State   []TriggerStatePart `codec:"me,omitempty"`
 	Version int64              `codec:"v,omitempty"`
 	// LastPoll is the ID of the latest committed poll, or Forgotten. Waiting is the number of
@@ -54,12 +54,12 @@ type Trigger struct {
 	Late           bool  `codec:"la,omitempty"`
 	// Successor names the trigger that has taken over the state of this one.
 	Successor string `codec:"su,omitempty"`
-	// Resembles names a trigger that this one seems to be a rename of, but whose state it did not
-	// get.
+	// Resembles names a trigger that this one appears to be a rename of, but whose state it did not
+	// inherit.
 	Resembles string `codec:"rs,omitempty"`
 }
 
-// Forgotten is the Look of a trigger whose state a user has cleared.
+// Forgotten is the LastPoll of a trigger whose state a user has cleared.
 const Forgotten = "forgotten"
 
 // The kinds of sources. The strings must never change.
@@ -90,8 +90,8 @@ type Source struct {
 
 	// Node is the only node that has the files, or "" if all nodes have them.
 	Node string `codec:",omitempty" json:",omitempty"`
-	// A file is complete once it has not changed for Rest or, if Marker is set, once that marker
-	// file exists next to it.
+	// Rest is the quiet period: a file is complete once it has not changed for that long or, if
+	// Marker is set, once that marker file exists next to it.
 	Rest   int64  `codec:",omitempty" json:",omitempty"`
 	Marker string `codec:",omitempty" json:",omitempty"`
 	// Copy passes the files to runs as assets instead of paths.
@@ -102,9 +102,9 @@ type Source struct {
 	// Failed follows the runs that fail, instead of those that succeed.
 	Failed bool `codec:",omitempty" json:",omitempty"`
 
-	// Exclude has patterns of files that get no runs.
+	// Exclude lists patterns of files for which no runs are started.
 	Exclude []string `codec:",omitempty" json:",omitempty"`
-	// ByContent starts no run for a file whose content has had one.
+	// ByContent skips a file whose content has already started a run.
 	ByContent bool `codec:",omitempty" json:",omitempty"`
 	// Name identifies the trigger within its workspace when its workflow is renamed.
 	Name string `codec:",omitempty" json:",omitempty"`
@@ -116,7 +116,7 @@ type Source struct {
 	FreeDay  string `codec:",omitempty" json:",omitempty"`
 }
 
-// OnAllNodes reports whether the source has directories that every node is supposed to see.
+// OnAllNodes reports whether the source has directories that must be accessible on every node.
 func (s *Source) OnAllNodes() bool {
 	return s.Kind == SourceFiles && s.Node == "" && slices.ContainsFunc(s.What, func(pattern string) bool { return strings.HasPrefix(pattern, "/") })
 }
@@ -139,12 +139,12 @@ type TriggerStatePart struct {
 	Value Value  `codec:"v"`
 }
 
-// Triggered is a run that a trigger has started. At is the log time, and What briefly describes the
-// cause.
+// Triggered is a run that a trigger has started. At is the log time, and Description briefly
+// describes the cause.
 type Triggered struct {
-	At   int64  `codec:"a"`
-	Run  string `codec:"r"`
-	What string `codec:"w,omitempty"`
+	At          int64  `codec:"a"`
+	Run         string `codec:"r"`
+	Description string `codec:"w,omitempty"`
 }
 
 func (*Trigger) table() Table  { return TableTriggers }
@@ -206,8 +206,8 @@ type TriggerEvent struct {
 	// ResultOf is the execution whose result is the argument, if that is too large to be copied for
 	// each trigger that follows it.
 	ResultOf string `codec:"r,omitempty"`
-	// What is a brief description of the event.
-	What string `codec:"h,omitempty"`
+	// Description is a brief description of the event.
+	Description string `codec:"h,omitempty"`
 }
 
 func (*TriggerEvent) table() Table  { return TableTriggerEvents }

@@ -19,7 +19,7 @@ type Value struct {
 	// Canonical is a key of the whole value, references included, that is the same in every
 	// process. It is set only where Key and the references are not. Older versions ignore it.
 	Canonical string `codec:"c,omitempty"`
-	// Local means that Canonical stands for a path in a directory of the calling step, such as its
+	// Local means that Canonical represents a path in a directory of the calling step, such as its
 	// working directory. It must not be compared with the keys of other steps.
 	Local bool `codec:"l,omitempty"`
 	// Exact is the base64-encoded Python pickle of a small value whose exact type the JSON does not
@@ -69,8 +69,8 @@ type Reference struct {
 	Count int    `codec:"c,omitempty"`
 }
 
-// ResultType says how an execution ended. The values are stored: append new ones, and never reuse
-// one.
+// ResultType indicates how an execution ended. The values are persisted: append new ones, and never
+// reuse one.
 type ResultType uint8
 
 const (
@@ -173,8 +173,8 @@ type Error struct {
 	Where string `codec:"w,omitempty"`
 }
 
-// Frame is one line of a traceback, outermost first. Without a File it is a line of text (Code), or
-// begins the frames of the step that Name describes.
+// Frame is one line of a traceback, outermost first. Without a File, it is either a line of text
+// (Code) or the start of the frames of the step that Name describes.
 type Frame struct {
 	File string `codec:"f"`
 	Line int    `codec:"l"`

@@ -14,8 +14,8 @@ type View struct {
 	watches *watches // nil if watching is not supported
 	// packed locates packed runs. It is nil if not needed.
 	packed *packIndex
-	// beside provides additional rows (see Beside), or is nil.
-	beside *View
+	// fallback provides additional rows (see WithFallback), or is nil.
+	fallback *View
 }
 
 // Index returns the index of the last effects entry that the view contains.
@@ -39,8 +39,8 @@ func one[T Row](v *View, t Table, index, key string) T {
 	n := t.tree(index)
 	v.watch.add(topicOf(n, key))
 	r := v.txn.get(n, key)
-	if r == nil && v.beside != nil {
-		r = one[Row](v.beside, t, index, key)
+	if r == nil && v.fallback != nil {
+		r = one[Row](v.fallback, t, index, key)
 	}
 	return as[T](r)
 }
@@ -82,8 +82,8 @@ func walk[T Row](v *View, t Table, index, prefix, from string) iter.Seq[T] {
 				return more
 			})
 		}
-		if more && v.beside != nil {
-			without(v, t, walk[T](v.beside, t, index, prefix, from))(yield)
+		if more && v.fallback != nil {
+			without(v, t, walk[T](v.fallback, t, index, prefix, from))(yield)
 		}
 	}
 }
@@ -117,8 +117,8 @@ func descend[T Row](v *View, t Table, index, prefix, below string) iter.Seq[T] {
 				return more
 			})
 		}
-		if more && v.beside != nil {
-			without(v, t, descend[T](v.beside, t, index, prefix, below))(yield)
+		if more && v.fallback != nil {
+			without(v, t, descend[T](v.fallback, t, index, prefix, below))(yield)
 		}
 	}
 }

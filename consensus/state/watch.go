@@ -80,15 +80,15 @@ func newWatches() *watches { return &watches{subscribers: map[topic]map[chan str
 
 // subscribe returns a channel that receives a value at the next change to what was read, or
 // immediately if it has already changed.
-func (w *watches) subscribe(of *Watch) chan struct{} {
+func (w *watches) subscribe(watch *Watch) chan struct{} {
 	ch := make(chan struct{}, 1)
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.changed(of) {
+	if w.changed(watch) {
 		ch <- struct{}{}
 		return ch
 	}
-	for t := range of.topics {
+	for t := range watch.topics {
 		if w.subscribers[t] == nil {
 			w.subscribers[t] = map[chan struct{}]bool{}
 		}
@@ -97,10 +97,10 @@ func (w *watches) subscribe(of *Watch) chan struct{} {
 	return ch
 }
 
-func (w *watches) unsubscribe(of *Watch, ch chan struct{}) {
+func (w *watches) unsubscribe(watch *Watch, ch chan struct{}) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for t := range of.topics {
+	for t := range watch.topics {
 		if delete(w.subscribers[t], ch); len(w.subscribers[t]) == 0 {
 			delete(w.subscribers, t)
 		}
@@ -109,16 +109,16 @@ func (w *watches) unsubscribe(of *Watch, ch chan struct{}) {
 
 // changed reports whether something has, or may have, changed since it was read. The caller must
 // hold mu.
-func (w *watches) changed(of *Watch) bool {
-	if of.since < w.forgotten {
+func (w *watches) changed(watch *Watch) bool {
+	if watch.since < w.forgotten {
 		return true
 	}
 	for i := range w.past {
 		at := w.past[(w.next-1-i+2*len(w.past))%len(w.past)]
-		if at.index <= of.since {
+		if at.index <= watch.since {
 			return false
 		}
-		if of.topics[at.topic] || of.topics[topic{index: at.topic.index, all: true}] {
+		if watch.topics[at.topic] || watch.topics[topic{index: at.topic.index, all: true}] {
 			return true
 		}
 	}

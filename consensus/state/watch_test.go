@@ -11,32 +11,32 @@ import (
 // fires reports whether a watch fires now.
 func fires(t *testing.T, w *Watch) bool {
 	t.Helper()
-	bell := w.watches.subscribe(w)
-	defer w.watches.unsubscribe(w, bell)
+	notified := w.watches.subscribe(w)
+	defer w.watches.unsubscribe(w, notified)
 	select {
-	case <-bell:
+	case <-notified:
 		return true
 	default:
 		return false
 	}
 }
 
-func TestWatchesFireOnWhatWasRead(t *testing.T) {
+func TestWatchesFireOnChangesToReadSet(t *testing.T) {
 	t.Parallel()
 	s := New()
 	commit(t, s, 1, put(exec("R1", 1), exec("R2", 1)))
 	reads := map[string]func(*View){
-		"a row":           func(v *View) { v.Execution(ExecutionID{"R1", 1, 1}) },
-		"no row":          func(v *View) { v.Execution(ExecutionID{"R1", 7, 1}) },
-		"rows of a run":   func(v *View) { drain(v.RunExecutions("R1", 0)) },
-		"a whole index":   func(v *View) { drain(v.EndedRoots()) },
-		"the last of all": func(v *View) { last[*Execution](v, TableExecutions, "id", "R1\x00") },
+		"a row":         func(v *View) { v.Execution(ExecutionID{"R1", 1, 1}) },
+		"no row":        func(v *View) { v.Execution(ExecutionID{"R1", 7, 1}) },
+		"rows of a run": func(v *View) { drain(v.RunExecutions("R1", 0)) },
+		"a whole index": func(v *View) { drain(v.EndedRoots()) },
+		"the last row":  func(v *View) { last[*Execution](v, TableExecutions, "id", "R1\x00") },
 	}
 	for what, read := range reads {
 		v := s.View().Watching()
 		read(v)
 		if fires(t, v.Changed()) {
-			t.Errorf("%s: fires before anything", what)
+			t.Errorf("%s: fires before any change", what)
 		}
 		commit(t, s, 2, put(exec("R3", 1)))
 		if what != "a whole index" && fires(t, v.Changed()) {
@@ -56,7 +56,7 @@ func TestWatchesFireOnWhatWasRead(t *testing.T) {
 		commit(t, s, 5, put(exec(fmt.Sprint("Q", i), 1)))
 	}
 	if !fires(t, v.Changed()) {
-		t.Error("what was forgotten is taken for no change")
+		t.Error("the watch does not fire after its history was discarded")
 	}
 	v = s.View().Watching()
 	v.Run("R9")
@@ -96,7 +96,7 @@ func TestWaitersAreWoken(t *testing.T) {
 		commit(t, s, 1, put(exec("R3", 1)))
 		synctest.Wait()
 		if len(woken) > 0 {
-			t.Errorf("%s was woken by another", <-woken)
+			t.Errorf("%s was woken by a change to another run", <-woken)
 		}
 		commit(t, s, 2, put(exec("R2", 1)))
 		if got := <-woken; got != "R2" {
@@ -114,7 +114,7 @@ func TestWaitersAreWoken(t *testing.T) {
 		}
 		synctest.Wait()
 		if len(s.watches.subscribers) > 0 {
-			t.Errorf("%d bells hang", len(s.watches.subscribers))
+			t.Errorf("%d subscribers leaked", len(s.watches.subscribers))
 		}
 	})
 }

@@ -8,8 +8,8 @@ type Webhook struct {
 	Workspace string `codec:"w"`
 	Name      string `codec:"n"`
 	// ID is the random part of its URL.
-	ID    string       `codec:"id"`
-	Terms WebhookTerms `codec:"te"`
+	ID    string        `codec:"id"`
+	Terms WebhookConfig `codec:"te"`
 	// Sealed is the encrypted secret (node/secret/vault). A hash would not suffice, because the
 	// secret is needed to verify signatures.
 	Sealed []byte `codec:"v"`
@@ -24,15 +24,16 @@ type Webhook struct {
 	UsedAt  int64  `codec:"u,omitempty"`
 	Outcome string `codec:"o,omitempty"`
 	Run     string `codec:"r,omitempty"`
-	// RepeatedAt is when it last got a redelivery, and RepeatedRun the run of the first delivery.
+	// RepeatedAt is when it last received a redelivery, and RepeatedRun the run of the first
+	// delivery.
 	RepeatedAt  int64  `codec:"ra,omitempty"`
 	RepeatedRun string `codec:"rr,omitempty"`
-	// RefusedAt is when it last refused a request, and Refusal why.
+	// RefusedAt is when it last refused a request, and Refusal is the reason.
 	RefusedAt int64  `codec:"x,omitempty"`
 	Refusal   string `codec:"xw,omitempty"`
 	// LimitedAt is when the rate limit refused an authenticated sender. RejectedAt is when one was
-	// refused for another reason, Rejection. Each change raises an alert, so they change only
-	// hourly.
+	// refused for another reason, which is in Rejection. Each change raises an alert, so they
+	// change at most hourly.
 	LimitedAt  int64  `codec:"la,omitempty"`
 	RejectedAt int64  `codec:"ja,omitempty"`
 	Rejection  string `codec:"jw,omitempty"`
@@ -41,8 +42,8 @@ type Webhook struct {
 	Started  int   `codec:"c,omitempty"`
 }
 
-// WebhookTerms defines what a webhook starts, and how.
-type WebhookTerms struct {
+// WebhookConfig defines what a webhook starts, and how.
+type WebhookConfig struct {
 	Module string `codec:"m"`
 	Target string `codec:"t"`
 	// Body is the parameter that receives the whole body. If it is "", the fields of the body are
@@ -56,8 +57,8 @@ type WebhookTerms struct {
 	// body in bytes.
 	PerMinute int   `codec:"r"`
 	MaxSize   int64 `codec:"s"`
-	// Sender, Signature and DeliveryID say how requests are authenticated and identified. They are
-	// the fields of webhook.Sender.
+	// Sender, Signature and DeliveryID specify how requests are authenticated and identified. They
+	// are the fields of webhook.Sender.
 	Sender     string `codec:"se,omitempty"`
 	Signature  string `codec:"si,omitempty"`
 	DeliveryID string `codec:"di,omitempty"`
@@ -71,8 +72,8 @@ func (v *View) Webhook(workspace, name string) *Webhook {
 	return one[*Webhook](v, TableWebhooks, "id", join(workspace, name))
 }
 
-// WebhookAt returns the webhook with the given ID in its URL, or nil if there is none.
-func (v *View) WebhookAt(id string) *Webhook { return one[*Webhook](v, TableWebhooks, "address", id) }
+// WebhookByID returns the webhook with the given ID in its URL, or nil if there is none.
+func (v *View) WebhookByID(id string) *Webhook { return one[*Webhook](v, TableWebhooks, "address", id) }
 
 // Webhooks walks the webhooks of a workspace by name.
 func (v *View) Webhooks(workspace string) iter.Seq[*Webhook] {

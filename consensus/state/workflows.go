@@ -16,12 +16,12 @@ type Workflow struct {
 	// RegisteredAt is the log time, in milliseconds, at which the definition last changed.
 	RegisteredAt int64 `codec:"r"`
 	// Watch holds the settings that alerts evaluate, or nil for none.
-	Watch *Watched `codec:"x,omitempty"`
+	Watch *AlertSettings `codec:"x,omitempty"`
 }
 
-// Watched holds the alerting settings that a workflow's code declares. The field names are part of
-// the wire format of scheduler requests and must not change.
-type Watched struct {
+// AlertSettings holds the alerting settings that a workflow's code declares. The field names are
+// part of the wire format of scheduler requests and must not change.
+type AlertSettings struct {
 	// LateAfter and Deadline are how long after its scheduled start a run must have started and
 	// finished, in milliseconds; 0 = no limit.
 	LateAfter int64 `codec:",omitempty"`

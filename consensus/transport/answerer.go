@@ -9,8 +9,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// Answerer is the server for questions (RPCs) from other nodes.
-type Answerer struct {
+// RPCServer is the server for questions (RPCs) from other nodes.
+type RPCServer struct {
 	questions net.Listener
 	logger    hclog.Logger
 	reply     func(from string, question []byte) (answer any, err error)
@@ -21,16 +21,16 @@ type Answerer struct {
 	closed bool
 }
 
-// Answer serves the questions that arrive at the peer port until the Answerer is stopped. from is
-// the calling node, as identified by its certificate. If reply returns an error, the connection is
-// closed.
-func (m *Mux) Answer(reply func(from string, question []byte) (answer any, err error)) *Answerer {
-	a := &Answerer{questions: m.subs[protoQuestion], logger: m.logger, reply: reply, conns: map[net.Conn]struct{}{}}
+// ServeRPC serves the questions that arrive at the peer port until the RPCServer is stopped. from
+// is the calling node, as identified by its certificate. If reply returns an error, the connection
+// is closed.
+func (m *Mux) ServeRPC(reply func(from string, question []byte) (answer any, err error)) *RPCServer {
+	a := &RPCServer{questions: m.subs[protoQuestion], logger: m.logger, reply: reply, conns: map[net.Conn]struct{}{}}
 	a.wg.Go(a.accept)
 	return a
 }
 
-func (a *Answerer) accept() {
+func (a *RPCServer) accept() {
 	for {
 		c, err := a.questions.Accept()
 		if err != nil {
@@ -48,7 +48,7 @@ func (a *Answerer) accept() {
 }
 
 // Stop closes the connections and waits for their goroutines to exit.
-func (a *Answerer) Stop() {
+func (a *RPCServer) Stop() {
 	a.mu.Lock()
 	a.closed = true
 	for c := range a.conns {
@@ -59,7 +59,7 @@ func (a *Answerer) Stop() {
 	a.wg.Wait()
 }
 
-func (a *Answerer) serve(c net.Conn) {
+func (a *RPCServer) serve(c net.Conn) {
 	defer func() {
 		c.Close()
 		a.mu.Lock()
@@ -78,7 +78,7 @@ func (a *Answerer) serve(c net.Conn) {
 		}
 		c.SetWriteDeadline(time.Now().Add(5 * time.Second))
 		if err := writeNumbered(c, seq, answer); err != nil {
-			a.logger.Debug("an answer was not taken", "error", err)
+			a.logger.Debug("failed to send an RPC response", "error", err)
 			return
 		}
 	}

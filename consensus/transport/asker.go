@@ -17,8 +17,8 @@ const (
 	redialPause = 50 * time.Millisecond
 )
 
-// Asker sends questions (RPCs) to other nodes over persistent connections.
-type Asker struct {
+// RPCClient sends questions (RPCs) to other nodes over persistent connections.
+type RPCClient struct {
 	dialer Dialer
 	lookup func(id string) (string, bool)
 	wg     sync.WaitGroup
@@ -28,14 +28,14 @@ type Asker struct {
 	closed  bool
 }
 
-// NewAsker returns an Asker, which must be stopped. lookup returns the current address of a node's
-// peer port.
-func NewAsker(d Dialer, lookup func(id string) (addr string, ok bool)) *Asker {
-	return &Asker{dialer: d, lookup: lookup, targets: map[string]*target{}}
+// NewRPCClient returns an RPCClient, which must be stopped. lookup returns the current address of a
+// node's peer port.
+func NewRPCClient(d Dialer, lookup func(id string) (addr string, ok bool)) *RPCClient {
+	return &RPCClient{dialer: d, lookup: lookup, targets: map[string]*target{}}
 }
 
 // Stop closes the connections and waits for their goroutines to exit.
-func (a *Asker) Stop() {
+func (a *RPCClient) Stop() {
 	a.mu.Lock()
 	a.closed = true
 	for _, t := range a.targets {
@@ -45,9 +45,9 @@ func (a *Asker) Stop() {
 	a.wg.Wait()
 }
 
-// Ask sends a question to one node and decodes the response into answer. Both are JSON objects. The
-// response is to this specific question, so it was produced after Ask was called.
-func (a *Asker) Ask(ctx context.Context, id string, question, answer any) error {
+// Call sends a question to one node and decodes the response into answer. Both are JSON objects.
+// The response is to this specific question, so it was produced after Call was invoked.
+func (a *RPCClient) Call(ctx context.Context, id string, question, answer any) error {
 	a.mu.Lock()
 	if a.closed {
 		a.mu.Unlock()
@@ -68,14 +68,14 @@ func (a *Asker) Ask(ctx context.Context, id string, question, answer any) error 
 		err = json.Unmarshal(body, answer)
 	}
 	if err != nil {
-		return fmt.Errorf("ask the node %s: %w", id, err)
+		return fmt.Errorf("call node %s: %w", id, err)
 	}
 	return nil
 }
 
 // target is a node to which questions are sent.
 type target struct {
-	a       *Asker
+	a       *RPCClient
 	id      string
 	dialing chan struct{} // full while a dial is in progress
 
@@ -129,7 +129,7 @@ func (t *target) connected(ctx context.Context) (*rpcConn, error) {
 func (t *target) dial(ctx context.Context) (*rpcConn, error) {
 	addr, ok := t.a.lookup(t.id)
 	if !ok {
-		return nil, fmt.Errorf("no address is known for the node %s: gossip has not seen it", t.id)
+		return nil, fmt.Errorf("no known address for node %s: gossip has not seen it", t.id)
 	}
 	c, err := t.a.dialer.dial(ctx, t.id, addr, protoQuestion)
 	if err != nil {
@@ -169,7 +169,7 @@ func (l *rpcConn) roundTrip(ctx context.Context, question any) ([]byte, error) {
 	l.mu.Lock()
 	if l.err != nil || len(l.pending) >= maxPending {
 		defer l.mu.Unlock()
-		return nil, errors.Join(l.err, errors.New("the connection is gone or owes too many answers"))
+		return nil, errors.Join(l.err, errors.New("the connection is closed or has too many pending requests"))
 	}
 	if l.waitingSince.IsZero() {
 		l.waitingSince = time.Now()
@@ -190,7 +190,7 @@ func (l *rpcConn) roundTrip(ctx context.Context, question any) ([]byte, error) {
 	select {
 	case answer, ok := <-ch:
 		if !ok {
-			return nil, errors.New("the connection ended before the answer")
+			return nil, errors.New("the connection closed before the response arrived")
 		}
 		return answer, nil
 	case <-ctx.Done():
@@ -207,7 +207,7 @@ func (l *rpcConn) forget(seq uint64) {
 	silent := !l.waitingSince.IsZero() && time.Since(l.waitingSince) > redialAfter
 	l.mu.Unlock()
 	if silent {
-		l.fail(errors.New("no answer for too long"))
+		l.fail(errors.New("timed out waiting for a response"))
 	}
 }
 

@@ -17,13 +17,13 @@ type greeting struct {
 }
 
 // An oversized or malformed frame closes the connection and has no other effect.
-func TestAnswererSurvivesNonsense(t *testing.T) {
+func TestAnswererSurvivesMalformedFrames(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		n := memnet.New()
 		m := newTestMux(t, n.Host("a"))
 		defer m.Stop()
-		answerer := m.Answer(func(from string, question []byte) (any, error) {
+		answerer := m.ServeRPC(func(from string, question []byte) (any, error) {
 			var q greeting
 			err := json.Unmarshal(question, &q)
 			return greeting{From: from, Text: q.Text}, err
@@ -41,11 +41,11 @@ func TestAnswererSurvivesNonsense(t *testing.T) {
 			}
 			conn.Close()
 		}
-		asker := NewAsker(dialer, func(string) (string, bool) { return m.Addr().String(), true })
+		asker := NewRPCClient(dialer, func(string) (string, bool) { return m.Addr().String(), true })
 		defer asker.Stop()
 		for _, q := range []greeting{{}, {Text: "hello"}} {
 			var a greeting
-			if err := asker.Ask(t.Context(), "a", q, &a); err != nil || a != (greeting{From: "b", Text: q.Text}) {
+			if err := asker.Call(t.Context(), "a", q, &a); err != nil || a != (greeting{From: "b", Text: q.Text}) {
 				t.Fatalf("%+v, %v", a, err)
 			}
 		}
@@ -60,7 +60,7 @@ func FuzzReadFrame(f *testing.F) {
 		f.Fatal(err)
 	}
 	if want := "\x00\x00\x00\x18" + `{"seq":7,"text":"hello"}`; good.String() != want {
-		f.Fatalf("a question is %q on the wire, want %q", good.String(), want)
+		f.Fatalf("the request is encoded as %q, want %q", good.String(), want)
 	}
 	f.Add(good.Bytes())
 	f.Add([]byte{0xff, 0xff, 0xff, 0xff})

@@ -11,9 +11,9 @@ import (
 //
 //	uint32 length, big endian | that many bytes of JSON
 //
-// A connection for questions carries frames with questions one way and answers the other. Both are
-// objects that begin with "seq": an answer repeats the number of its question. Answers may come in
-// any order.
+// An RPC connection carries frames with questions in one direction and answers in the other. Both
+// are objects that start with "seq": an answer repeats the sequence number of its question. Answers
+// may arrive in any order.
 
 const maxFrame = 64 << 10
 

@@ -19,7 +19,7 @@ import (
 // their node, and the negotiated protocol (ALPN) determines what the connection carries.
 const (
 	protoRaft     = "coflux-raft"      // Raft's own RPC
-	protoQuestion = "coflux-questions" // small questions with one answer each: asker.go
+	protoQuestion = "coflux-questions" // small RPCs with one response each: rpcclient.go
 	protoHTTP     = "coflux-http"      // HTTP between nodes
 )
 
@@ -60,19 +60,19 @@ const closeGrace = 3 * time.Second
 // Use replaces the secrets. After a grace period, it closes the connections of nodes that
 // authenticated with a secret that is no longer accepted.
 func (c *Credentials) Use(s Secrets) error {
-	var now []accepted
+	var current []accepted
 	for _, secret := range s.Accepted() {
 		authority, err := secret.Authority()
 		if err != nil {
 			return err
 		}
-		now = append(now, accepted{secret, authority, authority.Holder(c.node, nil)})
+		current = append(current, accepted{secret, authority, authority.Holder(c.node, nil)})
 	}
 	c.mu.Lock()
-	c.accepted = now
+	c.accepted = current
 	var old []*peerConn
 	for conn := range c.connected {
-		if !slices.ContainsFunc(now, func(a accepted) bool { return a.Secret == conn.by }) {
+		if !slices.ContainsFunc(current, func(a accepted) bool { return a.Secret == conn.secret }) {
 			old = append(old, conn)
 		}
 	}
@@ -95,15 +95,14 @@ func (c *Credentials) certificate() (*tls.Certificate, error) {
 	return c.accepts()[0].holder.Certificate(time.Now())
 }
 
-// identify returns the node on the other side of a connection, and the secret that authenticates
-// it.
-func identify(state tls.ConnectionState, accepts []accepted) (node string, by Secret, err error) {
+// identify returns the peer's node ID, and the secret that authenticates it.
+func identify(state tls.ConnectionState, accepts []accepted) (node string, secret Secret, err error) {
 	for _, a := range accepts {
 		if node, err = a.authority.Node(state, time.Now()); err == nil {
 			return node, a.Secret, nil
 		}
 	}
-	return "", by, err
+	return "", secret, err
 }
 
 // connect turns a TLS connection that has completed its handshake into a peerConn. It verifies the
@@ -111,17 +110,17 @@ func identify(state tls.ConnectionState, accepts []accepted) (node string, by Se
 func (c *Credentials) connect(conn *tls.Conn, raw net.Conn) (*peerConn, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	node, by, err := identify(conn.ConnectionState(), c.accepted)
+	node, secret, err := identify(conn.ConnectionState(), c.accepted)
 	if err != nil {
 		return nil, err
 	}
-	p := &peerConn{Conn: conn, raw: raw, node: node, by: by, creds: c}
+	p := &peerConn{Conn: conn, raw: raw, node: node, secret: secret, creds: c}
 	c.connected[p] = struct{}{}
 	return p, nil
 }
 
 // config returns the TLS configuration common to both sides of a connection. check accepts or
-// rejects the node on the other side.
+// rejects the peer.
 func (c *Credentials) config(check func(node string) error, protocols ...string) *tls.Config {
 	return &tls.Config{
 		MinVersion: tls.VersionTLS13, NextProtos: protocols,
@@ -136,7 +135,7 @@ func (c *Credentials) config(check func(node string) error, protocols ...string)
 				return err
 			}
 			if state.NegotiatedProtocol == "" {
-				return errors.New("the other side does not say what the connection is for")
+				return errors.New("the peer did not negotiate an application protocol")
 			}
 			return check(node)
 		},
@@ -147,8 +146,8 @@ func (c *Credentials) config(check func(node string) error, protocols ...string)
 type peerConn struct {
 	net.Conn          // encrypted
 	raw      net.Conn // the underlying connection
-	node     string   // the id of the node on the other side
-	by       Secret   // the secret that authenticated it
+	node     string   // the peer's node ID
+	secret   Secret   // the secret that authenticated it
 	creds    *Credentials
 }
 
@@ -161,8 +160,8 @@ func (c *peerConn) Close() error {
 	return c.raw.Close()
 }
 
-// Caller returns the ID of the node that opened a connection to the peer port. A notice has no
-// caller.
+// Caller returns the ID of the node that opened a connection to the peer port. A presigned request
+// has no caller.
 func Caller(conn net.Conn) string {
 	if c, ok := conn.(*peerConn); ok {
 		return c.node
@@ -194,15 +193,15 @@ func (d Dialer) dial(ctx context.Context, node, addr, proto string) (net.Conn, e
 	if err != nil {
 		return nil, fmt.Errorf("connect to the peer port at %s: %w", addr, err)
 	}
-	conn := tls.Client(raw, d.config(func(answers string) error {
-		if answers != node {
-			return fmt.Errorf("the node %s answers there", answers)
+	conn := tls.Client(raw, d.config(func(peer string) error {
+		if peer != node {
+			return fmt.Errorf("node %s responded instead", peer)
 		}
 		return nil
 	}, proto))
 	if err := conn.HandshakeContext(ctx); err != nil {
 		raw.Close()
-		return nil, fmt.Errorf("it is not certain that the node %s of this mesh listens at %s: %w", node, addr, err)
+		return nil, fmt.Errorf("cannot verify that node %s of this mesh is listening at %s: %w", node, addr, err)
 	}
 	p, err := d.connect(conn, raw)
 	if err != nil {

@@ -19,7 +19,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/trust"
 )
 
-func TestSecretAsText(t *testing.T) {
+func TestSecretTextRoundTrip(t *testing.T) {
 	t.Parallel()
 	s := NewSecret()
 	if got, err := ParseSecret(s.Text() + "\n"); err != nil || got != s {
@@ -27,14 +27,14 @@ func TestSecretAsText(t *testing.T) {
 	}
 	for _, text := range []string{"", "password", s.Text()[2:], s.Text() + "00", strings.Repeat("zz", 32)} {
 		if _, err := ParseSecret(text); err == nil {
-			t.Errorf("%q is taken", text)
+			t.Errorf("%q was accepted", text)
 		}
 	}
 }
 
 // Only nodes of this mesh are admitted, whatever certificate a client presents. Other clients learn
 // nothing that lets them connect later.
-func TestStrangersStayOut(t *testing.T) {
+func TestUnauthenticatedClientsAreRejected(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		n := memnet.New()
@@ -55,17 +55,17 @@ func TestStrangersStayOut(t *testing.T) {
 		}
 		good := issue(mine, time.Now())
 		for _, c := range []struct {
-			who    string
-			cert   *tls.Certificate
-			change func(*tls.Config)
-			in     bool
+			who      string
+			cert     *tls.Certificate
+			change   func(*tls.Config)
+			admitted bool
 		}{
 			{"a node", good, nil, true},
-			{"nobody", nil, nil, false},
-			{"its own authority", selfSigned(t), nil, false},
+			{"no certificate", nil, nil, false},
+			{"self-signed", selfSigned(t), nil, false},
 			{"another mesh", issue(other, time.Now()), nil, false},
-			{"expired", issue(mine, time.Now().Add(-trust.Life-time.Hour)), nil, false},
-			{"of the future", issue(mine, time.Now().Add(trust.Life)), nil, false},
+			{"expired", issue(mine, time.Now().Add(-trust.CertLifetime-time.Hour)), nil, false},
+			{"not yet valid", issue(mine, time.Now().Add(trust.CertLifetime)), nil, false},
 			{"a removed node", certificate(t, credentials(t, "removed")), nil, false},
 			{"TLS 1.2", good, func(c *tls.Config) { c.MinVersion, c.MaxVersion = tls.VersionTLS12, tls.VersionTLS12 }, false},
 			{"no protocol", good, func(c *tls.Config) { c.NextProtos = nil }, false},
@@ -82,8 +82,8 @@ func TestStrangersStayOut(t *testing.T) {
 				if c.change != nil {
 					c.change(config)
 				}
-				if in := isAdmitted(t, n, m, proto, config); in != c.in {
-					t.Errorf("%s, %s: let in: %t", c.who, proto, in)
+				if admitted := isAdmitted(t, n, m, proto, config); admitted != c.admitted {
+					t.Errorf("%s, %s: admitted: %t", c.who, proto, admitted)
 				}
 			}
 		}
@@ -128,9 +128,9 @@ func selfSigned(t *testing.T) *tls.Certificate {
 	if err != nil {
 		t.Fatal(err)
 	}
-	about := &x509.Certificate{SerialNumber: big.NewInt(1), URIs: []*url.URL{{Scheme: "coflux", Host: "node", Path: "/b"}},
+	template := &x509.Certificate{SerialNumber: big.NewInt(1), URIs: []*url.URL{{Scheme: "coflux", Host: "node", Path: "/b"}},
 		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour)}
-	der, err := x509.CreateCertificate(rand.Reader, about, about, key.Public(), key)
+	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -139,7 +139,7 @@ func selfSigned(t *testing.T) *tls.Certificate {
 
 // A caller talks only to the intended node and mesh. A connection that does not use TLS is closed
 // without a response.
-func TestCallersKnowWhomTheyMean(t *testing.T) {
+func TestDialerVerifiesNodeAndMesh(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		n := memnet.New()
@@ -151,19 +151,19 @@ func TestCallersKnowWhomTheyMean(t *testing.T) {
 		} else {
 			c.Close()
 		}
-		if _, err := (Dialer{n.Host("b"), credentials(t, "b")}).HTTP(t.Context(), "another", addr); err == nil || !strings.Contains(err.Error(), "the node a answers there") {
-			t.Errorf("another node was meant: %v", err)
+		if _, err := (Dialer{n.Host("b"), credentials(t, "b")}).HTTP(t.Context(), "another", addr); err == nil || !strings.Contains(err.Error(), "node a responded instead") {
+			t.Errorf("dial with the wrong node ID: %v", err)
 		}
 		other, err := Only(NewSecret()).Dialer(n.Host("b"))
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := other.HTTP(t.Context(), "a", addr); err == nil || !strings.Contains(err.Error(), "not one of this mesh") {
+		if _, err := other.HTTP(t.Context(), "a", addr); err == nil || !strings.Contains(err.Error(), "not issued by this mesh") {
 			t.Errorf("another secret: %v", err)
 		}
 		proof := strings.Repeat("p", 32)
 		for _, sent := range []string{
-			"HEAD //v1/load HTTP/1.1\r\nHost: a\r\n\r\n", "H", "R", "Q", string([]byte{noticeMark, 0, 2}) + proof + "hi", string([]byte{noticeMark, 0xff, 0xff}) + proof,
+			"HEAD //v1/load HTTP/1.1\r\nHost: a\r\n\r\n", "H", "R", "Q", string([]byte{presignedMark, 0, 2}) + proof + "hi", string([]byte{presignedMark, 0xff, 0xff}) + proof,
 		} {
 			c, err := n.Host("b").Dial(t.Context(), addr)
 			if err != nil {
@@ -179,7 +179,7 @@ func TestCallersKnowWhomTheyMean(t *testing.T) {
 }
 
 // Silent connections are evicted to make room for others.
-func TestStrangersAreBounded(t *testing.T) {
+func TestPendingHandshakesAreBounded(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		n := memnet.New()
@@ -197,7 +197,7 @@ func TestStrangersAreBounded(t *testing.T) {
 		synctest.Wait()
 		begin := time.Now()
 		if _, err := silent[9].Read(make([]byte, 1)); err != io.EOF || time.Since(begin) > 0 {
-			t.Errorf("the oldest connection is still there: %v", err)
+			t.Errorf("the oldest connection is still open: %v", err)
 		}
 		c, err := Dialer{n.Host("b"), credentials(t, "b")}.HTTP(t.Context(), "a", m.Addr().String())
 		if err != nil {
@@ -219,7 +219,7 @@ func TestNotice(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer c.Close()
-		c.Write(append(testSecret.Notice("a", []byte("stated")), "forged"...))
+		c.Write(append(testSecret.Presign("a", []byte("stated")), "forged"...))
 		server, err := m.HTTP().Accept()
 		if err != nil {
 			t.Fatal(err)

@@ -119,7 +119,7 @@ func (m *Mux) accept() {
 		if err != nil {
 			// Usually out of file descriptors: back off instead of spinning.
 			m.mu.Unlock()
-			m.logger.Warn("can not accept a connection", "error", err)
+			m.logger.Warn("cannot accept a connection", "error", err)
 			select {
 			case <-m.done:
 			case <-time.After(delay):
@@ -171,7 +171,7 @@ func (m *Mux) route(c *muxConn) {
 	}
 }
 
-var errUnknownCaller = errors.New("the caller speaks neither TLS nor sends a notice of this mesh")
+var errUnknownCaller = errors.New("the caller sent neither a TLS handshake nor a presigned request from this mesh")
 
 // handshake authenticates a connection, and returns it with the protocol that it carries.
 func (m *Mux) handshake(c net.Conn) (net.Conn, string, error) {
@@ -180,9 +180,9 @@ func (m *Mux) handshake(c net.Conn) (net.Conn, string, error) {
 		return nil, "", err
 	}
 	switch first[0] {
-	case noticeMark:
-		request, err := m.self.readNotice(c)
-		return &noticeConn{Conn: c, request: bytes.NewReader(request)}, protoHTTP, err
+	case presignedMark:
+		request, err := m.self.readPresigned(c)
+		return &presignedConn{Conn: c, request: bytes.NewReader(request)}, protoHTTP, err
 	case tlsMark:
 		node := ""
 		conn := tls.Server(&peekedConn{Conn: c, first: first[:]}, m.self.config(func(caller string) error { node = caller; return nil }, protoRaft, protoQuestion, protoHTTP))
@@ -191,7 +191,7 @@ func (m *Mux) handshake(c net.Conn) (net.Conn, string, error) {
 		}
 		proto := conn.ConnectionState().NegotiatedProtocol
 		if proto != protoQuestion && m.refuses(node) {
-			return nil, "", fmt.Errorf("the node %s was removed from the mesh", node)
+			return nil, "", fmt.Errorf("node %s was removed from the mesh", node)
 		}
 		peer, err := m.self.connect(conn, c)
 		return peer, proto, err

@@ -66,7 +66,7 @@ func TestHTTPThroughTheMux(t *testing.T) {
 	})
 }
 
-func TestMuxClosesStrangers(t *testing.T) {
+func TestMuxClosesUnrecognizedConnections(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		n := memnet.New()
@@ -82,10 +82,10 @@ func TestMuxClosesStrangers(t *testing.T) {
 			}
 			begin := time.Now()
 			if _, err := c.Read(make([]byte, 1)); err != io.EOF {
-				t.Fatalf("%s: %v, want the end", name, err)
+				t.Fatalf("%s: %v, want EOF", name, err)
 			}
 			if waited := time.Since(begin); waited > handshakeTimeout || (greeting == "" && waited < handshakeTimeout) {
-				t.Fatalf("%s: the end came after %v", name, waited)
+				t.Fatalf("%s: closed after %v", name, waited)
 			}
 			c.Close()
 		}
@@ -93,7 +93,7 @@ func TestMuxClosesStrangers(t *testing.T) {
 }
 
 // Connections that are never accepted, such as Raft's connections to a passive voter, do not leak.
-func TestUntakenConnectionsAreForgotten(t *testing.T) {
+func TestUnacceptedConnectionsDoNotLeak(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		n := memnet.New()
@@ -108,7 +108,7 @@ func TestUntakenConnectionsAreForgotten(t *testing.T) {
 		m.self.mu.Lock()
 		defer m.self.mu.Unlock()
 		if n := len(m.self.connected); n > 0 {
-			t.Errorf("%d closed connections are remembered", n)
+			t.Errorf("%d closed connections are still tracked", n)
 		}
 	})
 }

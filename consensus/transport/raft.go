@@ -18,13 +18,13 @@ import (
 //
 // It starts out passive: Raft gets no connections, in either direction, until Activate.
 type StreamLayer struct {
-	cluster func() string
-	sub     net.Listener
-	dialer  Dialer
-	lookup  func(id string) (string, bool)
-	knows   func(id string) bool
-	active  chan struct{} // closed by Activate
-	done    chan struct{} // closed by Close
+	cluster     func() string
+	sub         net.Listener
+	dialer      Dialer
+	lookup      func(id string) (string, bool)
+	isKnownPeer func(id string) bool
+	active      chan struct{} // closed by Activate
+	done        chan struct{} // closed by Close
 
 	mu     sync.Mutex // guards the rest
 	conns  map[*streamConn]struct{}
@@ -34,11 +34,11 @@ type StreamLayer struct {
 var _ raft.StreamLayer = (*StreamLayer)(nil)
 
 // Raft returns the StreamLayer of this node. cluster returns the ID of the node's cluster, lookup
-// returns the current address of a node's peer port, and knows reports whether a node may send Raft
-// RPCs to this one.
-func (m *Mux) Raft(network Network, cluster func() string, lookup func(id string) (addr string, ok bool), knows func(id string) bool) *StreamLayer {
+// returns the current address of a node's peer port, and isKnownPeer reports whether a node may
+// send Raft RPCs to this one.
+func (m *Mux) Raft(network Network, cluster func() string, lookup func(id string) (addr string, ok bool), isKnownPeer func(id string) bool) *StreamLayer {
 	return &StreamLayer{
-		cluster: cluster, sub: m.subs[protoRaft], dialer: m.Dialer(network), lookup: lookup, knows: knows,
+		cluster: cluster, sub: m.subs[protoRaft], dialer: m.Dialer(network), lookup: lookup, isKnownPeer: isKnownPeer,
 		active: make(chan struct{}), done: make(chan struct{}), conns: map[*streamConn]struct{}{},
 	}
 }
@@ -74,11 +74,11 @@ func (s *StreamLayer) Addr() net.Addr { return idAddr(s.dialer.node) }
 
 func (s *StreamLayer) Dial(id raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
 	if s.Passive() {
-		return nil, errors.New("this node takes no part before the other voters have told what they saw of it")
+		return nil, errors.New("this node is passive until the other voters have reported the progress they observed for it")
 	}
 	addr, ok := s.lookup(string(id))
 	if !ok {
-		return nil, fmt.Errorf("no address is known for the node %s: gossip has not seen it", id)
+		return nil, fmt.Errorf("no known address for node %s: gossip has not seen it", id)
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
@@ -89,7 +89,7 @@ func (s *StreamLayer) Dial(id raft.ServerAddress, timeout time.Duration) (net.Co
 	c.SetWriteDeadline(time.Now().Add(timeout))
 	if err := writeFrame(c, hello{Cluster: s.cluster()}); err != nil {
 		c.Close()
-		return nil, fmt.Errorf("tell the node %s which cluster calls: %w", id, err)
+		return nil, fmt.Errorf("send the cluster ID to node %s: %w", id, err)
 	}
 	c.SetWriteDeadline(time.Time{})
 	return s.track(c, false)
@@ -103,10 +103,10 @@ type hello struct {
 // check refuses a caller that belongs to another cluster.
 func (s *StreamLayer) check(caller string, h hello) error {
 	if mine := s.cluster(); h.Cluster != mine {
-		return fmt.Errorf("the node %s belongs to the cluster %q, this one to %q", caller, h.Cluster, mine)
+		return fmt.Errorf("node %s belongs to cluster %q, but this node belongs to %q", caller, h.Cluster, mine)
 	}
-	if !s.knows(caller) {
-		return fmt.Errorf("neither the configuration nor gossip names the node %s, which calls", caller)
+	if !s.isKnownPeer(caller) {
+		return fmt.Errorf("calling node %s is in neither the configuration nor gossip", caller)
 	}
 	return nil
 }
@@ -153,7 +153,7 @@ func (c *streamConn) Read(b []byte) (int, error) {
 		var h hello
 		c.Conn.SetReadDeadline(time.Now().Add(handshakeTimeout))
 		if err := readFrame(c.Conn, &h); err != nil {
-			return 0, fmt.Errorf("read for which cluster the node %s calls: %w", Caller(c.Conn), err)
+			return 0, fmt.Errorf("read the cluster ID from node %s: %w", Caller(c.Conn), err)
 		}
 		if err := c.s.check(Caller(c.Conn), h); err != nil {
 			return 0, err

@@ -13,12 +13,11 @@ import (
 	"strings"
 )
 
-// A notice is a presigned request that can be given to a process that does not have the secret. It
-// needs no TLS: 0xC8 | length (2 bytes, big endian) | proof (32 bytes) | an HTTP request of that
-// length.
+// A presigned request can be given to a process that does not have the secret. It needs no TLS:
+// 0xC8 | length (2 bytes, big endian) | proof (32 bytes) | an HTTP request of that length.
 const (
-	noticeMark byte = 0xC8
-	maxNotice       = 4 << 10
+	presignedMark    byte = 0xC8
+	maxPresignedSize      = 4 << 10
 )
 
 // Secret is shared by all nodes of a mesh, and by nothing else.
@@ -36,7 +35,7 @@ func random() (b [32]byte) {
 func ParseSecret(text string) (s Secret, err error) {
 	b, err := hex.DecodeString(strings.TrimSpace(text))
 	if err != nil || len(b) != len(s) {
-		return s, errors.New("it is not the secret of a mesh, which has 64 hexadecimal digits")
+		return s, errors.New("not a valid mesh secret: expected 64 hexadecimal digits")
 	}
 	return Secret(b), nil
 }
@@ -57,25 +56,25 @@ func (s Secret) prove(what, node string, more ...[]byte) []byte {
 	return mac.Sum(nil)
 }
 
-// Notice returns a presigned request to the HTTP side of a node's peer port, which a process can
+// Presign returns a presigned request to the HTTP side of a node's peer port, which a process can
 // send without having the secret. Anyone who reads it can replay it, so it must state only facts
 // that remain true.
-func (s Secret) Notice(node string, request []byte) []byte {
-	head := binary.BigEndian.AppendUint16([]byte{noticeMark}, uint16(len(request)))
+func (s Secret) Presign(node string, request []byte) []byte {
+	head := binary.BigEndian.AppendUint16([]byte{presignedMark}, uint16(len(request)))
 	return append(append(head, s.prove("notice", node, request)...), request...)
 }
 
-var errNotice = errors.New("the notice was not made by a node of this mesh")
+var errInvalidPresigned = errors.New("the presigned request was not signed by a node of this mesh")
 
-// readNotice reads and verifies the part of a notice after noticeMark.
-func (c *Credentials) readNotice(conn net.Conn) ([]byte, error) {
+// readPresigned reads and verifies the part of a presigned request after presignedMark.
+func (c *Credentials) readPresigned(conn net.Conn) ([]byte, error) {
 	var head [2 + sha256.Size]byte
 	if _, err := io.ReadFull(conn, head[:]); err != nil {
 		return nil, err
 	}
 	n := binary.BigEndian.Uint16(head[:])
-	if n > maxNotice {
-		return nil, errNotice
+	if n > maxPresignedSize {
+		return nil, errInvalidPresigned
 	}
 	request := make([]byte, n)
 	if _, err := io.ReadFull(conn, request); err != nil {
@@ -86,22 +85,22 @@ func (c *Credentials) readNotice(conn net.Conn) ([]byte, error) {
 			return request, nil
 		}
 	}
-	return nil, errNotice
+	return nil, errInvalidPresigned
 }
 
-// noticeConn provides a server with the one verified request. Any further bytes are an error.
-type noticeConn struct {
+// presignedConn provides a server with the one verified request. Any further bytes are an error.
+type presignedConn struct {
 	net.Conn
 	request *bytes.Reader
 }
 
-func (c *noticeConn) Read(b []byte) (int, error) {
+func (c *presignedConn) Read(b []byte) (int, error) {
 	if c.request.Len() > 0 {
 		return c.request.Read(b)
 	}
 	n, err := c.Conn.Read(b[:min(len(b), 1)])
 	if n > 0 {
-		err = errNotice
+		err = errInvalidPresigned
 	}
 	return 0, err
 }

@@ -7,14 +7,14 @@ import (
 	"strings"
 )
 
-// Secrets holds all the secrets of its mesh that a node has. There is only one until it is rotated.
-// In a rotation, the nodes first receive the new secret, then use it, and then refuse the old one.
-// A node in one of these phases interoperates with nodes in the adjacent phases.
+// Secrets holds all of a node's mesh secrets. There is only one until it is rotated. In a rotation,
+// the nodes first receive the new secret, then use it, and then refuse the old one. A node in one
+// of these phases interoperates with nodes in the adjacent phases.
 type Secrets struct {
-	// Now is the secret with which the node authenticates and encrypts.
+	// Primary is the secret that the node uses to authenticate and encrypt.
 	Now Secret
-	// Also is accepted from other nodes during a rotation. It is the next or the previous secret.
-	// The zero value means none.
+	// Secondary is accepted from other nodes during a rotation. It is the next or the previous
+	// secret. The zero value means none.
 	Also Secret
 	// Past are earlier secrets, newest first. They decrypt older data, and let clients from that
 	// time recognize the mesh.
@@ -34,9 +34,9 @@ func (s Secrets) Accepted() []Secret {
 
 // All returns the accepted and past secrets, without duplicates.
 func (s Secrets) All() (all []Secret) {
-	for _, one := range append(s.Accepted(), s.Past...) {
-		if !slices.Contains(all, one) {
-			all = append(all, one)
+	for _, secret := range append(s.Accepted(), s.Past...) {
+		if !slices.Contains(all, secret) {
+			all = append(all, secret)
 		}
 	}
 	return all
@@ -44,26 +44,28 @@ func (s Secrets) All() (all []Secret) {
 
 // Keys derives keys for one purpose. The first encrypts, and the others only decrypt.
 func (s Secrets) Keys(purpose string) (keys [][]byte) {
-	for _, one := range s.All() {
-		keys = append(keys, one.Key(purpose))
+	for _, secret := range s.All() {
+		keys = append(keys, secret.Key(purpose))
 	}
 	return keys
 }
 
-// With is the first step of a rotation: the node accepts the next secret. After Using it uses that
-// secret, and after Done it refuses the previous one.
-func (s Secrets) With(next Secret) Secrets { return Secrets{Now: s.Now, Also: next, Past: s.Past} }
+// BeginRotation is the first step of a rotation: the node accepts the next secret. After Promote it
+// uses that secret, and after FinishRotation it refuses the previous one.
+func (s Secrets) BeginRotation(next Secret) Secrets {
+	return Secrets{Now: s.Now, Also: next, Past: s.Past}
+}
 
-// Using is the second step of a rotation. It applies to the result of With.
-func (s Secrets) Using() Secrets {
+// Promote is the second step of a rotation. It applies to the result of BeginRotation.
+func (s Secrets) Promote() Secrets {
 	return Secrets{Now: s.Also, Also: s.Now, Past: append([]Secret{s.Now}, s.Past...)}
 }
 
-// Done is the last step of a rotation. It applies to the result of Using.
-func (s Secrets) Done() Secrets { return Secrets{Now: s.Now, Past: s.Past} }
+// FinishRotation is the last step of a rotation. It applies to the result of Promote.
+func (s Secrets) FinishRotation() Secrets { return Secrets{Now: s.Now, Past: s.Past} }
 
-// Replaced reports whether the most recent step was Using.
-func (s Secrets) Replaced() bool { return slices.Contains(s.Past, s.Also) }
+// Promoted reports whether the most recent step was Promote.
+func (s Secrets) Promoted() bool { return slices.Contains(s.Past, s.Also) }
 
 // Text returns the secrets in their file format: one per line, the current one first.
 func (s Secrets) Text() string {
@@ -84,17 +86,17 @@ func ParseSecrets(text string) (s Secrets, err error) {
 		return s, err
 	}
 	for line := range strings.Lines(rest) {
-		kind, one, _ := strings.Cut(strings.TrimSpace(line), " ")
-		secret, err := ParseSecret(one)
+		kind, encoded, _ := strings.Cut(strings.TrimSpace(line), " ")
+		secret, err := ParseSecret(encoded)
 		switch {
 		case err != nil:
-			return s, fmt.Errorf("a line after the first one has no secret: %w", err)
+			return s, fmt.Errorf("invalid secret on a line after the first: %w", err)
 		case kind == "also" && s.Also == (Secret{}):
 			s.Also = secret
 		case kind == "past":
 			s.Past = append(s.Past, secret)
 		default:
-			return s, errors.New("a line after the first one begins with neither 'also' nor 'past', or there are two with 'also'")
+			return s, errors.New("each line after the first must start with 'also' or 'past', and only one may start with 'also'")
 		}
 	}
 	return s, nil

@@ -12,25 +12,25 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/memnet"
 )
 
-func TestSecretsAsText(t *testing.T) {
+func TestSecretsTextRoundTrip(t *testing.T) {
 	t.Parallel()
 	a, b := NewSecret(), NewSecret()
-	for _, s := range []Secrets{Only(a), Only(a).With(b), Only(a).With(b).Using(), Only(a).With(b).Using().Done()} {
+	for _, s := range []Secrets{Only(a), Only(a).BeginRotation(b), Only(a).BeginRotation(b).Promote(), Only(a).BeginRotation(b).Promote().FinishRotation()} {
 		if got, err := ParseSecrets(s.Text()); err != nil || !cmp.Equal(got, s) {
 			t.Errorf("%v, %v", got, err)
 		}
 	}
 	for _, text := range []string{"", "x", a.Text() + "\n" + b.Text(), a.Text() + "\nalso " + b.Text() + "\nalso " + b.Text(), a.Text() + "\npast x"} {
 		if _, err := ParseSecrets(text); err == nil {
-			t.Errorf("%q is taken", text)
+			t.Errorf("%q was accepted", text)
 		}
 	}
 }
 
-// TestReplacedSecret takes two nodes through the steps of a secret rotation, one after the other.
+// TestSecretRotation takes two nodes through the steps of a secret rotation, one after the other.
 // They can communicate throughout, and afterwards the old secret neither opens a connection nor
 // keeps one open.
-func TestReplacedSecret(t *testing.T) {
+func TestSecretRotation(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		network, old := memnet.New(), Only(testSecret)
@@ -44,31 +44,31 @@ func TestReplacedSecret(t *testing.T) {
 			}
 			return conn.(*peerConn), nil
 		}
-		stays, err := call(credentials(t, "thief"))
+		oldConn, err := call(credentials(t, "thief"))
 		if err != nil {
 			t.Fatal(err)
 		}
-		with := old.With(NewSecret())
-		for _, step := range []Secrets{with, with.Using(), with.Using().Done()} {
+		with := old.BeginRotation(NewSecret())
+		for _, step := range []Secrets{with, with.Promote(), with.Promote().FinishRotation()} {
 			for _, c := range []*Credentials{m.self, other} {
 				if err := c.Use(step); err != nil {
 					t.Fatal(err)
 				}
 				if conn, err := call(other); err != nil {
-					t.Errorf("the nodes do not understand each other: %v", err)
+					t.Errorf("the nodes cannot communicate: %v", err)
 				} else {
 					conn.Close()
 				}
 			}
 		}
-		_ = stays.SetReadDeadline(time.Now().Add(closeGrace + time.Second))
-		if _, err := stays.Read(make([]byte, 1)); err == nil || isTimeout(err) {
-			t.Errorf("a connection that was proved by the old secret is still open: %v", err)
+		_ = oldConn.SetReadDeadline(time.Now().Add(closeGrace + time.Second))
+		if _, err := oldConn.Read(make([]byte, 1)); err == nil || isTimeout(err) {
+			t.Errorf("a connection that was authenticated with the old secret is still open: %v", err)
 		}
 		if conn, err := call(credentials(t, "thief")); err == nil {
 			_ = conn.SetReadDeadline(time.Now().Add(time.Second)) // in TLS 1.3 the client sees the refusal after its handshake
 			if _, err := conn.Read(make([]byte, 1)); err == nil || isTimeout(err) {
-				t.Errorf("the old secret still opens the door: %v", err)
+				t.Errorf("the old secret is still accepted: %v", err)
 			}
 		}
 	})
@@ -83,9 +83,9 @@ func isTimeout(err error) bool {
 // accepted.
 func FuzzNotice(f *testing.F) {
 	self := credentials(f, "a")
-	good := testSecret.Notice("a", []byte("POST /v1/gone"))
+	good := testSecret.Presign("a", []byte("POST /v1/gone"))
 	f.Add(good[1:])
-	f.Add(testSecret.Notice("b", []byte("POST /v1/gone"))[1:])
+	f.Add(testSecret.Presign("b", []byte("POST /v1/gone"))[1:])
 	f.Add([]byte{0xff, 0xff})
 	f.Fuzz(func(t *testing.T, sent []byte) {
 		caller, conn := net.Pipe()
@@ -94,8 +94,8 @@ func FuzzNotice(f *testing.F) {
 			caller.Close()
 		}()
 		defer conn.Close()
-		if request, err := self.readNotice(conn); err == nil && !bytes.HasPrefix(sent, good[1:]) {
-			t.Errorf("%q is taken, with the request %q", sent, request)
+		if request, err := self.readPresigned(conn); err == nil && !bytes.HasPrefix(sent, good[1:]) {
+			t.Errorf("%q was accepted, with request %q", sent, request)
 		}
 	})
 }

@@ -29,8 +29,9 @@ import (
 	"time"
 )
 
-// Life is the lifetime of a node's certificate. Nodes issue a new one after two thirds of it.
-const Life = 30 * 24 * time.Hour
+// CertLifetime is the lifetime of a node's certificate. Nodes issue a new one after two thirds of
+// it.
+const CertLifetime = 30 * 24 * time.Hour
 
 // skew is the tolerated clock skew between two nodes.
 const skew = 48 * time.Hour
@@ -55,7 +56,7 @@ func NewAuthority(secret []byte) (*Authority, error) {
 	}
 	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), deterministicSigner{key})
 	if err != nil {
-		return nil, fmt.Errorf("make the certificate of the mesh: %w", err)
+		return nil, fmt.Errorf("create the mesh certificate: %w", err)
 	}
 	cert, err := x509.ParseCertificate(der)
 	return &Authority{key, cert}, err
@@ -88,7 +89,7 @@ func (a *Authority) PEM() []byte {
 	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: a.cert.Raw})
 }
 
-// Fingerprint returns the fingerprint by which clients recognize the mesh.
+// Fingerprint returns the fingerprint that clients use to recognize the mesh.
 func (a *Authority) Fingerprint() Fingerprint { return fingerprintOf(a.cert) }
 
 // Issue creates a certificate for a node. hosts are the names and addresses at which others reach
@@ -104,7 +105,7 @@ func (a *Authority) Issue(node string, hosts []string, now time.Time) (*tls.Cert
 	}
 	template := &x509.Certificate{
 		SerialNumber: serial, Subject: pkix.Name{CommonName: "coflux node"}, URIs: []*url.URL{nodeURI(node)},
-		NotBefore: now.Add(-skew), NotAfter: now.Add(Life), KeyUsage: x509.KeyUsageDigitalSignature,
+		NotBefore: now.Add(-skew), NotAfter: now.Add(CertLifetime), KeyUsage: x509.KeyUsageDigitalSignature,
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
 	}
 	for _, h := range hosts {
@@ -116,7 +117,7 @@ func (a *Authority) Issue(node string, hosts []string, now time.Time) (*tls.Cert
 	}
 	der, err := x509.CreateCertificate(rand.Reader, template, a.cert, key.Public(), a.key)
 	if err != nil {
-		return nil, fmt.Errorf("make a certificate for the node %s: %w", node, err)
+		return nil, fmt.Errorf("create a certificate for node %s: %w", node, err)
 	}
 	leaf, err := x509.ParseCertificate(der)
 	// Include the authority's certificate, so that a client that has only its fingerprint can
@@ -132,36 +133,36 @@ func nodeURI(node string) *url.URL {
 // its node ID.
 func (a *Authority) Node(state tls.ConnectionState, now time.Time) (string, error) {
 	if len(state.PeerCertificates) == 0 {
-		return "", errors.New("the other side has no certificate")
+		return "", errors.New("the peer has no certificate")
 	}
 	leaf := state.PeerCertificates[0]
 	if err := verifyIssuedBy(leaf, a.cert, now); err != nil {
 		return "", err
 	}
 	if len(leaf.URIs) != 1 || leaf.URIs[0].Scheme != "coflux" || leaf.URIs[0].Host != "node" || len(leaf.URIs[0].Path) < 2 {
-		return "", errors.New("the certificate of the other side names no node")
+		return "", errors.New("the peer's certificate contains no node ID")
 	}
 	return leaf.URIs[0].Path[1:], nil
 }
 
-func verifyIssuedBy(leaf, by *x509.Certificate, now time.Time) error {
+func verifyIssuedBy(leaf, issuer *x509.Certificate, now time.Time) error {
 	roots := x509.NewCertPool()
-	roots.AddCert(by)
+	roots.AddCert(issuer)
 	_, err := leaf.Verify(x509.VerifyOptions{Roots: roots, CurrentTime: now, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}})
 	var invalid x509.CertificateInvalidError
 	switch {
 	case errors.As(err, &invalid) && invalid.Reason == x509.Expired:
-		return fmt.Errorf("%w: here it is %s, and its certificate is valid from %s to %s", ErrClock,
+		return fmt.Errorf("%w: the time on this machine is %s, but the peer's certificate is valid from %s to %s", ErrClock,
 			now.UTC().Format(time.RFC3339), leaf.NotBefore.Format(time.RFC3339), leaf.NotAfter.Format(time.RFC3339))
 	case err != nil:
-		return fmt.Errorf("the certificate of the other side is not one of this mesh: %w", err)
+		return fmt.Errorf("the peer's certificate was not issued by this mesh: %w", err)
 	}
 	return nil
 }
 
 // ErrClock is returned for a certificate of the mesh that is not currently valid. Nodes renew
 // theirs in time, so a clock must be wrong.
-var ErrClock = errors.New("the clock of this machine or of the other one is wrong")
+var ErrClock = errors.New("the clock on this machine or on the peer is wrong")
 
 // ClientProtocol is the ALPN protocol offered by clients that pin the mesh's fingerprint. A node
 // that has a certificate from its operator presents the mesh's certificate to these clients.
@@ -171,9 +172,10 @@ const ClientProtocol = "coflux-client"
 // the mesh's secret has been rotated, a node presents the old authority's certificate to them.
 const meshProtocol = "coflux-mesh-"
 
-// Named returns the fingerprint in among that a client's offered protocols name, if any.
-func Named(protocols []string, among []Fingerprint) (f Fingerprint, ok bool) {
-	for _, f := range among {
+// RequestedFingerprint returns the fingerprint in candidates that a client's offered protocols
+// name, if any.
+func RequestedFingerprint(protocols []string, candidates []Fingerprint) (f Fingerprint, ok bool) {
+	for _, f := range candidates {
 		if slices.Contains(protocols, meshProtocol+f.String()) {
 			return f, true
 		}
@@ -195,7 +197,7 @@ func Pinned(f Fingerprint) *tls.Config {
 			intermediates.AddCert(cert)
 		}
 		if _, err := state.PeerCertificates[0].Verify(x509.VerifyOptions{DNSName: state.ServerName, Intermediates: intermediates}); err != nil {
-			return fmt.Errorf("%w, nor does this machine trust it as %s: %w", ErrOtherMesh, state.ServerName, err)
+			return fmt.Errorf("%w, and this machine does not trust it as %s: %w", ErrOtherMesh, state.ServerName, err)
 		}
 		return nil
 	})
@@ -208,7 +210,7 @@ func PinnedNode(f Fingerprint) *tls.Config {
 	return c
 }
 
-func pinned(f Fingerprint, others func(tls.ConnectionState) error) *tls.Config {
+func pinned(f Fingerprint, fallback func(tls.ConnectionState) error) *tls.Config {
 	return &tls.Config{
 		NextProtos: []string{ClientProtocol, meshProtocol + f.String(), "http/1.1"}, InsecureSkipVerify: true, // VerifyConnection checks more than what is skipped
 		VerifyConnection: func(state tls.ConnectionState) error {
@@ -217,7 +219,7 @@ func pinned(f Fingerprint, others func(tls.ConnectionState) error) *tls.Config {
 					return verifyIssuedBy(state.PeerCertificates[0], cert, time.Now())
 				}
 			}
-			return others(state)
+			return fallback(state)
 		},
 	}
 }

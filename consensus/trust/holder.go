@@ -26,7 +26,7 @@ func (a *Authority) Holder(node string, hosts []string) *Holder {
 func (h *Holder) Certificate(now time.Time) (*tls.Certificate, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.cert == nil || now.Before(h.cert.Leaf.NotBefore) || h.cert.Leaf.NotAfter.Sub(now) < Life/3 {
+	if h.cert == nil || now.Before(h.cert.Leaf.NotBefore) || h.cert.Leaf.NotAfter.Sub(now) < CertLifetime/3 {
 		cert, err := h.authority.Issue(h.node, h.hosts, now)
 		if err != nil {
 			return nil, err

@@ -42,8 +42,8 @@ func NewToken(prefix string, mesh Fingerprint) Token {
 	return t
 }
 
-// InText reports whether text contains something that looks like a token.
-func InText(text string) bool {
+// ContainsToken reports whether text contains something that looks like a token.
+func ContainsToken(text string) bool {
 	return strings.Contains(text, APIPrefix) || strings.Contains(text, JoinPrefix)
 }
 
@@ -56,15 +56,15 @@ func ParseToken(prefix, text string) (t Token, err error) {
 	case text == "":
 		return t, errors.New("it is empty")
 	case !ok && strings.HasPrefix(text, JoinPrefix):
-		return t, fmt.Errorf("it is a join token, which lets machines join; the token of a person or a program begins with %s", prefix)
+		return t, fmt.Errorf("it is a join token, which is for adding machines; a token for a user or program starts with %s", prefix)
 	case !ok && strings.HasPrefix(text, APIPrefix):
-		return t, fmt.Errorf("it is the token of a person or a program; a join token begins with %s", prefix)
+		return t, fmt.Errorf("it is a token for a user or program; a join token starts with %s", prefix)
 	case !ok:
-		return t, fmt.Errorf("it does not begin with %s", prefix)
+		return t, fmt.Errorf("it does not start with %s", prefix)
 	}
 	raw, err := base64.RawURLEncoding.Strict().DecodeString(rest)
 	if err != nil || len(raw) != len(t.Secret)+len(t.Mesh) || strings.ContainsAny(rest, "\r\n") { // the decoder skips newlines
-		return t, fmt.Errorf("it is not complete: a token has %s and 64 characters", prefix)
+		return t, fmt.Errorf("it is incomplete: a token consists of %s followed by 64 characters", prefix)
 	}
 	t.Prefix = prefix
 	copy(t.Secret[:], raw)

@@ -29,7 +29,7 @@ func TestSameSecretSameAuthority(t *testing.T) {
 		t.Error("two nodes derived different certificates from one secret")
 	}
 	if other := authority(t, bytes.Repeat([]byte{8}, 32)); other.Fingerprint() == a.Fingerprint() {
-		t.Error("two secrets gave one authority")
+		t.Error("two secrets produced the same authority")
 	}
 }
 
@@ -59,7 +59,7 @@ func TestPinned(t *testing.T) {
 	}{
 		"the mesh":        {a, time.Now(), true},
 		"another mesh":    {authority(t, bytes.Repeat([]byte{8}, 32)), time.Now(), false},
-		"expired":         {a, time.Now().Add(-Life - time.Hour), false},
+		"expired":         {a, time.Now().Add(-CertLifetime - time.Hour), false},
 		"not yet valid":   {a, time.Now().Add(skew + time.Hour), false},
 		"clock is behind": {a, time.Now().Add(-skew + time.Hour), true},
 	} {
@@ -69,13 +69,13 @@ func TestPinned(t *testing.T) {
 		}
 		got, _ := handshake(Pinned(a.Fingerprint()), &tls.Config{Certificates: []tls.Certificate{*cert}})
 		if strict, _ := handshake(PinnedNode(a.Fingerprint()), &tls.Config{Certificates: []tls.Certificate{*cert}}); (got == nil) != c.ok || (strict == nil) != c.ok {
-			t.Errorf("%s: the client says %v, and the joining node %v", name, got, strict)
+			t.Errorf("%s: the client got %v, and the joining node got %v", name, got, strict)
 		}
 		if c.server != a && !errors.Is(got, ErrOtherMesh) {
-			t.Errorf("%s: the client says %v, not that it is another mesh", name, got)
+			t.Errorf("%s: the client got %v, want ErrOtherMesh", name, got)
 		}
 		if c.server == a && !c.ok && !errors.Is(got, ErrClock) {
-			t.Errorf("%s: the client says %v, not that a clock is wrong", name, got)
+			t.Errorf("%s: the client got %v, want ErrClock", name, got)
 		}
 	}
 }
@@ -91,7 +91,7 @@ func TestHolderRenews(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if cert.Leaf.NotAfter.Sub(at) < Life/3 {
+		if cert.Leaf.NotAfter.Sub(at) < CertLifetime/3 {
 			t.Errorf("day %d: the certificate expires at %v", day, cert.Leaf.NotAfter)
 		}
 		if cert != last {
@@ -103,7 +103,7 @@ func TestHolderRenews(t *testing.T) {
 		t.Errorf("%d certificates in 60 days", renewed)
 	}
 	if cert, err := h.Certificate(now.Add(-10 * 24 * time.Hour)); err != nil || cert == last {
-		t.Errorf("the clock was put back, and the certificate is not valid yet: %v", err)
+		t.Errorf("the clock was set back, and the certificate is not valid yet: %v", err)
 	}
 }
 
@@ -123,7 +123,7 @@ func TestNode(t *testing.T) {
 	for name, s := range map[string]tls.ConnectionState{
 		"no certificate":              {},
 		"another mesh":                state(authority(t, bytes.Repeat([]byte{8}, 32)), time.Now()),
-		"expired":                     state(a, time.Now().Add(-Life-time.Hour)),
+		"expired":                     state(a, time.Now().Add(-CertLifetime-time.Hour)),
 		"the authority's certificate": {PeerCertificates: state(a, time.Now()).PeerCertificates[1:]},
 	} {
 		if id, err := a.Node(s, time.Now()); err == nil {
@@ -135,18 +135,18 @@ func TestNode(t *testing.T) {
 func TestSignedTokens(t *testing.T) {
 	t.Parallel()
 	now := time.Unix(2_000_000_000, 0)
-	made := Signed(secret, Fingerprint{7}, now.Add(time.Hour))
-	read, err := ParseToken(APIPrefix, made.Text())
+	token := Signed(secret, Fingerprint{7}, now.Add(time.Hour))
+	read, err := ParseToken(APIPrefix, token.Text())
 	if err != nil || !read.SignedBy(secret, now) {
-		t.Errorf("it is not recognised: %v", err)
+		t.Errorf("the signed token is not recognized: %v", err)
 	}
-	longer := made
+	longer := token
 	longer.Secret[7]++
-	other := made
+	other := token
 	other.Mesh[0]++
 	for name, bad := range map[string]bool{
-		"with another key": made.SignedBy([]byte("x"), now), "when it has expired": made.SignedBy(secret, now.Add(time.Hour)), "with a later end": longer.SignedBy(secret, now),
-		"for another mesh": other.SignedBy(secret, now), "when nobody signed it": NewToken(APIPrefix, Fingerprint{7}).SignedBy(secret, now),
+		"with another key": token.SignedBy([]byte("x"), now), "when it has expired": token.SignedBy(secret, now.Add(time.Hour)), "with a later expiry": longer.SignedBy(secret, now),
+		"for another mesh": other.SignedBy(secret, now), "when it is not signed": NewToken(APIPrefix, Fingerprint{7}).SignedBy(secret, now),
 	} {
 		if bad {
 			t.Errorf("a token is accepted %s", name)
@@ -156,16 +156,16 @@ func TestSignedTokens(t *testing.T) {
 
 func TestTokens(t *testing.T) {
 	t.Parallel()
-	made := NewToken(APIPrefix, authority(t, secret).Fingerprint())
-	got, err := ParseToken(APIPrefix, " "+made.Text()+"\n")
-	if err != nil || got != made || got.Hash() != made.Hash() {
+	token := NewToken(APIPrefix, authority(t, secret).Fingerprint())
+	got, err := ParseToken(APIPrefix, " "+token.Text()+"\n")
+	if err != nil || got != token || got.Hash() != token.Hash() {
 		t.Errorf("read back %+v, %v", got, err)
 	}
-	if len(made.Text()) != len(APIPrefix)+64 {
-		t.Errorf("%d characters", len(made.Text()))
+	if len(token.Text()) != len(APIPrefix)+64 {
+		t.Errorf("%d characters", len(token.Text()))
 	}
 	for name, text := range map[string]string{
-		"another kind": JoinPrefix + made.Text()[5:], "too short": made.Text()[:40], "too long": made.Text() + "AAAA", "none": "", "a line in it": made.Text()[:20] + "\n" + made.Text()[20:],
+		"another kind": JoinPrefix + token.Text()[5:], "too short": token.Text()[:40], "too long": token.Text() + "AAAA", "none": "", "a newline in it": token.Text()[:20] + "\n" + token.Text()[20:],
 	} {
 		if _, err := ParseToken(APIPrefix, text); err == nil {
 			t.Errorf("%s was accepted", name)
@@ -185,7 +185,7 @@ func FuzzParseToken(f *testing.F) {
 				t.Errorf("%q became %q", text, token.Text())
 			}
 			if err != nil && len(text) > 20 && strings.Contains(err.Error(), text) {
-				t.Errorf("the error repeats the text: %v", err)
+				t.Errorf("the error contains the input: %v", err)
 			}
 		}
 	})

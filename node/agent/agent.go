@@ -61,18 +61,19 @@ type Config struct {
 	Dial func(ctx context.Context) (wire.Conn, error)
 	// PauseSchedules makes new schedules of modules start paused.
 	PauseSchedules bool
-	// Results stores undelivered results on disk. Before is called before the first session is
-	// opened. Both may be nil.
-	Results *results
-	Before  func(ctx context.Context)
+	// Results stores undelivered results on disk. BeforeFirstSession is called before the first
+	// session is opened. Both may be nil.
+	Results            *results
+	BeforeFirstSession func(ctx context.Context)
 	// Streams is the source of stream items. If nil, they are read from the node to which this
 	// process is attached.
 	Streams streamSource
 	// Announce gives the supervisor the statements to send if this process dies. It is called
 	// before a new supervisor takes over. May be nil.
 	Announce func()
-	// Deserted reports whether no other node is left that could lead. May be nil.
-	Deserted func() bool
+	// NoLeaderPossible reports whether no other node is left that could become the leader. May be
+	// nil.
+	NoLeaderPossible func() bool
 }
 
 // Agent is the half of a node that runs executions. It has one connection to the leader at a time,
@@ -108,19 +109,19 @@ type Agent struct {
 	wants         wire.Wants[*execution]         // of streams
 	sentWants     map[string]int64               // wanted items last sent to the leader, by stream
 	attached      *workerStreams                 // nil for the agent of a node
-	// known holds the executions that ended here recently, so that a late or duplicate assignment
-	// does not start them again. It may evict the oldest, because an execution is added only once
-	// its result is committed: a leader of the same or a later term has applied that result and
-	// does not assign the execution again, and leaders of earlier terms are refused.
-	known        *dedupe.IDs
-	endedOffline []string // executions that ended while disconnected
-	idle         chan struct{}
-	busy         chan struct{} // capacity 1; signals an addition to executions or requests
-	gone         chan struct{} // closed when a session was lost while draining
-	resumed      chan struct{} // closed when the agent takes work again after that
-	offered      chan struct{} // closed when the leader first has the targets and manifests
-	offer        sync.Once
-	lease        lease
+	// recentlyEnded holds the executions that ended here recently, so that a late or duplicate
+	// assignment does not start them again. It may evict the oldest, because an execution is added
+	// only once its result is committed: a leader of the same or a later term has applied that
+	// result and does not assign the execution again, and leaders of earlier terms are refused.
+	recentlyEnded *dedupe.IDs
+	endedOffline  []string // executions that ended while disconnected
+	idle          chan struct{}
+	busy          chan struct{} // capacity 1; signals an addition to executions or requests
+	gone          chan struct{} // closed when a session was lost while draining
+	resumed       chan struct{} // closed when the agent takes work again after that
+	offered       chan struct{} // closed when the leader first has the targets and manifests
+	offer         sync.Once
+	lease         lease
 }
 
 // runCache holds the outcomes of a run's executions while any execution of the run is on this
@@ -132,7 +133,7 @@ type runCache struct {
 }
 
 func New(cfg Config) *Agent {
-	a := &Agent{Config: cfg, known: dedupe.New(), busy: make(chan struct{}, 1), gone: make(chan struct{}), resumed: make(chan struct{}), offered: make(chan struct{})}
+	a := &Agent{Config: cfg, recentlyEnded: dedupe.New(), busy: make(chan struct{}, 1), gone: make(chan struct{}), resumed: make(chan struct{}), offered: make(chan struct{})}
 	if cfg.Streams == nil {
 		a.attached = &workerStreams{a: a, pending: map[uint64]*pendingRead{}}
 		a.Streams = a.attached
@@ -185,18 +186,18 @@ func (a *Agent) Stop() {
 func (a *Agent) Declare(targets []state.DeclaredTarget, manifests []scheduler.ModuleManifest) <-chan struct{} {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	before := a.manifests
+	previous := a.manifests
 	a.targets, a.manifests, a.changed = targets, manifests, true
 	if a.fresh {
 		return a.offered
 	}
-	known := make(chan struct{})
+	acked := make(chan struct{})
 	// A workflow that has since been archived is restored only if its code has changed.
 	a.registerLocked(slices.DeleteFunc(slices.Clone(manifests), func(m scheduler.ModuleManifest) bool {
-		return slices.ContainsFunc(before, func(old scheduler.ModuleManifest) bool { return reflect.DeepEqual(m, old) })
+		return slices.ContainsFunc(previous, func(old scheduler.ModuleManifest) bool { return reflect.DeepEqual(m, old) })
 	}))
-	a.sendRequestLocked(&scheduler.UpdateSession{Session: a.session, Targets: targets, Draining: a.draining}, func(scheduler.Reply) { close(known) })
-	return known
+	a.sendRequestLocked(&scheduler.UpdateSession{Session: a.session, Targets: targets, Draining: a.draining}, func(scheduler.Reply) { close(acked) })
+	return acked
 }
 
 // registerLocked registers manifests. Each module gets its own request, so that a refused one does
@@ -205,7 +206,7 @@ func (a *Agent) registerLocked(manifests []scheduler.ModuleManifest) {
 	for _, m := range manifests {
 		a.sendRequestLocked(&scheduler.RegisterManifests{Session: a.session, Modules: []scheduler.ModuleManifest{m}, PauseSchedules: a.PauseSchedules}, func(r scheduler.Reply) {
 			if r.Err != nil && r.Err.Code != scheduler.CodeFenced {
-				a.Log.Error("the workflows of a module are not registered", "module", m.Module, "reason", r.Err.Message)
+				a.Log.Error("failed to register a module's workflows", "module", m.Module, "reason", r.Err.Message)
 			}
 		})
 	}
@@ -239,17 +240,17 @@ func (a *Agent) send(f *wire.Frame) {
 
 // run maintains a connection to the leader.
 func (a *Agent) run(ctx context.Context) {
-	if a.Before != nil {
-		a.Before(ctx)
+	if a.BeforeFirstSession != nil {
+		a.BeforeFirstSession(ctx)
 	}
 	backoff := 10 * time.Millisecond
 	for ctx.Err() == nil {
-		began := a.Clock()
+		start := a.Clock()
 		err := a.serveConn(ctx)
 		if err != nil && ctx.Err() == nil {
-			a.Log.Debug("no stream to a leader", "error", err)
+			a.Log.Debug("no connection to a leader", "error", err)
 		}
-		if a.Clock()-began > time.Second {
+		if a.Clock()-start > time.Second {
 			backoff = 10 * time.Millisecond
 		}
 		if errors.Is(err, errSessionRefused) {
@@ -269,7 +270,7 @@ func (a *Agent) serveConn(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	defer s.Cut()
+	defer s.Close()
 	sent := a.Clock()
 	s.Send(&wire.Frame{Hello: a.hello()})
 	short, cancel := context.WithTimeout(ctx, wire.StallTimeout)
@@ -286,7 +287,7 @@ func (a *Agent) serveConn(ctx context.Context) error {
 		return errSessionRefused
 	}
 	if frames[0].Welcome == nil {
-		return fmt.Errorf("the leader did not answer hello")
+		return fmt.Errorf("the leader did not respond to hello")
 	}
 	if err := a.welcome(s, frames[0].Welcome, sent); err != nil {
 		return err
@@ -304,7 +305,7 @@ func (a *Agent) serveConn(ctx context.Context) error {
 				a.disconnected(s)
 				return a.fenced(ctx, f.Fenced.Reason)
 			}
-			if err := panics.Call(a.Log, "a frame of the leader", func() { a.handleFrame(f) }); err != nil {
+			if err := panics.Call(a.Log, "a frame from the leader", func() { a.handleFrame(f) }); err != nil {
 				return err // the next connection resynchronizes both sides
 			}
 		}
@@ -353,7 +354,7 @@ func (a *Agent) welcome(s wire.Conn, w *wire.Welcome, sent time.Duration) error 
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if w.Term < a.term {
-		return fmt.Errorf("leader of term %d refused: term %d was seen", w.Term, a.term)
+		return fmt.Errorf("refused the leader of term %d: term %d has already been seen", w.Term, a.term)
 	}
 	wasFresh := a.fresh
 	a.term, a.workspace, a.fresh, a.conn, a.refusalReason = w.Term, w.Workspace, false, s, ""
@@ -409,8 +410,8 @@ func (a *Agent) handleFrame(f *wire.Frame) {
 		a.assigned(f.Assign)
 	case f.Abort != nil:
 		a.abort(f.Abort.Execution)
-	case f.Look != nil:
-		a.poll(f.Look)
+	case f.Poll != nil:
+		a.poll(f.Poll)
 	case f.Probe != nil:
 		a.probe(f.Probe)
 	case f.Answer != nil:
@@ -424,12 +425,12 @@ func (a *Agent) handleFrame(f *wire.Frame) {
 	case f.Nothing != nil:
 		a.handleNothing(f.Nothing)
 	case f.Renewed != nil:
-		a.renewed(f.Renewed.Seq, f.Renewed.Free)
+		a.renewed(f.Renewed.Seq, f.Renewed.SoleVoter)
 	case f.ValuesKeys != nil:
 		if err := a.useKeys(f.ValuesKeys); err != nil {
-			a.Log.Error("new keys of the mesh cannot be used", "error", err)
+			a.Log.Error("cannot use the mesh's new keys", "error", err)
 		}
 	default:
-		a.Log.Debug("frame of a newer version ignored")
+		a.Log.Debug("ignoring a frame from a newer version")
 	}
 }

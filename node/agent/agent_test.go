@@ -21,10 +21,10 @@ func withFakeLeaders(t *testing.T, test func(t *testing.T, a *Agent, conns <-cha
 	t.Helper()
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		began := time.Now()
+		start := time.Now()
 		conns := make(chan wire.Conn)
 		a := New(Config{Open: scheduler.OpenSession{Node: "a", Slots: 1}, Runner: &slowRunner{bodies: map[string]pyexec.Caller{}}, Log: hclog.NewNullLogger(),
-			Clock: func() time.Duration { return time.Since(began) },
+			Clock: func() time.Duration { return time.Since(start) },
 			Dial: func(ctx context.Context) (wire.Conn, error) {
 				mine, theirs := wire.Pipe()
 				select {
@@ -42,36 +42,36 @@ func withFakeLeaders(t *testing.T, test func(t *testing.T, a *Agent, conns <-cha
 
 // A reader that advances while hello is in flight would wait forever if the leader were not
 // informed.
-func TestAgentTellsWhatReadersWantedDuringHello(t *testing.T) {
+func TestAgentReportsReaderProgressDuringHello(t *testing.T) {
 	withFakeLeaders(t, func(t *testing.T, a *Agent, conns <-chan wire.Conn) {
-		stays, leaves, begins := &execution{}, &execution{}, &execution{}
+		continuing, leaving, starting := &execution{}, &execution{}, &execution{}
 		want := func(stream string, r *execution, item int64) {
 			a.mu.Lock()
 			defer a.mu.Unlock()
 			a.wants.Set(stream, r, item)
 			a.sendWantLocked(stream)
 		}
-		want("R:1_0", stays, 3)
-		want("R:1_1", leaves, 5)
-		(<-conns).Cut()
+		want("R:1_0", continuing, 3)
+		want("R:1_1", leaving, 5)
+		(<-conns).Close()
 		s := <-conns
 		hello := testkit.Next(t, s, wire.IsHello).Hello
-		want("R:1_0", stays, 4)
-		want("R:1_1", leaves, -1)
-		want("R:1_2", begins, 0)
+		want("R:1_0", continuing, 4)
+		want("R:1_1", leaving, -1)
+		want("R:1_2", starting, 0)
 		if got := fmt.Sprint(hello.Wants); got != "map[R:1_0:3 R:1_1:5]" {
-			t.Errorf("hello has become %s while it is sent", got)
+			t.Errorf("hello changed to %s while it was being sent", got)
 		}
 		s.Send(&wire.Frame{Welcome: &wire.Welcome{Term: 1, LeaseMS: 10_000}})
-		told := map[string]int64{}
+		received := map[string]int64{}
 		testkit.Next(t, s, func(f *wire.Frame) bool {
 			if f.Wanted != nil {
-				told[f.Wanted.Stream] = f.Wanted.Item
+				received[f.Wanted.Stream] = f.Wanted.Item
 			}
-			return len(told) == 3
+			return len(received) == 3
 		})
-		if got := fmt.Sprint(told); got != "map[R:1_0:4 R:1_1:-1 R:1_2:0]" {
-			t.Errorf("the leader was told %s", got)
+		if got := fmt.Sprint(received); got != "map[R:1_0:4 R:1_1:-1 R:1_2:0]" {
+			t.Errorf("the leader received %s", got)
 		}
 	})
 }
@@ -85,12 +85,12 @@ func TestAgentRefusesEarlierTerms(t *testing.T) {
 			s.Send(&wire.Frame{Welcome: &wire.Welcome{Term: term, LeaseMS: 10_000}})
 			synctest.Wait()
 			a.mu.Lock()
-			taken := a.conn != nil
+			accepted := a.conn != nil
 			a.mu.Unlock()
-			if taken != (term != 4) {
-				t.Errorf("term %d: taken %v", term, taken)
+			if accepted != (term != 4) {
+				t.Errorf("term %d: accepted %v", term, accepted)
 			}
-			s.Cut()
+			s.Close()
 		}
 	})
 }
@@ -105,7 +105,7 @@ func (s holdingStore) Hold(_ context.Context, keys []string) error { s.held <- k
 
 // If a result waits for a connection until the leases of its blobs expire, they are renewed before
 // it is sent.
-func TestAgentHoldsTheBlobsOfWhatHasWaited(t *testing.T) {
+func TestAgentRenewsBlobLeasesOfDelayedResult(t *testing.T) {
 	withFakeLeaders(t, func(t *testing.T, a *Agent, conns <-chan wire.Conn) {
 		store := holdingStore{held: make(chan []string)}
 		a.mu.Lock()
@@ -122,7 +122,7 @@ func TestAgentHoldsTheBlobsOfWhatHasWaited(t *testing.T) {
 		go func() { sent <- testkit.Next(t, s, func(f *wire.Frame) bool { return f.Request != nil }) }()
 		synctest.Wait()
 		if len(sent) > 0 {
-			t.Error("it was sent before its blobs were held")
+			t.Error("the result was sent before its blob leases were renewed")
 		}
 		if keys := <-store.held; len(keys) != 1 || keys[0] != "ab" {
 			t.Errorf("held %v", keys)

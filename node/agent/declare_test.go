@@ -18,14 +18,14 @@ import (
 type leaderEnd struct {
 	t       *testing.T
 	streams chan wire.Conn
-	now     wire.Conn
+	conn    wire.Conn
 }
 
 // hello accepts the next stream and returns its first frame.
 func (l *leaderEnd) hello() *wire.Hello {
 	l.t.Helper()
-	l.now = <-l.streams
-	frames, err := l.now.Recv(l.t.Context())
+	l.conn = <-l.streams
+	frames, err := l.conn.Recv(l.t.Context())
 	if err != nil || frames[0].Hello == nil {
 		l.t.Fatalf("no hello: %v", err)
 	}
@@ -36,7 +36,7 @@ func (l *leaderEnd) hello() *wire.Hello {
 func (l *leaderEnd) nextRequests(n int) (out []scheduler.Request) {
 	l.t.Helper()
 	for len(out) < n {
-		frames, err := l.now.Recv(l.t.Context())
+		frames, err := l.conn.Recv(l.t.Context())
 		if err != nil {
 			l.t.Fatal(err)
 		}
@@ -49,7 +49,7 @@ func (l *leaderEnd) nextRequests(n int) (out []scheduler.Request) {
 				l.t.Fatal(err)
 			}
 			out = append(out, r)
-			l.now.Send(&wire.Frame{Answer: &wire.Answer{ID: f.Request.ID}})
+			l.conn.Send(&wire.Frame{Answer: &wire.Answer{ID: f.Request.ID}})
 		}
 	}
 	return out
@@ -61,10 +61,10 @@ func (l *leaderEnd) nextRequests(n int) (out []scheduler.Request) {
 func TestAgentRegistersBeforeItDeclares(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		began := time.Now()
+		start := time.Now()
 		l := &leaderEnd{t: t, streams: make(chan wire.Conn)}
 		a := New(Config{Runner: &slowRunner{bodies: map[string]pyexec.Caller{}}, Log: hclog.NewNullLogger(),
-			Clock: func() time.Duration { return time.Second + time.Since(began) },
+			Clock: func() time.Duration { return time.Second + time.Since(start) },
 			Dial: func(ctx context.Context) (wire.Conn, error) {
 				mine, theirs := wire.Pipe()
 				select {
@@ -79,7 +79,7 @@ func TestAgentRegistersBeforeItDeclares(t *testing.T) {
 		a.Declare(targets, flows)
 		a.Start()
 		defer a.Stop()
-		declares := func(session string) {
+		checkDeclares := func(session string) {
 			t.Helper()
 			want := []scheduler.Request{&scheduler.RegisterManifests{Session: session, Modules: flows}, &scheduler.UpdateSession{Session: session, Targets: targets}}
 			if diff := cmp.Diff(want, l.nextRequests(2)); diff != "" {
@@ -91,8 +91,8 @@ func TestAgentRegistersBeforeItDeclares(t *testing.T) {
 		if len(first.Open.Targets) != 0 || first.Open.WorkspaceID != "" {
 			t.Errorf("the first session is opened with %+v", first.Open)
 		}
-		l.now.Send(&wire.Frame{Welcome: &wire.Welcome{Term: 1, Workspace: "W1", LeaseMS: 60_000}})
-		declares(first.Open.Session)
+		l.conn.Send(&wire.Frame{Welcome: &wire.Welcome{Term: 1, Workspace: "W1", LeaseMS: 60_000}})
+		checkDeclares(first.Open.Session)
 
 		a.Declare(targets, flows)
 		update := []scheduler.Request{&scheduler.UpdateSession{Session: first.Open.Session, Targets: targets}}
@@ -102,20 +102,20 @@ func TestAgentRegistersBeforeItDeclares(t *testing.T) {
 		targets = targets[:0:0]
 		flows = []scheduler.ModuleManifest{{Module: "m"}}
 		a.Declare(targets, flows)
-		declares(first.Open.Session)
+		checkDeclares(first.Open.Session)
 
-		l.now.Send(&wire.Frame{Fenced: &wire.Fenced{Reason: "its workspace was archived"}})
+		l.conn.Send(&wire.Frame{Fenced: &wire.Fenced{Reason: "its workspace was archived"}})
 		second := l.hello()
 		if second.Open.WorkspaceID != "W1" || second.Open.Session == first.Open.Session {
 			t.Errorf("after the loss a session is opened with %+v", second.Open)
 		}
-		l.now.Send(&wire.Frame{Refused: &wire.Refused{Reason: "it was archived"}})
+		l.conn.Send(&wire.Frame{Refused: &wire.Refused{Reason: "it was archived"}})
 		at := time.Now()
 		third := l.hello()
 		if waited := time.Since(at); waited < refusedRetryDelay || third.Open.Session != second.Open.Session {
-			t.Errorf("after a refusal session %s was asked for after %s, %s before", third.Open.Session, waited, second.Open.Session)
+			t.Errorf("after a refusal, session %s was requested after %s; the previous session was %s", third.Open.Session, waited, second.Open.Session)
 		}
-		l.now.Send(&wire.Frame{Welcome: &wire.Welcome{Term: 1, Workspace: "W2", LeaseMS: 60_000}})
-		declares(third.Open.Session)
+		l.conn.Send(&wire.Frame{Welcome: &wire.Welcome{Term: 1, Workspace: "W2", LeaseMS: 60_000}})
+		checkDeclares(third.Open.Session)
 	})
 }

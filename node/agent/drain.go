@@ -54,10 +54,10 @@ func (a *Agent) Resume() {
 // A stopping node does not wait long for a leader. Without one, it waits only for executions that
 // are still computing, because the others cannot finish. Undelivered results stay on disk for the
 // next start.
-func (a *Agent) Drain(ctx context.Context, stops bool) {
+func (a *Agent) Drain(ctx context.Context, stopping bool) {
 	acked := make(chan struct{})
 	a.mu.Lock()
-	a.draining, a.stopping = true, a.stopping || stops
+	a.draining, a.stopping = true, a.stopping || stopping
 	a.sendRequestLocked(&scheduler.UpdateSession{Session: a.session, Targets: a.targets, Draining: true}, func(scheduler.Reply) {
 		a.mu.Lock()
 		a.drained = a.Clock()
@@ -89,18 +89,18 @@ func (a *Agent) Drain(ctx context.Context, stops bool) {
 	if !a.leaderless() {
 		a.waitIdle(short)
 	}
-	left := make(chan struct{})
+	released := make(chan struct{})
 	a.mu.Lock()
 	if removalCancelled(ctx) { // checked under the lock, which Resume needs
 		a.mu.Unlock()
 		return
 	}
 	a.sendRequestLocked(&scheduler.LoseSession{Session: a.session, Reason: "node " + a.Open.NodeName + " was stopped"},
-		func(scheduler.Reply) { close(left) })
+		func(scheduler.Reply) { close(released) })
 	connected = a.conn != nil
 	a.mu.Unlock()
 	if connected {
-		a.awaitAnswer(short, left, gone) // the leader may report the session gone before it answers
+		a.awaitAnswer(short, released, gone) // the leader may report the session gone before it answers
 	}
 }
 
@@ -122,7 +122,7 @@ func (a *Agent) awaitAnswer(ctx context.Context, answer, gone <-chan struct{}) {
 		a.mu.Lock()
 		offline := a.conn == nil
 		a.mu.Unlock()
-		if offline && a.Deserted != nil && a.Deserted() {
+		if offline && a.NoLeaderPossible != nil && a.NoLeaderPossible() {
 			return
 		}
 	}
@@ -153,24 +153,24 @@ func (a *Agent) evacuate(ctx context.Context) {
 	defer ticker.Stop()
 	for n := 0; ; n++ {
 		a.mu.Lock()
-		left, stuck, computing := a.moveLocked()
+		running, stuck, computing := a.moveLocked()
 		a.mu.Unlock()
 		if !computing && a.leaderless() {
-			if all := append(left, stuck...); len(all) > 0 {
-				a.Log.Warn("no leader can be reached, so the node stops without waiting for these executions; results that were not delivered are kept for its next start",
+			if all := append(running, stuck...); len(all) > 0 {
+				a.Log.Warn("no leader is reachable, so the node is stopping without waiting for these executions; undelivered results are kept for its next start",
 					"executions", strings.Join(all, "; "))
 			}
 			return
 		}
 		if n > 0 { // on the first pass, their requests are merely in flight
-			left = append(left, stuck...)
+			running = append(running, stuck...)
 		}
-		if len(left) > 0 && n%drainLogTicks == 0 {
-			until := "they end"
+		if len(running) > 0 && n%drainLogTicks == 0 {
+			until := "they finish"
 			if deadline, ok := ctx.Deadline(); ok {
 				until = deadline.Format(time.TimeOnly)
 			}
-			a.Log.Info("the node stops when these executions have ended; a second signal ends them at once", "executions", strings.Join(left, "; "),
+			a.Log.Info("the node will stop when these executions finish; a second signal kills them immediately", "executions", strings.Join(running, "; "),
 				"waiting-until", until)
 		}
 		select {
@@ -181,25 +181,26 @@ func (a *Agent) evacuate(ctx context.Context) {
 	}
 }
 
-// moveLocked suspends the durable executions that are only waiting, for a person, a time or other
+// moveLocked suspends the durable executions that are only waiting, for a user, a timer or other
 // executions. Their next attempts start on other nodes and reuse the calls already made. It returns
-// descriptions of the executions that await the leader's answer (stuck) and of the others (left),
-// and reports whether any of the latter can finish without a leader. The caller must hold mu.
-func (a *Agent) moveLocked() (left, stuck []string, computing bool) {
+// descriptions of the executions that await the leader's answer (stuck) and of the others
+// (running), and reports whether any of the latter can finish without a leader. The caller must
+// hold mu.
+func (a *Agent) moveLocked() (running, stuck []string, computing bool) {
 	for _, id := range slices.Sorted(maps.Keys(a.executions)) {
 		e := a.executions[id]
 		switch {
 		case e.ended:
-			stuck = append(stuck, e.describeLocked()+" has ended, and the leader has not taken its result yet")
+			stuck = append(stuck, e.describeLocked()+" has finished, but the leader has not accepted its result yet")
 		case e.moving:
-			stuck = append(stuck, e.describeLocked()+" and is to go on elsewhere")
+			stuck = append(stuck, e.describeLocked()+" and will continue on another node")
 		case e.unreadLocked():
 			e.moving = true
-			stuck = append(stuck, e.describeLocked()+", which nobody reads, and is ended")
+			stuck = append(stuck, e.describeLocked()+", which has no readers, and is being stopped")
 			go a.abort(id)
 		case e.movableLocked():
 			e.moving = true
-			stuck = append(stuck, e.describeLocked()+" and is to go on elsewhere")
+			stuck = append(stuck, e.describeLocked()+" and will continue on another node")
 			var leave scheduler.Request = &scheduler.Suspend{Execution: id, Replays: true}
 			if len(e.sameNode) > 0 { // their files stay here, so the next attempt repeats them, as after a loss
 				leave = &scheduler.ReportResult{Execution: id, Result: state.Result{Type: state.ResultAbandoned, Reason: "node " + a.Open.NodeName + " was stopped"}}
@@ -214,11 +215,11 @@ func (a *Agent) moveLocked() (left, stuck []string, computing bool) {
 				e.moving = false
 			})
 		default:
-			left = append(left, e.describeLocked())
+			running = append(running, e.describeLocked())
 			computing = computing || !e.blockedLocked() && e.calls == 0
 		}
 	}
-	return left, stuck, computing
+	return running, stuck, computing
 }
 
 // movableLocked reports whether the execution is only waiting and can continue on another node. If
@@ -241,10 +242,10 @@ func (e *execution) movableLocked() bool {
 func (e *execution) describeLocked() string {
 	text := fmt.Sprintf("%s (%s/%s)", e.id, e.assign.Module, e.assign.Target)
 	if e.reported && !e.ended && slices.ContainsFunc(e.writes, func(w *streamWriter) bool { return !w.closed }) {
-		return text + " still hands over items of a stream"
+		return text + " is still writing items to a stream"
 	}
 	if e.reported && !e.ended {
-		return text + " has its result, but its threads or exit handlers still work"
+		return text + " has its result, but its threads or exit handlers are still running"
 	}
 	handles := map[string]bool{}
 	for _, q := range e.selects {
@@ -263,7 +264,7 @@ func (e *execution) describeLocked() string {
 		awaited = append(awaited[:3], fmt.Sprintf("%d more", more))
 	}
 	if len(awaited) > 0 {
-		text += " waits for " + strings.Join(awaited, ", ")
+		text += " is waiting for " + strings.Join(awaited, ", ")
 	}
 	return text
 }

@@ -30,9 +30,9 @@ type execution struct {
 	assign *wire.Assign
 	// effects keeps the process's requests in order while values are moved to and from blobs.
 	effects serial
-	// equal counts the calls of a durable run by scheduler.CallKey. It is accessed only from
+	// callCounts counts the calls of a durable run by scheduler.CallKey. It is accessed only from
 	// effects.
-	equal map[string]int
+	callCounts map[string]int
 	// promptCounts counts the prompts with reuse_answer=False by key. It is accessed only from
 	// effects.
 	promptCounts map[string]int
@@ -84,7 +84,7 @@ var _ pyexec.Caller = (*execution)(nil)
 func (a *Agent) assigned(w *wire.Assign) {
 	id, ok := state.ParseExecutionID(w.Execution)
 	a.mu.Lock()
-	if !ok || a.executions[w.Execution] != nil || a.known.Has(w.Execution) {
+	if !ok || a.executions[w.Execution] != nil || a.recentlyEnded.Has(w.Execution) {
 		a.mu.Unlock()
 		return // a duplicate, whose result is already on its way (node/RULES.md 3)
 	}
@@ -109,7 +109,7 @@ func (a *Agent) assigned(w *wire.Assign) {
 }
 
 // bugMessage is the prefix of an execution's error when the cause is a bug in the node.
-const bugMessage = "the node could not do what this needs, which is a bug: "
+const bugMessage = "the node hit an internal error, which is a bug: "
 
 // do queues a request from the process. If it panics, only this execution fails.
 func (e *execution) do(f func()) {
@@ -139,7 +139,7 @@ func (e *execution) start() {
 		job.Arguments = append(job.Arguments, arg)
 	}
 	if e.assign.OtherFiles {
-		e.WarnOnce("this run began with other code of the module " + job.Module + " than this node has. No node with the same code was free, so the run goes on with the code of this node")
+		e.WarnOnce("this run started with a different version of module " + job.Module + " than this node has. No node with the same code was available, so the run continues with this node's code")
 	}
 	var err error
 	if job.Checkpoints, err = e.checkpoints(); err != nil {
@@ -221,7 +221,7 @@ func (a *Agent) abort(id string) {
 	running := e != nil && !e.ended
 	var replies []func(*pyexec.Outcome, error)
 	if e != nil {
-		replies = e.giveUpLocked()
+		replies = e.abandonWaitsLocked()
 		e.aborted = true
 		e.cancel() // values in transfer are no longer needed
 		a.forgetLocked(e)
@@ -249,7 +249,7 @@ func (a *Agent) forgetLocked(e *execution) {
 		return
 	}
 	delete(a.executions, e.id)
-	a.known.Add(e.id)
+	a.recentlyEnded.Add(e.id)
 	if unreported := e.unreportedUsageLocked(); (e.extended || len(e.writes) > 0 || unreported != nil) && !e.void {
 		a.sendRequestLocked(&scheduler.EndLease{Session: a.session, Execution: e.id, Used: unreported}, nil)
 	}
@@ -357,12 +357,12 @@ func (e *execution) Terminated() {
 func (e *execution) Lost() {
 	e.do(func() {
 		e.a.mu.Lock()
-		why := "lost contact with the mesh"
+		cause := "lost contact with the mesh"
 		if e.a.stopping {
-			why = "was stopped"
+			cause = "was stopped"
 		}
 		e.a.mu.Unlock()
-		e.end("node " + e.a.Open.NodeName + " " + why + " and killed what it ran")
+		e.end("node " + e.a.Open.NodeName + " " + cause + " and killed its executions")
 	})
 }
 

@@ -204,10 +204,10 @@ func (e *execution) assetList(req pyexec.AssetRequest) (asset.List, error) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(req.Files)) {
 		if !filepath.IsLocal(name) || filepath.Clean(name) != name {
-			return list, fmt.Errorf("%q is not a path in an asset: it has no \"..\" and no slash at its beginning", name)
+			return list, fmt.Errorf("%q is not a valid path in an asset: it must not contain \"..\" or start with a slash", name)
 		}
 		if _, ok := list.Entries[name]; ok {
-			return list, fmt.Errorf("the asset would have two files of the path %s: store them with upload_blob, and give entries with paths that differ", name)
+			return list, fmt.Errorf("the asset would have two files with the path %s: store them with upload_blob, and pass entries with distinct paths", name)
 		}
 		key, err := e.upload(req.Files[name])
 		if err != nil {
@@ -269,11 +269,11 @@ func (v Values) storeAssetList(ctx context.Context, list asset.List) (*scheduler
 func (v Values) entries(ctx context.Context, key string) (pyexec.AssetEntries, error) {
 	file, err := v.Blobs.Path(ctx, key)
 	if err != nil {
-		return pyexec.AssetEntries{}, fmt.Errorf("the list of the asset's files cannot be had: %w", err)
+		return pyexec.AssetEntries{}, fmt.Errorf("cannot fetch the asset's file list: %w", err)
 	}
 	text, err := os.ReadFile(file)
 	if err != nil {
-		return pyexec.AssetEntries{}, fmt.Errorf("read the list of the asset's files: %w", err)
+		return pyexec.AssetEntries{}, fmt.Errorf("read the asset's file list: %w", err)
 	}
 	var list pyexec.AssetEntries
 	err = json.Unmarshal(text, &list)

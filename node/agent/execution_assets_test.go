@@ -51,11 +51,11 @@ func TestFilesAreStoredAndWritten(t *testing.T) {
 		return a.key, a.err
 	}
 	download := func(key, path string, part ...int64) error {
-		ch, of := make(chan error, 1), pyexec.Part{}
+		ch, byteRange := make(chan error, 1), pyexec.Part{}
 		if len(part) > 0 {
-			of = pyexec.Part{Offset: part[0], Length: &part[1]}
+			byteRange = pyexec.Part{Offset: part[0], Length: &part[1]}
 		}
-		e.DownloadBlob(key, path, of, func(err error) { ch <- err })
+		e.DownloadBlob(key, path, byteRange, func(err error) { ch <- err })
 		return <-ch
 	}
 	key, err := upload(source)
@@ -73,11 +73,11 @@ func TestFilesAreStoredAndWritten(t *testing.T) {
 	for part, want := range map[[2]int64]string{{3, 2}: "te", {6, 10}: "t", {9, 1}: "", {0, 0}: ""} {
 		err := download(key, target, part[:]...)
 		if text, _ := os.ReadFile(target); err != nil || string(text) != want {
-			t.Errorf("%v gives %q %v, want %q", part, text, err, want)
+			t.Errorf("%v: got %q %v, want %q", part, text, err, want)
 		}
 	}
 	if left, _ := filepath.Glob(filepath.Join(dir, "new", ".*")); len(left) > 0 {
-		t.Errorf("%v stays", left)
+		t.Errorf("%v was left behind", left)
 	}
 	for path, want := range map[string]string{"source": "not an absolute path", dir: "is not a file", pipe: "is not a file", source + "x": "no such file"} {
 		if _, err := upload(path); err == nil || !strings.Contains(err.Error(), want) {
@@ -92,7 +92,7 @@ func TestFilesAreStoredAndWritten(t *testing.T) {
 	}
 }
 
-func TestWhatAnAssetConsistsOf(t *testing.T) {
+func TestAssetList(t *testing.T) {
 	t.Parallel()
 	e, _ := newLoneExecution(t)
 	dir := t.TempDir()
@@ -108,15 +108,15 @@ func TestWhatAnAssetConsistsOf(t *testing.T) {
 	empty := ""
 	list, err := e.assetList(pyexec.AssetRequest{Name: &empty, Files: map[string]string{"one.txt": file}, Entries: map[string]json.RawMessage{"a/b": entry(key, 999)}})
 	if err != nil || list.Name != nil || list.Size() != 14 || list.Entries["one.txt"].Metadata["type"] != "text/plain" || list.Entries["a/b"].BlobKey != key {
-		t.Errorf("%+v %v: sizes are those of what was stored", list, err)
+		t.Errorf("%+v %v: want the sizes of the stored blobs", list, err)
 	}
 	for name, c := range map[string]struct {
 		q    pyexec.AssetRequest
 		want string
 	}{
-		"the same name twice": {pyexec.AssetRequest{Files: map[string]string{"x": file}, Entries: map[string]json.RawMessage{"x": entry(key, 1)}}, "two files of the path x"},
-		"a way out":           {pyexec.AssetRequest{Files: map[string]string{"../x": file}}, "is not a path in an asset"},
-		"no entry":            {pyexec.AssetRequest{Entries: map[string]json.RawMessage{"x": []byte(`{}`)}}, "x: an entry of an asset is"},
+		"the same name twice": {pyexec.AssetRequest{Files: map[string]string{"x": file}, Entries: map[string]json.RawMessage{"x": entry(key, 1)}}, "two files with the path x"},
+		"a way out":           {pyexec.AssetRequest{Files: map[string]string{"../x": file}}, "is not a valid path in an asset"},
+		"no entry":            {pyexec.AssetRequest{Entries: map[string]json.RawMessage{"x": []byte(`{}`)}}, "x: an asset entry must be"},
 		"no file":             {pyexec.AssetRequest{Files: map[string]string{"x": file + "x"}}, "no such file"},
 	} {
 		if _, err := e.assetList(c.q); err == nil || !strings.Contains(err.Error(), c.want) {
@@ -125,19 +125,19 @@ func TestWhatAnAssetConsistsOf(t *testing.T) {
 	}
 	_, err = e.assetList(pyexec.AssetRequest{Entries: map[string]json.RawMessage{"x": entry(strings.Repeat("0", 64), 1)}})
 	if !errors.Is(err, blob.ErrNotFound) {
-		t.Errorf("of a blob that is nowhere: %v", err)
+		t.Errorf("a blob that does not exist: %v", err)
 	}
 }
 
 // The lease of a blob stored long ago is renewed, because it may expire before the asset has a row.
-func TestOldFilesOfAnAssetAreHeldAgain(t *testing.T) {
+func TestLeasesOfOldAssetFilesAreRenewed(t *testing.T) {
 	t.Parallel()
 	e, dir := newLoneExecution(t)
 	key := blob.KeyOf([]byte("content"))
 	entries := map[string]json.RawMessage{"x": fmt.Appendf(nil, `[%q,1,{}]`, key)}
 	e.files.stored[key] = storedFile{7, time.Now().Add(-blob.Lease)}
 	if _, err := e.assetList(pyexec.AssetRequest{Entries: entries}); !errors.Is(err, blob.ErrNotFound) {
-		t.Errorf("it is gone, and nobody looked: %v", err)
+		t.Errorf("the missing blob was not detected: %v", err)
 	}
 	if err := os.WriteFile(filepath.Join(dir, key), []byte("content"), 0o600); err != nil {
 		t.Fatal(err)

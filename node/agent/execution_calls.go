@@ -37,7 +37,7 @@ func (e *execution) Submit(req pyexec.SubmitRequest, reply func(pyexec.SubmitRep
 			r.Arguments = append(r.Arguments, arg)
 		}
 		r.Item = e.itemCall(req.Item)
-		e.numberCall(r, req.Turn)
+		e.numberCall(r, req.Iteration)
 		e.a.mu.Lock()
 		defer e.a.mu.Unlock()
 		e.calls++
@@ -75,7 +75,7 @@ func (e *execution) callAnswered() {
 
 // numberCall numbers the equal calls of an execution in a durable run, so that each of them matches
 // its own earlier result.
-func (e *execution) numberCall(r *scheduler.SubmitStep, turn pyexec.Turn) {
+func (e *execution) numberCall(r *scheduler.SubmitStep, turn pyexec.Iteration) {
 	if r.Type == scheduler.TypeItem && r.Item != nil && e.history != nil { // identified by its position in its batch
 		r.Replay.Call = fmt.Sprintf("item %s %d", r.Item.Batch, r.Item.Index)
 		r.Replay.Answer = e.history.answers[r.Replay.Call]
@@ -83,22 +83,22 @@ func (e *execution) numberCall(r *scheduler.SubmitStep, turn pyexec.Turn) {
 	if !e.assign.RunDurable || r.Type == scheduler.TypeItem {
 		return
 	}
-	if e.equal == nil {
-		e.equal = map[string]int{}
+	if e.callCounts == nil {
+		e.callCounts = map[string]int{}
 	}
 	key := scheduler.CallKey(r)
 	stable := cmp.Or(scheduler.CanonicalCallKey(r), key) // the same in every attempt
-	ordinal := e.equal[stable]
+	ordinal := e.callCounts[stable]
 	if e.history != nil {
-		r.Replay.Call = e.identify(r.Number, "The call of "+r.Target, stable[:20], &ordinal, turn)
+		r.Replay.Call = e.identify(r.Number, "The call to "+r.Target, stable[:20], &ordinal, turn)
 		r.Replay.Answer = e.history.answers[r.Replay.Call]
 	}
-	skipped := ordinal - e.equal[stable] // calls of completed turns
-	r.Equal = e.equal[key] + skipped
+	skipped := ordinal - e.callCounts[stable] // calls of completed iterations
+	r.Equal = e.callCounts[key] + skipped
 	if stable != key {
 		r.CanonicalEqual = ordinal
 	}
-	e.equal[key], e.equal[stable] = r.Equal+1, ordinal+1
+	e.callCounts[key], e.callCounts[stable] = r.Equal+1, ordinal+1
 }
 
 // sendRequest sends a request on behalf of the execution's session.
@@ -135,7 +135,7 @@ func (e *execution) cancelHandles(handles []string, done func(error)) {
 		return
 	}
 	var mu sync.Mutex // guards the next two
-	open := len(parts)
+	remaining := len(parts)
 	var first error
 	for _, part := range parts {
 		e.cancelPart(part, func(err error) {
@@ -144,7 +144,7 @@ func (e *execution) cancelHandles(handles []string, done func(error)) {
 			if first == nil {
 				first = err
 			}
-			if open--; open == 0 {
+			if remaining--; remaining == 0 {
 				done(first)
 			}
 		})
@@ -182,11 +182,11 @@ func (e *execution) Group(id int, name string) {
 // Label sets labels on the run.
 func (e *execution) Label(labels map[string]string, reply func(error)) {
 	e.do(func() {
-		m, shown := e.mask.Load(), state.Labels{}
+		m, redacted := e.mask.Load(), state.Labels{}
 		for name, value := range labels {
-			shown[m.Text(name)] = m.Text(value)
+			redacted[m.Text(name)] = m.Text(value)
 		}
-		e.sendRequest(&scheduler.LabelRun{Execution: e.id, Labels: shown}, func(p scheduler.Reply) {
+		e.sendRequest(&scheduler.LabelRun{Execution: e.id, Labels: redacted}, func(p scheduler.Reply) {
 			if p.Err != nil {
 				reply(&pyexec.RequestError{Code: "label_error", Message: p.Err.Message})
 				return
@@ -213,16 +213,16 @@ func (e *execution) Log(level int, template *string, values map[string]pyexec.Va
 		defer cancel()
 		line.Values = map[string]journal.Value{}
 		for name, v := range values {
-			var kept journal.Value
+			var stored journal.Value
 			v, _, err := e.a.Values.redact(m, v)
 			if err == nil {
-				kept, err = e.a.Values.toJournal(ctx, &v)
+				stored, err = e.a.Values.toJournal(ctx, &v)
 			}
 			if err != nil { // keep the line even if the value is lost
-				text, _ := json.Marshal("(this value could not be kept: " + err.Error() + ")")
-				kept = journal.Value{Type: "raw", Data: text}
+				text, _ := json.Marshal("(this value could not be stored: " + err.Error() + ")")
+				stored = journal.Value{Type: "raw", Data: text}
 			}
-			line.Values[name] = kept
+			line.Values[name] = stored
 		}
 	}
 	e.a.Lines.Add(line)

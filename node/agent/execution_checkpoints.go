@@ -40,15 +40,15 @@ func (c *checkpointWrites) add(writes ...scheduler.CheckpointWrite) {
 
 // checkpoints returns the checkpoints with which the execution starts.
 func (e *execution) checkpoints() (map[string]pyexec.Value, error) {
-	given := map[string]pyexec.Value{}
+	values := map[string]pyexec.Value{}
 	for _, c := range e.assign.Checkpoints {
 		value, err := e.loadValue(e.ctx, c.Value)
 		if err != nil {
 			return nil, fmt.Errorf("checkpoint %s: %w", c.Name, err)
 		}
-		given[c.Name] = value
+		values[c.Name] = value
 	}
-	return given, nil
+	return values, nil
 }
 
 // SaveCheckpoints stores values for the next attempt.
@@ -117,10 +117,10 @@ func (e *execution) saveLocked() {
 
 // saveFailed logs that checkpoints were not saved and makes the next flush fail. It is called only
 // from effects.
-func (e *execution) saveFailed(why string) {
-	why = e.mask.Load().Text("checkpoints were not saved: " + why)
-	e.saveErr = &pyexec.RequestError{Code: "flush_error", Message: why}
-	e.a.Lines.Add(journal.Entry{RunID: e.run, ExecutionID: e.id, WorkspaceID: e.assign.Workspace, Timestamp: time.Now().UnixMilli(), Level: 5, Template: &why})
+func (e *execution) saveFailed(reason string) {
+	reason = e.mask.Load().Text("checkpoints were not saved: " + reason)
+	e.saveErr = &pyexec.RequestError{Code: "flush_error", Message: reason}
+	e.a.Lines.Add(journal.Entry{RunID: e.run, ExecutionID: e.id, WorkspaceID: e.assign.Workspace, Timestamp: time.Now().UnixMilli(), Level: 5, Template: &reason})
 }
 
 // Flush replies when all earlier writes of the execution are committed.

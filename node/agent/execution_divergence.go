@@ -214,7 +214,7 @@ func (e *execution) readCalls(step int) *scheduler.Calls {
 
 // describeDivergence shows two calls side by side.
 func (e *execution) describeDivergence(before, now scheduler.Call) string {
-	text := fmt.Sprintf("%s is not deterministic: when it ran again, it made a new call in place of an earlier one.\n  before: %s\n  now:    %s\n",
+	text := fmt.Sprintf("%s is not deterministic: on replay, it made a new call in place of an earlier one.\n  before: %s\n  now:    %s\n",
 		e.assign.Target, preview.Call(before.Target, before.Arguments), preview.Call(now.Target, now.Arguments))
 	if before.Target == now.Target {
 		key := func(v state.Value) string {
@@ -227,5 +227,5 @@ func (e *execution) describeDivergence(before, now scheduler.Call) string {
 			}
 		}
 	}
-	return text + "Take the time from coflux.now(), and random numbers and outside data from tasks."
+	return text + "Get the time from coflux.now(), and get random numbers and external data from tasks."
 }

@@ -26,11 +26,12 @@ type history struct {
 	done map[string]state.Observation
 	// answers maps calls to the executions that must answer them.
 	answers map[string]string
-	// callOf maps the request numbers of this attempt to calls, and callsOf maps execution ids.
+	// callOf maps the request numbers of this attempt to calls, and callsOf maps execution IDs to
+	// calls.
 	callOf  map[int64]string
 	callsOf map[string][]string
-	// current and former hold the current and the remembered values of checkpoints. nil means not
-	// set.
+	// current and former hold the current and the saved previous values of checkpoints. nil means
+	// not set.
 	current, former map[string]*state.Value
 	size            int   // observations of all attempts
 	batches         int64 // sent by this attempt
@@ -43,23 +44,23 @@ func newHistory(h *scheduler.History, checkpoints []scheduler.CheckpointWrite) *
 	if h == nil || h.Unavailable != "" {
 		return nil
 	}
-	own := &history{done: map[string]state.Observation{}, answers: map[string]string{}, callOf: map[int64]string{}, callsOf: map[string][]string{},
+	result := &history{done: map[string]state.Observation{}, answers: map[string]string{}, callOf: map[int64]string{}, callsOf: map[string][]string{},
 		size: len(h.Observations), strict: h.Strict, divergence: newDivergence(h.Calls)}
-	own.current, own.former = map[string]*state.Value{}, map[string]*state.Value{}
+	result.current, result.former = map[string]*state.Value{}, map[string]*state.Value{}
 	for _, c := range checkpoints {
-		own.current[c.Name] = c.Value
+		result.current[c.Name] = c.Value
 	}
 	for _, o := range h.Observations {
 		switch {
 		case o.Kind == state.ObservedDone || o.Kind == state.ObservedSite:
-			if known, ok := own.done[o.Call]; !ok || known.Key != "" { // a completed turn stays completed
-				own.done[o.Call] = o
+			if known, ok := result.done[o.Call]; !ok || known.Key != "" { // a completed iteration stays completed
+				result.done[o.Call] = o
 			}
 		case o.Call != "":
-			own.answers[o.Call] = o.Key
+			result.answers[o.Call] = o.Key
 		}
 	}
-	return own
+	return result
 }
 
 // track records the values of checkpoints, and appends the writes that revert some of them.
@@ -67,11 +68,11 @@ func (h *history) track(writes []scheduler.CheckpointWrite, update *pyexec.Check
 	if h == nil {
 		return writes
 	}
-	for _, name := range update.TakeBack {
+	for _, name := range update.Revert {
 		writes = append(writes, scheduler.CheckpointWrite{Name: name, Value: h.former[name]})
 	}
 	for _, w := range writes {
-		if update.Remember || len(update.TakeBack) > 0 {
+		if update.Remember || len(update.Revert) > 0 {
 			h.former[w.Name] = h.current[w.Name]
 		}
 		h.current[w.Name] = w.Value
@@ -79,7 +80,7 @@ func (h *history) track(writes []scheduler.CheckpointWrite, update *pyexec.Check
 	return writes
 }
 
-// historyForPython returns the part of the history that the process replays, nil outside of a
+// historyForPython returns the part of the history that the process replays, or nil outside a
 // durable run.
 func (e *execution) historyForPython() *pyexec.History {
 	h := e.assign.History
@@ -87,31 +88,31 @@ func (e *execution) historyForPython() *pyexec.History {
 	case !e.assign.RunDurable:
 		return nil
 	case h == nil:
-		return &pyexec.History{Unavailable: "recording what a durable run observes needs version 0.2.0 or newer on every node, and the leader runs an older one"}
+		return &pyexec.History{Unavailable: "recording what a durable run observes requires version 0.2.0 or newer on every node, but the leader is running an older version"}
 	}
-	given := &pyexec.History{NextID: h.NextID, Strict: h.Strict, Suspensions: h.Suspensions, Unavailable: h.Unavailable, Calls: len(h.Calls),
+	out := &pyexec.History{NextID: h.NextID, Strict: h.Strict, Suspensions: h.Suspensions, Unavailable: h.Unavailable, Calls: len(h.Calls),
 		Recurrent: e.assign.Recurrent}
 	for _, o := range h.Observations {
-		if o.Kind == state.ObservedDone && o.Key == "" && o.Checkpoint != "" && !slices.Contains(given.Steered, o.Checkpoint) {
-			given.Steered = append(given.Steered, o.Checkpoint)
+		if o.Kind == state.ObservedDone && o.Key == "" && o.Checkpoint != "" && !slices.Contains(out.Steered, o.Checkpoint) {
+			out.Steered = append(out.Steered, o.Checkpoint)
 		}
 	}
 	list := slices.DeleteFunc(slices.Clone(h.Observations), func(o state.Observation) bool {
 		return o.Kind == state.ObservedCall || o.Kind == state.ObservedSite || o.Kind == state.ObservedDone && strings.Contains(o.Call, "#") // named by identify
 	})
 	if len(list) > 0 {
-		given.Observations, _ = json.Marshal(list) // strings and numbers only
+		out.Observations, _ = json.Marshal(list) // strings and numbers only
 	}
 	if h.Forgotten != "" {
-		e.warn("In an earlier attempt, " + h.Forgotten + ". This attempt does not replay that failure, so the workflow may take its other path as well.")
+		e.warn("In an earlier attempt, " + h.Forgotten + ". This attempt does not replay that failure, so the workflow may also take its other branch.")
 	}
-	return given
+	return out
 }
 
-// identify advances the ordinal of a call or prompt past equal ones in completed turns, and returns
-// its Call. If it is ambiguous whether a checkpoint completed that call, it warns, or fails a
-// strict execution. It is called only from effects.
-func (e *execution) identify(request int64, what, key string, ordinal *int, turn pyexec.Turn) (call string) {
+// identify advances the ordinal of a call or prompt past identical ones in completed iterations,
+// and returns its Call. If it is ambiguous whether a checkpoint completed that call, it warns, or
+// fails a strict execution. It is called only from effects.
+func (e *execution) identify(request int64, what, key string, ordinal *int, turn pyexec.Iteration) (call string) {
 	h := e.history
 	for ; ; *ordinal++ {
 		call = key + "#" + strconv.Itoa(*ordinal)
@@ -137,13 +138,13 @@ func (e *execution) identify(request int64, what, key string, ordinal *int, turn
 }
 
 func (e *execution) warnAmbiguous(what string) {
-	text := what + " came before a checkpoint in an earlier attempt, and the function has reached it again with equal arguments. " +
-		"That may be a replay or the next turn of a loop. If each turn needs its own call, write a 'while' loop on the checkpoint around it, " +
-		"or pass the value of the checkpoint as an argument."
+	text := what + " preceded a checkpoint in an earlier attempt, and the function has reached it again with the same arguments. " +
+		"This may be a replay or the next iteration of a loop. If each iteration needs its own call, wrap it in a 'while' loop on the checkpoint, " +
+		"or pass the checkpoint's value as an argument."
 	if e.history.strict {
 		e.failStrict(text)
 	} else {
-		e.warn(text + " It was answered with the earlier result.")
+		e.warn(text + " The earlier result was reused.")
 	}
 }
 
@@ -158,20 +159,20 @@ func (e *execution) observedLocked(update *pyexec.CheckpointUpdate) (list []stat
 		h.strict = *update.Strict
 		e.sendRequestLocked(&scheduler.SaveCheckpoints{Execution: e.id, Observed: &scheduler.Observed{Strict: update.Strict}}, nil)
 	}
-	var given []state.Observation
+	var received []state.Observation
 	if len(update.Observations) > 0 {
-		if err := json.Unmarshal(update.Observations, &given); err != nil {
+		if err := json.Unmarshal(update.Observations, &received); err != nil {
 			return nil, fmt.Errorf("observations: %w", err)
 		}
 	}
-	for _, o := range given {
+	for _, o := range received {
 		calls := []string{o.Call}
 		if o.Kind == state.ObservedDone && o.Call == "" || o.Kind == state.ObservedSite {
 			if calls[0], o.Value = h.callOf[o.Value], 0; calls[0] == "" || o.Kind == state.ObservedSite && h.done[calls[0]].Kind == o.Kind {
 				continue // a prompt that shares its answer, a call that was refused, or nothing new
 			}
-		} else if about := h.callsOf[o.Key]; len(about) > 0 && (o.Kind == state.ObservedFailure || o.Kind == state.ObservedLoser) {
-			calls = about
+		} else if related := h.callsOf[o.Key]; len(related) > 0 && (o.Kind == state.ObservedFailure || o.Kind == state.ObservedLoser) {
+			calls = related
 		}
 		for _, o.Call = range calls {
 			list = append(list, o)
@@ -193,8 +194,8 @@ func (e *execution) observedLocked(update *pyexec.CheckpointUpdate) (list []stat
 		return slices.DeleteFunc(list, func(o state.Observation) bool { return o.Kind != state.ObservedSleep && o.Kind != state.ObservedSkip }), nil
 	}
 	if h.size > maxHistory {
-		update.Warnings = append(update.Warnings, fmt.Sprintf("%s has recorded more than %d observations, and records no more. If it is interrupted from here on, "+
-			"it may take another path or skip a call. Split it into child workflows.", e.assign.Target, maxHistory))
+		update.Warnings = append(update.Warnings, fmt.Sprintf("%s has recorded more than %d observations and will not record any more. If it is interrupted after this point, "+
+			"it may take a different path or skip a call. Split it into child workflows.", e.assign.Target, maxHistory))
 	}
 	return list, nil
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// Input prompts a person for input. The schema is validated once, here, because it never changes.
+// Input prompts a user for input. The schema is validated once, here, because it never changes.
 func (e *execution) Input(req pyexec.InputRequest, reply func(pyexec.InputReply, error)) {
 	e.do(func() {
 		fail := func(err error) { reply(pyexec.InputReply{}, err) }
@@ -61,7 +61,7 @@ func (e *execution) countPrompt(req *pyexec.InputRequest) int {
 	}
 	ordinal := e.promptCounts[req.Key] + 1
 	if e.history != nil {
-		e.identify(req.Number, "A prompt", "ask "+req.Key, &ordinal, req.Turn)
+		e.identify(req.Number, "A prompt", "ask "+req.Key, &ordinal, req.Iteration)
 	}
 	e.promptCounts[req.Key] = ordinal
 	return ordinal
@@ -111,7 +111,7 @@ func (v Values) responseToPython(ctx context.Context, winner int, r *state.Respo
 	case state.ResponseCancelled:
 		out.Status = pyexec.StatusCancelled
 	default:
-		return nil, fmt.Errorf("the response of type %d is not known to this version", r.Type)
+		return nil, fmt.Errorf("this version does not support response type %d", r.Type)
 	}
 	return out, nil
 }

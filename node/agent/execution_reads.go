@@ -54,17 +54,17 @@ func (p part) span(items int64) int {
 // ReadStream sends the items of a stream to the process as they are committed.
 func (e *execution) ReadStream(req pyexec.ReadRequest, to pyexec.Streams) {
 	e.do(func() {
-		ctx, leave := context.WithCancel(e.ctx)
-		r := &subscription{e: e, to: to, request: req, part: part(req.Stride), cancel: leave, acked: make(chan struct{}, 1)}
+		ctx, cancel := context.WithCancel(e.ctx)
+		r := &subscription{e: e, to: to, request: req, part: part(req.Stride), cancel: cancel, acked: make(chan struct{}, 1)}
 		e.a.mu.Lock()
-		_, known := e.reads[req.Subscription]
-		if !known {
+		_, exists := e.reads[req.Subscription]
+		if !exists {
 			e.reads[req.Subscription] = r
 			r.doneLocked(-1)
 		}
 		e.a.mu.Unlock()
-		if known {
-			leave()
+		if exists {
+			cancel()
 			to.Closed(req.Subscription, "already_subscribed", nil)
 			return
 		}
@@ -130,9 +130,9 @@ func (r *subscription) follow(ctx context.Context) {
 	defer r.cancel()
 	next, more := r.part.from(0)
 	for more {
-		room := r.awaitCapacity(ctx, next)
+		capacity := r.awaitCapacity(ctx, next)
 		endWait := r.yieldSlot(next)
-		found, ending, err := r.e.a.Streams.Next(ctx, r.e.assign.Workspace, r.request.Stream, next, r.part.span(room))
+		found, ending, err := r.e.a.Streams.Next(ctx, r.e.assign.Workspace, r.request.Stream, next, r.part.span(capacity))
 		endWait()
 		if err != nil {
 			return // the function has stopped reading
@@ -162,10 +162,10 @@ func (r *subscription) follow(ctx context.Context) {
 func (r *subscription) awaitCapacity(ctx context.Context, next int64) int64 {
 	for {
 		r.e.a.mu.Lock()
-		room := r.request.Prefetch - (next-r.next)/r.part.Step
+		capacity := r.request.Prefetch - (next-r.next)/r.part.Step
 		r.e.a.mu.Unlock()
-		if room > 0 {
-			return room
+		if capacity > 0 {
+			return capacity
 		}
 		select {
 		case <-r.acked:

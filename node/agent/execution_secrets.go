@@ -17,10 +17,10 @@ func (e *execution) secrets() (map[string]string, error) {
 	values := map[string]string{}
 	for _, s := range e.assign.Secrets {
 		if strings.HasPrefix(s.Name, "COFLUX_") { // a worker's environment contains its own token
-			return nil, fmt.Errorf("the task asks for the secret %s, but names that begin with COFLUX_ are for the settings of Coflux: choose another name", s.Name)
+			return nil, fmt.Errorf("the task requests the secret %s, but names that start with COFLUX_ are reserved for Coflux settings: choose another name", s.Name)
 		}
-		if own := os.Getenv(s.Name); s.Missing != "" && own != "" {
-			s.Value = own
+		if fromEnv := os.Getenv(s.Name); s.Missing != "" && fromEnv != "" {
+			s.Value = fromEnv
 		} else if s.Missing != "" {
 			return nil, errors.New(s.Missing)
 		}

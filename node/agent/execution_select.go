@@ -161,13 +161,13 @@ func (e *execution) withdrawLocked(q *pendingSelect) {
 		q.timer.Stop()
 	}
 	for _, h := range q.handles {
-		still := false
+		stillAwaited := false
 		for _, other := range e.selects {
 			for _, oh := range other.handles {
-				still = still || oh == h
+				stillAwaited = stillAwaited || oh == h
 			}
 		}
-		if !still {
+		if !stillAwaited {
 			delete(e.a.waiting[h], e)
 			if len(e.a.waiting[h]) == 0 {
 				delete(e.a.waiting, h)

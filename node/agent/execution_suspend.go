@@ -70,7 +70,7 @@ func (q *pendingSelect) suspendLocked() {
 	}
 	q.e.suspendLocked(r, func(refusal *scheduler.Error) {
 		if refusal == nil {
-			return // giveUpLocked answers it along with all other waits
+			return // abandonWaitsLocked answers it along with all other waits
 		}
 		a := q.e.a
 		a.mu.Lock()
@@ -86,9 +86,9 @@ func (q *pendingSelect) suspendLocked() {
 	})
 }
 
-// giveUpLocked ends all waits of a suspended execution without a winner. The caller must hold mu,
-// and must release it before calling the replies.
-func (e *execution) giveUpLocked() (replies []func(*pyexec.Outcome, error)) {
+// abandonWaitsLocked ends all waits of a suspended execution without a winner. The caller must hold
+// mu, and must release it before calling the replies.
+func (e *execution) abandonWaitsLocked() (replies []func(*pyexec.Outcome, error)) {
 	if !e.suspending {
 		return nil
 	}

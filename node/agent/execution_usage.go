@@ -11,8 +11,8 @@ func (e *execution) Used(u pyexec.Usage) {
 	e.a.mu.Lock()
 	defer e.a.mu.Unlock()
 	if u.Memory >= state.NotableMemory {
-		if used.Of = e.a.Open.Resources[state.ResourceMemory] / state.One; u.Limit > 0 {
-			used.Of = u.Limit
+		if used.Available = e.a.Open.Resources[state.ResourceMemory] / state.One; u.Limit > 0 {
+			used.Available = u.Limit
 		}
 	}
 	e.used = used

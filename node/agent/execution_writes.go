@@ -67,7 +67,7 @@ func (e *execution) OpenStream(req pyexec.StreamRequest, to pyexec.Streams, repl
 				to.Close(w.index, scheduler.StreamComplete)
 			case req.Buffer != nil:
 				w.wanted(head) // as for a stream without readers
-				e.a.send(&wire.Frame{Wanted: &wire.Wanted{Stream: w.id, Tell: true}})
+				e.a.send(&wire.Frame{Wanted: &wire.Wanted{Stream: w.id, Query: true}})
 			}
 		})
 	})
@@ -216,12 +216,12 @@ func (w *streamWriter) sendLocked() {
 
 // refusedLocked ends a stream whose items the leader refused, so that its readers need not wait for
 // the process to exit. The caller must hold a.mu.
-func (w *streamWriter) refusedLocked(why *scheduler.Error) {
+func (w *streamWriter) refusedLocked(refusal *scheduler.Error) {
 	w.e.backlog.Release(int64(w.bytes))
 	w.items, w.bytes, w.closed = nil, 0, true
-	if why.Code != scheduler.CodeFenced && why.Code != scheduler.CodeCancelled {
+	if refusal.Code != scheduler.CodeFenced && refusal.Code != scheduler.CodeCancelled {
 		w.e.sendRequestLocked(&scheduler.WriteStream{Execution: w.e.id, Index: w.index, Ending: &state.Ending{Reason: scheduler.StreamErrored,
-			Error: &state.Error{Type: pyexec.TypeInternal, Message: "an item was refused: " + why.Message}}}, nil)
+			Error: &state.Error{Type: pyexec.TypeInternal, Message: "an item was refused: " + refusal.Message}}}, nil)
 	}
 }
 
@@ -290,9 +290,9 @@ func (e *execution) applyTimeoutLocked() {
 	if e.assign.TimeoutMS == 0 {
 		return
 	}
-	left := time.Duration(e.assign.TimeoutMS)*time.Millisecond - (e.a.Clock() - e.accepted)
+	remaining := time.Duration(e.assign.TimeoutMS)*time.Millisecond - (e.a.Clock() - e.accepted)
 	for _, w := range e.writes {
-		time.AfterFunc(max(left, 0), func() { w.end(scheduler.StreamTimeout) }) // no effect on streams that have ended by then
+		time.AfterFunc(max(remaining, 0), func() { w.end(scheduler.StreamTimeout) }) // no effect on streams that have ended by then
 	}
 }
 
@@ -322,7 +322,7 @@ func (a *Agent) wanted(f *wire.Wanted) {
 	a.mu.Unlock()
 	for _, w := range writers {
 		switch {
-		case !f.Over:
+		case !f.NoReaders:
 			w.wanted(f.Item)
 		case w.credit.Buffer != nil: // other streams do not depend on readers
 			w.end(scheduler.StreamCancelled)

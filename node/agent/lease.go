@@ -32,8 +32,8 @@ type lease struct {
 	reviving chan struct{}
 }
 
-// fenceOf returns the part of a lease after which the agent kills, so that all processes are dead
-// by the time the leader stops waiting.
+// fenceOf returns the portion of a lease after which the agent kills its executions, so that all
+// processes are dead by the time the leader stops waiting.
 func fenceOf(lease time.Duration) time.Duration { return lease / 10 * 7 }
 
 // until returns when the short leases expire, or 0 before the first contact and while leases do not
@@ -85,8 +85,8 @@ func (a *Agent) renew(ctx context.Context, s wire.Conn) {
 		a.extendLocked(now)
 		a.mu.Unlock()
 		if silent {
-			a.Log.Debug("the leader does not answer on this stream")
-			s.Cut()
+			a.Log.Debug("the leader is not responding on this connection")
+			s.Close()
 			return
 		}
 		s.Send(&wire.Frame{Renew: &wire.Renew{Seq: seq}})
@@ -114,11 +114,11 @@ func (a *Agent) confirmLocked(sent time.Duration) {
 
 // FenceFrom makes leases expire again, measured from the given time. It is called when this node
 // was the only voter and is about to propose another.
-func (a *Agent) FenceFrom(then time.Duration) {
+func (a *Agent) FenceFrom(from time.Duration) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.lease.free, a.lease.fenced = false, a.lease.seq
-	a.confirmLocked(max(then, a.lease.contact))
+	a.confirmLocked(max(from, a.lease.contact))
 }
 
 // extendAfter is how long an execution runs before it requests the longer lease that it may be
@@ -173,7 +173,7 @@ func (a *Agent) revive(ctx context.Context) error {
 		if err == nil || ctx.Err() != nil {
 			return err
 		}
-		a.Log.Error("nothing can be run here, the next try follows", "error", err)
+		a.Log.Error("cannot run executions on this node; retrying", "error", err)
 		select {
 		case <-time.After(reviveRetryDelay):
 		case <-ctx.Done():
@@ -238,7 +238,7 @@ func (a *Agent) watchLeases(ctx context.Context) {
 		}
 		a.mu.Unlock()
 		if len(expired) > 0 {
-			a.Log.Warn("no contact with a quorum for too long: executions are killed whose leases have run out", "executions", len(expired))
+			a.Log.Warn("no contact with a quorum for too long: killing executions whose leases have expired", "executions", len(expired))
 			a.Runner.Lose(expired)
 		}
 	}
@@ -292,7 +292,7 @@ func (a *Agent) refusedSession(reason string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.refusalReason != reason {
-		a.Log.Warn("nothing is served here for now", "reason", reason)
+		a.Log.Warn("this agent is not serving any work for now", "reason", reason)
 	}
 	a.refusalReason = reason
 }

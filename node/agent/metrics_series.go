@@ -20,23 +20,23 @@ const (
 
 // series holds the metrics of one execution. keep receives the points that are not dropped.
 type series struct {
-	began time.Time
+	start time.Time
 	keep  func(journal.Metric) // may block to apply backpressure
 	warn  func(text, key string)
 
 	mu    sync.Mutex // guards the rest
-	byKey map[string]*oneSeries
+	byKey map[string]*metricSeries
 	full  bool // maxSeries was reached, and that was logged
 	ended bool
 }
 
-// oneSeries is one metric.
-type oneSeries struct {
-	defined bool
-	window  time.Duration // minimum interval between points; 0 = none
-	open    time.Time     // when the next point may be sent
-	pending *journal.Metric
-	timer   *time.Timer // runs while pending is set
+// metricSeries is the state of one metric.
+type metricSeries struct {
+	defined     bool
+	window      time.Duration // minimum interval between points; 0 = none
+	nextAllowed time.Time     // when the next point may be sent
+	pending     *journal.Metric
+	timer       *time.Timer // runs while pending is set
 
 	recorded  bool
 	automatic bool    // x is the time since the start
@@ -45,34 +45,34 @@ type oneSeries struct {
 }
 
 func newSeries(keep func(journal.Metric), warn func(text, key string)) *series {
-	return &series{began: time.Now(), keep: keep, warn: warn, byKey: map[string]*oneSeries{}}
+	return &series{start: time.Now(), keep: keep, warn: warn, byKey: map[string]*metricSeries{}}
 }
 
 // getLocked finds or creates a series. It returns nil if there are too many.
-func (s *series) getLocked(key string) *oneSeries {
-	one := s.byKey[key]
-	if one == nil && len(s.byKey) < maxSeries {
-		one = &oneSeries{window: time.Second / defaultThrottle}
-		s.byKey[key] = one
+func (s *series) getLocked(key string) *metricSeries {
+	metric := s.byKey[key]
+	if metric == nil && len(s.byKey) < maxSeries {
+		metric = &metricSeries{window: time.Second / defaultThrottle}
+		s.byKey[key] = metric
 	}
-	if one == nil && !s.full {
+	if metric == nil && !s.full {
 		s.full = true
-		s.warn(fmt.Sprintf("an execution records more than %d metrics: the others are dropped", maxSeries), key)
+		s.warn(fmt.Sprintf("an execution recorded more than %d metrics: the rest are dropped", maxSeries), key)
 	}
-	return one
+	return metric
 }
 
 // define sets how a metric is displayed. The first definition wins.
 func (s *series) define(key string, d pyexec.MetricDefinition) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	one := s.getLocked(key)
-	if one == nil || one.defined || s.ended {
+	metric := s.getLocked(key)
+	if metric == nil || metric.defined || s.ended {
 		return
 	}
-	one.defined, one.window = true, 0
+	metric.defined, metric.window = true, 0
 	if d.Throttle != nil && *d.Throttle > 0 {
-		one.window = time.Duration(float64(time.Second) / *d.Throttle)
+		metric.window = time.Duration(float64(time.Second) / *d.Throttle)
 	}
 	text, err := json.Marshal(apitype.MetricDefinition{Group: d.Group, GroupUnits: d.GroupUnits, GroupLower: d.GroupLower, GroupUpper: d.GroupUpper,
 		Scale: d.Scale, Units: d.Units, Progress: d.Progress, Lower: d.Lower, Upper: d.Upper}) // same form as in the run document
@@ -86,35 +86,35 @@ func (s *series) define(key string, d pyexec.MetricDefinition) {
 func (s *series) record(key string, value float64, at *float64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	one := s.getLocked(key)
-	if one == nil || s.ended {
+	metric := s.getLocked(key)
+	if metric == nil || s.ended {
 		return
 	}
 	now := time.Now()
-	x, ok := one.position(now.Sub(s.began).Seconds(), at)
-	if !ok && !one.warned || at != nil && one.automatic && !one.warned {
-		one.warned = true
-		s.warn("points of a metric do not go on where the ones before ended: what is not in order is dropped or placed by time", key)
+	x, ok := metric.position(now.Sub(s.start).Seconds(), at)
+	if !ok && !metric.warned || at != nil && metric.automatic && !metric.warned {
+		metric.warned = true
+		s.warn("metric points do not continue from the previous ones: out-of-order points are dropped or positioned by time", key)
 	}
 	if !ok {
 		return
 	}
 	p := journal.Metric{Key: key, Value: value, At: x}
 	switch {
-	case one.pending != nil:
-		*one.pending = p
-	case now.Before(one.open):
-		one.pending = &p
-		one.timer = time.AfterFunc(one.open.Sub(now), func() { s.close(one) })
+	case metric.pending != nil:
+		*metric.pending = p
+	case now.Before(metric.nextAllowed):
+		metric.pending = &p
+		metric.timer = time.AfterFunc(metric.nextAllowed.Sub(now), func() { s.close(metric) })
 	default:
-		one.open = now.Add(one.window)
+		metric.nextAllowed = now.Add(metric.window)
 		s.keep(p)
 	}
 }
 
 // position returns the x of a point. The first point determines whether x is the elapsed time or
 // explicit. Explicit values must increase, and ok is false for one that does not.
-func (o *oneSeries) position(elapsed float64, at *float64) (x float64, ok bool) {
+func (o *metricSeries) position(elapsed float64, at *float64) (x float64, ok bool) {
 	first := !o.recorded
 	o.recorded = true
 	if at == nil || o.automatic {
@@ -129,19 +129,19 @@ func (o *oneSeries) position(elapsed float64, at *float64) (x float64, ok bool) 
 }
 
 // close sends the point that was waiting for the end of its window.
-func (s *series) close(one *oneSeries) {
+func (s *series) close(metric *metricSeries) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.closeLocked(one)
+	s.closeLocked(metric)
 }
 
-func (s *series) closeLocked(one *oneSeries) {
-	if one.pending == nil {
+func (s *series) closeLocked(metric *metricSeries) {
+	if metric.pending == nil {
 		return
 	}
-	p := *one.pending
-	one.pending = nil
-	one.open = time.Now().Add(one.window)
+	p := *metric.pending
+	metric.pending = nil
+	metric.nextAllowed = time.Now().Add(metric.window)
 	s.keep(p)
 }
 
@@ -150,10 +150,10 @@ func (s *series) end() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.ended = true
-	for _, one := range s.byKey {
-		if one.timer != nil {
-			one.timer.Stop()
+	for _, metric := range s.byKey {
+		if metric.timer != nil {
+			metric.timer.Stop()
 		}
-		s.closeLocked(one)
+		s.closeLocked(metric)
 	}
 }

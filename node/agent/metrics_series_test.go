@@ -13,18 +13,18 @@ import (
 )
 
 // seriesRecorder records the entries and warnings that series emit.
-type kept struct {
+type seriesRecorder struct {
 	mu    sync.Mutex // guards lines
 	lines []string
 }
 
-func (k *kept) add(format string, args ...any) {
+func (k *seriesRecorder) add(format string, args ...any) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.lines = append(k.lines, fmt.Sprintf(format, args...))
 }
 
-func (k *kept) series() *series {
+func (k *seriesRecorder) series() *series {
 	return newSeries(func(m journal.Metric) {
 		if m.Definition != nil {
 			k.add("%s is %s", m.Key, m.Definition)
@@ -34,7 +34,7 @@ func (k *kept) series() *series {
 	}, func(_, key string) { k.add("warning %s", key) })
 }
 
-func (k *kept) check(t *testing.T, want ...string) {
+func (k *seriesRecorder) check(t *testing.T, want ...string) {
 	t.Helper()
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -51,7 +51,7 @@ func number(x float64) *float64 { return &x }
 func TestPointsAreThrottled(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		k := &kept{}
+		k := &seriesRecorder{}
 		s := k.series()
 		s.define("slow", pyexec.MetricDefinition{Throttle: number(2)})
 		s.define("slow", pyexec.MetricDefinition{Progress: true}) // the first one wins
@@ -78,10 +78,10 @@ func TestPointsAreThrottled(t *testing.T) {
 }
 
 // The first point determines whether x is the time or explicit. Explicit values must increase.
-func TestPlacesOfPoints(t *testing.T) {
+func TestPointXValues(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		k := &kept{}
+		k := &seriesRecorder{}
 		s := k.series()
 		for _, key := range []string{"given", "timed"} {
 			s.define(key, pyexec.MetricDefinition{})
@@ -104,7 +104,7 @@ func TestPlacesOfPoints(t *testing.T) {
 
 func TestTooManyMetricsAreDropped(t *testing.T) {
 	t.Parallel()
-	k := &kept{}
+	k := &seriesRecorder{}
 	s := k.series()
 	for i := range maxSeries + 3 {
 		s.record(fmt.Sprint(i), 1, nil)

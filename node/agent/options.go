@@ -81,7 +81,7 @@ func parseMemo(raw json.RawMessage) (*scheduler.Memo, error) {
 		return memo, nil
 	}
 	if json.Unmarshal(raw, &memo.Indexes) != nil {
-		return nil, fmt.Errorf("memo is true, false or a list of indexes of arguments, not %s", raw)
+		return nil, fmt.Errorf("memo must be true, false or a list of argument indexes, not %s", raw)
 	}
 	return memo, nil
 }
@@ -93,7 +93,7 @@ func parseParams(option string, raw json.RawMessage) (*scheduler.Params, error) 
 		return p, nil
 	}
 	if json.Unmarshal(raw, &p.Indexes) != nil || p.Indexes == nil {
-		return nil, fmt.Errorf("the params of %s are true or a list of indexes of arguments, not %s", option, raw)
+		return nil, fmt.Errorf("the params of %s must be true or a list of argument indexes, not %s", option, raw)
 	}
 	return p, nil
 }

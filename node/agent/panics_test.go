@@ -10,7 +10,7 @@ import (
 
 // A panic in the node fails the execution, whether it happens at the start or while handling one of
 // the execution's requests. The agent keeps running.
-func TestPanicAtAnExecution(t *testing.T) {
+func TestPanicFailsExecution(t *testing.T) {
 	t.Parallel()
 	a, r := newLoneAgent(t)
 	r.during = func(id string) {
@@ -24,13 +24,13 @@ func TestPanicAtAnExecution(t *testing.T) {
 		return a.executions[id] != nil && a.executions[id].reported
 	}
 	a.assigned(&wire.Assign{Execution: "R1:1:1"})
-	testkit.Eventually(t, time.Minute, "the first has a result", func() bool { return reported("R1:1:1") })
+	testkit.Eventually(t, time.Minute, "the first execution has a result", func() bool { return reported("R1:1:1") })
 	a.assigned(&wire.Assign{Execution: "R2:1:1"})
-	testkit.Eventually(t, time.Minute, "the second runs", func() bool {
+	testkit.Eventually(t, time.Minute, "the second execution is running", func() bool {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		return r.bodies["R2:1:1"] != nil
 	})
 	r.bodies["R2:1:1"].(*execution).do(func() { panic("planted") })
-	testkit.Eventually(t, time.Minute, "the second has a result", func() bool { return reported("R2:1:1") })
+	testkit.Eventually(t, time.Minute, "the second execution has a result", func() bool { return reported("R2:1:1") })
 }

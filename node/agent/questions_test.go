@@ -7,7 +7,7 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec"
 )
 
-func TestAStepWithSecretsCanAskQuestions(t *testing.T) {
+func TestStepWithSecretsCanAskQuestions(t *testing.T) {
 	t.Parallel()
 	for _, schema := range []string{"", `{"type":"boolean"}`} {
 		value := pyexec.Inline([]byte(`"report.csv very-secret-value"`))

@@ -16,7 +16,7 @@ import (
 
 // redact returns a value with its secrets masked, for display. found reports whether it contained a
 // secret.
-func (f Values) redact(m *mask.Masker, v pyexec.Value) (shown pyexec.Value, found bool, err error) {
+func (f Values) redact(m *mask.Masker, v pyexec.Value) (redacted pyexec.Value, found bool, err error) {
 	if m == nil {
 		return v, false, nil
 	}
@@ -29,12 +29,12 @@ func (f Values) redact(m *mask.Masker, v pyexec.Value) (shown pyexec.Value, foun
 	if string(hidden) == string(text) && !exact {
 		return v, false, nil
 	}
-	shown = pyexec.Inline(hidden)
-	shown.References = slices.Clone(v.References)
+	redacted = pyexec.Inline(hidden)
+	redacted.References = slices.Clone(v.References)
 	if last, ok := exactFragment(&v); ok && last.Path != "" {
-		shown.References = shown.References[:len(shown.References)-1]
+		redacted.References = redacted.References[:len(redacted.References)-1]
 	}
-	return shown, true, nil
+	return redacted, true, nil
 }
 
 // textOf reads the JSON text of a value.
@@ -61,7 +61,7 @@ func (f Values) read(path string) ([]byte, error) {
 		return nil, fmt.Errorf("read a value's file: %w", err)
 	}
 	if len(content) > maxMasked {
-		return nil, fmt.Errorf("a value of a task that has secrets takes more than %d MiB: write it to a file and return that as an asset", maxMasked>>20)
+		return nil, fmt.Errorf("a value of a task that uses secrets exceeds %d MiB: write it to a file and return that as an asset", maxMasked>>20)
 	}
 	return content, nil
 }
@@ -107,14 +107,14 @@ func (f Values) redactPrompt(m *mask.Masker, req *pyexec.InputRequest) error {
 	}
 	req.Template, req.Title, req.Initial = m.Text(req.Template), m.Text(req.Title), m.JSON(req.Initial)
 	for name, v := range req.Placeholders {
-		shown, found, err := f.redact(m, v)
+		redacted, found, err := f.redact(m, v)
 		if err != nil {
 			return err
 		}
 		if found { // the prompt's key already has a digest of this length
-			shown.Canonical, shown.Local = v.Canonical[:min(len(v.Canonical), 16)], v.Local
+			redacted.Canonical, redacted.Local = v.Canonical[:min(len(v.Canonical), 16)], v.Local
 		}
-		req.Placeholders[name] = shown
+		req.Placeholders[name] = redacted
 	}
 	return nil
 }
@@ -131,7 +131,7 @@ type sealed struct {
 // value and tasks receive an encrypted copy.
 func (e *execution) storeValue(ctx context.Context, v *pyexec.Value) (state.Value, error) {
 	m := e.mask.Load()
-	shown, found, err := e.a.Values.redact(m, *v)
+	redacted, found, err := e.a.Values.redact(m, *v)
 	if err != nil {
 		return state.Value{}, err
 	}
@@ -154,7 +154,7 @@ func (e *execution) storeValue(ctx context.Context, v *pyexec.Value) (state.Valu
 	if err != nil {
 		return state.Value{}, err
 	}
-	out, err := e.a.Values.toState(ctx, &shown)
+	out, err := e.a.Values.toState(ctx, &redacted)
 	if err != nil {
 		return state.Value{}, err
 	}
@@ -186,11 +186,11 @@ func (e *execution) loadValue(ctx context.Context, v *state.Value) (pyexec.Value
 	}
 	text, err := e.a.vault.Load().Open("", "value", data)
 	if err != nil {
-		return out, fmt.Errorf("a value that has a secret cannot be read: %w", err)
+		return out, fmt.Errorf("cannot read a value that contains a secret: %w", err)
 	}
 	var whole sealed
 	if err := json.Unmarshal([]byte(text), &whole); err != nil {
-		return out, fmt.Errorf("a value that has a secret cannot be read: %w", err)
+		return out, fmt.Errorf("cannot read a value that contains a secret: %w", err)
 	}
 	e.addSecrets(whole.Secrets...)
 	references := out.References

@@ -51,36 +51,36 @@ func TestValuesWithSecrets(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			giver, taker := executionWithSecrets(t, canary, "12345678"), executionWithSecrets(t)
-			kept, err := giver.storeValue(t.Context(), &v)
+			producer, consumer := executionWithSecrets(t, canary, "12345678"), executionWithSecrets(t)
+			stored, err := producer.storeValue(t.Context(), &v)
 			if err != nil {
 				t.Fatal(err)
 			}
-			text, _ := json.Marshal(kept)
-			if kept.Sealed == nil || strings.Contains(string(text)+string(kept.Data), canary) || strings.Contains(string(kept.Data), "12345678") || kept.Exact != "" {
-				t.Errorf("kept as %s", text)
+			text, _ := json.Marshal(stored)
+			if stored.Sealed == nil || strings.Contains(string(text)+string(stored.Data), canary) || strings.Contains(string(stored.Data), "12345678") || stored.Exact != "" {
+				t.Errorf("stored as %s", text)
 			}
-			taker.a = giver.a
-			got, err := taker.loadValue(t.Context(), &kept)
+			consumer.a = producer.a
+			got, err := consumer.loadValue(t.Context(), &stored)
 			if err != nil {
 				t.Fatal(err)
 			}
-			want, _ := giver.a.Values.textOf(&v)
+			want, _ := producer.a.Values.textOf(&v)
 			if diff := cmp.Diff(string(want), string(got.Value)); diff != "" || got.Exact != v.Exact || len(got.References) != len(v.References) {
 				t.Error(diff, got.References)
 			}
-			if taker.mask.Load().Text(canary) != "***" {
-				t.Error("whoever gets the value does not hide its secret")
+			if consumer.mask.Load().Text(canary) != "***" {
+				t.Error("the consumer of the value does not mask its secret")
 			}
-			again, err := giver.storeValue(t.Context(), &v)
-			if err != nil || again.Key != kept.Key || again.Key == "" {
-				t.Errorf("equal values have the keys %s and %s, %v", kept.Key, again.Key, err)
+			again, err := producer.storeValue(t.Context(), &v)
+			if err != nil || again.Key != stored.Key || again.Key == "" {
+				t.Errorf("equal values have the keys %s and %s, %v", stored.Key, again.Key, err)
 			}
 		})
 	}
 	plain := pyexec.Inline(json.RawMessage(`{"a":1}`))
-	if kept, err := executionWithSecrets(t, canary).storeValue(t.Context(), &plain); err != nil || kept.Sealed != nil || string(kept.Data) != `{"a":1}` {
-		t.Errorf("%+v, %v", kept, err)
+	if stored, err := executionWithSecrets(t, canary).storeValue(t.Context(), &plain); err != nil || stored.Sealed != nil || string(stored.Data) != `{"a":1}` {
+		t.Errorf("%+v, %v", stored, err)
 	}
 }
 
@@ -93,8 +93,8 @@ func TestValuesInForeignFiles(t *testing.T) {
 		t.Helper()
 		fragment, _ := json.Marshal([]any{"fragment", state.FormatExact, path, 1, nil})
 		for _, v := range []pyexec.Value{{Type: "file", Path: path}, {Type: "inline", Value: json.RawMessage(`"canary-7391"`), References: []json.RawMessage{fragment}}} {
-			if kept, err := e.storeValue(t.Context(), &v); err == nil || kept.Sealed != nil {
-				t.Errorf("%s was read for a value in the form %s", path, v.Type)
+			if stored, err := e.storeValue(t.Context(), &v); err == nil || stored.Sealed != nil {
+				t.Errorf("%s was read for a value of type %s", path, v.Type)
 			}
 		}
 	}
@@ -114,15 +114,15 @@ func TestErrorsWithSecrets(t *testing.T) {
 	t.Parallel()
 	const canary = "canary-7391"
 	e := executionWithSecrets(t, canary)
-	given := &pyexec.Error{Type: "E", Message: "no " + canary, Exact: base64.StdEncoding.EncodeToString([]byte(canary)),
+	original := &pyexec.Error{Type: "E", Message: "no " + canary, Exact: base64.StdEncoding.EncodeToString([]byte(canary)),
 		Frames: []pyexec.Frame{{File: "f.py", Line: 1, Name: "n", Code: `connect("` + canary + `")`}}}
-	got, err := e.result(pyexec.Result{Error: given})
+	got, err := e.result(pyexec.Result{Error: original})
 	want := state.Result{Type: state.ResultError, Error: &state.Error{Type: "E", Message: "no ***",
 		Frames: []state.Frame{{File: "f.py", Line: 1, Name: "n", Code: `connect("***")`}}}}
 	if diff := cmp.Diff(want, got); diff != "" || err != nil {
 		t.Error(diff, err)
 	}
-	if given.Frames[0].Code != `connect("`+canary+`")` {
+	if original.Frames[0].Code != `connect("`+canary+`")` {
 		t.Error("the runner's own error was changed")
 	}
 }

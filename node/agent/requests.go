@@ -33,7 +33,7 @@ type pendingRequest struct {
 type requestWindow struct {
 	sent  uint64 // ID of the last request sent
 	open  int    // sent and not answered
-	bytes int    // of those
+	bytes int    // size of the unanswered requests
 }
 
 // sendRequestLocked queues a request for the leader. The request is resent on each new connection
@@ -69,7 +69,7 @@ func (a *Agent) flushRequestsLocked() {
 		if q := a.requests[w.sent]; q != nil {
 			w.open++
 			w.bytes += len(q.body)
-			a.conn.Send(&wire.Frame{Request: &wire.Ask{ID: q.id, Body: q.body}})
+			a.conn.Send(&wire.Frame{Request: &wire.Request{ID: q.id, Body: q.body}})
 		}
 	}
 }

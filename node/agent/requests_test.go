@@ -66,7 +66,7 @@ func newLoneAgent(t *testing.T) (*Agent, *slowRunner) {
 
 // If more calls wait for a leader than a stream can queue, the next stream delivers them all, in
 // order.
-func TestManyAsksReachTheNextLeader(t *testing.T) {
+func TestManyRequestsReachNextLeader(t *testing.T) {
 	t.Parallel()
 	const many = 3 * wire.MaxQueuedFrames
 	a, _ := newLoneAgent(t)
@@ -88,7 +88,7 @@ func TestManyAsksReachTheNextLeader(t *testing.T) {
 		}
 		for _, f := range frames {
 			if f.Request.ID != next {
-				t.Fatalf("request %d came where %d was due", f.Request.ID, next)
+				t.Fatalf("got request %d, want %d", f.Request.ID, next)
 			}
 			next++
 			a.answered(&wire.Answer{ID: f.Request.ID})
@@ -105,7 +105,7 @@ func TestAbortWhileStarting(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
 	if !a.waitIdle(ctx) {
-		t.Fatal("the body of an aborted execution runs on")
+		t.Fatal("the body of an aborted execution is still running")
 	}
 }
 
@@ -183,7 +183,7 @@ func (blockingBlobs) Path(ctx context.Context, _ string) (string, error) {
 }
 
 // A lost session does not wait for values that its executions were still waiting for.
-func TestFencedWhileValuesAreAway(t *testing.T) {
+func TestFencedWhileValuesAreUnavailable(t *testing.T) {
 	t.Parallel()
 	a, _ := newLoneAgent(t)
 	a.Values = Values{Blobs: blockingBlobs{}}
@@ -207,23 +207,23 @@ func TestStopWhileItemsWait(t *testing.T) {
 	if err := e.backlog.Acquire(t.Context(), maxBacklog); err != nil {
 		t.Fatal(err)
 	}
-	heard := make(chan struct{})
-	go e.StreamItem(0, pyexec.StreamItem{Value: pyexec.Inline([]byte("1"))}, func() { close(heard) })
+	handled := make(chan struct{})
+	go e.StreamItem(0, pyexec.StreamItem{Value: pyexec.Inline([]byte("1"))}, func() { close(handled) })
 	a.Stop()
 	select {
-	case <-heard:
+	case <-handled:
 	case <-time.After(10 * time.Second):
-		t.Error("the item still waits")
+		t.Error("the item is still waiting")
 	}
 }
 
 // A warning that applies to all executions of a run is logged once per node, not once per
 // execution.
-func TestWarningsOfRunsAreSaidOnce(t *testing.T) {
+func TestRunWarningsAreLoggedOnce(t *testing.T) {
 	t.Parallel()
 	a, _ := newLoneAgent(t)
-	said := &entries{}
-	a.Lines = said
+	logged := &entries{}
+	a.Lines = logged
 	a.mu.Lock()
 	a.runs = map[string]*runCache{"R1": {}, "R2": {}}
 	a.mu.Unlock()
@@ -231,7 +231,7 @@ func TestWarningsOfRunsAreSaidOnce(t *testing.T) {
 		(&execution{a: a, run: run, assign: &wire.Assign{}}).WarnOnce("a")
 	}
 	(&execution{a: a, run: "R1", assign: &wire.Assign{}}).WarnOnce("b")
-	if got := strings.Join(said.texts, " "); got != "R1:a R2:a R1:b" {
+	if got := strings.Join(logged.texts, " "); got != "R1:a R2:a R1:b" {
 		t.Error(got)
 	}
 }

@@ -14,34 +14,34 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// visibleGPUs is the variable that lists the GPUs a process may use, by number or ID. All CUDA
-// libraries read it once, at startup.
+// visibleGPUs is the environment variable that lists the GPUs a process may use, by number or ID.
+// All CUDA libraries read it once, at startup.
 const visibleGPUs = "CUDA_VISIBLE_DEVICES"
 
 // Resources returns an agent's detected resources, overridden by the items of --resource. gpus
 // lists the names of its GPUs in order.
 func Resources(items []string) (all state.Amounts, gpus []string, err error) {
-	given, err := scheduler.ParseResources(items)
+	overrides, err := scheduler.ParseResources(items)
 	if err != nil {
 		return nil, nil, fmt.Errorf("--resource: %w", err)
 	}
 	all = state.Amounts{state.ResourceCPU: int64(runtime.GOMAXPROCS(0)) * state.One, state.ResourceMemory: confine.Memory() * state.One}
-	list, named := os.LookupEnv(visibleGPUs)
-	gpus = findGPUs("/", list, named)
+	list, isSet := os.LookupEnv(visibleGPUs)
+	gpus = findGPUs("/", list, isSet)
 	if n := len(gpus); n > 0 {
 		all[state.ResourceGPU] = int64(n) * state.One
 	}
-	for name, n := range given {
+	for name, n := range overrides {
 		all[name] = n
 		if name != state.ResourceGPU {
 			continue
 		}
 		want := int(n / state.One)
 		if len(gpus) > 0 && want > len(gpus) {
-			return nil, nil, fmt.Errorf("--resource gpu=%d: this machine has %d that the node may use. Give at most that, or set %s", want, len(gpus), visibleGPUs)
+			return nil, nil, fmt.Errorf("--resource gpu=%d: this machine has only %d that the node may use. Specify at most that many, or set %s", want, len(gpus), visibleGPUs)
 		}
 		if want > maxGPUs {
-			return nil, nil, fmt.Errorf("--resource gpu=%d is not possible: give at most %d", want, maxGPUs)
+			return nil, nil, fmt.Errorf("--resource gpu=%d is out of range: use at most %d", want, maxGPUs)
 		}
 		for len(gpus) < want {
 			gpus = append(gpus, strconv.Itoa(len(gpus)))
@@ -86,8 +86,8 @@ func findGPUs(root, list string, isSet bool) (names []string) {
 	return names
 }
 
-// gpuEnvironment returns the variables that restrict an execution to its own GPUs, or nil if it has
-// none.
+// gpuEnvironment returns the environment variables that restrict an execution to its own GPUs, or
+// nil if it has none.
 func (a *Agent) gpuEnvironment(numbers []int) map[string]string {
 	var names []string
 	for _, n := range numbers {

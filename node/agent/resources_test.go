@@ -27,18 +27,18 @@ func TestFindGPUs(t *testing.T) {
 		list *string
 		want []string
 	}{
-		"none":                    {none, nil, nil},
-		"all":                     {four, nil, []string{"0", "1", "2", "3"}},
-		"devices are made later":  {unused, nil, []string{"0", "1"}},
-		"some":                    {four, new("3, 1"), []string{"3", "1"}},
-		"ids":                     {four, new("GPU-8d1f,GPU-77aa"), []string{"GPU-8d1f", "GPU-77aa"}},
-		"parts of one GPU":        {machine("dev/nvidia0"), new("MIG-1a,MIG-2b,MIG-3c"), []string{"MIG-1a", "MIG-2b", "MIG-3c"}},
-		"none from a scheduler":   {four, new("NoDevFiles"), nil},
-		"none by name":            {four, new("none"), nil},
-		"hidden":                  {four, new(string), nil},
-		"one that is not there":   {four, new("0,7,1"), []string{"0"}},
-		"hidden by a number":      {four, new("-1"), nil},
-		"a list without a device": {none, new("0"), nil},
+		"none":                      {none, nil, nil},
+		"all":                       {four, nil, []string{"0", "1", "2", "3"}},
+		"devices are created later": {unused, nil, []string{"0", "1"}},
+		"some":                      {four, new("3, 1"), []string{"3", "1"}},
+		"ids":                       {four, new("GPU-8d1f,GPU-77aa"), []string{"GPU-8d1f", "GPU-77aa"}},
+		"parts of one GPU":          {machine("dev/nvidia0"), new("MIG-1a,MIG-2b,MIG-3c"), []string{"MIG-1a", "MIG-2b", "MIG-3c"}},
+		"none from a scheduler":     {four, new("NoDevFiles"), nil},
+		"none by name":              {four, new("none"), nil},
+		"hidden":                    {four, new(string), nil},
+		"one that does not exist":   {four, new("0,7,1"), []string{"0"}},
+		"hidden by a number":        {four, new("-1"), nil},
+		"a list without a device":   {none, new("0"), nil},
 	} {
 		list := ""
 		if c.list != nil {
@@ -51,15 +51,15 @@ func TestFindGPUs(t *testing.T) {
 }
 
 // Configured resources override detected ones.
-func TestResourcesOfAMachine(t *testing.T) {
+func TestMachineResources(t *testing.T) {
 	t.Setenv(visibleGPUs, "")
 	found, gpus, err := Resources(nil)
 	if err != nil || found["cpu"] < state.One || found["memory"] < 1<<26*state.One || found["gpu"] != 0 || gpus != nil {
 		t.Errorf("found %v, GPUs %v: %v", found, gpus, err)
 	}
-	given, gpus, err := Resources([]string{"gpu=2", "cpu=0", "licence=1"})
+	configured, gpus, err := Resources([]string{"gpu=2", "cpu=0", "licence=1"})
 	want := state.Amounts{"gpu": 2 * state.One, "cpu": 0, "licence": state.One, "memory": found["memory"]}
-	if diff := cmp.Diff(want, given); diff != "" || err != nil {
+	if diff := cmp.Diff(want, configured); diff != "" || err != nil {
 		t.Error(diff, err)
 	}
 	a := &Agent{Config: Config{GPUs: gpus}}
@@ -73,7 +73,7 @@ func TestResourcesOfAMachine(t *testing.T) {
 	}
 	for _, item := range []string{"gpu=9999", "gpu=half"} {
 		if _, _, err := Resources([]string{item}); err == nil {
-			t.Errorf("%s is possible", item)
+			t.Errorf("%s was accepted", item)
 		}
 	}
 }

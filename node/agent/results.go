@@ -27,7 +27,7 @@ type results struct {
 
 func OpenResults(dir string, log hclog.Logger) (*results, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return nil, fmt.Errorf("the directory for results that wait for contact cannot be made: %w", err)
+		return nil, fmt.Errorf("cannot create the directory for undelivered results: %w", err)
 	}
 	return &results{dir: dir, log: log}, nil
 }
@@ -40,7 +40,7 @@ func (r *results) path(session string, id uint64) string {
 func (r *results) save(session string, id uint64, body []byte) {
 	r.files.do(func() {
 		if err := atomicfile.Write(r.path(session, id), body, atomicfile.Options{Sync: atomicfile.SyncAll}); err != nil {
-			r.log.Warn("a result that waits for contact is not on disk: a restart of this node would lose it", "error", err)
+			r.log.Warn("failed to write an undelivered result to disk: it will be lost if this node restarts", "error", err)
 		}
 	})
 }
@@ -62,14 +62,14 @@ func (r *results) flush() {
 func (r *results) Deliver(ctx context.Context, blobs BlobStore, submit func(context.Context, scheduler.Request) error) {
 	entries, err := os.ReadDir(r.dir)
 	if err != nil {
-		r.log.Error("results of an earlier start cannot be delivered", "error", err)
+		r.log.Error("cannot deliver results from an earlier start", "error", err)
 		return
 	}
 	for _, entry := range entries {
 		path := filepath.Join(r.dir, entry.Name())
 		body, err := os.ReadFile(path)
 		if err != nil {
-			r.log.Error("a result of an earlier start cannot be read now; the next start tries it again", "file", path, "error", err)
+			r.log.Error("cannot read a result from an earlier start; it will be retried on the next start", "file", path, "error", err)
 			continue
 		}
 		if entry.Name()[0] != '.' {
@@ -84,7 +84,7 @@ func (r *results) Deliver(ctx context.Context, blobs BlobStore, submit func(cont
 			return
 		}
 		if err != nil {
-			r.log.Error("a result of an earlier start is unreadable", "file", path, "error", err)
+			r.log.Error("a result from an earlier start is unreadable", "file", path, "error", err)
 		}
 		_ = os.Remove(path)
 	}
@@ -100,11 +100,11 @@ func hold(ctx context.Context, blobs BlobStore, q scheduler.Request, log hclog.L
 	for logged := false; ; logged = true {
 		err := blobs.Hold(ctx, keys)
 		if errors.Is(err, blob.ErrNotFound) {
-			log.Error("a value that waited for contact is lost", "error", err)
+			log.Error("a value was lost while waiting to be delivered", "error", err)
 			return
 		}
 		if err != nil && !logged && ctx.Err() == nil {
-			log.Warn("too few nodes keep a value that waited for contact: its result, and all that follows, waits until they do", "error", err)
+			log.Warn("too few nodes store an undelivered value: its result, and everything after it, is delayed until enough do", "error", err)
 		}
 		if err == nil || !clock.Pause(ctx, time.Second) {
 			return

@@ -31,7 +31,7 @@ type pendingRead struct {
 func (w *workerStreams) Next(ctx context.Context, _, stream string, item int64, limit int) ([]state.Value, *state.Ending, error) {
 	w.a.mu.Lock()
 	w.last++
-	q := &pendingRead{&wire.ReadStream{Number: w.last, Stream: stream, Item: item, Most: limit}, make(chan *wire.StreamPart, 1)}
+	q := &pendingRead{&wire.ReadStream{Number: w.last, Stream: stream, Item: item, Limit: limit}, make(chan *wire.StreamPart, 1)}
 	w.pending[q.request.Number] = q
 	w.a.sendLocked(&wire.Frame{ReadStream: q.request})
 	w.a.mu.Unlock()
@@ -43,7 +43,7 @@ func (w *workerStreams) Next(ctx context.Context, _, stream string, item int64, 
 	w.a.mu.Lock()
 	defer w.a.mu.Unlock()
 	delete(w.pending, q.request.Number)
-	w.a.sendLocked(&wire.Frame{ReadStream: &wire.ReadStream{Number: q.request.Number, Over: true}})
+	w.a.sendLocked(&wire.Frame{ReadStream: &wire.ReadStream{Number: q.request.Number, Cancel: true}})
 	return nil, nil, ctx.Err()
 }
 

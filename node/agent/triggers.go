@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// MaxFound is the maximum number of runs that one poll may request.
-	MaxFound = 100_000
+	// MaxRunsPerPoll is the maximum number of runs that one poll may request.
+	MaxRunsPerPoll = 100_000
 	// foundPerRequest is the approximate number of bytes of those runs per request.
 	foundPerRequest = 48 << 10
 	// maxDescribedFound is how many of those runs the poll result describes.
@@ -33,7 +33,7 @@ type triggerPoll struct {
 
 	mu         sync.Mutex // guards the rest
 	found      []scheduler.Found
-	assets     map[string]scheduler.PersistAsset // by id
+	assets     map[string]scheduler.PersistAsset // by ID
 	newState   []state.TriggerStatePart
 	dropped    []string
 	pollResult wire.PollResult
@@ -75,7 +75,7 @@ func (a *Agent) poll(request *wire.Poll) {
 			result = wire.PollResult{ID: request.ID, Error: err.Error(), Output: result.Output}
 		}
 		result.Error = l.mask.Load().Text(result.Error)
-		conn.Send(&wire.Frame{Looked: &result})
+		conn.Send(&wire.Frame{PollResult: &result})
 	})
 }
 
@@ -90,24 +90,24 @@ func (l *triggerPoll) run(session string) error {
 	case state.SourceFunction:
 		err = l.pollFunction(secrets)
 	default:
-		err = fmt.Errorf("this version does not know triggers of the kind %q", l.request.Source.Kind)
+		err = fmt.Errorf("this version does not support triggers of kind %q", l.request.Source.Kind)
 	}
-	if err != nil || l.request.Trial || len(l.found)+len(l.newState)+len(l.dropped) == 0 {
+	if err != nil || l.request.DryRun || len(l.found)+len(l.newState)+len(l.dropped) == 0 {
 		return err
 	}
 	return l.commit(session)
 }
 
 // add records the argument of a run.
-func (l *triggerPoll) add(argument state.Value, what string) error {
+func (l *triggerPoll) add(argument state.Value, description string) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if len(l.found) == MaxFound {
-		return fmt.Errorf("a look may start %d runs, and this one has found more: return fewer things at a time, or put several into each run with batch=", MaxFound)
+	if len(l.found) == MaxRunsPerPoll {
+		return fmt.Errorf("a poll may start at most %d runs, but this one found more: return fewer items at a time, or group several into each run with batch=", MaxRunsPerPoll)
 	}
-	l.found = append(l.found, scheduler.Found{Argument: argument, What: what})
+	l.found = append(l.found, scheduler.Found{Argument: argument, What: description})
 	if l.pollResult.Runs++; len(l.pollResult.Found) < maxDescribedFound {
-		l.pollResult.Found = append(l.pollResult.Found, what)
+		l.pollResult.Found = append(l.pollResult.Found, description)
 	}
 	return nil
 }

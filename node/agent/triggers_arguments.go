@@ -49,7 +49,7 @@ func (f *filesPoll) runsOf(groups []filescan.Group) (runs []filescan.Group) {
 func (f *filesPoll) runsThisPoll(runs []filescan.Group) int {
 	count, size := 0, int64(0)
 	for i, run := range runs {
-		if i == MaxFound || f.copies() && (count >= copiedFiles || size >= copiedBytes) {
+		if i == MaxRunsPerPoll || f.copies() && (count >= copiedFiles || size >= copiedBytes) {
 			return i
 		}
 		for _, file := range run.Files {
@@ -59,7 +59,7 @@ func (f *filesPoll) runsThisPoll(runs []filescan.Group) int {
 	return len(runs)
 }
 
-func (f *filesPoll) copies() bool { return f.source.Copy && !f.request.Trial }
+func (f *filesPoll) copies() bool { return f.source.Copy && !f.request.DryRun }
 
 // fileArgument is a file as a run receives it: a path or an asset.
 type fileArgument struct {

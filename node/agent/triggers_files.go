@@ -28,7 +28,7 @@ type watched struct {
 	// hung holds the triggers with an abandoned poll that is still blocked on a directory. No new
 	// poll starts for them, because each would block a thread.
 	hung    sync.Map
-	probing sync.Map // the same for probes
+	probing sync.Map // likewise, for probes
 	buckets sync.Map // by name and secrets
 }
 
@@ -36,26 +36,26 @@ type watched struct {
 func (l *triggerPoll) pollFiles(secrets map[string]string) error {
 	name := l.request.Module + "/" + l.request.Target
 	if _, hung := l.a.watched.hung.Load(name); hung {
-		return errors.New("its folder has not answered the look before this one yet")
+		return errors.New("the previous poll is still waiting for the folder to respond")
 	}
 	f := &filesPoll{triggerPoll: l, source: &l.request.Source, secrets: secrets, listed: make(chan struct{})}
 	done := make(chan error, 1)
 	go func() { done <- f.runRecovered() }()
 	timer := time.NewTimer(listTimeout)
 	defer timer.Stop()
-	for listed, late := f.listed, timer.C; ; {
+	for listed, timeout := f.listed, timer.C; ; {
 		select {
 		case err := <-done:
 			return err
 		case <-listed:
-			listed, late = nil, nil
+			listed, timeout = nil, nil
 			continue
-		case <-late:
+		case <-timeout:
 		case <-l.ctx.Done():
 		}
 		l.a.watched.hung.Store(name, true)
 		go func() { <-done; l.a.watched.hung.Delete(name) }()
-		return fmt.Errorf("%s does not answer, or is too slow", strings.Join(f.source.What, " or "))
+		return fmt.Errorf("%s is not responding or is too slow", strings.Join(f.source.What, " or "))
 	}
 }
 
@@ -68,7 +68,7 @@ type filesPoll struct {
 }
 
 func (f *filesPoll) runRecovered() (err error) {
-	if bug := panics.Call(f.a.Log, "a poll for files", func() { err = f.run() }); bug != nil {
+	if bug := panics.Call(f.a.Log, "a file poll", func() { err = f.run() }); bug != nil {
 		return errors.New(bugMessage + bug.Error())
 	}
 	return err
@@ -86,17 +86,17 @@ func (f *filesPoll) run() error {
 	fileState.UpgradedAt = f.request.UpgradedAt
 	poll := fileState.Compare(listing, f.request.Now, f.a.Values.User.Open)
 	result := wire.PollResult{ID: f.request.ID, Waits: poll.Waits(), Notes: poll.Notes(), AgainMS: poll.Again.Milliseconds()}
-	left, failure := f.runsOf(poll.Ready), poll.Err
-	if result.Held = f.request.Hold && len(left) > 0; result.Held {
-		left, result.AgainMS = nil, 1
+	remaining, failure := f.runsOf(poll.Ready), poll.Err
+	if result.Held = f.request.Hold && len(remaining) > 0; result.Held {
+		remaining, result.AgainMS = nil, 1
 	}
 	var runs [][]fileArgument
-	for len(left) > 0 && len(runs) == 0 && f.ctx.Err() == nil { // files that cannot be copied do not block others
-		n := f.runsThisPoll(left)
-		runs, err = f.arguments(left[:n])
-		left, failure = left[n:], cmp.Or(failure, err)
+	for len(remaining) > 0 && len(runs) == 0 && f.ctx.Err() == nil { // files that cannot be copied do not block others
+		n := f.runsThisPoll(remaining)
+		runs, err = f.arguments(remaining[:n])
+		remaining, failure = remaining[n:], cmp.Or(failure, err)
 	}
-	if len(left) > 0 {
+	if len(remaining) > 0 {
 		result.AgainMS = 1
 	}
 	if failure != nil { // the other files still get their runs
@@ -146,8 +146,8 @@ func (f *filesPoll) bucket(location string) (*s3.Bucket, string, error) {
 		return nil, "", err
 	}
 	id := fmt.Sprintf("%q %q", name, f.secrets)
-	if known, ok := f.a.watched.buckets.Load(id); ok {
-		return known.(*s3.Bucket), key, nil
+	if cached, ok := f.a.watched.buckets.Load(id); ok {
+		return cached.(*s3.Bucket), key, nil
 	}
 	bucket, err := s3.OpenWith(name, "", f.secrets)
 	if err == nil {
@@ -170,21 +170,21 @@ func (f *filesPoll) loadState() (*filescan.State, error) {
 			parts[m.Name], err = os.ReadFile(file)
 		}
 		if err != nil {
-			return nil, fmt.Errorf("its memory cannot be read: %w", err)
+			return nil, fmt.Errorf("cannot read the trigger state: %w", err)
 		}
 	}
 	return filescan.Load(parts)
 }
 
 func (f *filesPoll) saveState(fileState *filescan.State) error {
-	if f.request.Trial {
+	if f.request.DryRun {
 		return nil
 	}
 	changed, dropped := fileState.Changes()
 	for _, name := range slices.Sorted(maps.Keys(changed)) {
 		value, err := Values{Blobs: f.a.Values.Blobs}.Text(f.ctx, changed[name])
 		if err != nil {
-			return fmt.Errorf("its memory cannot be stored: %w", err)
+			return fmt.Errorf("cannot store the trigger state: %w", err)
 		}
 		f.newState = append(f.newState, state.TriggerStatePart{Name: name, Value: value})
 	}

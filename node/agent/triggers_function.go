@@ -18,9 +18,9 @@ import (
 // many bytes of each.
 const maxOutputLines, maxLineBytes = 60, 500
 
-// functionPoll is the Caller of a function with @trigger. Its process says what it has found as
-// calls of the workflow, and its state as checkpoints (sdk/coflux/_runtime/_poll.py). Nothing of
-// that leaves the agent before the function has returned.
+// functionPoll is the Caller of a function with @trigger. Its process reports findings as calls of
+// the workflow, and state as checkpoints (sdk/coflux/_runtime/_poll.py). None of this leaves the
+// agent until the function has returned.
 type functionPoll struct {
 	*triggerPoll
 	failure error // accessed only from effects
@@ -37,11 +37,11 @@ func (l *triggerPoll) pollFunction(secrets map[string]string) error {
 		}
 		value, err := l.loadValue(l.ctx, &m.Value)
 		if err != nil {
-			return fmt.Errorf("its state cannot be read: %w", err)
+			return fmt.Errorf("cannot read the trigger state: %w", err)
 		}
 		job.Checkpoints[m.Name] = value
 	}
-	f := &functionPoll{triggerPoll: l, failure: errors.New("its process was ended, because the node stops or was out of contact"), ended: make(chan error, 1)}
+	f := &functionPoll{triggerPoll: l, failure: errors.New("the poll process was killed because the node is stopping or was out of contact"), ended: make(chan error, 1)}
 	if err := l.a.Runner.Run(job, f); err != nil {
 		if errors.Is(err, pyexec.ErrFenced) {
 			l.a.runnerFenced()
@@ -60,7 +60,7 @@ func (l *triggerPoll) pollFunction(secrets map[string]string) error {
 // do queues a request from the process. If it panics, only this poll fails.
 func (f *functionPoll) do(request func()) {
 	f.effects.do(func() {
-		if bug := panics.Call(f.a.Log, "a poll of a function", request); bug != nil {
+		if bug := panics.Call(f.a.Log, "a function poll", request); bug != nil {
 			f.saveErr = errors.New(bugMessage + bug.Error())
 			f.failure = f.saveErr
 			f.a.Runner.Kill(f.id)
@@ -71,7 +71,7 @@ func (f *functionPoll) do(request func()) {
 // Submit records the argument of a run.
 func (f *functionPoll) Submit(req pyexec.SubmitRequest, reply func(pyexec.SubmitReply, error)) {
 	f.do(func() {
-		argument, err := state.Value{}, errors.New("a trigger hands over one argument at a time")
+		argument, err := state.Value{}, errors.New("a trigger must submit one argument at a time")
 		if len(req.Arguments) == 1 {
 			argument, err = f.storeValue(f.ctx, &req.Arguments[0])
 		}
@@ -89,7 +89,7 @@ func (f *functionPoll) SaveCheckpoints(update pyexec.CheckpointUpdate, done func
 		for name, v := range update.Set {
 			value, err := f.storeValue(f.ctx, &v)
 			if err != nil {
-				f.saveErr = fmt.Errorf("its state cannot be stored: %w", err)
+				f.saveErr = fmt.Errorf("cannot store the trigger state: %w", err)
 			}
 			f.newState = append(f.newState, state.TriggerStatePart{Name: name, Value: value})
 		}
@@ -130,7 +130,7 @@ func (f *functionPoll) print(text string) {
 	}
 	if n := len(f.pollResult.Output); n > maxOutputLines {
 		f.pollResult.Output = f.pollResult.Output[n-maxOutputLines:]
-		f.pollResult.Output[0] = "(earlier lines are left out)"
+		f.pollResult.Output[0] = "(earlier lines omitted)"
 	}
 }
 
@@ -162,7 +162,7 @@ func (f *functionPoll) Lost()       { f.Terminated() }
 
 // The methods below apply only to runs. The SDK calls none of them in a poll.
 
-var errNoRun = &pyexec.RequestError{Code: scheduler.CodeNotSupported, Message: "a trigger only looks: do this in its workflow"}
+var errNoRun = &pyexec.RequestError{Code: scheduler.CodeNotSupported, Message: "a trigger only polls: do this in its workflow"}
 
 func (*functionPoll) Select(_ pyexec.SelectRequest, reply func(*pyexec.Outcome, error)) {
 	reply(nil, errNoRun)

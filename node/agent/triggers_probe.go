@@ -20,7 +20,7 @@ func (a *Agent) probe(request *wire.Probe) {
 	}
 	answer := &wire.Probed{ID: request.ID, Workspace: request.Workspace, Trigger: request.Trigger}
 	if _, busy := a.watched.probing.LoadOrStore(request.Trigger, true); busy {
-		answer.Error = "the folder does not answer"
+		answer.Error = "the folder is not responding"
 		conn.Send(&wire.Frame{Probed: answer})
 		return
 	}

@@ -52,7 +52,7 @@ type Values struct {
 // limit returns the maximum size, in bytes, of a value stored in the state.
 func (v Values) limit() int { return cmp.Or(v.Inline, inlineValue) }
 
-// Text stores a JSON text.
+// Text stores JSON-encoded data as a value.
 func (v Values) Text(ctx context.Context, data []byte) (state.Value, error) {
 	if len(data) <= v.limit() {
 		return state.Value{Data: data}, nil
@@ -79,7 +79,7 @@ func (v Values) toState(ctx context.Context, in *pyexec.Value) (out state.Value,
 	}
 	out.Key, out.Exact, out.Canonical, out.Local = in.Key, in.Exact, in.Canonical, in.Local
 	if len(in.Key) > maxKey || len(in.Canonical) > maxKey || len(in.Exact) > maxExact {
-		return state.Value{}, fmt.Errorf("the key of a value is longer than %d bytes, or its exact form than %d", maxKey, maxExact)
+		return state.Value{}, fmt.Errorf("the key of a value is longer than %d bytes, or its exact form is longer than %d", maxKey, maxExact)
 	}
 	for i, raw := range in.References {
 		ref, err := v.reference(ctx, raw)
@@ -153,10 +153,10 @@ func (v Values) reference(ctx context.Context, raw json.RawMessage) (state.Refer
 		return state.Reference{}, fmt.Errorf("%s is not a reference", raw)
 	}
 	if kind == "fragment" {
-		return state.Reference{}, fmt.Errorf("%s is not a fragment: format, path, size and metadata are expected", raw)
+		return state.Reference{}, fmt.Errorf("%s is not a fragment: expected format, path, size and metadata", raw)
 	}
 	if kind != state.KindExecution && kind != state.KindInput && kind != state.KindAsset {
-		return state.Reference{}, fmt.Errorf("references of kind %q are not known", kind)
+		return state.Reference{}, fmt.Errorf("unknown reference kind %q", kind)
 	}
 	if json.Unmarshal(parts[1], &id) != nil || id == "" {
 		return state.Reference{}, fmt.Errorf("%s has no %s id", raw, kind)
@@ -223,16 +223,16 @@ func encodeReference(r state.Reference) (json.RawMessage, error) {
 // toJournal stores a value of a log line. References remain arrays, and a fragment's has its blob
 // key in place of its file.
 func (v Values) toJournal(ctx context.Context, in *pyexec.Value) (journal.Value, error) {
-	kept, err := v.toState(ctx, in)
+	stored, err := v.toState(ctx, in)
 	if err != nil {
 		return journal.Value{}, err
 	}
-	out := journal.Value{Type: "raw", Data: kept.Data}
-	if kept.BlobKey != "" {
-		out = journal.Value{Type: "blob", Key: kept.BlobKey, Size: kept.Size}
+	out := journal.Value{Type: "raw", Data: stored.Data}
+	if stored.BlobKey != "" {
+		out = journal.Value{Type: "blob", Key: stored.BlobKey, Size: stored.Size}
 	}
 	var references []json.RawMessage
-	for _, r := range kept.References {
+	for _, r := range stored.References {
 		raw, err := encodeReference(r)
 		if r.Kind == "fragment" {
 			raw, err = pyexec.Fragment{Format: r.Format, Path: r.BlobKey, Size: r.Size, Metadata: r.Metadata}.Reference()
@@ -278,7 +278,7 @@ func truncateError(e *state.Error) *state.Error {
 	}
 	if n := len(e.Frames); n > maxErrorFrames {
 		half := maxErrorFrames / 2
-		gap := state.Frame{Name: fmt.Sprintf("... %d frames left out ...", n-maxErrorFrames)}
+		gap := state.Frame{Name: fmt.Sprintf("... %d frames omitted ...", n-maxErrorFrames)}
 		e.Frames = append(append(append([]state.Frame{}, e.Frames[:half]...), gap), e.Frames[n-half:]...)
 	}
 	for i := range e.Frames {
@@ -292,7 +292,7 @@ func truncateMiddle(s string, n int) string {
 	if len(s) <= n {
 		return s
 	}
-	return fmt.Sprintf("%s ... (%d bytes left out) ... %s", s[:n/2], len(s)-n, s[len(s)-n/2:])
+	return fmt.Sprintf("%s ... (%d bytes omitted) ... %s", s[:n/2], len(s)-n, s[len(s)-n/2:])
 }
 
 // errorToPython converts an error to the form that the callers of the failed execution receive.
@@ -331,7 +331,7 @@ func (e *execution) outcome(winner int, r *state.Result) (*pyexec.Outcome, error
 	case state.ResultCancelled:
 		out.Status = pyexec.StatusCancelled
 	default:
-		return nil, fmt.Errorf("the outcome of type %d is not known to this version", r.Type)
+		return nil, fmt.Errorf("outcome type %d is unknown to this version", r.Type)
 	}
 	return out, nil
 }

@@ -17,7 +17,7 @@ import (
 
 // The Python package's test vectors round-trip through the state, with the same text and the same
 // accompanying bytes.
-func TestVectorsThroughTheState(t *testing.T) {
+func TestVectorsRoundTripThroughState(t *testing.T) {
 	t.Parallel()
 	text, err := os.ReadFile("../../pyexec/sdk/tests/vectors.json")
 	if err != nil {
@@ -49,16 +49,16 @@ func TestVectorsThroughTheState(t *testing.T) {
 				return path
 			}))
 		}
-		kept, err := v.toState(t.Context(), &in)
+		stored, err := v.toState(t.Context(), &in)
 		if err != nil {
 			t.Fatalf("%s: %v", c.Python, err)
 		}
-		out, err := v.toPython(t.Context(), &kept)
+		out, err := v.toPython(t.Context(), &stored)
 		if err != nil {
 			t.Fatalf("%s: %v", c.Python, err)
 		}
-		if kept.Key != c.Key || out.Exact != in.Exact {
-			t.Errorf("%s: the key %q became %q, the exact value %q", c.Python, c.Key, kept.Key, out.Exact)
+		if stored.Key != c.Key || out.Exact != in.Exact {
+			t.Errorf("%s: the key %q became %q, the exact value %q", c.Python, c.Key, stored.Key, out.Exact)
 		}
 		if string(out.Value) != string(c.Value) {
 			t.Errorf("%s: %s became %s", c.Python, c.Value, out.Value)
@@ -102,7 +102,7 @@ func swap(t *testing.T, ref json.RawMessage, by func(string) string) json.RawMes
 	return out
 }
 
-func TestWrongReferences(t *testing.T) {
+func TestInvalidReferences(t *testing.T) {
 	t.Parallel()
 	v := Values{Blobs: dirBlobs(t.TempDir())}
 	file := filepath.Join(t.TempDir(), "f")
@@ -114,7 +114,7 @@ func TestWrongReferences(t *testing.T) {
 		{`["execution"]`, "is not a reference"},
 		{`["execution",5]`, "has no execution id"},
 		{`["input",5]`, "has no input id"},
-		{`["blob","A1",null,1,2]`, `references of kind "blob" are not known`},
+		{`["blob","A1",null,1,2]`, `unknown reference kind "blob"`},
 		{`["fragment","bytes"]`, "is not a fragment"},
 		{`["fragment","bytes",7,1,{}]`, "is not a fragment"},
 		{`["fragment","bytes","/no/such/file",1,{}]`, "open a fragment's file: open /no/such/file"},
@@ -133,13 +133,13 @@ func TestWrongReferences(t *testing.T) {
 	}
 	in := pyexec.Inline([]byte(`{"type":"ref","index":0}`))
 	in.References = []json.RawMessage{json.RawMessage(`["fragment","bytes","` + file + `",0,null]`)}
-	if kept, err := v.toState(t.Context(), &in); err != nil || kept.References[0].Metadata != nil {
-		t.Errorf("%+v %v", kept, err)
+	if stored, err := v.toState(t.Context(), &in); err != nil || stored.References[0].Metadata != nil {
+		t.Errorf("%+v %v", stored, err)
 	}
 }
 
 // The caller of a lost execution receives the reason for the loss.
-func TestOutcomeOfALossHasItsReason(t *testing.T) {
+func TestLostExecutionOutcomeHasReason(t *testing.T) {
 	out, err := new(execution).outcome(0, &state.Result{Type: state.ResultAbandoned, Reason: "node c died"})
 	if err != nil || out.Status != pyexec.StatusAbandoned || out.Error == nil || out.Error.Message != "node c died" {
 		t.Errorf("the outcome is %+v, %v", out, err)

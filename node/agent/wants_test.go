@@ -17,7 +17,7 @@ func partOf(start, stop, step int64) part {
 	return p
 }
 
-func TestPartsOfStreams(t *testing.T) {
+func TestStreamParts(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		part part
@@ -36,30 +36,30 @@ func TestPartsOfStreams(t *testing.T) {
 			got = append(got, item)
 		}
 		if fmt.Sprint(got) != c.want {
-			t.Errorf("%+v gives %v, want %s", c.part, got, c.want)
+			t.Errorf("%+v: got %v, want %s", c.part, got, c.want)
 		}
 		if limit := c.part.span(16); limit < 1 || limit > maxSpan {
-			t.Errorf("%+v: %d items are asked for", c.part, limit)
+			t.Errorf("%+v: %d items are requested", c.part, limit)
 		}
 	}
 }
 
 // With a writer connected directly to its readers, none of them blocks forever, and the writer
 // never gets further ahead than allowed.
-func TestCreditsMoveReadersAndWriters(t *testing.T) {
+func TestCreditFlowControl(t *testing.T) {
 	t.Parallel()
 	const items = 20
 	for _, buffer := range []int64{0, 1, 3, 100} {
 		for name, parts := range map[string][]part{
-			"one reader":      {partOf(0, -1, 1)},
-			"two partitions":  {partOf(0, -1, 2), partOf(1, -1, 2)},
-			"a slow one":      {partOf(0, -1, 1), partOf(0, -1, 7)},
-			"the end, a part": {partOf(15, -1, 1), partOf(0, 3, 1)},
+			"one reader":           {partOf(0, -1, 1)},
+			"two partitions":       {partOf(0, -1, 2), partOf(1, -1, 2)},
+			"a slow reader":        {partOf(0, -1, 1), partOf(0, -1, 7)},
+			"the tail and a slice": {partOf(15, -1, 1), partOf(0, 3, 1)},
 		} {
-			w, c, made := wire.Wants[int]{}, wire.Credit{Buffer: &buffer}, int64(0)
+			w, c, produced := wire.Wants[int]{}, wire.Credit{Buffer: &buffer}, int64(0)
 			allowed := c.Grant(-1)
 			if allowed != buffer {
-				t.Errorf("buffer %d, %s: %d items before anybody reads", buffer, name, allowed)
+				t.Errorf("buffer %d, %s: %d items allowed before any read", buffer, name, allowed)
 			}
 			next := make([]int64, len(parts))
 			for i, p := range parts {
@@ -74,11 +74,11 @@ func TestCreditsMoveReadersAndWriters(t *testing.T) {
 						t.Fatalf("buffer %d, %s: %d items are allowed while item %d is wanted", buffer, name, allowed, lowest)
 					}
 				}
-				for ; made < min(allowed, items); made++ {
+				for ; produced < min(allowed, items); produced++ {
 					moved = true
 				}
 				for i, p := range parts {
-					if item, more := p.from(next[i]); more && item < made {
+					if item, more := p.from(next[i]); more && item < produced {
 						if next[i], more = p.from(item + 1); !more {
 							next[i] = items
 							w.Set("s", i, -1)
@@ -89,8 +89,8 @@ func TestCreditsMoveReadersAndWriters(t *testing.T) {
 					}
 				}
 			}
-			if made != items || allowed <= items && buffer < items {
-				t.Errorf("buffer %d, %s: stopped at %d items, %d allowed; the last step needs a credit, too", buffer, name, made, allowed)
+			if produced != items || allowed <= items && buffer < items {
+				t.Errorf("buffer %d, %s: stopped at %d items, %d allowed; the last step needs a credit, too", buffer, name, produced, allowed)
 			}
 		}
 	}
@@ -105,7 +105,7 @@ func TestCreditsMoveReadersAndWriters(t *testing.T) {
 	}
 }
 
-func TestWantsOfReaders(t *testing.T) {
+func TestReaderWants(t *testing.T) {
 	t.Parallel()
 	w := wire.Wants[string]{}
 	for _, c := range []struct {
@@ -118,6 +118,6 @@ func TestWantsOfReaders(t *testing.T) {
 		}
 	}
 	if got := fmt.Sprint(w.All()); got != "map[s:0]" {
-		t.Errorf("all are %s", got)
+		t.Errorf("All() = %s", got)
 	}
 }

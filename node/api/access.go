@@ -67,8 +67,8 @@ func (s *Server) authorize(r *http.Request, needs permission) (*http.Request, er
 		return r, nil
 	}
 	if needs == permSuper && !s.isSuperToken(s.bearer(r)) {
-		return nil, &apitype.Error{Code: scheduler.CodeForbidden, Message: "only the super token allows this",
-			Hint: "send it as Authorization: Bearer TOKEN; a node knows it by --super-token-hash"}
+		return nil, &apitype.Error{Code: scheduler.CodeForbidden, Message: "this requires the super token",
+			Hint: "send it as Authorization: Bearer TOKEN; a node recognizes it by --super-token-hash"}
 	}
 	by, err := s.authenticate(r)
 	if err != nil {
@@ -76,10 +76,10 @@ func (s *Server) authorize(r *http.Request, needs permission) (*http.Request, er
 	}
 	auditRecordOf(r).setPrincipal(by)
 	if needs != permSuper {
-		err = by.Lacks(needs.role)
+		err = by.CheckRole(needs.role)
 	}
-	if err == nil && needs.meshWide && !by.SeesAll("") {
-		err = by.Outside("the whole mesh")
+	if err == nil && needs.meshWide && !by.CanAccessAll("") {
+		err = by.OutOfScope("the whole mesh")
 	}
 	if err != nil {
 		return nil, err
@@ -96,7 +96,7 @@ func (s *Server) authenticate(r *http.Request) (by scheduler.Principal, err erro
 	case text == "" && r.Header.Get("Authorization") == "" && open:
 		return scheduler.Unlimited("anonymous"), nil
 	case text == "":
-		return by, &apitype.Error{Code: scheduler.CodeUnauthorized, Message: "this mesh needs a token", Hint: "log in with 'coflux login', or set COFLUX_TOKEN; programs send it as Authorization: Bearer TOKEN. Administrators make tokens with 'coflux tokens create', and the first one on a node, with 'coflux-node admin-token'"}
+		return by, &apitype.Error{Code: scheduler.CodeUnauthorized, Message: "this mesh needs a token", Hint: "log in with 'coflux login', or set COFLUX_TOKEN; programs send it as Authorization: Bearer TOKEN. Administrators create tokens with 'coflux tokens create', and the first one on a node with 'coflux-node admin-token'"}
 	case s.isSuperToken(text):
 		return scheduler.Unlimited("the super token"), nil
 	case openid.IsJWT(text):
@@ -105,7 +105,7 @@ func (s *Server) authenticate(r *http.Request) (by scheduler.Principal, err erro
 	text, visitor, _ := strings.Cut(text, visitorSeparator)
 	token, err := trust.ParseToken(trust.APIPrefix, text)
 	if err != nil {
-		return by, &apitype.Error{Code: scheduler.CodeUnauthorized, Message: "the token cannot be used: " + err.Error(), Hint: "copy it again as a whole"}
+		return by, &apitype.Error{Code: scheduler.CodeUnauthorized, Message: "the token cannot be used: " + err.Error(), Hint: "copy the whole token again"}
 	}
 	if s.Signed != nil && s.Signed(token) {
 		by = scheduler.Unlimited("the administrator of a node")
@@ -152,7 +152,7 @@ func (s *Server) watchToken(ctx context.Context, by scheduler.Principal, end fun
 			continue
 		}
 		v := reading.View.Watching()
-		if _, err := by.Now(v, time.Now().UnixMilli()); err != nil {
+		if _, err := by.Current(v, time.Now().UnixMilli()); err != nil {
 			end()
 		} else {
 			_ = v.Changed().Wait(wait)
@@ -181,8 +181,8 @@ func (s *Server) watchSignedToken(ctx context.Context, text string, end func()) 
 
 // scope is what a request may access: one project and, within it, the workspaces of the principal.
 type scope struct {
-	project string
-	by      scheduler.Principal
+	project   string
+	principal scheduler.Principal
 }
 
 // scope returns the scope of a request.
@@ -198,8 +198,8 @@ func (c scope) workspace(v *state.View, id string) (*state.Workspace, error) {
 	if w == nil || w.Project != c.project {
 		return nil, notFound("workspace", id)
 	}
-	if !c.by.Sees(w.Project, w.Name) { // do not reveal its name either
-		return w, c.by.Outside("the one with the id " + id)
+	if !c.principal.CanAccess(w.Project, w.Name) { // do not reveal its name either
+		return w, c.principal.OutOfScope("the workspace with id " + id)
 	}
 	return w, nil
 }
@@ -208,8 +208,8 @@ func (c scope) workspace(v *state.View, id string) (*state.Workspace, error) {
 // the run is viewed. It returns nil for a run that is unknown or belongs to another project; the
 // caller reports those as not found.
 func (c scope) run(v *state.View, id string) error {
-	if w := v.Workspace(v.WorkspaceOf(id)); w != nil && w.Project == c.project && !c.by.Sees(w.Project, w.Name) {
-		return c.by.Outside("that of the run " + id)
+	if w := v.Workspace(v.WorkspaceOf(id)); w != nil && w.Project == c.project && !c.principal.CanAccess(w.Project, w.Name) {
+		return c.principal.OutOfScope("the workspace of run " + id)
 	}
 	return nil
 }
@@ -231,13 +231,13 @@ func (c scope) asset(v *state.View, id string) (*state.Asset, error) {
 	if a == nil || !a.In(c.project) {
 		return nil, notFound("asset", id)
 	}
-	if c.by.SeesAll(c.project) {
+	if c.principal.CanAccessAll(c.project) {
 		return a, nil
 	}
 	for _, id := range a.Workspaces {
-		if w := v.Workspace(id); w != nil && w.Project == c.project && c.by.Sees(w.Project, w.Name) {
+		if w := v.Workspace(id); w != nil && w.Project == c.project && c.principal.CanAccess(w.Project, w.Name) {
 			return a, nil
 		}
 	}
-	return nil, c.by.Outside("those in which the asset was made")
+	return nil, c.principal.OutOfScope("the workspaces in which the asset was created")
 }

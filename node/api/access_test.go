@@ -89,10 +89,10 @@ func TestAccess(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) { // some routes block
 				m, open, all := newPopulatedNode(t, "shop")
-				leader, late := twoNodes(m, open)
+				leader, lagging := twoNodes(m, open)
 				q := (&requestBuilder{route: to, value: all.value}).build()
 				for _, c := range callers(m) {
-					for at, s := range map[string]*Server{"the leader": leader, "a node that is behind": late} {
+					for at, s := range map[string]*Server{"the leader": leader, "a node that is behind": lagging} {
 						before := m.store.Index()
 						var header []string
 						if c.header != "" {
@@ -104,10 +104,10 @@ func TestAccess(t *testing.T) {
 							t.Errorf("%s at %s: %d %s, want %d", c.name, at, got, rep.Body, want)
 						}
 						if want != 0 && m.store.Index() != before {
-							t.Errorf("%s at %s was refused and has changed something", c.name, at)
+							t.Errorf("%s at %s was refused but changed the state", c.name, at)
 						}
 						if want != 0 && to.method != http.MethodHead && !strings.Contains(rep.Body.String(), `"message":"`) {
-							t.Errorf("%s at %s is not told why: %s", c.name, at, rep.Body)
+							t.Errorf("%s at %s: the response has no message: %s", c.name, at, rep.Body)
 						}
 					}
 				}
@@ -118,7 +118,7 @@ func TestAccess(t *testing.T) {
 
 // twoNodes returns the leader, which has the state of m, and a node that has no state yet and
 // forwards requests.
-func twoNodes(m *memoryNode, open *Server) (leader, late *Server) {
+func twoNodes(m *memoryNode, open *Server) (leader, lagging *Server) {
 	c := open.Config
 	c.NeedsToken = true
 	leader = m.serve(c)
@@ -141,24 +141,24 @@ func TestOtherWorkspacesStayHidden(t *testing.T) {
 					m, open, theirs := newPopulatedNode(t, "shop")
 					ours := m.populate("staging", "mine")
 					token, _ := m.token(scheduler.RoleAdmin, 0, "staging")
-					leader, late := twoNodes(m, open)
+					leader, lagging := twoNodes(m, open)
 					if strings.Contains(listen(open, (&requestBuilder{route: to, value: theirs.value}).build(), "", false), "shop") {
 						seen.Add(1)
 					}
 					for _, q := range mixedRequests(to, ours, theirs) {
-						for at, s := range map[string]*Server{"the leader": leader, "a node that is behind": late} {
+						for at, s := range map[string]*Server{"the leader": leader, "a node that is behind": lagging} {
 							for _, live := range []bool{false, true} {
 								if live && to.events == nil {
 									continue
 								}
-								said := listen(s, q, token, live)
+								response := listen(s, q, token, live)
 								for _, named := range theirs {
 									if text, _ := named.(string); strings.Contains(text, "shop") && (strings.Contains(q.path, url.PathEscape(text)) || strings.Contains(q.path, url.QueryEscape(text)) || strings.Contains(q.body, text)) {
-										said = strings.ReplaceAll(said, text, "")
+										response = strings.ReplaceAll(response, text, "")
 									}
 								}
-								if strings.Contains(said, "shop") {
-									t.Errorf("%s %s, asked by a token for another workspace, says at %s: %s", q.path, q.body, at, said)
+								if strings.Contains(response, "shop") {
+									t.Errorf("%s %s, requested with a token for another workspace, leaks at %s: %s", q.path, q.body, at, response)
 								}
 							}
 						}
@@ -168,7 +168,7 @@ func TestOtherWorkspacesStayHidden(t *testing.T) {
 		}
 	})
 	if n := seen.Load(); n < 25 {
-		t.Errorf("only %d routes show what the test looks for to those who may see it", n)
+		t.Errorf("only %d routes show the marker to authorized callers", n)
 	}
 }
 
@@ -191,7 +191,7 @@ func listen(s *Server, q routeRequest, token string, live bool) string {
 
 // On loopback a client needs no token, but an invalid token is refused and a valid one restricts
 // its holder.
-func TestAccessWithoutNeed(t *testing.T) {
+func TestAccessWhenNoTokenIsRequired(t *testing.T) {
 	t.Parallel()
 	m, s, w, _ := nodeWithInputs(t)
 	for _, c := range callers(m) {
@@ -219,33 +219,33 @@ func TestTokensOverHTTP(t *testing.T) {
 	s := m.serve(Config{Logger: plain.Logger, NeedsToken: true, Meshes: func() []trust.Fingerprint { return []trust.Fingerprint{{7}} }})
 	root, rootID := m.token(scheduler.RoleAdmin, 0, "*")
 	as := func(token string) []string { return []string{"Authorization", "Bearer " + token} }
-	made := decodeReply[struct{ Token, TokenID, ExternalID string }](t, ask(s, "POST", "/api/create_token", `{"name":"ci","workspaces":["default"],"expiresAt":4000000000}`, as(root)...))
-	parsed, err := trust.ParseToken(trust.APIPrefix, made.Token)
-	if err != nil || parsed.Mesh != (trust.Fingerprint{7}) || made.TokenID != made.ExternalID {
-		t.Fatalf("%+v %v", made, err)
+	created := decodeReply[struct{ Token, TokenID, ExternalID string }](t, ask(s, "POST", "/api/create_token", `{"name":"ci","workspaces":["default"],"expiresAt":4000000000}`, as(root)...))
+	parsed, err := trust.ParseToken(trust.APIPrefix, created.Token)
+	if err != nil || parsed.Mesh != (trust.Fingerprint{7}) || created.TokenID != created.ExternalID {
+		t.Fatalf("%+v %v", created, err)
 	}
-	if rep := ask(s, "POST", "/api/submit_workflow", `{"workspaceId":"`+w+`","module":"m","target":"t","arguments":[]}`, as(made.Token)...); rep.Code != 200 {
-		t.Errorf("its holder is refused: %s", rep.Body)
+	if rep := ask(s, "POST", "/api/submit_workflow", `{"workspaceId":"`+w+`","module":"m","target":"t","arguments":[]}`, as(created.Token)...); rep.Code != 200 {
+		t.Errorf("the new token is refused: %s", rep.Body)
 	}
 	for run := range m.store.View().RunsByWorkspace(w, 0, "") {
-		if run.CreatedBy != made.TokenID {
+		if run.CreatedBy != created.TokenID {
 			t.Errorf("the run was created by %q", run.CreatedBy)
 		}
 	}
 	exact := `{"workspaceId":"` + w + `","module":"m","target":"t","arguments":[["value","{\"data\":1,\"exact\":\"gASILg==\"}"]]}`
-	checkRefusal(t, ask(s, "POST", "/api/submit_workflow", exact, as(made.Token)...), 403, "forbidden", nil)
+	checkRefusal(t, ask(s, "POST", "/api/submit_workflow", exact, as(created.Token)...), 403, "forbidden", nil)
 	fragment := `\"references\":[{\"type\":\"fragment\",\"format\":\"json\",\"blobKey\":\"` + strings.Repeat("ab", 32) + `\",\"metadata\":{\"model\":\"script.X\"}}]`
 	imports := strings.Replace(exact, `\"exact\":\"gASILg==\"`, fragment, 1)
-	checkRefusal(t, ask(s, "POST", "/api/submit_workflow", imports, as(made.Token)...), 403, "forbidden", nil)
+	checkRefusal(t, ask(s, "POST", "/api/submit_workflow", imports, as(created.Token)...), 403, "forbidden", nil)
 	if rep := ask(s, "POST", "/api/submit_workflow", exact, as(root)...); rep.Code != 200 {
-		t.Errorf("an administrator may not send an object: %s", rep.Body)
+		t.Errorf("an administrator cannot send an object: %s", rep.Body)
 	}
 	result := `{"workspaceId":"` + w + `","stepId":"R:1","resultValue":"{\"data\":1,\"exact\":\"gASILg==\"}"}`
-	if rep := ask(s, "POST", "/api/repair_step", result, as(made.Token)...); rep.Code != 403 || !strings.Contains(rep.Body.String(), "Python object") {
+	if rep := ask(s, "POST", "/api/repair_step", result, as(created.Token)...); rep.Code != 403 || !strings.Contains(rep.Body.String(), "Python object") {
 		t.Errorf("an object as the result of a repair: %s", rep.Body)
 	}
 	list := decodeReply[map[string]apitype.Token](t, ask(s, "GET", "/topics/tokens", "", as(root)...))
-	ci := list[made.TokenID]
+	ci := list[created.TokenID]
 	if len(list) != 2 || *ci.Name != "ci" || ci.Role != "submit" || !slices.Equal(ci.Workspaces, []string{"default"}) || *ci.ExpiresAt != 4000000000 || ci.CreatedBy.ExternalID != rootID {
 		t.Errorf("%+v", list)
 	}
@@ -256,10 +256,10 @@ func TestTokensOverHTTP(t *testing.T) {
 	if strings.Contains(fmt.Sprint(ask(s, "GET", "/topics/tokens", "", as(root)...).Body), parsed.Hash()) {
 		t.Error("the list shows hashes")
 	}
-	if rep := ask(s, "POST", "/api/revoke_token", `{"externalId":"`+made.TokenID+`"}`, as(root)...); rep.Code != 204 {
+	if rep := ask(s, "POST", "/api/revoke_token", `{"externalId":"`+created.TokenID+`"}`, as(root)...); rep.Code != 204 {
 		t.Errorf("%d %s", rep.Code, rep.Body)
 	}
-	checkRefusal(t, ask(s, "GET", "/api/discover", "", as(made.Token)...), 401, "unauthorized", nil)
+	checkRefusal(t, ask(s, "GET", "/api/discover", "", as(created.Token)...), 401, "unauthorized", nil)
 }
 
 // Steps of a run may have been rerun in a workspace that the token does not cover.
@@ -273,7 +273,7 @@ func TestLogsOfOtherWorkspaces(t *testing.T) {
 	}
 	checkRefusal(t, ask(s, "GET", "/logs?run="+run+"&workspaces="+other, "", "Authorization", "Bearer "+token), 403, "forbidden", nil)
 	if rep := ask(s, "GET", "/logs?run="+run, ""); rep.Code != 200 || len(m.logs.lastQuery.Workspaces) > 0 {
-		t.Errorf("%d %s, with the lines of %v alone", rep.Code, rep.Body, m.logs.lastQuery.Workspaces)
+		t.Errorf("%d %s, with only the lines of %v", rep.Code, rep.Body, m.logs.lastQuery.Workspaces)
 	}
 }
 
@@ -286,7 +286,7 @@ func TestSignedToken(t *testing.T) {
 	for until, want := range map[time.Duration]int{time.Hour: 200, -time.Hour: 401} {
 		token := trust.Signed([]byte("key"), trust.Fingerprint{}, time.Now().Add(until)).Text()
 		if rep := ask(s, "GET", "/topics/tokens", "", "Authorization", "Bearer "+token); rep.Code != want {
-			t.Errorf("with an end in %s: %d %s", until, rep.Code, rep.Body)
+			t.Errorf("expiring in %s: %d %s", until, rep.Code, rep.Body)
 		}
 	}
 }
@@ -300,11 +300,11 @@ func TestLogin(t *testing.T) {
 	s := m.serve(Config{Logger: open.Logger, NeedsToken: true})
 	follower := newMemoryNode(t)
 	follower.behind, follower.nodes.leader = true, s
-	late := follower.serve(Config{Logger: open.Logger, NeedsToken: true})
+	lagging := follower.serve(Config{Logger: open.Logger, NeedsToken: true})
 	token, id := m.token(scheduler.RoleRead, 0, "*")
 	checkRefusal(t, ask(s, "POST", "/api/login", `{"token":"cflx_x"}`), 401, "unauthorized", nil)
 	checkRefusal(t, ask(s, "POST", "/api/login", `{"token":"`+token+`"}`, "Origin", "http://evil.test"), 403, "forbidden_origin", nil)
-	for name, at := range map[string]*Server{"the leader": s, "a node that is behind": late} {
+	for name, at := range map[string]*Server{"the leader": s, "a node that is behind": lagging} {
 		rep := ask(at, "POST", "/api/login", `{"token":"`+token+`"}`)
 		cookie := rep.Header().Get("Set-Cookie")
 		for _, want := range []string{"HttpOnly", "Secure", "SameSite=Strict", "Path=/"} {
@@ -317,7 +317,7 @@ func TestLogin(t *testing.T) {
 			t.Errorf("%s refuses the cookie: %s", name, rep.Body)
 		}
 		if rep := ask(open, "GET", "/topics/workspaces", "", "Cookie", strings.Replace(cookie, token, "old", 1)); rep.Code != 200 {
-			t.Errorf("a node that needs no token looks at cookies: %s", rep.Body)
+			t.Errorf("a node that needs no token checks cookies: %s", rep.Body)
 		}
 	}
 	if rep := ask(s, "POST", "/api/logout", ""); rep.Code != 204 || !strings.Contains(rep.Header().Get("Set-Cookie"), "Max-Age=0") {
@@ -328,14 +328,14 @@ func TestLogin(t *testing.T) {
 }
 
 // A token is bound to the project that it was created for, if one was named.
-func TestTokensOfProjects(t *testing.T) {
+func TestProjectScopedTokens(t *testing.T) {
 	t.Parallel()
 	m := newMemoryNode(t)
 	s, _ := m.server(nil)
-	made := decodeReply[struct{ Token, TokenID string }](t, ask(s, "POST", "/api/create_token", `{"role":"admin"}`, "X-Project", "acme"))
-	as := []string{"Authorization", "Bearer " + made.Token}
+	created := decodeReply[struct{ Token, TokenID string }](t, ask(s, "POST", "/api/create_token", `{"role":"admin"}`, "X-Project", "acme"))
+	as := []string{"Authorization", "Bearer " + created.Token}
 	if doc := ask(s, "GET", "/topics/workspaces", "", as...); doc.Body.String() != "{}\n" {
-		t.Errorf("without a name it sees %s", doc.Body)
+		t.Errorf("without a project name, the token sees %s", doc.Body)
 	}
 	checkRefusal(t, ask(s, "GET", "/topics/workspaces", "", append(as, "X-Project", "default")...), 403, "forbidden", nil)
 	checkRefusal(t, ask(s, "POST", "/api/set_lease", `{"lease":60000}`, as...), 403, "forbidden", nil)
@@ -353,10 +353,10 @@ func TestStreamsEndWithTheirToken(t *testing.T) {
 			ended <- ask(s, "GET", "/api/await_run?timeoutMs=300000&workspaceId="+w+"&runId="+run, "", "Authorization", "Bearer "+token).Code
 		}()
 		synctest.Wait()
-		began := time.Now()
+		start := time.Now()
 		m.must(&scheduler.RevokeToken{Token: id})
-		if code := <-ended; code != 200 || time.Since(began) > time.Second {
-			t.Errorf("it ended with %d after %s", code, time.Since(began))
+		if code := <-ended; code != 200 || time.Since(start) > time.Second {
+			t.Errorf("the stream ended with %d after %s", code, time.Since(start))
 		}
 	})
 }
@@ -366,9 +366,9 @@ func TestStreamsEndWithTheirToken(t *testing.T) {
 func TestStreamsEndWithTheirSignature(t *testing.T) {
 	t.Parallel()
 	for name, tt := range map[string]struct {
-		lasts   time.Duration
-		rotated bool
-	}{"its time": {time.Minute, false}, "a new secret": {time.Hour, true}} {
+		lifetime time.Duration
+		rotated  bool
+	}{"its time expires": {time.Minute, false}, "a new secret": {time.Hour, true}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
@@ -376,18 +376,18 @@ func TestStreamsEndWithTheirSignature(t *testing.T) {
 				var key atomic.Value
 				key.Store("key")
 				s := m.serve(Config{Logger: open.Logger, NeedsToken: true, Signed: func(t trust.Token) bool { return t.SignedBy([]byte(key.Load().(string)), time.Now()) }})
-				token := trust.Signed([]byte("key"), trust.Fingerprint{}, time.Now().Add(tt.lasts)).Text()
+				token := trust.Signed([]byte("key"), trust.Fingerprint{}, time.Now().Add(tt.lifetime)).Text()
 				ended := make(chan int, 1)
 				go func() {
 					ended <- ask(s, "GET", "/api/await_run?timeoutMs=300000&workspaceId="+w+"&runId="+run, "", "Authorization", "Bearer "+token).Code
 				}()
 				synctest.Wait()
-				began := time.Now()
+				start := time.Now()
 				if tt.rotated {
 					key.Store("another")
 				}
-				if code := <-ended; code != 200 || time.Since(began) > time.Minute+recheckInterval {
-					t.Errorf("it ended with %d after %s", code, time.Since(began))
+				if code := <-ended; code != 200 || time.Since(start) > time.Minute+recheckInterval {
+					t.Errorf("the stream ended with %d after %s", code, time.Since(start))
 				}
 			})
 		})

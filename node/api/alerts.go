@@ -23,16 +23,16 @@ func (s *Server) alerts(w http.ResponseWriter, r *http.Request) ([]apitype.Alert
 	}
 	docs := []apitype.Alert{}
 	for a := range reading.View.Alerts() {
-		if a.Workspace != id && (a.Workspace != "" || !PrincipalOf(r.Context()).SeesAll("")) {
+		if a.Workspace != id && (a.Workspace != "" || !PrincipalOf(r.Context()).CanAccessAll("")) {
 			continue
 		}
 		docs = append(docs, apitype.Alert{WorkspaceID: apitype.OrNil(a.Workspace), Name: a.Name, Workflow: apitype.OrNil(a.Workflow), On: a.On, After: timeOrNil(a.After),
-			To: s.displayAddress(a), CreatedAt: a.CreatedAt, SentAt: timeOrNil(a.SentAt), Trouble: apitype.OrNil(a.LastError)})
+			To: s.displayDestination(a), CreatedAt: a.CreatedAt, SentAt: timeOrNil(a.SentAt), Trouble: apitype.OrNil(a.LastError)})
 	}
 	return docs, nil
 }
 
-func (s *Server) displayAddress(a *state.Alert) string {
+func (s *Server) displayDestination(a *state.Alert) string {
 	if a.Calls != "" {
 		return "workflow:" + a.Calls
 	}
@@ -47,7 +47,7 @@ func (s *Server) displayAddress(a *state.Alert) string {
 	return address.String()
 }
 
-// AlertSecret returns the name under which the address of an alert is encrypted.
+// AlertSecret returns the name under which the destination of an alert is encrypted.
 func AlertSecret(name string) string { return "alert " + name }
 
 func (s *Server) createAlert(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.CreateAlertRequest) error {
@@ -77,8 +77,8 @@ func (s *Server) createAlert(w http.ResponseWriter, r *http.Request, b *fields.O
 // checkAlertWorkflow refuses an alert for a single workflow that is not registered in the
 // workspace, because the alert would never fire.
 func (s *Server) checkAlertWorkflow(ctx context.Context, workspace, workflow string) error {
-	module, target, one := strings.Cut(workflow, "/")
-	if workspace == "" || !one {
+	module, target, single := strings.Cut(workflow, "/")
+	if workspace == "" || !single {
 		return nil
 	}
 	reading, err := s.State.Read(ctx, false)
@@ -142,7 +142,7 @@ func (s *Server) awaitNotification(r *http.Request, id string, timeout time.Dura
 		case n.LastError != "":
 			doc.Trouble = &n.LastError
 		case v.Paused():
-			doc.Trouble = apitype.OrNil("no notices are sent before 'coflux resume', because the mesh was restored or recovered")
+			doc.Trouble = apitype.OrNil("no notifications are sent until you run 'coflux resume', because the mesh was restored or recovered")
 		}
 		return doc != apitype.Tested{}, nil
 	})

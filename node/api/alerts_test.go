@@ -38,7 +38,7 @@ func TestAlerts(t *testing.T) {
 	checkRefusal(t, ask(s, "POST", "/api/delete_alert", `{"name":"ops"}`), 404, "not_found", nil)
 }
 
-func TestATestOfAnAlertTellsItsOutcome(t *testing.T) {
+func TestAlertTestReportsOutcome(t *testing.T) {
 	t.Parallel()
 	m := newMemoryNode(t)
 	s, _ := m.server(nil)

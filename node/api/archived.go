@@ -17,7 +17,7 @@ func summaryOf(p archive.Run) apitype.RunSummary {
 func runNotFound(v *state.View, workspace, id string) error {
 	if p := scheduler.VisiblePack(v, workspace, id); p != nil && p.HasRemoved(id) {
 		return &apitype.Error{Code: scheduler.CodeNotFound, Message: "the record of run " + id + " was removed",
-			Hint: "finished runs are kept for as long as the settings of retention say"}
+			Hint: "finished runs are kept only as long as the retention settings allow"}
 	}
 	return notFound("run", id)
 }

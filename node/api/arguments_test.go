@@ -43,7 +43,7 @@ func TestTypedArgumentsAreSubmitted(t *testing.T) {
 	if step := m.store.View().Step(state.StepID{Run: got.RunID, Number: 1}); len(step.Arguments) != 2 || string(step.Arguments[0].Data) != "7" || string(step.Arguments[1].Data) != `"42"` {
 		t.Errorf("%+v", step.Arguments)
 	}
-	for change, want := range map[string]string{"seven": "has to be", "[7": "not_json"} {
+	for change, want := range map[string]string{"seven": "must be", "[7": "not_json"} {
 		body["arguments"] = [][]string{{"typed", change}}
 		text, err := json.Marshal(body)
 		if err != nil {

@@ -60,7 +60,7 @@ func assetsOf(v *state.View, e state.ExecutionID) map[string]apitype.AssetSummar
 
 // asset serves a single asset.
 func (s *Server) asset(w http.ResponseWriter, r *http.Request) (*apitype.Asset, error) {
-	sees, err := s.scope(r)
+	access, err := s.scope(r)
 	if err != nil {
 		return nil, err
 	}
@@ -68,7 +68,7 @@ func (s *Server) asset(w http.ResponseWriter, r *http.Request) (*apitype.Asset, 
 	if err != nil {
 		return nil, err
 	}
-	a, err := sees.asset(reading.View, r.PathValue("asset"))
+	a, err := access.asset(reading.View, r.PathValue("asset"))
 	if err != nil {
 		return nil, err
 	}

@@ -93,7 +93,7 @@ func (s *Server) writeAudit(n *auditRecord) {
 	}
 	n.Time = time.Now().UnixMilli()
 	if err := s.Audit.Append(n.Entry); err != nil {
-		s.Logger.Error("a request is missing in the audit log", "request", n.Request, "who", n.Who, "error", err)
+		s.Logger.Error("failed to write a request to the audit log", "request", n.Request, "who", n.Who, "error", err)
 	}
 }
 

@@ -32,7 +32,7 @@ func auditLines(t *testing.T, l *audit.Log) (lines []string) {
 	for _, e := range entries {
 		about := fmt.Sprint(e.About["name"], e.About["module"])
 		if e.Time == 0 || e.From != "192.0.2.1" {
-			t.Errorf("an entry does not say when and from where: %+v", e)
+			t.Errorf("an entry has no time or source address: %+v", e)
 		}
 		lines = append(lines, strings.TrimSpace(fmt.Sprintf("%s %s %s %s %s", e.Who, e.Role, e.Request, e.Outcome, about)))
 	}
@@ -48,12 +48,12 @@ func TestAudit(t *testing.T) {
 	admin, _ := m.token(scheduler.RoleAdmin, 0, "*")
 	revoked, id := m.token(scheduler.RoleAdmin, 0, "*")
 	m.must(&scheduler.RevokeToken{Token: id})
-	atLeader, atLate := openAudit(t), openAudit(t)
+	atLeader, atLagging := openAudit(t), openAudit(t)
 	m.nodes.audit = atLeader
 	leader := m.serve(Config{Logger: open.Logger, NeedsToken: true, Audit: atLeader})
 	follower := newMemoryNode(t)
 	follower.behind, follower.nodes.leader = true, leader
-	late := follower.serve(Config{Logger: open.Logger, NeedsToken: true, Audit: atLate})
+	lagging := follower.serve(Config{Logger: open.Logger, NeedsToken: true, Audit: atLagging})
 
 	for _, c := range []struct{ token, method, path, body, want string }{
 		{admin, "POST", "/api/create_workspace", `{"name":"fresh-$at"}`, "admin POST /api/create_workspace allowed fresh-$at"},
@@ -68,16 +68,16 @@ func TestAudit(t *testing.T) {
 		{reader, "POST", "/api/get_input", `{"inputId":"` + run + `/i1"}`, ""},
 		{admin, "POST", "/api/nonsense", `{}`, "POST /api/nonsense not_found"},
 	} {
-		for at, s := range map[string]*Server{"leader": leader, "late": late} {
-			before := [2][]string{auditLines(t, atLeader), auditLines(t, atLate)}
+		for at, s := range map[string]*Server{"leader": leader, "late": lagging} {
+			before := [2][]string{auditLines(t, atLeader), auditLines(t, atLagging)}
 			var header []string
 			if c.token != "" {
 				header = []string{"Authorization", "Bearer " + c.token}
 			}
 			ask(s, c.method, c.path, strings.ReplaceAll(c.body, "$at", at), header...)
-			news := [2][]string{auditLines(t, atLeader)[len(before[0]):], auditLines(t, atLate)[len(before[1]):]}
-			here, there := news[0], news[1]
-			if s == late {
+			added := [2][]string{auditLines(t, atLeader)[len(before[0]):], auditLines(t, atLagging)[len(before[1]):]}
+			here, there := added[0], added[1]
+			if s == lagging {
 				here, there = there, here
 			}
 			var want []string
@@ -89,7 +89,7 @@ func TestAudit(t *testing.T) {
 				here[i] = strings.TrimSpace(here[i])
 			}
 			if !slices.Equal(here, want) || len(there) > 0 {
-				t.Errorf("%s %s %s at %s: noted %q there and %q at the other node", c.method, c.path, c.body, at, here, there)
+				t.Errorf("%s %s %s at %s: recorded %q there and %q at the other node", c.method, c.path, c.body, at, here, there)
 			}
 		}
 	}
@@ -120,6 +120,6 @@ func TestAuditedRoutes(t *testing.T) {
 		delete(left, r.method+" "+r.path)
 	}
 	if len(left) > 0 {
-		t.Errorf("there are no routes %v", left)
+		t.Errorf("these routes do not exist: %v", left)
 	}
 }

@@ -36,7 +36,7 @@ const maxAwaited = 1000
 func (s *Server) awaitRuns(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.AwaitRunsRequest) (*awaitedRunsDoc, error) {
 	workspace, ids := req.WorkspaceID, req.RunIDs
 	if len(ids) == 0 || len(ids) > maxAwaited {
-		b.Invalid("runIds", fmt.Sprintf("the ids of 1 to %d runs", maxAwaited))
+		b.Invalid("runIds", fmt.Sprintf("a list of 1 to %d run ids", maxAwaited))
 	}
 	if err := b.Err(); err != nil {
 		return nil, err
@@ -44,14 +44,14 @@ func (s *Server) awaitRuns(w http.ResponseWriter, r *http.Request, b *fields.Obj
 	runs := map[string]awaitedRun{}
 	v, err := s.await(w, r, workspace, ids, min(req.TimeoutMs, maxAwait), func(ctx context.Context, v *state.View) (bool, error) {
 		for _, id := range ids {
-			beside, result, err := s.outcome(ctx, v, workspace, id)
+			runView, result, err := s.outcome(ctx, v, workspace, id)
 			switch {
 			case err != nil && asError(err).Code == scheduler.CodeNotFound:
 				runs[id] = awaitedRun{Status: "missing", Reasons: []string{asError(err).Message}}
 			case err != nil:
 				return false, err
 			case result != nil:
-				runs[id] = newAwaitedRun(beside, result)
+				runs[id] = newAwaitedRun(runView, result)
 			}
 		}
 		return len(runs) > 0, nil
@@ -93,5 +93,5 @@ func newAwaitedRun(v *state.View, result *state.Result) awaitedRun {
 
 // awaitedRunsDoc is the reply of /api/await_runs.
 type awaitedRunsDoc struct {
-	Runs map[string]awaitedRun `json:"runs"` // by id: those that are over or missing. If none is when the time is up, all of them
+	Runs map[string]awaitedRun `json:"runs"` // finished or missing runs by id; all runs if none has finished or is missing at the timeout
 }

@@ -95,7 +95,7 @@ func TestArgumentsFromPython(t *testing.T) {
 	text, _ := json.Marshal(body(`{"data":1}`, `{"data":1,"references":[`+missing+`]}`))
 	checkRefusal(t, ask(s, "POST", "/api/submit_workflow", string(text)), 404, "not_found", nil)
 	if m.store.Index() != runs {
-		t.Error("what was refused has changed something")
+		t.Error("a refused request changed the state")
 	}
 }
 

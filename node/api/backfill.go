@@ -17,8 +17,8 @@ import (
 // first value is left in the submission's arguments.
 func (s *Server) bindEach(ctx context.Context, b *fields.Object, q *scheduler.PutSchedule, sub *submission) error {
 	var in apitype.BackfillOptions
-	if b.Field("each", &in); b.Err() != nil || len(in.Values) == 0 || len(in.Values) > scheduler.MaxEach {
-		return invalid("each", "invalid", "each has an argument, 1 to 1000 values, and atMost")
+	if b.Field("each", &in); b.Err() != nil || len(in.Values) == 0 || len(in.Values) > scheduler.MaxBackfillValues {
+		return invalid("each", "invalid", "each requires an argument, 1 to 1000 values, and atMost")
 	}
 	reading, err := s.State.Read(ctx, false)
 	if err != nil {
@@ -32,7 +32,7 @@ func (s *Server) bindEach(ctx context.Context, b *fields.Object, q *scheduler.Pu
 	for _, value := range slices.Backward(in.Values) {
 		value = bytes.TrimSpace(value)
 		if value[0] == '{' || value[0] == '[' {
-			return invalid("each", "invalid", "the values of a backfill are texts, numbers and booleans")
+			return invalid("each", "invalid", "the values of a backfill must be strings, numbers or booleans")
 		}
 		if sub.named[in.Argument], err = bind.FromJSON(value); err != nil {
 			return err

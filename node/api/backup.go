@@ -14,15 +14,15 @@ func (s *Server) backup(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	if q.Without != "" && blob.CheckKey(q.Without) != nil {
-		return invalid("without", "invalid", "parameter without is the key of a blob")
+		return invalid("without", "invalid", "parameter without must be a blob key")
 	}
 	if (q.Base == "") != (q.Without == "") || len(q.Base) > fields.MaxName || len(q.BaseName) > fields.MaxName {
-		return invalid("base", "invalid", "parameters base and without come together: the id of a backup, and what it has")
+		return invalid("base", "invalid", "parameters base and without must be used together: the id of a backup, and the list of its blobs")
 	}
-	begun := &backupWriter{ResponseWriter: w, control: http.NewResponseController(w)}
-	err := s.Backup(r.Context(), begun, q)
-	if err != nil && begun.started {
-		s.Logger.Warn("a backup was not completed", "error", err)
+	out := &backupWriter{ResponseWriter: w, control: http.NewResponseController(w)}
+	err := s.Backup(r.Context(), out, q)
+	if err != nil && out.started {
+		s.Logger.Warn("backup did not complete", "error", err)
 		panic(http.ErrAbortHandler) // signal truncation, which the client would also detect itself
 	}
 	return err

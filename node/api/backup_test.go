@@ -36,7 +36,7 @@ func TestBackupRoute(t *testing.T) {
 			t.Errorf("%s: %s", query, got)
 		}
 		if strings.Contains(query, "broken") != (err != nil) {
-			t.Errorf("%s: a backup that broke off must not look whole: %v", query, err)
+			t.Errorf("%s: an aborted backup must not appear complete: %v", query, err)
 		}
 	}
 }

@@ -41,7 +41,7 @@ func BenchmarkRunDelta(b *testing.B) {
 	b.ResetTimer()
 	for b.Loop() {
 		if docs, _ := watch.scan(m.store.View()); len(docs) != 0 {
-			b.Fatal("changes out of nothing")
+			b.Fatal("scan reported changes although nothing changed")
 		}
 	}
 }

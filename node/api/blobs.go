@@ -57,8 +57,8 @@ func (s *Server) sendBlob(w http.ResponseWriter, r *http.Request, key string, he
 	}
 	maps.Copy(h, headers)
 	w.WriteHeader(http.StatusOK)
-	moving := &idleTimeoutWriter{w, http.NewResponseController(w)}
-	if n, err := io.Copy(moving, body); err != nil || n != size {
+	out := &idleTimeoutWriter{w, http.NewResponseController(w)}
+	if n, err := io.Copy(out, body); err != nil || n != size {
 		panic(http.ErrAbortHandler) // the client must not mistake a truncated body for a complete one
 	}
 	return nil

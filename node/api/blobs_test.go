@@ -38,7 +38,7 @@ func TestBlobs(t *testing.T) {
 		return res.StatusCode, got, res.Header
 	}
 	if code, _, _ := do("HEAD", nil); code != 404 {
-		t.Errorf("HEAD of nothing: %d", code)
+		t.Errorf("HEAD of a missing blob: %d", code)
 	}
 	for range 2 {
 		if code, body, _ := do("PUT", content); code != 204 || len(body) != 0 {
@@ -46,7 +46,7 @@ func TestBlobs(t *testing.T) {
 		}
 	}
 	if code, body, _ := do("PUT", content[1:]); code != 400 || !bytes.Contains(body, []byte("hash_mismatch")) {
-		t.Errorf("PUT of something else: %d %s", code, body)
+		t.Errorf("PUT of different content: %d %s", code, body)
 	}
 	code, got, header := do("GET", nil)
 	if code != 200 || !bytes.Equal(got, content) || header.Get("Content-Type") != "application/octet-stream" || header.Get("X-Content-Type-Options") != "nosniff" {
@@ -70,7 +70,7 @@ func (s searchingBlobs) Open(context.Context, string) (io.ReadCloser, int64, err
 
 // Even if the search for a blob takes the whole response timeout, the client receives the reason
 // for the failure.
-func TestTheEndOfALongSearchIsTold(t *testing.T) {
+func TestFailureIsReportedAfterLongBlobSearch(t *testing.T) {
 	m := newMemoryNode(t)
 	s, _ := m.server(nil)
 	var gaveUp time.Time
@@ -78,7 +78,7 @@ func TestTheEndOfALongSearchIsTold(t *testing.T) {
 	reply := newStreamClient()
 	s.Handler().ServeHTTP(reply, httptest.NewRequest("GET", "http://localhost/blobs/"+blob.KeyOf(nil), nil))
 	if reply.code != 503 || reply.deadline.Before(gaveUp.Add(replyTimeout)) {
-		t.Errorf("status %d, to be written within %v", reply.code, reply.deadline.Sub(gaveUp))
+		t.Errorf("status %d, write deadline in %v", reply.code, reply.deadline.Sub(gaveUp))
 	}
 }
 
@@ -89,7 +89,7 @@ func (truncatedBlobs) Open(context.Context, string) (io.ReadCloser, int64, error
 	return io.NopCloser(bytes.NewReader([]byte("half"))), 8, nil
 }
 
-func TestABlobThatBreaksOffIsNotTakenForWhole(t *testing.T) {
+func TestTruncatedBlobAbortsResponse(t *testing.T) {
 	t.Parallel()
 	m := newMemoryNode(t)
 	s, _ := m.server(nil)

@@ -17,7 +17,7 @@ func (s *Server) why(w http.ResponseWriter, r *http.Request, params *apitype.Why
 	reading, err := s.readRuns(w, r, workspace, run)
 	if e := asError(err); err != nil && e.Code == apitype.CodeNoQuorum {
 		// Fall back to the local replica, which is the best data available.
-		doc.Causes = append(doc.Causes, apitype.Cause{Kind: "quorum", Sentence: "No majority of the voting nodes can be reached from this node, so it knows of nothing that starts. 'coflux nodes' shows which ones are missing."})
+		doc.Causes = append(doc.Causes, apitype.Cause{Kind: "quorum", Sentence: "This node cannot reach a majority of the voting nodes, so it cannot see any new work start. 'coflux nodes' shows which ones are missing."})
 		q := r.URL.Query()
 		q.Set("consistency", "stale")
 		r.URL.RawQuery = q.Encode()
@@ -26,24 +26,24 @@ func (s *Server) why(w http.ResponseWriter, r *http.Request, params *apitype.Why
 	if err != nil {
 		return nil, err
 	}
-	v, err := s.Archive.Beside(r.Context(), reading.View, run)
+	v, err := s.Archive.WithRelated(r.Context(), reading.View, run)
 	if err != nil {
 		return nil, err
 	}
-	seen, ok := findVisibleRun(v, workspace, run)
+	visible, ok := findVisibleRun(v, workspace, run)
 	if !ok {
 		return nil, runNotFound(v, workspace, run)
 	}
-	e := seen.latest(v, int(step))
+	e := visible.latest(v, int(step))
 	if e == nil {
 		return nil, &apitype.Error{Code: scheduler.CodeNotFound, Message: fmt.Sprintf("run %s has no step %d", run, step)}
 	}
-	y := scheduler.NewWhy(v)
-	causes := y.Of(e.ID(), v.Time())
+	explainer := scheduler.NewWhy(v)
+	causes := explainer.Causes(e.ID(), v.Time())
 	if doc.Over = scheduler.Outcome(v, e.ID()) != nil; doc.Over {
 		doc.Causes = []apitype.Cause{}
 		if step == 1 {
-			causes = y.Writing(run)
+			causes = explainer.Writing(run)
 		}
 	}
 	for _, c := range causes {
@@ -59,11 +59,11 @@ func (s *Server) newCauseDoc(ctx context.Context, v *state.View, c scheduler.Cau
 	doc := apitype.Cause{Kind: c.Kind, ExecutionID: c.Execution.ID().String(), Others: c.Others, Holders: c.Holders}
 	text := executionLabel(c.Execution)
 	if c.Others > 0 {
-		text += fmt.Sprintf(" (like %d more)", c.Others)
+		text += fmt.Sprintf(" (and %d more)", c.Others)
 	}
 	text += " " + c.Reason + "."
 	if c.Ahead > 0 {
-		text += fmt.Sprintf(" Its place among all that waits for a slot there is %d.", c.Ahead+1)
+		text += fmt.Sprintf(" Its position in the queue for a slot there is %d.", c.Ahead+1)
 	}
 	if c.Kind == scheduler.CauseQueued {
 		text += s.importErrors(ctx, c.Execution)
@@ -79,14 +79,14 @@ func (s *Server) newCauseDoc(ctx context.Context, v *state.View, c scheduler.Cau
 		if more := len(c.Holders) - len(names); more > 0 {
 			names = append(names, fmt.Sprintf("%d more", more))
 		}
-		now := " Now it is used by "
+		intro := " It is currently used by "
 		if c.Kind == scheduler.CauseSlot {
-			now = " These run there now: "
+			intro = " Currently running there: "
 		}
-		text += now + strings.Join(names, ", ") + "."
+		text += intro + strings.Join(names, ", ") + "."
 	}
 	if c.Forever {
-		text += " Each of them waits for something that needs the same, so none ever goes on: cancel a run, or allow more at once."
+		text += " Each of them is waiting for something that needs the same resource, so they are deadlocked: cancel a run, or allow more to run concurrently."
 	}
 	doc.Sentence = text
 	return doc

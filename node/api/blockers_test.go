@@ -45,10 +45,10 @@ func TestWhyOverHTTP(t *testing.T) {
 	for _, priority := range []int{3, 2, 1} {
 		run = m.must(&scheduler.SubmitRun{RequestID: ulid.Make().String(), Workspace: w, Module: "shop.flows", Target: "t", Options: state.Options{Priority: &priority}}).RunID
 	}
-	over := path
+	finishedPath := path
 	path = "/api/why?workspaceId=" + w + "&runId=" + run
-	check("slot", "it starts when a slot is free on alpha. Its place among all that waits for a slot there is 3.")
-	if answer := ask(s, "GET", over, ""); !strings.Contains(answer.Body.String(), `{"over":true,"causes":[]}`) {
+	check("slot", "it will start when a slot is free on alpha. Its position in the queue for a slot there is 3.")
+	if answer := ask(s, "GET", finishedPath, ""); !strings.Contains(answer.Body.String(), `{"over":true,"causes":[]}`) {
 		t.Error(answer.Body)
 	}
 }

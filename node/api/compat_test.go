@@ -17,7 +17,7 @@ func TestRequiredFieldsAreChecked(t *testing.T) {
 		before := m.store.Index()
 		rep := ask(s, "POST", "/api/submit_workflow", body, "X-API-Version", version)
 		if rep.Header().Get("Coflux-Checks-Fields") == "" {
-			t.Errorf("%s: the reply does not say that the node checks fields", version)
+			t.Errorf("%s: the reply has no Coflux-Checks-Fields header", version)
 		}
 		return rep.Code, rep.Body.String(), m.store.Index() != before
 	}
@@ -53,14 +53,14 @@ func TestForwardingToOlderNode(t *testing.T) {
 			s.Handler().ServeHTTP(rw, r)
 		}
 	})
-	late := follower.serve(Config{Logger: s.Logger})
+	lagging := follower.serve(Config{Logger: s.Logger})
 	body := `{"workspaceId":"` + w + `","module":"m","target":"t","arguments":[],`
 	before := leader.store.Index()
-	rep := ask(late, "POST", "/api/submit_workflow", body+`"labels":{"a":"b"}}`)
+	rep := ask(lagging, "POST", "/api/submit_workflow", body+`"labels":{"a":"b"}}`)
 	if rep.Code != 409 || !strings.Contains(rep.Body.String(), "the node beta, which runs an older version that does not support labels") || leader.store.Index() != before {
 		t.Errorf("a field that the leader lacks: %d %s", rep.Code, rep.Body)
 	}
-	if rep := ask(late, "POST", "/api/submit_workflow", body+`"priority":7}`); rep.Code != 200 || leader.store.Index() != before+1 {
+	if rep := ask(lagging, "POST", "/api/submit_workflow", body+`"priority":7}`); rep.Code != 200 || leader.store.Index() != before+1 {
 		t.Errorf("a field that the leader supports: %d %s", rep.Code, rep.Body)
 	}
 }

@@ -27,7 +27,7 @@ const maxWaitingShown = 10_000
 
 func newLimitsDoc(v *state.View, workspace string) map[string]*apitype.Limit {
 	doc, limits := map[string]*apitype.Limit{}, scheduler.NewLimits(v, v.Time())
-	of := func(name string) *apitype.Limit {
+	entryFor := func(name string) *apitype.Limit {
 		if doc[name] == nil {
 			doc[name] = &apitype.Limit{Declared: []apitype.DeclaredLimit{}, Running: []apitype.RunningLimit{}}
 			bound := limits.Bound(workspace, name)
@@ -38,16 +38,16 @@ func newLimitsDoc(v *state.View, workspace string) map[string]*apitype.Limit {
 	for c, declared := range limits.Targets() {
 		for _, l := range declared {
 			if c.Workspace == workspace {
-				d := of(l.Name)
-				one := apitype.DeclaredLimit{Module: c.Module, Target: c.Target, Limit: limitOrNil(scheduler.DeclaredConcurrency(l)), Rate: apitype.OrNil(scheduler.FormatRate(l.Rate))}
-				if !slices.ContainsFunc(d.Declared, func(other apitype.DeclaredLimit) bool { return reflect.DeepEqual(one, other) }) { // another version may declare the same limit
-					d.Declared = append(d.Declared, one)
+				d := entryFor(l.Name)
+				entry := apitype.DeclaredLimit{Module: c.Module, Target: c.Target, Limit: limitOrNil(scheduler.DeclaredConcurrency(l)), Rate: apitype.OrNil(scheduler.FormatRate(l.Rate))}
+				if !slices.ContainsFunc(d.Declared, func(other apitype.DeclaredLimit) bool { return reflect.DeepEqual(entry, other) }) { // another version may declare the same limit
+					d.Declared = append(d.Declared, entry)
 				}
 			}
 		}
 	}
 	for l := range v.Limits(workspace) {
-		of(l.Name).Set = &apitype.SetLimit{Limit: limitOrNil(scheduler.ConfiguredConcurrency(l)), Rate: apitype.OrNil(scheduler.FormatRate(l.Rate)), SetAt: l.SetAt, SetBy: apitype.OrNil(l.SetBy)}
+		entryFor(l.Name).Set = &apitype.SetLimit{Limit: limitOrNil(scheduler.ConfiguredConcurrency(l)), Rate: apitype.OrNil(scheduler.FormatRate(l.Rate)), SetAt: l.SetAt, SetBy: apitype.OrNil(l.SetBy)}
 	}
 	for h := range v.Holds() {
 		id, _ := state.ParseExecutionID(h.Execution)
@@ -56,11 +56,11 @@ func newLimitsDoc(v *state.View, workspace string) map[string]*apitype.Limit {
 			continue
 		}
 		for _, name := range h.Limits() {
-			d := of(name)
+			d := entryFor(name)
 			d.Running = append(d.Running, apitype.RunningLimit{ExecutionID: h.Execution, Module: e.Module, Target: e.Target, AssignedAt: e.AssignedAt})
 		}
 	}
-	countWaiting(v, workspace, limits, of)
+	countWaiting(v, workspace, limits, entryFor)
 	for _, d := range doc {
 		slices.SortFunc(d.Declared, func(a, b apitype.DeclaredLimit) int {
 			return cmp.Or(compareLimits(a.Limit, b.Limit), cmp.Compare(a.Module, b.Module), cmp.Compare(a.Target, b.Target))
@@ -90,18 +90,18 @@ func compareLimits(a, b *int) int {
 }
 
 // countWaiting counts the queued executions that are subject to each named limit.
-func countWaiting(v *state.View, workspace string, limits *scheduler.Limits, of func(string) *apitype.Limit) {
-	left := maxWaitingShown
+func countWaiting(v *state.View, workspace string, limits *scheduler.Limits, entryFor func(string) *apitype.Limit) {
+	remaining := maxWaitingShown
 	for c := range v.Classes() {
 		if c.Workspace != workspace || len(limits.Targets()[c.Untagged()]) == 0 {
 			continue
 		}
 		for e := range v.Queue(c) {
-			if left--; left < 0 {
+			if remaining--; remaining < 0 {
 				return
 			}
-			for _, name := range limits.Of(e) {
-				of(name).Waiting++
+			for _, name := range limits.NamesFor(e) {
+				entryFor(name).Waiting++
 			}
 		}
 	}
@@ -109,7 +109,7 @@ func countWaiting(v *state.View, workspace string, limits *scheduler.Limits, of 
 
 func (s *Server) setConcurrency(w http.ResponseWriter, r *http.Request, req *apitype.SetConcurrencyRequest) error {
 	if (req.Limit == nil) == (req.Rate == nil) {
-		return invalid("limit", "invalid", "give either a limit or a rate")
+		return invalid("limit", "invalid", "specify either a limit or a rate")
 	}
 	return s.changeLimit(w, r, req, false)
 }

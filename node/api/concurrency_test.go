@@ -14,7 +14,7 @@ func TestConcurrency(t *testing.T) {
 	m := newMemoryNode(t)
 	s, w := m.server(nil)
 	flow := workflowTarget("m", "t")
-	flow.Limits = []state.DeclaredLimit{{Name: "db", Most: 1}}
+	flow.Limits = []state.DeclaredLimit{{Name: "db", Max: 1}}
 	older := flow
 	older.Code = "shop@1"
 	m.openSession("S1", "N1", "n1", flow, older)

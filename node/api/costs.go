@@ -78,8 +78,8 @@ func (s *Server) addRuns(ctx context.Context, v *state.View, filter runFilter, s
 			sum.Add(withCosts(v, run))
 		}
 	}
-	q, some := filter.query(0)
-	if !some {
+	q, ok := filter.query(0)
+	if !ok {
 		return nil
 	}
 	for run, err := range s.Archive.Each(ctx, v, q) {
@@ -102,5 +102,5 @@ func usageOf(e *state.Execution) *apitype.Usage {
 	if u == nil {
 		return nil
 	}
-	return &apitype.Usage{CPUMs: float64(u.CPU) / 1000, ReadBytes: u.Read, WrittenBytes: u.Written, Memory: u.Memory, Exact: u.Exact, MemoryOf: u.Of, OutOfMemory: u.OOMKilled}
+	return &apitype.Usage{CPUMs: float64(u.CPU) / 1000, ReadBytes: u.Read, WrittenBytes: u.Written, Memory: u.Memory, Exact: u.Exact, MemoryOf: u.Available, OutOfMemory: u.OOMKilled}
 }

@@ -40,7 +40,7 @@ func (s *Server) days(w http.ResponseWriter, r *http.Request) (*daysDoc, error) 
 	}
 	zone, err := timezones.Load(cmp.Or(params.Timezone, "UTC"))
 	if err != nil || zone == time.Local {
-		return nil, invalid("timezone", "invalid", fields.Quote(params.Timezone)+" is no time zone: give a name such as Europe/Berlin")
+		return nil, invalid("timezone", "invalid", fields.Quote(params.Timezone)+" is not a valid time zone: use a name such as Europe/Berlin")
 	}
 	reading, err := s.readWorkspace(w, r, filter.workspace)
 	if err != nil {
@@ -48,15 +48,15 @@ func (s *Server) days(w http.ResponseWriter, r *http.Request) (*daysDoc, error) 
 	}
 	now := time.UnixMilli(max(time.Now().UnixMilli(), reading.View.Time())).In(zone)
 	doc := daysDoc{Workflows: map[string][]map[string]int{}}
-	place := map[int]int{} // index in doc.Days, by year and day of year
+	dayIndex := map[int]int{} // index in doc.Days, by year and day of year
 	for back := int(params.Days) - 1; back >= 0; back-- {
 		day := dayBefore(now, back)
-		place[day.Year()*1000+day.YearDay()] = len(doc.Days)
+		dayIndex[day.Year()*1000+day.YearDay()] = len(doc.Days)
 		doc.Days = append(doc.Days, day.UnixMilli())
 	}
 	add := func(name, status string, createdAt int64) {
 		at := time.UnixMilli(createdAt).In(zone)
-		i, found := place[at.Year()*1000+at.YearDay()]
+		i, found := dayIndex[at.Year()*1000+at.YearDay()]
 		if !found {
 			return // the mesh clock is ahead
 		}

@@ -21,7 +21,7 @@ func TestDays(t *testing.T) {
 	}
 	for _, at := range doc.Days {
 		if clock := time.UnixMilli(at).In(zone).Format("15:04:05"); clock != "00:00:00" {
-			t.Errorf("a day begins at %s", clock)
+			t.Errorf("a day starts at %s", clock)
 		}
 	}
 	counted, live := 0, 0
@@ -45,7 +45,7 @@ func TestDays(t *testing.T) {
 	}
 	for _, wrong := range []string{"Local", "Berlin"} {
 		if rep := ask(s, "GET", "/api/days?timezone="+wrong+"&workspaceId="+w, ""); rep.Code != 400 {
-			t.Errorf("the time zone %s: %d %s", wrong, rep.Code, rep.Body)
+			t.Errorf("time zone %s: %d %s", wrong, rep.Code, rep.Body)
 		}
 	}
 }
@@ -57,12 +57,12 @@ func TestDaysWithoutMidnight(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		began, err := time.Parse(time.RFC3339, want)
+		start, err := time.Parse(time.RFC3339, want)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := dayBefore(began.In(zone).AddDate(0, 0, 3), 3); !got.Equal(began) {
-			t.Errorf("%s: the day began at %s, not at %s", name, got, want)
+		if got := dayBefore(start.In(zone).AddDate(0, 0, 3), 3); !got.Equal(start) {
+			t.Errorf("%s: the day starts at %s, want %s", name, got, want)
 		}
 	}
 }

@@ -28,7 +28,7 @@ type Modules interface {
 	Missing(v *state.View, flow state.Class) apitype.MissingWorkflow
 	// Changed reimports a module on this node if its files have changed; a submission waits for
 	// this. It reports whether newer code is now served, or else why older code still is.
-	Changed(ctx context.Context, v *state.View, workspace, module string) (now bool, why string)
+	Changed(ctx context.Context, v *state.View, workspace, module string) (reloaded bool, why string)
 }
 
 func (s *Server) deployments(w http.ResponseWriter, r *http.Request) (map[string]apitype.Deployment, error) {
@@ -46,8 +46,8 @@ func (s *Server) deployments(w http.ResponseWriter, r *http.Request) (map[string
 }
 
 func newDeploymentDoc(v *state.View, d *state.Deployment, uses map[string]int, hosts []apitype.DeploymentHost) apitype.Deployment {
-	now := d.Current()
-	doc := apitype.Deployment{Version: now.Number, Modules: apitype.OrEmpty(d.Serves), TakenOver: len(d.Serves) < len(now.Modules), Script: d.Script, Nodes: map[string]string{}, Unmet: []string{}}
+	current := d.Current()
+	doc := apitype.Deployment{Version: current.Number, Modules: apitype.OrEmpty(d.Serves), TakenOver: len(d.Serves) < len(current.Modules), Script: d.Script, Nodes: map[string]string{}, Unmet: []string{}}
 	for _, version := range slices.Backward(d.Versions) {
 		entry := apitype.DeploymentVersion{Version: version.Number, Bundle: version.BlobKey, Size: version.Size, Modules: version.Modules,
 			Environment: json.RawMessage("null"), CreatedAt: version.At, CreatedBy: apitype.OrNil(version.By), Executions: uses[version.Code], Repair: version.Repair}
@@ -63,11 +63,11 @@ func newDeploymentDoc(v *state.View, d *state.Deployment, uses map[string]int, h
 	if len(d.Serves) == 0 { // other deployments took over its modules, so new runs do not need it
 		return doc
 	}
-	doc.Unmet = apitype.OrEmpty(scheduler.Unmet(v, d.Workspace, now.Code))
+	doc.Unmet = apitype.OrEmpty(scheduler.Unmet(v, d.Workspace, current.Code))
 	for _, host := range hosts {
-		doc.Nodes[host.Name] = cmp.Or(host.Trouble, "it is importing the modules")
+		doc.Nodes[host.Name] = cmp.Or(host.ImportError, "it is importing the modules")
 		for s := range v.SessionsByNode(host.ID) {
-			if s.State != state.SessionLost && slices.ContainsFunc(s.Targets, func(t state.DeclaredTarget) bool { return t.Code == now.Code }) {
+			if s.State != state.SessionLost && slices.ContainsFunc(s.Targets, func(t state.DeclaredTarget) bool { return t.Code == current.Code }) {
 				doc.Nodes[host.Name] = ""
 			}
 		}
@@ -84,11 +84,11 @@ func (s *Server) deploy(w http.ResponseWriter, r *http.Request, b *fields.Object
 	}
 	for _, m := range q.Imports {
 		if len(m) > fields.MaxName || !fields.ModuleName.MatchString(m) {
-			b.Invalid("modules", "names of modules, as in import statements")
+			b.Invalid("modules", "module names, as in import statements")
 		}
 	}
 	if q.BlobKey != "" && blob.CheckKey(q.BlobKey) != nil {
-		b.Invalid("bundle", "the key of a blob: the SHA-256 of its content, 64 digits in hex")
+		b.Invalid("bundle", "a blob key: the SHA-256 of its content, as 64 hex digits")
 	}
 	if err := b.Err(); err != nil {
 		return nil, err
@@ -115,11 +115,11 @@ func (s *Server) rollback(w http.ResponseWriter, r *http.Request, b *fields.Obje
 	}
 	version := olderVersion(d, q.From)
 	if version == nil {
-		refusal := &apitype.Error{Code: scheduler.CodeNotFound, Message: "no older version of " + q.Name + " is kept"}
+		refusal := &apitype.Error{Code: scheduler.CodeNotFound, Message: "no older version of " + q.Name + " is retained"}
 		if q.From != 0 {
-			refusal.Message = "version " + decimal(q.From) + " of " + q.Name + " is not kept, or is the current one"
+			refusal.Message = "version " + decimal(q.From) + " of " + q.Name + " is not retained, or is the current version"
 		}
-		refusal.Hint = "'coflux deployments' lists those that are"
+		refusal.Hint = "'coflux deployments' lists the retained versions"
 		return nil, refusal
 	}
 	q.From, q.BlobKey, q.Imports, q.Environment = version.Number, version.BlobKey, version.Imports, version.Environment

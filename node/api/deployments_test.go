@@ -15,7 +15,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-func TestDeployAndGoBack(t *testing.T) {
+func TestDeployAndRollBack(t *testing.T) {
 	t.Parallel()
 	m := newMemoryNode(t)
 	s, w := m.server(nil)
@@ -52,7 +52,7 @@ func TestDeployAndGoBack(t *testing.T) {
 	}
 	now := read()["shop"]
 	if v := now.Versions[0]; now.Version != 3 || v.From == nil || *v.From != 1 || v.Bundle != strings.Repeat("a", 64) || v.Size != 7 {
-		t.Errorf("after the way back: %+v", now)
+		t.Errorf("after the rollback: %+v", now)
 	}
 	// A second rollback returns to the previously current version.
 	if got := ask(s, "POST", "/api/rollback", `{"workspaceId":"`+w+`","name":"shop"}`); got.Code != 200 || read()["shop"].Versions[0].Bundle != strings.Repeat("b", 64) {
@@ -69,14 +69,14 @@ func TestDeployAndGoBack(t *testing.T) {
 
 // Code runs only on nodes that serve its workspace. Any other node delegates the trial import to
 // one node, and never to a third.
-func TestAnotherNodeTriesTheCode(t *testing.T) {
+func TestTrialImportIsDelegated(t *testing.T) {
 	t.Parallel()
 	m := newMemoryNode(t)
 	s, w := m.server(nil)
 	m.nodes.leader, m.modules.other = s, "n2"
 	body := `{"workspaceId":"` + w + `","name":"shop","bundle":"` + strings.Repeat("a", 64) + `","modules":["m"],"expects":0}`
 	if got := ask(s, "POST", "/api/deploy", body); got.Code != 200 || m.nodes.forwardedTo != "n2" {
-		t.Errorf("%d %s, asked %q", got.Code, got.Body, m.nodes.forwardedTo)
+		t.Errorf("%d %s, forwarded to %q", got.Code, got.Body, m.nodes.forwardedTo)
 	}
 	m.modules.other = "n3"
 	checkRefusal(t, ask(s, "POST", "/api/deploy", strings.Replace(body, `:0}`, `:1}`, 1), forwardedHeader, "1"), 422, "import_failed", nil)
@@ -84,15 +84,15 @@ func TestAnotherNodeTriesTheCode(t *testing.T) {
 
 // An import may take longer than other responses. If a failed one got no response, the client would
 // keep retrying.
-func TestTheRefusalOfASlowImportArrives(t *testing.T) {
+func TestSlowImportFailureReachesClient(t *testing.T) {
 	t.Parallel()
 	s, w := newMemoryNode(t).server(nil)
 	r := httptest.NewRequest("POST", "http://localhost/api/deploy", strings.NewReader(`{"workspaceId":"`+w+`","name":"shop","bundle":"`+strings.Repeat("a", 64)+`","modules":["broken"]}`))
 	r.Header.Set("Content-Type", "application/json")
-	began, reply := time.Now(), newStreamClient()
+	start, reply := time.Now(), newStreamClient()
 	s.Handler().ServeHTTP(reply, r)
-	if reply.code != 422 || reply.deadline.Before(began.Add(decideTimeout+replyTimeout)) {
-		t.Errorf("status %d, to be written within %v", reply.code, reply.deadline.Sub(began))
+	if reply.code != 422 || reply.deadline.Before(start.Add(decideTimeout+replyTimeout)) {
+		t.Errorf("status %d, write deadline in %v", reply.code, reply.deadline.Sub(start))
 	}
 }
 
@@ -108,7 +108,7 @@ type fakeModules struct {
 func (m *fakeModules) TryCode(_ context.Context, _ *state.Workspace, c apitype.DeploymentCode) (modules []scheduler.ModuleManifest, size int64, release func(), err error) {
 	if other := m.other; other != "" {
 		m.other = ""
-		return nil, 0, nil, &apitype.Error{Code: apitype.CodeImportFailed, Message: "it is not served here", Ask: other}
+		return nil, 0, nil, &apitype.Error{Code: apitype.CodeImportFailed, Message: "it is no longer served on this node", ForwardTo: other}
 	}
 	for _, name := range c.Imports {
 		if name == "broken" {
@@ -120,7 +120,7 @@ func (m *fakeModules) TryCode(_ context.Context, _ *state.Workspace, c apitype.D
 }
 
 func (m *fakeModules) CodeHosts(*state.Workspace, string) []apitype.DeploymentHost {
-	return []apitype.DeploymentHost{{ID: "n1", Name: "alpha"}, {ID: "n2", Name: "beta", Trouble: "no numpy"}}
+	return []apitype.DeploymentHost{{ID: "n1", Name: "alpha"}, {ID: "n2", Name: "beta", ImportError: "no numpy"}}
 }
 
 func (m *fakeModules) Changed(context.Context, *state.View, string, string) (bool, string) {

@@ -21,7 +21,7 @@ import (
 // desk lists the workflows that the caller may start at the desk (self-service forms), and the runs
 // that the caller has started there.
 func (s *Server) desk(w http.ResponseWriter, r *http.Request) (*apitype.Desk, error) {
-	sees, err := s.scope(r)
+	access, err := s.scope(r)
 	if err != nil {
 		return nil, err
 	}
@@ -31,29 +31,29 @@ func (s *Server) desk(w http.ResponseWriter, r *http.Request) (*apitype.Desk, er
 	}
 	v := reading.View
 	doc := apitype.Desk{Workflows: []apitype.DeskWorkflow{}, Runs: []apitype.DeskRun{}}
-	if !sees.by.IsLink() {
-		doc.Who = sees.by.Label()
+	if !access.principal.IsLink() {
+		doc.Who = access.principal.Label()
 	}
-	for in := range v.Workspaces(sees.project) {
+	for in := range v.Workspaces(access.project) {
 		for row := range v.Workflows(in.ID) {
-			if f, ok := sees.deskWorkflow(v, in.ID, row.Module, row.Name); ok {
+			if f, ok := access.deskWorkflow(v, in.ID, row.Module, row.Name); ok {
 				doc.Workflows = append(doc.Workflows, apitype.DeskWorkflow{WorkspaceID: in.ID, Workspace: in.Name, Module: row.Module, Target: row.Name,
 					Help: f.Instruction, Parameters: apitype.OrEmpty(f.Parameters)})
 			}
 		}
 	}
-	for _, row := range scheduler.DeskRunsOf(v, sees.by.Owner()) {
-		if _, err := sees.workspace(v, row.Workspace); err != nil || deskRunExpired(v, row) {
+	for _, row := range scheduler.DeskRunsOf(v, access.principal.Owner()) {
+		if _, err := access.workspace(v, row.Workspace); err != nil || deskRunExpired(v, row) {
 			continue
 		}
-		with, err := s.Archive.Beside(r.Context(), v, row.Run)
+		runView, err := s.Archive.WithRelated(r.Context(), v, row.Run)
 		if err != nil && r.Context().Err() != nil {
 			return nil, err
 		}
 		if err != nil {
-			with = v
+			runView = v
 		}
-		run, _ := newDeskRun(with, row)
+		run, _ := newDeskRun(runView, row)
 		if err != nil && run.Status == statusGone { // a request for the run itself returns the cause
 			run.Status = statusUnavailable
 		}
@@ -76,7 +76,7 @@ func (c scope) deskWorkflow(v *state.View, workspace, module, target string) (f 
 		return f, false
 	}
 	bind.ApplyLimits(f.Parameters)
-	return f, c.by.MayStart(module, target, f.Share)
+	return f, c.principal.MayStart(module, target, f.Share)
 }
 
 // startAtDesk starts a run. Unlike a submission, it accepts no options, and only JSON arguments.
@@ -115,7 +115,7 @@ func (s *Server) startAtDesk(w http.ResponseWriter, r *http.Request, b *fields.O
 // deskDefinition returns the latest definition of the workflow to start. A workflow that is not
 // shared with the caller is reported as not found.
 func (s *Server) deskDefinition(r *http.Request, q *scheduler.StartAtDesk) (f apitype.Definition, err error) {
-	sees, err := s.scope(r)
+	access, err := s.scope(r)
 	if err != nil {
 		return f, err
 	}
@@ -125,19 +125,19 @@ func (s *Server) deskDefinition(r *http.Request, q *scheduler.StartAtDesk) (f ap
 	if err != nil {
 		return f, err
 	}
-	if _, err := sees.workspace(reading.View, q.Workspace); err != nil {
+	if _, err := access.workspace(reading.View, q.Workspace); err != nil {
 		return f, err
 	}
-	f, ok := sees.deskWorkflow(reading.View, q.Workspace, q.Module, q.Target)
+	f, ok := access.deskWorkflow(reading.View, q.Workspace, q.Module, q.Target)
 	if !ok {
-		return f, &apitype.Error{Code: scheduler.CodeNotFound, Message: "there is no " + q.Target + " that you may start", Hint: "ask the person who gave you the address"}
+		return f, &apitype.Error{Code: scheduler.CodeNotFound, Message: "there is no " + q.Target + " that you may start", Hint: "ask the person who gave you the URL"}
 	}
 	return f, nil
 }
 
 // ownRun returns a run that the caller started at the desk. Any other run is reported as not found.
 func (s *Server) ownRun(w http.ResponseWriter, r *http.Request, id string) (*state.View, *state.DeskRun, error) {
-	sees, err := s.scope(r)
+	access, err := s.scope(r)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -146,11 +146,11 @@ func (s *Server) ownRun(w http.ResponseWriter, r *http.Request, id string) (*sta
 		return nil, nil, err
 	}
 	v := reading.View
-	row := v.DeskRun(sees.by.Owner(), id)
+	row := v.DeskRun(access.principal.Owner(), id)
 	if row == nil || deskRunExpired(v, row) {
-		return nil, nil, &apitype.Error{Code: scheduler.CodeNotFound, Message: "this is not among the things that you have started here"}
+		return nil, nil, &apitype.Error{Code: scheduler.CodeNotFound, Message: "this is not one of the runs that you started here"}
 	}
-	_, err = sees.workspace(v, row.Workspace)
+	_, err = access.workspace(v, row.Workspace)
 	return v, row, err
 }
 
@@ -168,11 +168,11 @@ func (s *Server) requestMail(w http.ResponseWriter, r *http.Request, b *fields.O
 	q := &scheduler.RequestMail{Run: req.RunID}
 	to, parseErr := mail.ParseAddress(req.To)
 	if parseErr != nil && !b.Failed("to") {
-		b.Reject("to", "invalid", "this is no mail address: write it like ann@example.com")
+		b.Reject("to", "invalid", "this is not a valid email address: use the form ann@example.com")
 	}
 	at := valueOr(req.At, "/")
 	if len(at) > 200 || !uiPathPattern.MatchString(at) {
-		b.Invalid("at", "the path of the page, such as /flows/")
+		b.Invalid("at", "the path of the web UI, such as /flows/")
 	}
 	if err := b.Err(); err != nil {
 		return err
@@ -182,7 +182,7 @@ func (s *Server) requestMail(w http.ResponseWriter, r *http.Request, b *fields.O
 		return err
 	}
 	if _, err := MailServer(v, s.Secrets, row.Workspace); err != nil {
-		return &apitype.Error{Code: scheduler.CodeBadRequest, Message: "no mail can be sent from here", Hint: "tell the person who gave you the address: " + err.Error()}
+		return &apitype.Error{Code: scheduler.CodeBadRequest, Message: "email cannot be sent from here", Hint: "tell the person who gave you the URL: " + err.Error()}
 	}
 	q.To, q.Link = to.Address, s.deskLink(r, at, row)
 	_, err = s.decideFor(w, r, q)
@@ -212,15 +212,15 @@ func (s *Server) deskLink(r *http.Request, at string, row *state.DeskRun) string
 func MailServer(v *state.View, secrets Secrets, workspace string) (notify.Address, error) {
 	row := v.InheritedSecret(workspace, notify.DeskSecret)
 	if row == nil {
-		return notify.Address{}, errors.New("the secret " + notify.DeskSecret + " is not set")
+		return notify.Address{}, errors.New("secret " + notify.DeskSecret + " is not set")
 	}
 	text, err := secrets.Open(row.Workspace, row.Name, row.Sealed)
 	if err != nil {
-		return notify.Address{}, fmt.Errorf("the secret %s cannot be read: %w", row.Name, err)
+		return notify.Address{}, fmt.Errorf("secret %s cannot be read: %w", row.Name, err)
 	}
 	server, err := notify.ParseMailServer(text)
 	if err != nil {
-		return server, fmt.Errorf("the secret %s is wrong: %w", row.Name, err)
+		return server, fmt.Errorf("secret %s is invalid: %w", row.Name, err)
 	}
 	return server, nil
 }

@@ -22,13 +22,13 @@ import (
 )
 
 // setDeskOwner marks a run as started at the desk by the given principal.
-func (m *memoryNode) setDeskOwner(id string, to scheduler.Principal) {
+func (m *memoryNode) setDeskOwner(id string, owner scheduler.Principal) {
 	m.t.Helper()
 	run := m.store.View().Run(id)
-	m.putAtDesk(&state.DeskRun{Owner: to.Owner(), Run: id, Workspace: run.Workspace, Module: run.Module, Target: run.Target, Parameters: []string{"a"}, CreatedAt: run.CreatedAt})
+	m.putDeskRun(&state.DeskRun{Owner: owner.Owner(), Run: id, Workspace: run.Workspace, Module: run.Module, Target: run.Target, Parameters: []string{"a"}, CreatedAt: run.CreatedAt})
 }
 
-func (m *memoryNode) putAtDesk(row *state.DeskRun) {
+func (m *memoryNode) putDeskRun(row *state.DeskRun) {
 	m.t.Helper()
 	scratch := m.store.Scratch()
 	if err := scratch.Try(func(tx *state.Tx) error {
@@ -55,9 +55,9 @@ var deskRoutes = map[string]int{
 	"POST /api/desk/start": 404, "GET /api/desk/run": 404, "GET /api/desk/file": 404, "POST /api/desk/stop": 404, "POST /api/desk/mail": 404,
 }
 
-// TestTheDeskIsAllThatItsPeopleHave requests other users' objects from every route, on the leader
-// and through a lagging node.
-func TestTheDeskIsAllThatItsPeopleHave(t *testing.T) {
+// TestDeskUsersAreConfinedToDesk requests other users' objects from every route, on the leader and
+// through a lagging node.
+func TestDeskUsersAreConfinedToDesk(t *testing.T) {
 	t.Parallel()
 	for _, to := range routes {
 		name := to.method + " " + to.path
@@ -68,7 +68,7 @@ func TestTheDeskIsAllThatItsPeopleHave(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				m, open, all := newPopulatedNode(t, "shop")
-				leader, late := twoNodes(m, open)
+				leader, lagging := twoNodes(m, open)
 				q := (&requestBuilder{route: to, value: all.value}).build()
 				want, known := deskRoutes[name]
 				if !known {
@@ -79,15 +79,15 @@ func TestTheDeskIsAllThatItsPeopleHave(t *testing.T) {
 					if strings.HasPrefix(role, "link:") {
 						token += visitorSeparator + "secret"
 					}
-					for _, s := range []*Server{leader, late} {
+					for _, s := range []*Server{leader, lagging} {
 						for _, live := range []bool{false, true} {
 							before := m.store.Index()
-							said := listen(s, q, token, live)
-							if !strings.HasPrefix(said, fmt.Sprint(want, " ")) || strings.Contains(strings.ReplaceAll(said, "no shop_flow", ""), "shop") {
-								t.Errorf("%s is answered with %s, want %d and nothing of others", role, said, want)
+							response := listen(s, q, token, live)
+							if !strings.HasPrefix(response, fmt.Sprint(want, " ")) || strings.Contains(strings.ReplaceAll(response, "no shop_flow", ""), "shop") {
+								t.Errorf("%s got %s, want %d and no data of other users", role, response, want)
 							}
 							if want != 200 && m.store.Index() != before {
-								t.Errorf("%s has changed something", role)
+								t.Errorf("%s changed the state", role)
 							}
 						}
 					}
@@ -97,14 +97,14 @@ func TestTheDeskIsAllThatItsPeopleHave(t *testing.T) {
 	}
 }
 
-func TestEachSeesOnlyTheirOwnAtTheDesk(t *testing.T) {
+func TestDeskUsersSeeOnlyTheirOwnRuns(t *testing.T) {
 	t.Parallel()
 	m := newMemoryNode(t)
 	open, w := m.server(nil)
-	s, late := twoNodes(m, open)
-	takes := []apitype.Parameter{{Name: "file", Schema: json.RawMessage(fileSchema)}}
-	m.register(w, "m", map[string]apitype.Definition{"report": {Parameters: takes, Share: []string{"office"}}, "payroll": {Parameters: takes, Share: []string{"boss"}}})
-	bearing := func(role string) []string {
+	s, lagging := twoNodes(m, open)
+	params := []apitype.Parameter{{Name: "file", Schema: json.RawMessage(fileSchema)}}
+	m.register(w, "m", map[string]apitype.Definition{"report": {Parameters: params, Share: []string{"office"}}, "payroll": {Parameters: params, Share: []string{"boss"}}})
+	authHeader := func(role string) []string {
 		token, _ := m.token(role, m.now()+time.Hour.Milliseconds(), "default")
 		return []string{"Authorization", "Bearer " + token}
 	}
@@ -113,11 +113,11 @@ func TestEachSeesOnlyTheirOwnAtTheDesk(t *testing.T) {
 		cookie := ask(s, "POST", "/api/open_link", `{"token":"`+link+`"}`).Result().Cookies()[0]
 		header := []string{"Cookie", cookie.Name + "=" + cookie.Value}
 		if again := ask(s, "POST", "/api/open_link", `{"token":"`+link+`"}`, header...).Result().Cookies()[0]; again.Value != cookie.Value {
-			t.Error("a browser that opens the link again is another visitor")
+			t.Error("a browser that reopens the link is treated as a new visitor")
 		}
 		return header
 	}
-	people := [][]string{bearing("desk:office"), bearing("desk:sales,office"), visitor(), visitor()}
+	users := [][]string{authHeader("desk:office"), authHeader("desk:sales,office"), visitor(), visitor()}
 	path := func(route string, query ...string) string {
 		values := url.Values{"link": {id}}
 		for pair := range slices.Chunk(query, 2) {
@@ -129,19 +129,19 @@ func TestEachSeesOnlyTheirOwnAtTheDesk(t *testing.T) {
 		return `{"workspaceId":"` + w + `","module":"m","target":"` + target + `","values":{"file":{"asset":"` + asset + `"}}}`
 	}
 	var runs, assets, keys []string
-	for i, as := range people {
+	for i, as := range users {
 		content := fmt.Sprint("secret ", i)
-		file := decodeReply[apitype.File](t, ask(late, "PUT", path("/api/upload_file", "workspaceId", w, "name", "a.csv"), content, as...))
+		file := decodeReply[apitype.File](t, ask(lagging, "PUT", path("/api/upload_file", "workspaceId", w, "name", "a.csv"), content, as...))
 		checkRefusal(t, ask(s, "POST", path("/api/desk/start"), start("payroll", file.Asset), as...), 404, "not_found", nil)
-		run := decodeReply[apitype.DeskStarted](t, ask(late, "POST", path("/api/desk/start"), start("report", file.Asset), as...))
+		run := decodeReply[apitype.DeskStarted](t, ask(lagging, "POST", path("/api/desk/start"), start("report", file.Asset), as...))
 		runs, assets, keys = append(runs, run.RunID), append(assets, file.Asset), append(keys, blob.KeyOf([]byte(content)))
 	}
-	for i, as := range people {
+	for i, as := range users {
 		desk := decodeReply[apitype.Desk](t, ask(s, "GET", path("/api/desk"), "", as...))
 		if len(desk.Workflows) != 1 || desk.Workflows[0].Target != "report" || len(desk.Runs) != 1 || desk.Runs[0].RunID != runs[i] {
-			t.Errorf("person %d has %+v", i, desk)
+			t.Errorf("user %d sees %+v", i, desk)
 		}
-		for j := range people {
+		for j := range users {
 			for _, q := range []routeRequest{
 				{"GET", path("/api/desk/run", "runId", runs[j]), ""},
 				{"GET", path("/api/desk/file", "runId", runs[j], "key", keys[j]), ""},
@@ -150,16 +150,16 @@ func TestEachSeesOnlyTheirOwnAtTheDesk(t *testing.T) {
 				{"POST", path("/api/desk/stop"), `{"runId":"` + runs[j] + `"}`},
 			} {
 				if rep := ask(s, q.method, q.path, q.body, as...); i == j && rep.Code >= 300 || i != j && rep.Code != 404 {
-					t.Errorf("person %d asks for that of %d, %s: %d %s", i, j, q.path, rep.Code, rep.Body)
+					t.Errorf("user %d requests an object of user %d, %s: %d %s", i, j, q.path, rep.Code, rep.Body)
 				}
 			}
 		}
 	}
 	m.must(&scheduler.RevokeToken{Token: id})
-	checkRefusal(t, ask(s, "GET", path("/api/desk"), "", people[2]...), 401, "unauthorized", nil)
+	checkRefusal(t, ask(s, "GET", path("/api/desk"), "", users[2]...), 401, "unauthorized", nil)
 }
 
-func TestOnlyErrorsOfTheAuthorAreShownAtTheDesk(t *testing.T) {
+func TestDeskShowsOnlyUserFacingErrors(t *testing.T) {
 	t.Parallel()
 	for kind, want := range map[string]bool{"builtins.ValueError": true, "shop.errors.NoStock": true, "builtins.KeyError": false, "psycopg.OperationalError": false, "shopify.Error": false} {
 		if isUserFacing(&state.Error{Type: kind}, "shop.flows") != want {
@@ -168,7 +168,7 @@ func TestOnlyErrorsOfTheAuthorAreShownAtTheDesk(t *testing.T) {
 	}
 }
 
-func TestOnlyWarningsForTheSenderAreShownAtTheDesk(t *testing.T) {
+func TestDeskShowsOnlyWarningsForSender(t *testing.T) {
 	t.Parallel()
 	m := newMemoryNode(t)
 	s, w := m.server(nil)
@@ -191,7 +191,7 @@ func TestOnlyWarningsForTheSenderAreShownAtTheDesk(t *testing.T) {
 		log(w, strconv.Itoa(i), "sender")
 	}
 	if got := warnings(); len(got) != maxDeskWarnings+1 || got[maxDeskWarnings] != moreWarnings {
-		t.Errorf("of many: %q", got)
+		t.Errorf("with too many warnings: %q", got)
 	}
 	m.logs.slow = true
 	if got := warnings(); !slices.Equal(got, []string{unknownWarnings}) {
@@ -206,7 +206,7 @@ func TestRefusalsQuoteLettersOfAnyScript(t *testing.T) {
 	}
 }
 
-func TestALinkHasToBeOpened(t *testing.T) {
+func TestLinkMustBeOpened(t *testing.T) {
 	t.Parallel()
 	m := newMemoryNode(t)
 	open, _ := m.server(nil)
@@ -222,10 +222,10 @@ func TestALinkHasToBeOpened(t *testing.T) {
 	}
 }
 
-func TestLimitsRefuseOnlyAtTheDeskAndForWebhooks(t *testing.T) {
+func TestSchemaLimitsApplyOnlyToDeskAndWebhooks(t *testing.T) {
 	t.Parallel()
 	const decimal = `{"title":"a decimal number","type":["number","string"],"limits":{"exclusiveMinimum":0,"maximum":1000,"numberInText":true}}`
-	for _, c := range []struct{ schema, fits, beyond, says string }{
+	for _, c := range []struct{ schema, valid, invalid, want string }{
 		{`{"type":"integer","limits":{"minimum":1,"maximum":12}}`, `12`, `13`, "at most 12"},
 		{`{"anyOf":[{"type":"array","items":{"type":"string","limits":{"minLength":2}}},{"type":"null"}]}`, `["ab"]`, `["a"]`, "at least 2 characters"},
 		{decimal, `1000`, `1000.01`, "at most 1000"},
@@ -237,11 +237,11 @@ func TestLimitsRefuseOnlyAtTheDeskAndForWebhooks(t *testing.T) {
 		h := newWebhookFixture(t, "")
 		h.register(h.workspace, "shop", map[string]apitype.Definition{"order": {Parameters: []apitype.Parameter{{Name: "item", Schema: json.RawMessage(c.schema)}}}})
 		flow := `{"workspaceId":"` + h.workspace + `","module":"shop","target":"order",`
-		h.checkResponse(ask(h.s, "POST", "/api/desk/start", flow+`"values":{"item":`+c.fits+`}}`), 200, "runId")
-		h.checkResponse(ask(h.s, "POST", "/api/desk/start", flow+`"values":{"item":`+c.beyond+`}}`), 400, c.says)
-		h.checkResponse(h.call(`{"item":`+c.fits+`}`), 202, "")
-		h.checkResponse(h.call(`{"item":`+c.beyond+`}`), 400, c.says)
-		h.checkResponse(ask(h.s, "POST", "/api/submit_workflow", flow+`"arguments":[["json",`+strconv.Quote(c.beyond)+`]]}`), 200, "runId")
+		h.checkResponse(ask(h.s, "POST", "/api/desk/start", flow+`"values":{"item":`+c.valid+`}}`), 200, "runId")
+		h.checkResponse(ask(h.s, "POST", "/api/desk/start", flow+`"values":{"item":`+c.invalid+`}}`), 400, c.want)
+		h.checkResponse(h.call(`{"item":`+c.valid+`}`), 202, "")
+		h.checkResponse(h.call(`{"item":`+c.invalid+`}`), 400, c.want)
+		h.checkResponse(ask(h.s, "POST", "/api/submit_workflow", flow+`"arguments":[["json",`+strconv.Quote(c.invalid)+`]]}`), 200, "runId")
 	}
 }
 
@@ -251,14 +251,14 @@ type brokenArchive struct {
 	run string
 }
 
-func (a brokenArchive) Beside(ctx context.Context, v *state.View, run string) (*state.View, error) {
+func (a brokenArchive) WithRelated(ctx context.Context, v *state.View, run string) (*state.View, error) {
 	if run == a.run {
 		return nil, errors.New("the file is damaged")
 	}
-	return a.Archive.Beside(ctx, v, run)
+	return a.Archive.WithRelated(ctx, v, run)
 }
 
-func TestTheDeskListsWhatItCanFor90Days(t *testing.T) {
+func TestDeskListsRunsFor90Days(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		m := newMemoryNode(t)
@@ -267,7 +267,7 @@ func TestTheDeskListsWhatItCanFor90Days(t *testing.T) {
 		m.setDeskOwner(run, scheduler.Unlimited("anonymous"))
 		lost := *m.store.View().DeskRun(scheduler.Unlimited("anonymous").Owner(), run)
 		lost.Run, lost.CreatedAt = "Rlost", lost.CreatedAt-1
-		m.putAtDesk(&lost)
+		m.putDeskRun(&lost)
 		s.Archive = brokenArchive{s.Archive, lost.Run}
 		listed := func() []apitype.DeskRun { return decodeReply[apitype.Desk](t, ask(s, "GET", "/api/desk", "")).Runs }
 		if runs := listed(); len(runs) != 2 || runs[0].Status != "queued" || runs[1].Status != statusUnavailable {
@@ -281,25 +281,25 @@ func TestTheDeskListsWhatItCanFor90Days(t *testing.T) {
 	})
 }
 
-func TestPreviewsKeepTheirPolicyThroughANodeThatIsBehind(t *testing.T) {
+func TestPreviewsKeepCSPThroughLaggingNode(t *testing.T) {
 	t.Parallel()
 	m := newMemoryNode(t)
 	open, w := m.server(nil)
-	s, late := twoNodes(m, open)
+	s, lagging := twoNodes(m, open)
 	m.register(w, "m", map[string]apitype.Definition{"report": {Parameters: []apitype.Parameter{{Name: "file", Schema: json.RawMessage(fileSchema)}}}})
 	token, _ := m.token(scheduler.RoleSubmit, 0, "default")
 	as := []string{"Authorization", "Bearer " + token}
 	file := decodeReply[apitype.File](t, ask(s, "PUT", "/api/upload_file?name=a&workspaceId="+w, "content", as...))
 	run := decodeReply[apitype.DeskStarted](t, ask(s, "POST", "/api/desk/start", `{"workspaceId":"`+w+`","module":"m","target":"report","values":{"file":{"asset":"`+file.Asset+`"}}}`, as...))
 	for how, want := range map[string]string{"": plainPolicy, "&page": reportPolicy, "&pdf": "frame-ancestors 'self'"} {
-		rep := ask(late, "GET", "/api/desk/file?runId="+run.RunID+"&key="+blob.KeyOf([]byte("content"))+how, "", as...)
+		rep := ask(lagging, "GET", "/api/desk/file?runId="+run.RunID+"&key="+blob.KeyOf([]byte("content"))+how, "", as...)
 		if got := rep.Header().Values("Content-Security-Policy"); rep.Code != 200 || !slices.Equal(got, []string{want}) {
 			t.Errorf("%s: %d with %q", how, rep.Code, got)
 		}
 	}
 }
 
-func TestTheAddressOfAnotherPersonsFileLeadsToTheDesk(t *testing.T) {
+func TestOtherUsersFileURLRedirectsToDesk(t *testing.T) {
 	t.Parallel()
 	s, _ := newMemoryNode(t).server(nil)
 	if rep := ask(s, "GET", "/api/desk/file?runId=R1&key=ab", "", "Sec-Fetch-Dest", "document"); rep.Code != 303 || rep.Header().Get("Location") != "../../do/result?run=R1" {

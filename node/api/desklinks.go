@@ -20,7 +20,7 @@ func linkCookie(token string) string { return "coflux-link-" + token }
 
 // linkTokenError returns the error for a link token that is used as an ordinary token.
 func linkTokenError() *apitype.Error {
-	return &apitype.Error{Code: scheduler.CodeUnauthorized, Message: "this is a part of a link, and no token to log in with", Hint: "open the whole link in a browser"}
+	return &apitype.Error{Code: scheduler.CodeUnauthorized, Message: "this is part of a link, not a login token", Hint: "open the whole link in a browser"}
 }
 
 // openLink stores the token of a link in a cookie, for requests that select it with link=ID.
@@ -35,7 +35,7 @@ func (s *Server) openLink(w http.ResponseWriter, r *http.Request, req *apitype.O
 	}
 	auditRecordOf(r).setPrincipal(by)
 	if !by.IsLink() {
-		return nil, &apitype.Error{Code: scheduler.CodeBadRequest, Message: "this is not the token of a link", Hint: "make one with 'coflux links create'"}
+		return nil, &apitype.Error{Code: scheduler.CodeBadRequest, Message: "this is not a link token", Hint: "create one with 'coflux links create'"}
 	}
 	stored := cookie(s.Meshes()[0], visitor, int(3*sessionTTL/time.Second))
 	stored.Name = linkCookie(by.Token)

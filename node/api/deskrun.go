@@ -64,10 +64,10 @@ func (s *Server) deskRunOf(w http.ResponseWriter, r *http.Request, withWarnings 
 		return doc, err
 	}
 	doc.CanMail, doc.MailTo = v.InheritedSecret(row.Workspace, notify.DeskSecret) != nil, row.Mail
-	if n := v.Notification(row.Notice); n != nil {
+	if n := v.Notification(row.NotificationID); n != nil {
 		doc.MailFailed = n.LastError != ""
 	}
-	if v, err = s.Archive.Beside(r.Context(), v, id); err != nil {
+	if v, err = s.Archive.WithRelated(r.Context(), v, id); err != nil {
 		return doc, err
 	}
 	var result *state.Result

@@ -18,7 +18,7 @@ const (
 	levelWarning = 4
 
 	moreWarnings    = "There are more warnings than are shown here."
-	unknownWarnings = "It could not be checked whether there are warnings about your files. Reload this page to try again."
+	unknownWarnings = "Could not check for warnings about your files. Reload this page to try again."
 )
 
 // deskWarnings returns the warnings of a run that are addressed to its sender, such as those of
@@ -49,8 +49,8 @@ func (s *Server) deskWarnings(ctx context.Context, v *state.View, run *state.Des
 	return warnings
 }
 
-// warningQueries selects the log of a run, and that of the steps whose cached results it uses: a
-// file that is sent again is not read again, but its warnings still apply.
+// warningQueries selects the log of a run and the logs of the steps whose cached results it uses: a
+// file that is uploaded again is not reread, but its warnings still apply.
 func (s *Server) warningQueries(ctx context.Context, v *state.View, run *state.DeskRun) []journal.Query {
 	queries := []journal.Query{{RunID: run.Run, Workspaces: []string{run.Workspace}}}
 	for e := range v.RunExecutions(run.Run, 0) {

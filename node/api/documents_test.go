@@ -18,7 +18,7 @@ import (
 	"github.com/oklog/ulid/v2"
 )
 
-var update = flag.Bool("update", false, "write the golden files anew")
+var update = flag.Bool("update", false, "rewrite the golden files")
 
 // golden compares a JSON document with testdata/<name>.json.
 func golden(t *testing.T, name string, doc []byte) {
@@ -163,7 +163,7 @@ func TestRunsNameTheFailedCall(t *testing.T) {
 	}
 }
 
-func TestRunsAreSearched(t *testing.T) {
+func TestRunSearch(t *testing.T) {
 	t.Parallel()
 	m := newMemoryNode(t)
 	s, w := m.server(nil)
@@ -176,7 +176,7 @@ func TestRunsAreSearched(t *testing.T) {
 	}
 }
 
-func TestRunsArePaged(t *testing.T) {
+func TestRunPagination(t *testing.T) {
 	t.Parallel()
 	m := newClockedNode(t)
 	s, w := m.server(nil)

@@ -12,8 +12,8 @@ import (
 // maxDueTimes is the maximum number of due times returned per schedule.
 const maxDueTimes = 200
 
-// aheadDoc lists what starts automatically up to a given time. Times are in milliseconds.
-type aheadDoc struct {
+// upcomingDoc lists what starts automatically up to a given time. Times are in milliseconds.
+type upcomingDoc struct {
 	From      int64               `json:"from"`
 	Until     int64               `json:"until"`
 	Schedules map[string]dueTimes `json:"schedules"` // by name; omits those paused or not due in this period
@@ -26,14 +26,14 @@ type dueTimes struct {
 }
 
 // dueTimes serves the due times of all schedules in the coming hours.
-func (s *Server) dueTimes(w http.ResponseWriter, r *http.Request, params *apitype.DueTimesQuery) (*aheadDoc, error) {
+func (s *Server) dueTimes(w http.ResponseWriter, r *http.Request, params *apitype.DueTimesQuery) (*upcomingDoc, error) {
 	workspace := params.WorkspaceID
 	reading, err := s.readWorkspace(w, r, workspace)
 	if err != nil {
 		return nil, err
 	}
 	now := reading.View.Time()
-	doc := aheadDoc{From: now, Until: now + params.Hours*hour, Schedules: map[string]dueTimes{}, Runs: map[string]dueTimes{}}
+	doc := upcomingDoc{From: now, Until: now + params.Hours*hour, Schedules: map[string]dueTimes{}, Runs: map[string]dueTimes{}}
 	for row := range reading.View.Schedules(workspace) {
 		if due := dueUntil(reading.View, row, doc.Until); len(due.Times) > 0 {
 			doc.Schedules[row.Name] = due

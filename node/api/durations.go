@@ -14,20 +14,20 @@ const (
 	maxSampledRuns, maxSampledSteps = 5, 20_000
 )
 
-// usualDoc holds the typical durations of a workflow's tasks.
-type usualDoc struct {
-	Runs  int                  `json:"runs"`  // number of runs sampled: the latest successful ones
-	Tasks map[string]usualTask `json:"tasks"` // by module/name
+// durationsDoc holds the typical durations of a workflow's tasks.
+type durationsDoc struct {
+	Runs  int                     `json:"runs"`  // number of runs sampled: the latest successful ones
+	Tasks map[string]taskDuration `json:"tasks"` // by module/name
 }
 
-type usualTask struct {
+type taskDuration struct {
 	MedianMs int64 `json:"medianMs"` // median of the successful attempts
 	Steps    int   `json:"steps"`
 }
 
-// usual serves typical task durations, computed from a workflow's latest successful runs, including
-// archived ones.
-func (s *Server) usual(w http.ResponseWriter, r *http.Request) (*usualDoc, error) {
+// typicalDurations serves typical task durations, computed from a workflow's latest successful
+// runs, including archived ones.
+func (s *Server) typicalDurations(w http.ResponseWriter, r *http.Request) (*durationsDoc, error) {
 	if _, err := fields.RequiredParam(r.URL.Query(), "workflow"); err != nil {
 		return nil, err
 	}
@@ -47,14 +47,14 @@ func (s *Server) usual(w http.ResponseWriter, r *http.Request) (*usualDoc, error
 	}
 	times := map[string][]int64{}
 	page := newRunsPage(reading.View, filter, maxSampledRuns, archived, newWaiting(reading.View, filter.workspace))
-	left := maxSampledSteps
+	remaining := maxSampledSteps
 	for _, run := range page.Runs {
-		v, err := s.Archive.Beside(r.Context(), reading.View, run.RunID)
+		v, err := s.Archive.WithRelated(r.Context(), reading.View, run.RunID)
 		if err != nil {
 			return nil, err
 		}
 		for e := range v.RunExecutions(run.RunID, 0) {
-			if left--; left < 0 {
+			if remaining--; remaining < 0 {
 				break
 			}
 			if e.Result != nil && e.Result.Type == state.ResultValue && e.AssignedAt > 0 {
@@ -63,10 +63,10 @@ func (s *Server) usual(w http.ResponseWriter, r *http.Request) (*usualDoc, error
 			}
 		}
 	}
-	doc := usualDoc{Runs: len(page.Runs), Tasks: map[string]usualTask{}}
+	doc := durationsDoc{Runs: len(page.Runs), Tasks: map[string]taskDuration{}}
 	for name, all := range times {
 		slices.Sort(all)
-		doc.Tasks[name] = usualTask{all[len(all)/2], len(all)}
+		doc.Tasks[name] = taskDuration{all[len(all)/2], len(all)}
 	}
 	return &doc, nil
 }

@@ -5,11 +5,11 @@ import (
 	"testing"
 )
 
-// TestUsual checks that only the successful runs of a workflow count.
-func TestUsual(t *testing.T) {
+// TestTypicalDurations checks that only the successful runs of a workflow count.
+func TestTypicalDurations(t *testing.T) {
 	t.Parallel()
 	_, s, w, _ := severalRuns(t)
-	var doc usualDoc
+	var doc durationsDoc
 	if err := json.Unmarshal(ask(s, "GET", "/api/usual?workflow=sales/forecast&workspaceId="+w, "").Body.Bytes(), &doc); err != nil {
 		t.Fatal(err)
 	}

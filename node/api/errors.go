@@ -65,9 +65,9 @@ var statuses = map[string]int{
 // behind the others. disk is the reason its disk rejects writes, or nil if it accepts them.
 func Behind(disk error) *apitype.Error {
 	if disk != nil {
-		return &apitype.Error{Code: apitype.CodeBehind, Message: "this node is behind the others, because " + disk.Error(), Hint: "free some space there; until then ask another node"}
+		return &apitype.Error{Code: apitype.CodeBehind, Message: "this node is behind the others because " + disk.Error(), Hint: "free some disk space there; until then, use another node"}
 	}
-	return &apitype.Error{Code: apitype.CodeBehind, Message: "this node is behind the others and still catches up", Hint: "ask another node, or try again in a moment"}
+	return &apitype.Error{Code: apitype.CodeBehind, Message: "this node is behind the others and is still catching up", Hint: "use another node, or try again in a moment"}
 }
 
 // upgradeNeeded returns the error for a request with fields that a node does not support.
@@ -106,11 +106,11 @@ func asError(err error) *apitype.Error {
 		return &apitype.Error{Code: scheduler.CodeTooLarge, Message: "the body is too large", Hint: "store large values as blobs",
 			Details: map[string]int64{"limit": large.Limit}}
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
-		return &apitype.Error{Code: apitype.CodeTimeout, Message: "this took too long, so the node gave it up", Hint: "try again, or ask another node"}
+		return &apitype.Error{Code: apitype.CodeTimeout, Message: "the request took too long, so the node aborted it", Hint: "try again, or use another node"}
 	case errors.Is(err, syscall.ENOSPC):
-		return &apitype.Error{Code: scheduler.CodeDiskFull, Message: "the disk of this node is full", Hint: "free some space there, or ask another node"}
+		return &apitype.Error{Code: scheduler.CodeDiskFull, Message: "this node's disk is full", Hint: "free some disk space there, or use another node"}
 	case errors.Is(err, blob.ErrFull):
-		return &apitype.Error{Code: scheduler.CodeDiskFull, Message: err.Error(), Hint: "free some space there, or ask another node"}
+		return &apitype.Error{Code: scheduler.CodeDiskFull, Message: err.Error(), Hint: "free some disk space there, or use another node"}
 	case errors.Is(err, blob.ErrNotFound):
 		return &apitype.Error{Code: scheduler.CodeNotFound, Message: err.Error()}
 	case errors.Is(err, blob.ErrBadKey):
@@ -120,7 +120,7 @@ func asError(err error) *apitype.Error {
 	case errors.Is(err, blob.ErrUnavailable), errors.Is(err, blob.ErrUnderReplicated):
 		return &apitype.Error{Code: scheduler.CodeUnavailable, Message: err.Error(), Hint: "try again when more nodes can be reached"}
 	case errors.As(err, &code):
-		return &apitype.Error{Code: apitype.CodeImportFailed, Message: code.Reason, Hint: "mend the bundle, store it, and deploy it with its new key"}
+		return &apitype.Error{Code: apitype.CodeImportFailed, Message: code.Reason, Hint: "fix the bundle, store it, and deploy it with its new key"}
 	case errors.As(err, &packages):
 		return &apitype.Error{Code: apitype.CodeImportFailed, Message: packages.Reason}
 	case errors.Is(err, journal.ErrBadCursor):
@@ -128,5 +128,5 @@ func asError(err error) *apitype.Error {
 	case errors.As(err, &pattern):
 		return invalid("grep", "invalid", err.Error())
 	}
-	return &apitype.Error{Code: scheduler.CodeInternal, Message: "the node failed at this, its log says why"}
+	return &apitype.Error{Code: scheduler.CodeInternal, Message: "internal error: see the node's log for the cause"}
 }

@@ -114,7 +114,7 @@ func (m *memoryNode) Decide(_ context.Context, r scheduler.Request) (scheduler.R
 	case m.noQuorum:
 		return scheduler.Reply{}, apitype.NoQuorum()
 	case m.busy:
-		return scheduler.Reply{}, fmt.Errorf("ask the leader: %w", &scheduler.Error{Code: scheduler.CodeOverloaded, Message: "too many requests wait to be decided"})
+		return scheduler.Reply{}, fmt.Errorf("ask the leader: %w", &scheduler.Error{Code: scheduler.CodeOverloaded, Message: "too many requests are waiting to be decided"})
 	}
 	scratch := m.store.Scratch()
 	now := m.now()
@@ -214,8 +214,8 @@ func ask(s *Server, method, path, body string, header ...string) *httptest.Respo
 // emptyPoller is a Poller whose polls find nothing.
 type emptyPoller struct{}
 
-func (emptyPoller) Watches(string) map[string]wire.PollStatus { return nil }
-func (emptyPoller) PollSoon(string, string)                   {}
+func (emptyPoller) PollStatuses(string) map[string]wire.PollStatus { return nil }
+func (emptyPoller) PollSoon(string, string)                        {}
 func (emptyPoller) TestPoll(context.Context, *state.Trigger) (wire.PollStatus, error) {
 	return wire.PollStatus{At: 1}, nil
 }

@@ -33,7 +33,8 @@ func TestFieldRefusals(t *testing.T) {
 		return strings.Compare(a.path+" "+a.method, b.path+" "+b.method)
 	})
 	for _, to := range sorted {
-		// Long polls return at once in the bubble, and its clock makes times reproducible.
+		// Long polls return immediately in the synctest bubble, and its clock makes times
+		// reproducible.
 		t.Run(to.method+" "+to.path, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { got += recordFieldRefusals(t, to) })
 		})
@@ -70,7 +71,7 @@ func recordFieldRefusals(t *testing.T, to route) string {
 			t.Errorf("%s %s: %d %s", q.path, q.body, w.Code, w.Body)
 		}
 		if m.store.Index() != before {
-			m, s, _ = fieldRefusalsFixture(t) // its ids are the same every time
+			m, s, _ = fieldRefusalsFixture(t) // its IDs are the same every time
 		}
 		return w.Code, describeResponse(w)
 	}

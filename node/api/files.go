@@ -32,10 +32,10 @@ func (s *Server) uploadFile(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	if name == "" || name == "." || name == ".." || len(name) > maxFileName || !utf8.ValidString(name) || strings.Contains(name, "/") || strings.ContainsFunc(name, unicode.IsControl) {
-		return invalid("name", "invalid", fmt.Sprintf("the name of a file has 1 to %d bytes, and no slash or control character: rename %s", maxFileName, fields.Quote(name)))
+		return invalid("name", "invalid", fmt.Sprintf("a file name must be 1 to %d bytes long, with no slashes or control characters: rename %s", maxFileName, fields.Quote(name)))
 	}
 	if r.ContentLength > maxBlob {
-		return &apitype.Error{Code: scheduler.CodeTooLarge, Message: fmt.Sprintf("%s is larger than %d GiB, which is the most that a file may have", name, maxBlob>>30)}
+		return &apitype.Error{Code: scheduler.CodeTooLarge, Message: fmt.Sprintf("%s is larger than %d GiB, which is the maximum file size", name, maxBlob>>30)}
 	}
 	control := http.NewResponseController(w)
 	key, size, err := s.Blobs.Put(r.Context(), &idleTimeoutReader{http.MaxBytesReader(w, r.Body, maxBlob), control})

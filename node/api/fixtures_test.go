@@ -73,7 +73,7 @@ func (m *memoryNode) populate(workspace, word string) fieldValues {
 	}
 	m.must(&scheduler.SetSecret{Workspace: w, Name: name, Sealed: m.secrets.Seal(w, name, word)})
 	hook := m.must(&scheduler.AddWebhook{Workspace: w, Name: name, Sealed: m.secrets.Seal(w, webhookSecretName(name), genericValues["secret"].(string)),
-		Terms: state.WebhookTerms{Module: module, Target: word + "_flow", PerMinute: 1000, MaxSize: 1000, Signature: "X-Signature"}}).Webhook
+		Terms: state.WebhookConfig{Module: module, Target: word + "_flow", PerMinute: 1000, MaxSize: 1000, Signature: "X-Signature"}}).Webhook
 	m.must(&scheduler.PutSchedule{Workspace: w, Name: name, Create: true, Plan: state.Plan{Module: module, Target: word + "_flow", Cron: "@daily"}})
 	for i, bundle := range []string{"aa", "bb"} {
 		m.must(&scheduler.Deploy{Workspace: w, Name: name, Expects: i, BlobKey: bundle, Imports: []string{word}, Modules: []scheduler.ModuleManifest{{Module: word}}})
@@ -256,13 +256,13 @@ func mixedRequests(to route, one, other fieldValues) (all []routeRequest) {
 	}
 	for _, optional := range also {
 		var names []string // the fields of the request
-		note := func(name string) any {
+		record := func(name string) any {
 			if one[name] != nil && !slices.Contains(names, name) {
 				names = append(names, name)
 			}
 			return cmp.Or(one[name], genericValues[name])
 		}
-		(&requestBuilder{route: to, value: note, also: optional}).build()
+		(&requestBuilder{route: to, value: record, also: optional}).build()
 		for choice := range 1 << len(names) {
 			pick := func(name string) any {
 				if i := slices.Index(names, name); i >= 0 && choice>>i&1 == 1 {
@@ -285,7 +285,7 @@ func newPopulatedNode(t testing.TB, word string) (*memoryNode, *Server, fieldVal
 	s, _ := m.server(nil)
 	s.Prometheus = http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.Header().Set("Content-Type", "text/plain") })
 	s.Authority = func(trust.Fingerprint) []byte { return nil }
-	m.must(&scheduler.AddIssuer{URL: genericValues["url"].(string), ClientID: "mesh", Grants: []state.Grant{{Role: scheduler.RoleRead, Workspaces: []string{scheduler.Everywhere}}}, Keys: []byte(issuerKey)})
+	m.must(&scheduler.AddIssuer{URL: genericValues["url"].(string), ClientID: "mesh", Grants: []state.Grant{{Role: scheduler.RoleRead, Workspaces: []string{scheduler.AllWorkspaces}}}, Keys: []byte(issuerKey)})
 	return m, s, m.populate("default", word)
 }
 
@@ -299,11 +299,11 @@ var notAccepted = map[string]string{
 	"POST /api/lose_node":        "the node is in contact",
 	"POST /api/open_link":        "it is not the token of a link",
 	"POST /api/rotate_epoch":     "needs the super token",
-	"POST /api/rotate_logs":      "likewise",
+	"needs the super token":      "likewise",
 }
 
 // Each route accepts a request with only the fields that its description requires.
-func TestSmallestRequests(t *testing.T) {
+func TestMinimalRequests(t *testing.T) {
 	t.Parallel()
 	for _, to := range routes {
 		name := to.method + " " + to.path
@@ -317,7 +317,7 @@ func TestSmallestRequests(t *testing.T) {
 					forms = a.forms
 					rep := ask(s, q.method, q.path, q.body)
 					if (rep.Code >= 300) != (notAccepted[name] != "") {
-						t.Errorf("%s %s is answered with %d %s", q.path, q.body, rep.Code, rep.Body)
+						t.Errorf("%s %s returned %d %s", q.path, q.body, rep.Code, rep.Body)
 					}
 				}
 			})

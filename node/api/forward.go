@@ -38,7 +38,7 @@ func isBehind(err error) bool {
 // because this node is behind, or the node named by Ask.
 func needsForwarding(err error) bool {
 	var e *apitype.Error
-	return isBehind(err) || errors.As(err, &e) && e.Ask != ""
+	return isBehind(err) || errors.As(err, &e) && e.ForwardTo != ""
 }
 
 // forward sends a request that this node cannot serve to another node. Nothing may have been done
@@ -61,7 +61,7 @@ func (s *Server) forward(w http.ResponseWriter, r *http.Request, cause error) er
 	if r.Header.Get("Upgrade") != "" {
 		r.Header.Set("Connection", "Upgrade")
 	}
-	if token := s.bearer(r); token != "" { // of a cookie, perhaps
+	if token := s.bearer(r); token != "" { // it may come from a cookie
 		r.Header.Set("Authorization", "Bearer "+token)
 	}
 	for name := range r.Header { // browser headers were checked here, and other nodes would refuse them
@@ -77,16 +77,16 @@ func (s *Server) forward(w http.ResponseWriter, r *http.Request, cause error) er
 	if !s.NeedsToken {
 		r.Header.Set(anonymousHeader, "1")
 	}
-	target := asError(cause).Ask
-	if err := s.Nodes.PassOn(idleTimeoutResponse{w, http.NewResponseController(w)}, r, target); err != nil {
+	target := asError(cause).ForwardTo
+	if err := s.Nodes.Forward(idleTimeoutResponse{w, http.NewResponseController(w)}, r, target); err != nil {
 		if unsupported, ok := errors.AsType[*compat.Error](err); ok {
 			return upgradeNeeded("the request was forwarded to "+s.nodeName(ctx, target)+", which", unsupported)
 		}
-		s.Logger.Warn("a request could not be passed on to another node", "path", r.URL.Path, "error", err)
+		s.Logger.Warn("failed to forward a request to another node", "path", r.URL.Path, "error", err)
 		var op *net.OpError
 		reached := !errors.As(err, &op) || op.Op != "dial"
 		if reached && importsCode[r.URL.Path] { // the import may have crashed that node, so the client must not retry on another
-			return &apitype.Error{Code: apitype.CodeImportFailed, Message: "the node that was asked in place of this one did not answer: " + err.Error(), Hint: "'coflux nodes' shows whether it is alive, and its log says what happened"}
+			return &apitype.Error{Code: apitype.CodeImportFailed, Message: "the node that the request was forwarded to did not respond: " + err.Error(), Hint: "'coflux nodes' shows whether it is alive, and its log shows what happened"}
 		}
 		return cause
 	}
@@ -100,7 +100,7 @@ func (s *Server) nodeName(ctx context.Context, id string) string {
 	mesh := s.Nodes.List(ctx)
 	for _, n := range mesh.Nodes {
 		if n.ID == id || id == "" && n.Role == "leader" {
-			return "the node " + n.Name
+			return "node " + n.Name
 		}
 	}
 	return cmp.Or(id, "the leader")
@@ -121,7 +121,7 @@ func ProxyTo(host string, transport http.RoundTripper, w http.ResponseWriter, r 
 			if res.Header.Get("Content-Security-Policy") != "" { // the responding node's policy takes precedence
 				w.Header().Del("Content-Security-Policy")
 			}
-			for name := range w.Header() { // said already
+			for name := range w.Header() { // already set by this node
 				res.Header.Del(name)
 			}
 			return nil

@@ -12,32 +12,32 @@ import (
 
 // A lagging node forwards to the leader, once, every request that needs state that it lacks.
 // Changes are made once.
-func TestANodeThatIsBehindPassesReadsOn(t *testing.T) {
+func TestLaggingNodeForwardsRequests(t *testing.T) {
 	t.Parallel()
 	leader, s, w, run := nodeWithInputs(t)
 	follower := newMemoryNode(t) // has no state yet
 	follower.behind, follower.nodes.leader = true, s
-	late := follower.serve(Config{Logger: s.Logger})
+	lagging := follower.serve(Config{Logger: s.Logger})
 	for _, path := range []string{"/topics/workspaces", "/topics/workspaces/" + w + "/runs/" + run, "/api/runs?workspaceId=" + w} {
-		want, got := ask(s, "GET", path, ""), ask(late, "GET", path, "", "Sec-Fetch-Site", "same-origin", "Origin", "http://localhost:7777")
+		want, got := ask(s, "GET", path, ""), ask(lagging, "GET", path, "", "Sec-Fetch-Site", "same-origin", "Origin", "http://localhost:7777")
 		if got.Code != 200 || got.Body.String() != want.Body.String() {
 			t.Errorf("%s: %d %s", path, got.Code, got.Body)
 		}
 	}
-	if got := ask(late, "POST", "/api/get_input", `{"inputId":"`+run+`/i1"}`); got.Code != 200 {
+	if got := ask(lagging, "POST", "/api/get_input", `{"inputId":"`+run+`/i1"}`); got.Code != 200 {
 		t.Errorf("a read with a body: %d %s", got.Code, got.Body)
 	}
 	before := leader.store.Index()
-	if got := ask(late, "POST", "/api/submit_workflow", `{"workspaceId":"`+w+`","module":"m","target":"t","arguments":[]}`); got.Code != 200 {
+	if got := ask(lagging, "POST", "/api/submit_workflow", `{"workspaceId":"`+w+`","module":"m","target":"t","arguments":[]}`); got.Code != 200 {
 		t.Errorf("a submission: %d %s", got.Code, got.Body)
 	}
 	if leader.store.Index() != before+1 {
 		t.Errorf("the submission made %d changes", leader.store.Index()-before)
 	}
-	checkRefusal(t, ask(late, "GET", "/topics/workspaces", "", forwardedHeader, "1"), 503, "behind", nil) // never forwarded twice
-	checkRefusal(t, ask(late, "GET", "/topics/workspaces/"+w+"/queue", "", "X-Project", "acme"), 404, "not_found", nil)
+	checkRefusal(t, ask(lagging, "GET", "/topics/workspaces", "", forwardedHeader, "1"), 503, "behind", nil) // never forwarded twice
+	checkRefusal(t, ask(lagging, "GET", "/topics/workspaces/"+w+"/queue", "", "X-Project", "acme"), 404, "not_found", nil)
 	follower.nodes.leader = nil
-	refused := ask(late, "GET", "/topics/workspaces", "")
+	refused := ask(lagging, "GET", "/topics/workspaces", "")
 	checkRefusal(t, refused, 503, "behind", nil)
 	if refused.Header().Get("Retry-After") == "" {
 		t.Error("no Retry-After")
@@ -46,29 +46,29 @@ func TestANodeThatIsBehindPassesReadsOn(t *testing.T) {
 
 // A client can neither get its token dropped during forwarding nor claim that it needs none. A node
 // that requires no tokens can.
-func TestPassedOnWithoutToken(t *testing.T) {
+func TestForwardingWithoutToken(t *testing.T) {
 	t.Parallel()
 	m, open, _, _ := nodeWithInputs(t)
 	leader := m.serve(Config{Logger: open.Logger, NeedsToken: true})
 	follower := newMemoryNode(t)
 	follower.behind, follower.nodes.leader = true, leader
-	late := follower.serve(Config{Logger: open.Logger, NeedsToken: true})
+	lagging := follower.serve(Config{Logger: open.Logger, NeedsToken: true})
 	unknown := trust.NewToken(trust.APIPrefix, trust.Fingerprint{}).Text()
 	for _, dropped := range []string{"Authorization", "Upgrade, authorization"} {
-		rep := ask(late, "POST", "/api/create_token", `{"role":"admin","workspaces":["*"]}`, "Authorization", "Bearer "+unknown, "Connection", dropped, anonymousHeader, "1")
+		rep := ask(lagging, "POST", "/api/create_token", `{"role":"admin","workspaces":["*"]}`, "Authorization", "Bearer "+unknown, "Connection", dropped, anonymousHeader, "1")
 		checkRefusal(t, rep, 401, "unauthorized", nil)
 	}
 	checkRefusal(t, ask(leader, "GET", "/topics/workspaces", "", anonymousHeader, "1", forwardedHeader, "1"), 401, "unauthorized", nil)
 	// A worker's handshake is forwarded intact. It fails only because the test's recorder has no
 	// connection to hijack.
 	worker, _ := m.token(scheduler.RoleWorker, 0, "*")
-	if rep := ask(late, "GET", "/api/worker", "", "Authorization", "Bearer "+worker, "Connection", "keep-alive, Upgrade", "Upgrade", "websocket",
+	if rep := ask(lagging, "GET", "/api/worker", "", "Authorization", "Bearer "+worker, "Connection", "keep-alive, Upgrade", "Upgrade", "websocket",
 		"Sec-WebSocket-Version", "13", "Sec-WebSocket-Key", "dGhlIHNhbXBsZSBub25jZQ=="); rep.Code != http.StatusNotImplemented {
 		t.Errorf("a worker: %d %s", rep.Code, rep.Body)
 	}
-	lateAndOpen := follower.serve(Config{Logger: open.Logger})
-	if rep := ask(lateAndOpen, "GET", "/topics/workspaces", ""); rep.Code != 200 {
-		t.Errorf("a node that asks for no tokens: %d %s", rep.Code, rep.Body)
+	laggingOpen := follower.serve(Config{Logger: open.Logger})
+	if rep := ask(laggingOpen, "GET", "/topics/workspaces", ""); rep.Code != 200 {
+		t.Errorf("a node that requires no tokens: %d %s", rep.Code, rep.Body)
 	}
 }
 

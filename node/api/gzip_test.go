@@ -12,7 +12,7 @@ import (
 
 // Long documents are compressed for clients that accept it. Short documents, and responses to other
 // clients, are not.
-func TestCompressed(t *testing.T) {
+func TestCompression(t *testing.T) {
 	m := newMemoryNode(t)
 	s, _ := m.server(nil)
 	const short, long = "/api/discover", "/topics/workspaces"
@@ -32,7 +32,7 @@ func TestCompressed(t *testing.T) {
 			continue
 		}
 		if n := w.Header().Get("Content-Length"); n != fmt.Sprint(w.Body.Len()) {
-			t.Errorf("%s for %q: Content-Length %s of %d", c.path, c.accepts, n, w.Body.Len())
+			t.Errorf("%s for %q: Content-Length %s, but the body has %d bytes", c.path, c.accepts, n, w.Body.Len())
 		}
 		var body io.Reader = w.Body
 		if c.want != "" {

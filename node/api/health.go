@@ -21,24 +21,24 @@ func (s *Server) readyz(w http.ResponseWriter, r *http.Request) error {
 		}{false, reason})
 		return nil
 	}
-	now := s.Nodes.Standing(r.Context())
+	standing := s.Nodes.Standing(r.Context())
 	writeJSON(w, http.StatusOK, struct {
 		Ready    bool   `json:"ready"`
 		Survives int    `json:"survives"`
 		Standing string `json:"standing"`
-	}{true, now.Survives, now.Text})
+	}{true, standing.Survives, standing.Text})
 	return nil
 }
 
 // discover describes this node. The version field is the API version, because clients derive
 // api_version from it.
 func (s *Server) discover(w http.ResponseWriter, r *http.Request) (*apitype.Discovery, error) {
-	sees, err := s.scope(r)
+	access, err := s.scope(r)
 	if err != nil {
 		return nil, err
 	}
 	return &apitype.Discovery{Version: fullVersion, APIVersion: APIVersion, Node: s.Version,
-		Who: sees.by.String(), Role: sees.by.Role, Access: map[string][]string{"workspaces": sees.by.Workspaces}}, nil
+		Who: access.principal.String(), Role: access.principal.Role, Access: map[string][]string{"workspaces": access.principal.Workspaces}}, nil
 }
 
 // authority serves the CA certificate, so that clients that have only its fingerprint can verify

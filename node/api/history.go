@@ -12,7 +12,7 @@ import (
 
 // history describes the project's archived runs.
 func (s *Server) history(w http.ResponseWriter, r *http.Request) (*apitype.History, error) {
-	sees, err := s.scope(r)
+	access, err := s.scope(r)
 	if err != nil {
 		return nil, err
 	}
@@ -20,20 +20,20 @@ func (s *Server) history(w http.ResponseWriter, r *http.Request) (*apitype.Histo
 	if err != nil {
 		return nil, err
 	}
-	return newHistoryDoc(reading.View, sees), nil
+	return newHistoryDoc(reading.View, access), nil
 }
 
-func newHistoryDoc(v *state.View, sees scope) *apitype.History {
+func newHistoryDoc(v *state.View, access scope) *apitype.History {
 	keep := func(workspace string) apitype.Keep {
 		return apitype.Keep{KeepMs: v.ScopedSetting(state.SettingKeepAge, workspace, "", archive.DefaultKeepAge), KeepRuns: v.ScopedSetting(state.SettingKeepRuns, workspace, "", archive.DefaultKeepRuns),
 			KeepBytes: v.ScopedSetting(state.SettingKeepBytes, workspace, "", archive.DefaultKeepBytes)}
 	}
 	doc := &apitype.History{ArchiveAfterMs: v.Setting(state.SettingArchiveAfter, 0), Keep: keep(""), Workspaces: map[string]*apitype.WorkspaceRecord{}}
-	for range v.OldestKept() {
+	for range v.OldestCachedValues() {
 		doc.Values++
 	}
-	for w := range v.AllWorkspaces(sees.project) {
-		if !sees.by.Sees(w.Project, w.Name) {
+	for w := range v.AllWorkspaces(access.project) {
+		if !access.principal.CanAccess(w.Project, w.Name) {
 			continue
 		}
 		rec := &apitype.WorkspaceRecord{Name: w.Name, Keep: keep(w.ID), Workflows: map[string]*apitype.WorkflowKeep{}}
@@ -98,14 +98,14 @@ func (s *Server) setHistory(w http.ResponseWriter, r *http.Request, b *fields.Ob
 		put := &scheduler.PutSetting{Name: f.setting, Value: valueOr(f.value, 0)}
 		switch {
 		case f.setting == state.SettingKeepBytes && workflow != "":
-			b.Reject(f.field, "not_scoped", f.field+" holds for a whole workspace, not for one workflow")
+			b.Reject(f.field, "not_scoped", f.field+" applies to a whole workspace, not to a single workflow")
 		case f.setting != state.SettingArchiveAfter && workspace != "":
 			put.Name = state.Scoped(f.setting, workspace, workflow)
 		}
 		puts = append(puts, put)
 	}
 	if len(puts) == 0 {
-		b.Reject("archiveAfterMs", "required", "nothing to change: give archiveAfterMs, keepMs, keepRuns or keepBytes")
+		b.Reject("archiveAfterMs", "required", "nothing to change: set archiveAfterMs, keepMs, keepRuns or keepBytes")
 	}
 	if err := b.Err(); err != nil {
 		return nil, err

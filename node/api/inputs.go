@@ -19,7 +19,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// maxInputs is the maximum number of inputs listed. The Coflux-Left-Off header gives the number
+// maxInputs is the maximum number of inputs listed. The Coflux-Left-Off header reports the number
 // omitted.
 const maxInputs = 10_000
 
@@ -27,7 +27,7 @@ const maxInputs = 10_000
 // open.
 type inputStatus struct {
 	Title  *string `json:"title"`
-	Status *string `json:"status"` // value or dismissed, null while it is open
+	Status *string `json:"status"` // value or dismissed; null while the input is open
 	// Answer is the beginning of the answer's JSON. EndedAt is when the input was answered or
 	// dismissed, in ms, and EndedBy is who did so.
 	Answer  string `json:"answer,omitempty"`
@@ -72,25 +72,25 @@ func (s *Server) inputs(w http.ResponseWriter, r *http.Request) (map[string]apit
 	if err != nil {
 		return nil, err
 	}
-	doc, left := newInputsDoc(reading.View, workspace, maxInputs)
-	if left > 0 {
-		w.Header().Set("Coflux-Left-Off", decimal(left))
+	doc, omitted := newInputsDoc(reading.View, workspace, maxInputs)
+	if omitted > 0 {
+		w.Header().Set("Coflux-Left-Off", decimal(omitted))
 	}
 	return doc, nil
 }
 
-func newInputsDoc(v *state.View, workspace string, limit int) (doc map[string]apitype.InputSummary, left int) {
+func newInputsDoc(v *state.View, workspace string, limit int) (doc map[string]apitype.InputSummary, omitted int) {
 	doc = map[string]apitype.InputSummary{}
 	for in := range v.OpenInputs(workspace) {
 		switch {
 		case !scheduler.Awaited(v, in.ID()):
 		case len(doc) == limit:
-			left++
+			omitted++
 		default:
 			doc[in.ID().String()] = apitype.InputSummary{RunID: in.Run, CreatedAt: in.CreatedAt, Title: apitype.OrNil(in.Title), Requires: apitype.Tags(in.Requires)}
 		}
 	}
-	return doc, left
+	return doc, omitted
 }
 
 // input serves one input as a topic.
@@ -104,7 +104,7 @@ func (s *Server) getInput(w http.ResponseWriter, r *http.Request, req *apitype.G
 }
 
 func (s *Server) showInput(w http.ResponseWriter, r *http.Request, id string, topic bool) (*inputDoc, error) {
-	sees, err := s.scope(r)
+	access, err := s.scope(r)
 	if err != nil {
 		return nil, err
 	}
@@ -116,7 +116,7 @@ func (s *Server) showInput(w http.ResponseWriter, r *http.Request, id string, to
 	if err != nil {
 		return nil, err
 	}
-	in, err := sees.input(reading.View, id)
+	in, err := access.input(reading.View, id)
 	if err != nil {
 		return nil, err
 	}
@@ -230,13 +230,13 @@ func (s *Server) withInputRun(ctx context.Context, v *state.View, id string) (*s
 	if !ok {
 		return v, nil
 	}
-	return s.Archive.Beside(ctx, v, parsed.Run)
+	return s.Archive.WithRelated(ctx, v, parsed.Run)
 }
 
 // findInput is like scope.input, for write requests. The local replica suffices if it has the
 // input, because everything but the response is immutable.
 func (s *Server) findInput(r *http.Request, id string) (*state.Input, error) {
-	sees, err := s.scope(r)
+	access, err := s.scope(r)
 	if err != nil {
 		return nil, err
 	}
@@ -251,7 +251,7 @@ func (s *Server) findInput(r *http.Request, id string) (*state.Input, error) {
 		if err != nil {
 			return nil, err
 		}
-		in, err := sees.input(view, id)
+		in, err := access.input(view, id)
 		if err == nil || !stale {
 			return in, err
 		}
@@ -298,7 +298,7 @@ func checkAnswer(in *state.Input, text []byte) error {
 	if errors.Is(err, schema.ErrBusy) {
 		return bind.BusyError(err)
 	}
-	refusal := &apitype.Error{Code: apitype.CodeValidationFailed, Message: err.Error(), Details: err.Error(), Hint: "the schema is part of what the input shows"}
+	refusal := &apitype.Error{Code: apitype.CodeValidationFailed, Message: err.Error(), Details: err.Error(), Hint: "the schema is included in the input's details"}
 	var v *schema.Violation
 	if errors.As(err, &v) {
 		refusal.Details = v.Reason

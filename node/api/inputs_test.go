@@ -73,7 +73,7 @@ func ulidAt(ms int64) string {
 	return id.String()
 }
 
-func TestAnswering(t *testing.T) {
+func TestRespondToInput(t *testing.T) {
 	t.Parallel()
 	_, s, w, run := nodeWithInputs(t)
 	body := func(id, more string) string { return `{"inputId":"` + run + `/` + id + `"` + more + `}` }
@@ -81,16 +81,16 @@ func TestAnswering(t *testing.T) {
 		t.Helper()
 		rep := ask(s, "POST", path, body)
 		if rep.Code == 200 && strings.TrimSpace(rep.Body.String()) != "{}" {
-			t.Errorf("%s answered %s", path, rep.Body)
+			t.Errorf("%s returned %s", path, rep.Body)
 		}
 		return rep.Code
 	}
 	wrong := ask(s, "POST", "/api/respond_input", body("i1", `,"value":{"a":"x"}`))
 	if wrong.Code != 422 || !strings.Contains(wrong.Body.String(), `"details":"/a: type; properties"`) || !strings.Contains(wrong.Body.String(), `"error":"validation_failed"`) {
-		t.Errorf("a wrong answer: %d %s", wrong.Code, wrong.Body)
+		t.Errorf("an invalid answer: %d %s", wrong.Code, wrong.Body)
 	}
 	if rep := ask(s, "POST", "/api/respond_input", body("i1", "")); rep.Code != 422 {
-		t.Errorf("null, which does not fit: %d %s", rep.Code, rep.Body)
+		t.Errorf("null, which does not match the schema: %d %s", rep.Code, rep.Body)
 	}
 	long := `,"value":{"a":3,"b":"` + strings.Repeat("x", 10_000) + `"}`
 	if code := post("/api/respond_input", body("i1", long)); code != 200 {
@@ -129,7 +129,7 @@ func TestAnswering(t *testing.T) {
 }
 
 // A request that is resent because its response was lost gets the same response as the first time.
-func TestAnswersOnce(t *testing.T) {
+func TestInputResponsesAreIdempotent(t *testing.T) {
 	t.Parallel()
 	m, s, _, run := nodeWithInputs(t)
 	for path, id := range map[string]string{"/api/respond_input": "i2", "/api/dismiss_input": "i3"} {
@@ -142,7 +142,7 @@ func TestAnswersOnce(t *testing.T) {
 	}
 	late := `{"inputId":"` + run + `/i4","requestId":"` + ulidAt(m.now()-2*scheduler.RequestWindow) + `"}`
 	if rep := ask(s, "POST", "/api/respond_input", late); rep.Code != 409 || !strings.Contains(rep.Body.String(), `"error":"expired"`) {
-		t.Errorf("a request of long ago: %d %s", rep.Code, rep.Body)
+		t.Errorf("an expired request: %d %s", rep.Code, rep.Body)
 	}
 }
 
@@ -168,7 +168,7 @@ func TestQuestionsShowFiles(t *testing.T) {
 	got := files()
 	for _, id := range got {
 		if !slices.Contains(want, id) {
-			t.Errorf("%s is no file of the run", id)
+			t.Errorf("%s is not a file of the run", id)
 		}
 	}
 	if len(got) != maxFiles {
@@ -176,12 +176,12 @@ func TestQuestionsShowFiles(t *testing.T) {
 	}
 	m.must(&scheduler.DismissInput{RequestID: ulidAt(m.now()), Input: run + "/i2"})
 	if got := files(); got != nil {
-		t.Errorf("a question that is answered shows %v", got)
+		t.Errorf("an answered question shows %v", got)
 	}
 }
 
 // Lists show a question in readable form.
-func TestAQuestionOnOneLine(t *testing.T) {
+func TestQuestionLine(t *testing.T) {
 	t.Parallel()
 	in := &state.Input{Template: "\nPay **{amount} EUR** to {who}?\nIt cannot be taken back.", Placeholders: []state.Placeholder{
 		{Name: "amount", Value: state.Value{Data: []byte("129.9")}}, {Name: "who", Value: state.Value{Data: []byte(`"{amount}"`)}}}}

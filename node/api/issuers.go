@@ -25,26 +25,26 @@ func (s *Server) authenticateOpenID(r *http.Request, text string) (by scheduler.
 		return by, err
 	}
 	if issuer == nil {
-		return by, openIDError(fmt.Sprintf("this mesh does not accept tokens of the issuer %s", fields.Quote(url)), "log in with another one, or have an administrator add the issuer: coflux issuers add")
+		return by, openIDError(fmt.Sprintf("this mesh does not accept tokens from issuer %s", fields.Quote(url)), "log in with another issuer, or ask an administrator to add this one: coflux issuers add")
 	}
 	claims, err := s.claims(ctx, issuer, text)
 	if err != nil {
 		return by, err
 	}
 	host := s.verifiedHost(r)
-	audiences, _ := claims.Texts("aud")
-	fits := func(audience string) bool {
+	audiences, _ := claims.Values("aud")
+	matches := func(audience string) bool {
 		if host == "" && strings.Contains(audience, "{host}") {
 			return false
 		}
 		return slices.Contains(audiences, strings.ReplaceAll(audience, "{host}", host))
 	}
-	if !slices.ContainsFunc(issuer.Audiences, fits) {
-		hint := "ask the issuer for one with an audience that 'coflux issuers list' shows"
+	if !slices.ContainsFunc(issuer.Audiences, matches) {
+		hint := "request a token from the issuer with an audience that 'coflux issuers list' shows"
 		if host == "" {
-			hint += "; {host} in an audience stands only for names that the node has, and --allow-host gives it another one"
+			hint += "; {host} in an audience matches only the node's own names, and --allow-host adds another name"
 		}
-		return by, openIDError(fmt.Sprintf("the token is meant for %s, and not for this mesh", fields.Quote(strings.Join(audiences, ", "))), hint)
+		return by, openIDError(fmt.Sprintf("the token is intended for %s, not for this mesh", fields.Quote(strings.Join(audiences, ", "))), hint)
 	}
 	return principalFromClaims(issuer, claims)
 }
@@ -104,19 +104,19 @@ func (s *Server) claims(ctx context.Context, i *state.Issuer, text string) (clai
 			return nil, fetchErr
 		}
 		if fetchErr != nil {
-			return nil, &apitype.Error{Code: scheduler.CodeUnavailable, Message: "the token cannot be checked: " + fetchErr.Error(), Hint: "try again when this node can reach the issuer, or ask another node"}
+			return nil, &apitype.Error{Code: scheduler.CodeUnavailable, Message: "the token cannot be verified: " + fetchErr.Error(), Hint: "try again when this node can reach the issuer, or use another node"}
 		}
 		if claims, err = keys.Verify(ctx, i.URL, text); !errors.Is(err, openid.ErrUnknownKey) {
 			break
 		}
 	}
 	if err != nil {
-		return nil, openIDError("the token of the issuer "+fields.Quote(i.URL)+" cannot be used: "+err.Error(), "get a new one")
+		return nil, openIDError("the token from issuer "+fields.Quote(i.URL)+" cannot be used: "+err.Error(), "get a new one")
 	}
 	if !i.Fixed && s.providers.Due(i.URL) {
 		s.runInBackground(func(ctx context.Context) {
 			if _, err := s.renewKeys(ctx, i); err != nil {
-				s.Logger.Warn("an issuer was asked for its keys in vain, and the old ones stay in use", "error", err)
+				s.Logger.Warn("failed to fetch an issuer's keys; keeping the old ones", "error", err)
 			}
 		})
 	}
@@ -131,7 +131,7 @@ func (s *Server) renewKeys(ctx context.Context, i *state.Issuer) (openid.Keys, e
 		return nil, err
 	}
 	if _, err := s.State.Decide(ctx, &scheduler.RenewIssuerKeys{Issuer: i.ID, Keys: keys}); err != nil {
-		s.Logger.Warn("the keys of an issuer were not saved for the other nodes", "issuer", i.URL, "error", err)
+		s.Logger.Warn("failed to save an issuer's keys for the other nodes", "issuer", i.URL, "error", err)
 		return keys, nil
 	}
 	s.providers.MarkStored(i.URL)
@@ -154,15 +154,15 @@ func (s *Server) runInBackground(do func(context.Context)) {
 
 // principalFromClaims returns the principal for the claims of a verified token.
 func principalFromClaims(i *state.Issuer, claims openid.Claims) (scheduler.Principal, error) {
-	user := claims.Text("sub")
+	user := claims.Value("sub")
 	if !fields.PlainText.MatchString(user) {
-		return scheduler.Principal{}, openIDError("the token does not say whose it is: its claim sub is missing or unusable", "the issuer has to set it")
+		return scheduler.Principal{}, openIDError("the token does not identify its user: its sub claim is missing or invalid", "the issuer must set it")
 	}
-	name := claims.Text("email")
+	name := claims.Value("email")
 	if !fields.PlainText.MatchString(name) || len(name) > fields.MaxName {
 		name = user[:min(len(user), fields.MaxName)]
 	}
-	by, err := scheduler.PrincipalFromClaims(i, user, strings.ToValidUTF8(name, ""), claims.Texts)
+	by, err := scheduler.PrincipalFromClaims(i, user, strings.ToValidUTF8(name, ""), claims.Values)
 	by.Until = claims.Expires().UnixMilli()
 	return by, err
 }
@@ -190,7 +190,7 @@ func (s *Server) addIssuer(w http.ResponseWriter, r *http.Request, req *apitype.
 	q := &scheduler.AddIssuer{URL: req.URL, ClientID: req.ClientID, Audiences: req.Audiences}
 	for _, g := range req.Grants {
 		if len(g.Workspaces) == 0 {
-			g.Workspaces = []string{scheduler.Everywhere}
+			g.Workspaces = []string{scheduler.AllWorkspaces}
 		}
 		q.Grants = append(q.Grants, state.Grant(g))
 	}
@@ -208,7 +208,7 @@ func (s *Server) addIssuer(w http.ResponseWriter, r *http.Request, req *apitype.
 	}
 	if err != nil {
 		e := invalid("keys", "invalid", err.Error())
-		e.Hint = "check the address; if this node cannot reach the issuer, give its keys in a file"
+		e.Hint = "check the URL; if this node cannot reach the issuer, provide its keys in a file"
 		return e
 	}
 	if req.ClientSecret != "" {
@@ -232,7 +232,7 @@ func (s *Server) removeIssuer(w http.ResponseWriter, r *http.Request, req *apity
 	}
 	if reading.View.IssuerByURL(q.URL) == nil {
 		e := notFound("issuer", q.URL)
-		e.Hint = "'coflux issuers list' shows those that exist"
+		e.Hint = "'coflux issuers list' shows the existing issuers"
 		return e
 	}
 	return s.changeIssuers(w, r, q)

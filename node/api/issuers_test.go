@@ -23,10 +23,10 @@ import (
 
 // issuer is a fake issuer that publishes only its keys, like that of Coflux 0.11.
 type issuer struct {
-	t     *testing.T
-	url   string
-	asked atomic.Int32
-	keys  atomic.Pointer[jose.JSONWebKeySet]
+	t        *testing.T
+	url      string
+	requests atomic.Int32
+	keys     atomic.Pointer[jose.JSONWebKeySet]
 }
 
 func newIssuer(t *testing.T, keys ...jose.JSONWebKey) *issuer {
@@ -37,7 +37,7 @@ func newIssuer(t *testing.T, keys ...jose.JSONWebKey) *issuer {
 			http.NotFound(w, r)
 			return
 		}
-		i.asked.Add(1)
+		i.requests.Add(1)
 		_ = json.NewEncoder(w).Encode(i.keys.Load())
 	}))
 	t.Cleanup(server.Close)
@@ -108,10 +108,10 @@ func (i *issuer) add(s *Server, root, rest string) {
 
 // Access requires a token that the issuer signed, that is for this mesh and that is currently
 // valid.
-func TestTokensOfIssuers(t *testing.T) {
+func TestIssuerTokenValidation(t *testing.T) {
 	t.Parallel()
 	_, s, root := withTokens(t)
-	ed, stranger := edKey(t, "a"), edKey(t, "a")
+	ed, otherKey := edKey(t, "a"), edKey(t, "a")
 	private, err := rsa.GenerateKey(rand.Reader, 2048)
 	if err != nil {
 		t.Fatal(err)
@@ -135,18 +135,18 @@ func TestTokensOfIssuers(t *testing.T) {
 		{"another audience", i.sign(ed.Key, "a", jose.EdDSA, map[string]any{"aud": "mesh2"}), 401},
 		{"no audience", i.sign(ed.Key, "a", jose.EdDSA, map[string]any{"aud": nil}), 401},
 		{"expired", i.sign(ed.Key, "a", jose.EdDSA, map[string]any{"exp": in(-time.Second)}), 401},
-		{"no end", i.sign(ed.Key, "a", jose.EdDSA, map[string]any{"exp": nil}), 401},
+		{"no expiry", i.sign(ed.Key, "a", jose.EdDSA, map[string]any{"exp": nil}), 401},
 		{"not yet valid", i.sign(ed.Key, "a", jose.EdDSA, map[string]any{"nbf": in(time.Hour)}), 401},
 		{"another issuer", i.sign(ed.Key, "a", jose.EdDSA, map[string]any{"iss": "https://evil.test"}), 401},
-		{"nobody", i.sign(ed.Key, "a", jose.EdDSA, map[string]any{"sub": nil}), 401},
-		{"another key of that id", i.sign(stranger.Key, "a", jose.EdDSA, nil), 401},
+		{"nobody", i.sign(ed.Key, "a", jose.EdDSA, map[string]any{"no subject": nil}), 401},
+		{"another key with that ID", i.sign(otherKey.Key, "a", jose.EdDSA, nil), 401},
 		{"an unknown key id", i.sign(ed.Key, "b", jose.EdDSA, nil), 401},
 		{"signed with the public key", i.sign(public, "r", jose.HS256, nil), 401},
 		{"not signed", unsigned, 401},
-		{"another content", strings.Replace(valid, ".", ".e30", 1), 401},
+		{"tampered content", strings.Replace(valid, ".", ".e30", 1), 401},
 		{"three dots", valid + ".", 401},
-		{"nothing", "..", 401},
-		{"endless", valid + strings.Repeat("A", 20<<10), 401},
+		{"empty parts", "..", 401},
+		{"oversized", valid + strings.Repeat("A", 20<<10), 401},
 	} {
 		rep := ask(s, "GET", "/topics/workspaces", "", bearerHeader(tt.token)...)
 		if rep.Code != tt.want {
@@ -156,7 +156,7 @@ func TestTokensOfIssuers(t *testing.T) {
 }
 
 // A new key is found immediately, but requests cannot make the node query the issuer repeatedly.
-func TestNewKeysOfIssuers(t *testing.T) {
+func TestIssuerKeyRotation(t *testing.T) {
 	t.Parallel()
 	m, s, root := withTokens(t)
 	old, next := edKey(t, "old"), edKey(t, "next")
@@ -172,12 +172,12 @@ func TestNewKeysOfIssuers(t *testing.T) {
 		}
 	}
 	checkRefusal(t, ask(s, "GET", "/topics/workspaces", "", bearerHeader(i.sign(old.Key, "old", jose.EdDSA, nil))...), 401, "unauthorized", nil)
-	before := i.asked.Load()
+	before := i.requests.Load()
 	for range 20 {
 		checkRefusal(t, ask(other, "GET", "/topics/workspaces", "", bearerHeader(i.sign(old.Key, "any", jose.EdDSA, nil))...), 401, "unauthorized", nil)
 	}
-	if got := i.asked.Load(); got != before {
-		t.Errorf("unknown keys had the issuer asked %d times more", got-before)
+	if got := i.requests.Load(); got != before {
+		t.Errorf("unknown keys caused %d more requests to the issuer", got-before)
 	}
 }
 
@@ -201,14 +201,14 @@ func TestIssuersWithoutNetwork(t *testing.T) {
 		t.Errorf("%d %s", rep.Code, rep.Body)
 	}
 	checkRefusal(t, ask(s, "GET", "/topics/workspaces", "", bearerHeader(i.sign(key.Key, "b", jose.EdDSA, nil))...), 401, "unauthorized", nil)
-	if i.asked.Load() != 0 {
-		t.Error("the issuer was asked")
+	if i.requests.Load() != 0 {
+		t.Error("the issuer was contacted")
 	}
 }
 
 // A user's permissions follow from the claims. The user is identified by name, and loses access
 // once the issuer is removed.
-func TestUsersOfIssuers(t *testing.T) {
+func TestIssuerUserPermissions(t *testing.T) {
 	t.Parallel()
 	m, s, root := withTokens(t)
 	w := m.must(&scheduler.CreateWorkspace{Project: "default", Name: "default", Ensure: true}).WorkspaceID
@@ -275,7 +275,7 @@ func TestIssuersOfProjects(t *testing.T) {
 }
 
 // The leader verifies a forwarded token again, against the host that the client called.
-func TestPassedOnTokensOfIssuers(t *testing.T) {
+func TestForwardedIssuerTokens(t *testing.T) {
 	t.Parallel()
 	_, leader, root := withTokens(t)
 	key := edKey(t, "a")
@@ -283,14 +283,14 @@ func TestPassedOnTokensOfIssuers(t *testing.T) {
 	i.add(leader, root, `"audiences":["team:{host}"],"grants":[{"role":"read"}]`)
 	follower := newMemoryNode(t)
 	follower.behind, follower.nodes.leader = true, leader
-	late := follower.serve(Config{Logger: leader.Logger, NeedsToken: true, AllowedHosts: []string{"node2"}})
+	lagging := follower.serve(Config{Logger: leader.Logger, NeedsToken: true, AllowedHosts: []string{"node2"}})
 	token := bearerHeader(i.sign(key.Key, "a", jose.EdDSA, map[string]any{"aud": "team:node2:7777"}))
-	if rep := ask(late, "GET", "/topics/workspaces", "", append(token, "Host", "node2:7777")...); rep.Code != 200 {
+	if rep := ask(lagging, "GET", "/topics/workspaces", "", append(token, "Host", "node2:7777")...); rep.Code != 200 {
 		t.Errorf("%d %s", rep.Code, rep.Body)
 	}
 	// A token issued for another machine is invalid here, whatever host the client names.
 	stolen := bearerHeader(i.sign(key.Key, "a", jose.EdDSA, map[string]any{"aud": "team:stranger:7777"}))
-	for _, at := range []*Server{leader, late} {
+	for _, at := range []*Server{leader, lagging} {
 		checkRefusal(t, ask(at, "GET", "/topics/workspaces", "", append(stolen, "Host", "stranger:7777", verifiedHostHeader, "stranger:7777")...), 401, "unauthorized", nil)
 	}
 	// A client cannot set the verified host itself.
@@ -298,7 +298,7 @@ func TestPassedOnTokensOfIssuers(t *testing.T) {
 }
 
 // Logout invalidates the token of a provider login, but not other tokens.
-func TestLogoutEndsLogin(t *testing.T) {
+func TestLogoutInvalidatesLoginToken(t *testing.T) {
 	t.Parallel()
 	m, s, root := withTokens(t)
 	key := edKey(t, "a")

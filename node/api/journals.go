@@ -31,7 +31,7 @@ type Entries interface {
 type entrySource struct {
 	Entries
 	write func([]journal.Entry) any
-	page  func(entries any, cursor *string, page journal.Page) any // around what write gave
+	page  func(entries any, cursor *string, page journal.Page) any // wraps the result of write
 	// narrow restricts the query further, based on the current state. It may be nil.
 	narrow func(ctx context.Context, q *journal.Query) error
 }
@@ -61,8 +61,8 @@ func (s *Server) entries(w http.ResponseWriter, r *http.Request, q journal.Query
 	defer cancel()
 	page, err := from.Query(ctx, q)
 	if errors.Is(err, context.DeadlineExceeded) {
-		return &apitype.Error{Code: apitype.CodeTimeout, Message: fmt.Sprintf("the search took longer than %s, so the node gave it up", searchTimeout),
-			Hint: "search for less: one execution, a higher level, a later start, or a simpler pattern"}
+		return &apitype.Error{Code: apitype.CodeTimeout, Message: fmt.Sprintf("the search took longer than %s, so the node aborted it", searchTimeout),
+			Hint: "narrow the search: one execution, a higher level, a later start, or a simpler pattern"}
 	}
 	if err != nil {
 		return err
@@ -161,13 +161,13 @@ func waitSignal(ctx context.Context, signal <-chan struct{}) {
 const maxOrigin = 64
 
 func appendError(err error) error {
-	return &apitype.Error{Code: scheduler.CodeUnavailable, Message: "the entries cannot be kept now: " + err.Error(), Hint: "send them again"}
+	return &apitype.Error{Code: scheduler.CodeUnavailable, Message: "the entries cannot be stored now: " + err.Error(), Hint: "send them again"}
 }
 
 // checkEntries refuses entries that do not belong to an execution of a run in the caller's project,
 // and fills in omitted fields.
 func (s *Server) checkEntries(r *http.Request, b *fields.Object, field string, entries []journal.Entry) error {
-	runs := map[string]bool{} // that were looked at
+	runs := map[string]bool{} // runs already checked
 	for i, e := range entries {
 		if id, ok := state.ParseExecutionID(e.ExecutionID); !ok || id.Run != e.RunID {
 			b.Invalid(fmt.Sprintf("%s.%d.executionId", field, i), "the id of an execution of the run, as RUN:STEP:ATTEMPT")
@@ -200,21 +200,21 @@ func (s *Server) checkEntries(r *http.Request, b *fields.Object, field string, e
 // visibleWorkspaces returns the requested workspaces whose entries the caller may see. An empty
 // list means all. Steps of a run may have been rerun in workspaces other than the run's own.
 func (s *Server) visibleWorkspaces(r *http.Request, requested []string) (ids []string, err error) {
-	sees, err := s.scope(r)
-	if err != nil || sees.by.SeesAll(sees.project) {
+	access, err := s.scope(r)
+	if err != nil || access.principal.CanAccessAll(access.project) {
 		return requested, err
 	}
 	reading, err := s.State.Read(r.Context(), true)
 	if err != nil {
 		return nil, err
 	}
-	for w := range reading.View.AllWorkspaces(sees.project) {
-		if sees.by.Sees(w.Project, w.Name) && (len(requested) == 0 || slices.Contains(requested, w.ID)) {
+	for w := range reading.View.AllWorkspaces(access.project) {
+		if access.principal.CanAccess(w.Project, w.Name) && (len(requested) == 0 || slices.Contains(requested, w.ID)) {
 			ids = append(ids, w.ID)
 		}
 	}
 	if len(ids) == 0 {
-		return nil, sees.by.Outside("those that were asked for")
+		return nil, access.principal.OutOfScope("the workspaces that were requested")
 	}
 	return ids, nil
 }
@@ -222,7 +222,7 @@ func (s *Server) visibleWorkspaces(r *http.Request, requested []string) (ids []s
 // isRunHidden reports whether a run belongs to another project. If the run is not yet known
 // locally, it uses a quorum read, because other nodes may already have the run's lines.
 func (s *Server) isRunHidden(r *http.Request, run string) (bool, error) {
-	sees, err := s.scope(r)
+	access, err := s.scope(r)
 	if err != nil {
 		return false, err
 	}
@@ -234,7 +234,7 @@ func (s *Server) isRunHidden(r *http.Request, run string) (bool, error) {
 			return false, err
 		}
 		if w := reading.View.WorkspaceOf(run); w != "" {
-			return reading.View.Project(w) != sees.project, sees.run(reading.View, run)
+			return reading.View.Project(w) != access.project, access.run(reading.View, run)
 		}
 	}
 	return false, nil

@@ -101,7 +101,7 @@ func logQuery(r *http.Request) (q journal.Query, err error) {
 	values := r.URL.Query()
 	q.RunID, q.ExecutionID = values.Get("run"), values.Get("execution")
 	if q.RunID == "" {
-		return q, &apitype.Error{Code: apitype.CodeRunRequired, Message: "the query does not say of which run", Hint: "give the run's id with ?run="}
+		return q, &apitype.Error{Code: apitype.CodeRunRequired, Message: "the query does not specify a run", Hint: "pass the run's id with ?run="}
 	}
 	if !fields.PlainText.MatchString(q.RunID) {
 		return q, notFound("run", q.RunID)
@@ -137,9 +137,9 @@ func parseTailQuery(r *http.Request, q *journal.Query) error {
 	before := r.URL.Query().Get("before")
 	switch {
 	case last > 0 && q.After != "":
-		return invalid("after", "invalid", "after asks for later lines and last for the newest: leave one of them out, or take before instead of after")
+		return invalid("after", "invalid", "after selects later lines and last selects the newest: omit one of them, or use before instead of after")
 	case last == 0 && before != "":
-		return invalid("last", "required", "before goes back, so last has to say by how many lines")
+		return invalid("last", "required", "before reads backward, so last must specify the number of lines")
 	case last > 0:
 		q.Back, q.Limit, q.After = true, int(last), journal.Cursor(before)
 	}

@@ -11,8 +11,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/telemetry/journal"
 )
 
-// TestQueriesOfLogs checks how request parameters translate into journal queries.
-func TestQueriesOfLogs(t *testing.T) {
+// TestLogQueries checks how request parameters translate into journal queries.
+func TestLogQueries(t *testing.T) {
 	t.Parallel()
 	m, s, _, run := nodeWithInputs(t) // step 1 has called shop.flows/pay, which is step 2
 	none := journal.Steps{{math.MaxInt, math.MaxInt}}
@@ -66,9 +66,9 @@ func TestLogAsText(t *testing.T) {
 		Frames: []state.Frame{{File: "shop.py", Line: 7, Name: "checkout"}}}})
 	want += "Traceback (most recent call last):\n  File \"shop.py\", line 7, in checkout\nValueError: no \\x1b store\n"
 	if diff := cmp.Diff(want, ask(s, "GET", "/logs/text?run="+run, "").Body.String()); diff != "" {
-		t.Error("of a run that has failed:", diff)
+		t.Error("log of a failed run:", diff)
 	}
 	if rep := ask(s, "GET", "/logs/text?run="+run+"&last=5", ""); rep.Code != 400 {
-		t.Errorf("the last lines as a text: %d", rep.Code)
+		t.Errorf("the last lines as plain text: %d", rep.Code)
 	}
 }

@@ -16,7 +16,7 @@ func (s *Server) stepsUnder(ctx context.Context, run, selector string) (journal.
 	text, target, calls := strings.Cut(selector, "/")
 	top, err := strconv.Atoi(text)
 	if err != nil || top < 1 || calls && !strings.Contains(target, "/") {
-		return nil, invalid("steps", "invalid", "parameter steps takes the number of a step, or NUMBER/MODULE/TARGET for those that it has called of one target")
+		return nil, invalid("steps", "invalid", "parameter steps takes a step number, or NUMBER/MODULE/TARGET for that step's calls to one target")
 	}
 	reading, err := s.State.Read(ctx, true)
 	if err != nil {

@@ -25,7 +25,7 @@ func (s *Server) logText(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	if q.Back {
-		return invalid("last", "invalid", "a text begins with the first line: leave last out")
+		return invalid("last", "invalid", "a text log starts with the first line: omit last")
 	}
 	if err := s.authorizeQuery(r, &q); err != nil {
 		return err

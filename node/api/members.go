@@ -71,8 +71,8 @@ func (s *Server) removeNode(w http.ResponseWriter, r *http.Request, b *fields.Ob
 // destroyed.
 func checkRemoval(v *state.View, m *state.Member, aliveButDestroyed bool) error {
 	if aliveButDestroyed {
-		return &apitype.Error{Code: scheduler.CodeBadRequest, Message: "node " + fields.Quote(m.Name) + " answers, so it is not destroyed",
-			Hint: "remove it without that statement: what only it has is copied first"}
+		return &apitype.Error{Code: scheduler.CodeBadRequest, Message: "node " + fields.Quote(m.Name) + " is responding, so it is not destroyed",
+			Hint: "remove it without declaring it destroyed: data that only it has is copied first"}
 	}
 	for other := range v.Members() {
 		if other.ID != m.ID && !other.Removed && other.LeavingAt == 0 {
@@ -80,7 +80,7 @@ func checkRemoval(v *state.View, m *state.Member, aliveButDestroyed bool) error 
 		}
 	}
 	return &apitype.Error{Code: scheduler.CodeBadRequest, Message: "no other node would be left in the mesh",
-		Hint: "start another one with --join first; to end the mesh, stop its nodes"}
+		Hint: "start another node with --join first; to shut down the mesh, stop its nodes"}
 }
 
 // nameReuseWindow is how long after a node's removal its name alone does not identify a new node
@@ -92,38 +92,38 @@ func findMember(v *state.View, idOrName string) (*state.Member, error) {
 	if m := v.Member(idOrName); m != nil {
 		return m, nil
 	}
-	var present, before []*state.Member
+	var present, removed []*state.Member
 	for m := range v.Members() {
 		switch {
 		case m.Name != idOrName:
 		case m.Removed:
-			before = append(before, m)
+			removed = append(removed, m)
 		default:
 			present = append(present, m)
 		}
 	}
-	slices.SortFunc(before, func(a, b *state.Member) int { return int(b.LeavingAt - a.LeavingAt) })
+	slices.SortFunc(removed, func(a, b *state.Member) int { return int(b.LeavingAt - a.LeavingAt) })
 	switch {
 	case len(present) > 1:
-		return nil, ambiguous(fmt.Sprintf("%d nodes are called %s", len(present), fields.Quote(idOrName)), present)
-	case len(present) == 1 && len(before) > 0 && v.Time()-before[0].LeavingAt < nameReuseWindow.Milliseconds():
-		return nil, ambiguous("a node called "+fields.Quote(idOrName)+" was removed just now, and another one has the name", present)
+		return nil, ambiguous(fmt.Sprintf("%d nodes are named %s", len(present), fields.Quote(idOrName)), present)
+	case len(present) == 1 && len(removed) > 0 && v.Time()-removed[0].LeavingAt < nameReuseWindow.Milliseconds():
+		return nil, ambiguous("a node named "+fields.Quote(idOrName)+" was removed recently, and another node now has that name", present)
 	case len(present) == 1:
 		return present[0], nil
-	case len(before) > 0:
-		return before[0], nil
+	case len(removed) > 0:
+		return removed[0], nil
 	}
-	return nil, &apitype.Error{Code: scheduler.CodeNotFound, Message: "no node is called " + fields.Quote(idOrName), Hint: "'coflux nodes' lists them"}
+	return nil, &apitype.Error{Code: scheduler.CodeNotFound, Message: "no node is named " + fields.Quote(idOrName), Hint: "'coflux nodes' lists them"}
 }
 
-func ambiguous(message string, which []*state.Member) error {
+func ambiguous(message string, candidates []*state.Member) error {
 	var ids []string
-	for _, m := range which {
+	for _, m := range candidates {
 		id := m.ID
 		if m.AwaySince > 0 {
 			id += " (away since " + time.UnixMilli(m.AwaySince).UTC().Format("2006-01-02 15:04 MST") + ")"
 		}
 		ids = append(ids, id)
 	}
-	return &apitype.Error{Code: apitype.CodeAmbiguousNode, Message: message + ": " + strings.Join(ids, ", "), Hint: "name it by its id"}
+	return &apitype.Error{Code: apitype.CodeAmbiguousNode, Message: message + ": " + strings.Join(ids, ", "), Hint: "specify the node by its id"}
 }

@@ -20,12 +20,12 @@ func TestRemoveNode(t *testing.T) {
 		w := ask(s, "POST", "/api/remove_node", body)
 		return w.Code, w.Body.String()
 	}
-	wants := func(body string, code int, parts ...string) {
+	check := func(body string, code int, parts ...string) {
 		t.Helper()
 		got, text := remove(body)
 		for _, part := range parts {
 			if !strings.Contains(text, part) {
-				t.Errorf("%s: %q is missing in %s", body, part, text)
+				t.Errorf("%s: %q is missing from %s", body, part, text)
 			}
 		}
 		if got != code {
@@ -33,42 +33,42 @@ func TestRemoveNode(t *testing.T) {
 		}
 	}
 	see("N1", "a")
-	wants(`{"node":"a"}`, 400, "no other node would be left")
+	check(`{"node":"a"}`, 400, "no other node would be left")
 	see("N2", "b")
 	m.nodes.doc = apitype.Nodes{Standing: "survives the loss of any one node", Nodes: []apitype.Node{
 		{ID: "N1", Name: "a", Role: "leader", State: "alive"}, {ID: "N2", Name: "b", Role: "voter", State: "gone", Leaving: "because"}}}
-	wants(`{}`, 400, "node")
-	wants(`{"node":"x"}`, 404, `no node is called \"x\"`)
-	wants(`{"node":"a","destroyed":true}`, 400, "answers, so it is not destroyed")
-	wants(`{"node":"b"}`, 200, `"removed":false`, `"waitsFor":"because"`, `"id":"N2"`)
+	check(`{}`, 400, "node")
+	check(`{"node":"x"}`, 404, `no node is named \"x\"`)
+	check(`{"node":"a","destroyed":true}`, 400, "is responding, so it is not destroyed")
+	check(`{"node":"b"}`, 200, `"removed":false`, `"waitsFor":"because"`, `"id":"N2"`)
 	if m.store.View().Member("N2").LeavingAt == 0 {
-		t.Error("nothing was decided")
+		t.Error("the node is not marked as leaving")
 	}
-	wants(`{"node":"a"}`, 400, "no other node would be left")
-	wants(`{"node":"b","action":"undo"}`, 400, "action")
-	wants(`{"node":"b","action":"cancel"}`, 200, `"stays":true`)
-	wants(`{"node":"b","action":"look"}`, 200, `"stays":true`) // an earlier request still waits for the removal
+	check(`{"node":"a"}`, 400, "no other node would be left")
+	check(`{"node":"b","action":"undo"}`, 400, "action")
+	check(`{"node":"b","action":"cancel"}`, 200, `"stays":true`)
+	check(`{"node":"b","action":"look"}`, 200, `"stays":true`) // an earlier request still waits for the removal
 	if m.store.View().Member("N2").LeavingAt != 0 {
-		t.Error("it still leaves")
+		t.Error("the node is still marked as leaving")
 	}
-	wants(`{"node":"b"}`, 200, `"waitsFor":"because"`)
-	wants(`{"node":"b","action":"look"}`, 200, `"waitsFor":"because"`)
+	check(`{"node":"b"}`, 200, `"waitsFor":"because"`)
+	check(`{"node":"b","action":"look"}`, 200, `"waitsFor":"because"`)
 
 	// Another machine joins under the same name, so the request must specify which one it means.
 	see("N3", "b")
-	wants(`{"node":"b"}`, 409, "ambiguous_node", "N2", "N3")
+	check(`{"node":"b"}`, 409, "ambiguous_node", "N2", "N3")
 	m.must(&scheduler.RemoveMember{ID: "N2"})
-	wants(`{"node":"N2","action":"cancel"}`, 400, "has left the mesh already")
+	check(`{"node":"N2","action":"cancel"}`, 400, "has already left the mesh")
 	m.nodes.doc.Nodes = m.nodes.doc.Nodes[:1]
-	wants(`{"node":"b"}`, 409, "was removed just now", "N3")
-	wants(`{"node":"N2"}`, 200, `"removed":true`)
+	check(`{"node":"b"}`, 409, "was removed recently", "N3")
+	check(`{"node":"N2"}`, 200, `"removed":true`)
 	now += nameReuseWindow.Milliseconds()
 	see("N3", "b2")
 	see("N3", "b")
-	wants(`{"node":"b"}`, 200, `"id":"N3"`)
+	check(`{"node":"b"}`, 200, `"id":"N3"`)
 	m.must(&scheduler.RemoveMember{ID: "N3"})
 	var doc apitype.Removal
 	if _, text := remove(`{"node":"b"}`); json.Unmarshal([]byte(text), &doc) != nil || doc.ID != "N3" || !doc.Removed {
-		t.Errorf("a repeat says %s", text)
+		t.Errorf("a repeated request returned %s", text)
 	}
 }

@@ -35,7 +35,7 @@ func TestMemoInTheRunDocument(t *testing.T) {
 		}
 	}
 	if steps, _ := watch.scan(m.store.View()); len(steps) != 1 || steps[0].ID().String() != got.StepID {
-		t.Errorf("a stream is told of %v, want the step that called", steps)
+		t.Errorf("the stream received %v, want the calling step", steps)
 	}
 	last := call("1", &scheduler.Memo{Off: true}, nil)
 	rep := ask(s, "GET", "/topics/workspaces/"+w+"/runs/"+got.RunID, "")

@@ -27,8 +27,8 @@ type Metrics interface {
 func (s *Server) metrics(w http.ResponseWriter, r *http.Request) error {
 	if q := r.URL.Query(); !q.Has("run") && !q.Has("execution") && !wantsStream(r) && s.Prometheus != nil {
 		by := PrincipalOf(r.Context())
-		if !by.SeesAll("") {
-			return by.Outside("the whole mesh")
+		if !by.CanAccessAll("") {
+			return by.OutOfScope("the whole mesh")
 		}
 		s.Prometheus.ServeHTTP(w, r)
 		return nil
@@ -49,7 +49,7 @@ func metricQuery(r *http.Request) (q journal.Query, err error) {
 	values := r.URL.Query()
 	q.RunID, q.ExecutionID, q.Kind = values.Get("run"), values.Get("execution"), journal.Points
 	if q.RunID == "" && q.ExecutionID == "" {
-		return q, &apitype.Error{Code: apitype.CodeRunOrExecution, Message: "the query says neither of which run nor of which execution", Hint: "give an id with ?run= or ?execution="}
+		return q, &apitype.Error{Code: apitype.CodeRunOrExecution, Message: "the query specifies neither a run nor an execution", Hint: "pass an id with ?run= or ?execution="}
 	}
 	if q.ExecutionID != "" {
 		id, ok := state.ParseExecutionID(q.ExecutionID)

@@ -46,7 +46,7 @@ func TestMetrics(t *testing.T) {
 }
 
 // Each execution shows the first definition of each metric key.
-func TestRunsShowDefinitionsOfMetrics(t *testing.T) {
+func TestRunsShowMetricDefinitions(t *testing.T) {
 	t.Parallel()
 	m := newMemoryNode(t)
 	s, w := m.server(nil)

@@ -113,23 +113,23 @@ func (s *Server) admit(r *http.Request, origins *http.CrossOriginProtection, tru
 		return nil
 	}
 	if !s.hostAllowed(r) {
-		return &apitype.Error{Code: apitype.CodeMisdirected, Message: fmt.Sprintf("this node is not called %.200q", r.Host),
+		return &apitype.Error{Code: apitype.CodeMisdirected, Message: fmt.Sprintf("this node is not named %.200q", r.Host),
 			Hint: fmt.Sprintf("use its address or its name, or start it with --allow-host %.200s", hostName(r.Host))}
 	}
 	if isCrossOrigin(r, origins) && !trusted {
-		return &apitype.Error{Code: apitype.CodeForbiddenOrigin, Message: "a web page of another origin must not ask anything of this node",
+		return &apitype.Error{Code: apitype.CodeForbiddenOrigin, Message: "cross-origin requests from web pages to this node are not allowed",
 			Hint: "start the node with --allow-origin if that page is yours"}
 	}
-	asked := compat.Version(r)
-	if asked != "" && asked != APIVersion && strings.HasPrefix(r.URL.Path, "/api/") {
+	requested := compat.Version(r)
+	if requested != "" && requested != APIVersion && strings.HasPrefix(r.URL.Path, "/api/") {
 		return &apitype.Error{Code: apitype.CodeVersionMismatch,
-			Message: fmt.Sprintf("the client speaks version %.40q of the interface, this node speaks %s", asked, APIVersion),
-			Hint:    "use a client of the node's version",
-			Details: map[string]string{"server": fullVersion, "expected": asked}}
+			Message: fmt.Sprintf("the client uses API version %.40q, but this node uses %s", requested, APIVersion),
+			Hint:    "use a client that matches the node's version",
+			Details: map[string]string{"server": fullVersion, "expected": requested}}
 	}
 	if r.Method == http.MethodPost && r.ContentLength != 0 {
 		if kind, _, err := mime.ParseMediaType(r.Header.Get("Content-Type")); err != nil || kind != "application/json" {
-			return &apitype.Error{Code: scheduler.CodeBadRequest, Message: "the body has to be JSON and to say so",
+			return &apitype.Error{Code: scheduler.CodeBadRequest, Message: "the body must be JSON and be declared as such",
 				Hint: "send the header Content-Type: application/json", Details: map[string]string{"contentType": "invalid"}}
 		}
 	}

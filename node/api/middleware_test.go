@@ -40,7 +40,7 @@ func TestHosts(t *testing.T) {
 
 // A client with a token may use a host name that the node does not know. Credentials that a browser
 // stores are not enough.
-func TestAnyNameWithAToken(t *testing.T) {
+func TestAnyHostIsAllowedWithToken(t *testing.T) {
 	t.Parallel()
 	m := newMemoryNode(t)
 	plain, _ := m.server(nil)
@@ -60,7 +60,7 @@ func TestAnyNameWithAToken(t *testing.T) {
 	}
 }
 
-func TestAddressOfTheConnectionIsAHost(t *testing.T) {
+func TestConnectionAddressIsAllowedHost(t *testing.T) {
 	t.Parallel()
 	s, _ := newMemoryNode(t).server(nil)
 	srv := httptest.NewServer(s.Handler())
@@ -98,11 +98,11 @@ func TestOrigins(t *testing.T) {
 		{"sandboxed page", "POST", "/api/submit_workflow", []string{"Origin", "null"}, 403, "forbidden_origin"},
 		{"foreign upload", "PUT", "/blobs/x", []string{"Sec-Fetch-Site", "cross-site"}, 403, "forbidden_origin"},
 		{"foreign image", "GET", "/api/backup", []string{"Sec-Fetch-Site", "cross-site"}, 403, "forbidden_origin"},
-		{"image of another port", "GET", "/topics/workspaces", []string{"Sec-Fetch-Site", "same-site"}, 403, "forbidden_origin"},
+		{"image from another port", "GET", "/topics/workspaces", []string{"Sec-Fetch-Site", "same-site"}, 403, "forbidden_origin"},
 		{"foreign page reads without HTTPS", "GET", "/api/backup", []string{"Origin", "http://evil.test"}, 403, "forbidden_origin"},
 		{"own page reads without HTTPS", "GET", "/topics/workspaces", []string{"Origin", "http://localhost:7777"}, 200, ""},
 		{"own page reads", "GET", "/topics/workspaces", []string{"Sec-Fetch-Site", "same-origin"}, 200, ""},
-		{"typed address", "GET", "/topics/workspaces", []string{"Sec-Fetch-Site", "none"}, 200, ""},
+		{"typed URL", "GET", "/topics/workspaces", []string{"Sec-Fetch-Site", "none"}, 200, ""},
 		{"form", "POST", "/api/submit_workflow", []string{"Content-Type", "text/plain"}, 400, "bad_request"},
 		{"charset", "POST", "/api/submit_workflow", []string{"Content-Type", "application/json; charset=utf-8"}, 200, ""},
 		{"no type", "POST", "/api/submit_workflow", []string{"Content-Type", ""}, 400, "bad_request"},
@@ -121,7 +121,7 @@ func TestOrigins(t *testing.T) {
 				t.Errorf("changed %v", changed)
 			}
 			if w.Header().Get("Access-Control-Allow-Origin") != "" {
-				t.Error("other origins are let in")
+				t.Error("other origins are allowed")
 			}
 		})
 	}
@@ -144,7 +144,7 @@ func TestHeaders(t *testing.T) {
 	}
 	for _, bad := range []string{"'unsafe-inline'", "'unsafe-eval'", "*"} {
 		if strings.Contains(uiPolicy, bad) {
-			t.Errorf("the page's policy allows %s", bad)
+			t.Errorf("the web UI's policy allows %s", bad)
 		}
 	}
 }
@@ -165,7 +165,7 @@ func TestReadDeadlines(t *testing.T) {
 	get := &deadlineRecorder{ResponseRecorder: httptest.NewRecorder()}
 	s.Handler().ServeHTTP(get, httptest.NewRequest("GET", "http://localhost/healthz", nil))
 	if len(get.read) != 0 {
-		t.Errorf("a request without body got %v", get.read)
+		t.Errorf("a request without a body got %v", get.read)
 	}
 	post := &deadlineRecorder{ResponseRecorder: httptest.NewRecorder()}
 	r := httptest.NewRequest("POST", "http://localhost/api/create_workspace", strings.NewReader(`{"name":"x"}`))
@@ -179,12 +179,12 @@ func TestReadDeadlines(t *testing.T) {
 	r.Header.Set("Content-Type", "application/json")
 	s.Handler().ServeHTTP(broken, r)
 	if len(broken.read) != 1 || broken.Header().Get("Connection") != "close" {
-		t.Errorf("a body that does not come is waited for again: %v %v", broken.read, broken.Header())
+		t.Errorf("the server waits again for a body that timed out: %v %v", broken.read, broken.Header())
 	}
 	checkRefusal(t, broken.ResponseRecorder, 400, "bad_request", nil)
 }
 
-func TestPanicIsAnswered(t *testing.T) {
+func TestPanicReturnsInternalError(t *testing.T) {
 	t.Parallel()
 	page := http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic("bug") })
 	s, _ := newMemoryNode(t).server(page)
@@ -195,16 +195,16 @@ func TestRoutes(t *testing.T) {
 	t.Parallel()
 	seen := map[string]bool{}
 	// Reads that take a body, because input IDs contain a slash and there can be many run IDs.
-	asked := map[string]bool{"/api/get_input": true, "/api/await_runs": true, "/api/login": true, "/api/logout": true, "/api/open_link": true}
+	readOnlyPosts := map[string]bool{"/api/get_input": true, "/api/await_runs": true, "/api/login": true, "/api/logout": true, "/api/open_link": true}
 	for _, r := range routes {
 		if r.needs.role == "" || r.handle == nil || r.summary == "" || seen[r.method+r.path] {
-			t.Errorf("%s %s is not a whole row of the table", r.method, r.path)
+			t.Errorf("%s %s has an incomplete or duplicate row in the route table", r.method, r.path)
 		}
-		if r.method != "GET" && r.method != "HEAD" && (r.needs == permRead || r.needs == permOpen) && !asked[r.path] && !strings.HasPrefix(r.path, hookPath) { // a webhook has its own secret
-			t.Errorf("%s %s changes things with permission %q", r.method, r.path, r.needs.role)
+		if r.method != "GET" && r.method != "HEAD" && (r.needs == permRead || r.needs == permOpen) && !readOnlyPosts[r.path] && !strings.HasPrefix(r.path, hookPath) { // a webhook has its own secret
+			t.Errorf("%s %s changes state with permission %q", r.method, r.path, r.needs.role)
 		}
 		if !isRoute(strings.ReplaceAll(r.path, "{", "x")) {
-			t.Errorf("%s is taken for the page", r.path)
+			t.Errorf("%s is mistaken for a web UI path", r.path)
 		}
 		seen[r.method+r.path] = true
 	}
@@ -227,7 +227,7 @@ func TestValidOrigin(t *testing.T) {
 
 // CORS allows pages from the configured origins to use the node. All others can read nothing from
 // it.
-func TestSharing(t *testing.T) {
+func TestCORS(t *testing.T) {
 	t.Parallel()
 	m := newMemoryNode(t)
 	plain, w := m.server(nil)
@@ -239,13 +239,13 @@ func TestSharing(t *testing.T) {
 		"https://.dev.test": false, "https://dev.test": false, "https://evil.test/.dev.test": false, "https://u@evil.test#.dev.test": false,
 		"http://localhost:1@evil.test": false,
 	} {
-		head := []string{"Origin", origin, "Sec-Fetch-Site", "cross-site"}
+		header := []string{"Origin", origin, "Sec-Fetch-Site", "cross-site"}
 		allowed := ""
 		if ok {
 			allowed = origin
 		}
 		for _, method := range []string{"OPTIONS", "GET", "POST"} {
-			w := ask(s, method, map[bool]string{true: "/api/submit_workflow", false: "/topics/workspaces"}[method == "POST"], body, head...)
+			w := ask(s, method, map[bool]string{true: "/api/submit_workflow", false: "/topics/workspaces"}[method == "POST"], body, header...)
 			want := map[string]int{"OPTIONS": 204, "GET": 200, "POST": 200}[method]
 			if method != "OPTIONS" && !ok {
 				want = 403
@@ -256,7 +256,7 @@ func TestSharing(t *testing.T) {
 				t.Errorf("%s from %q: %d %v %s", method, origin, w.Code, h, w.Body)
 			}
 			if h.Get("Access-Control-Allow-Credentials") != "" {
-				t.Error("a page may use what a browser remembers")
+				t.Error("cross-origin pages may use the browser's credentials")
 			}
 		}
 	}

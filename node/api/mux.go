@@ -37,7 +37,7 @@ func (s *Server) mux() http.Handler {
 // withAuthorization wraps the handler of a route with its permission check.
 func withAuthorization(to route) handler {
 	if to.needs.role == "" {
-		panic("the route " + to.path + " does not say who may use it") // a bug, met by every test
+		panic("route " + to.path + " does not specify who may use it") // a bug that every test would hit
 	}
 	return func(s *Server, w http.ResponseWriter, r *http.Request) error {
 		auditRecordOf(r).setRoute(to)
@@ -71,7 +71,7 @@ func dispatch(methods map[string]handler) handler {
 		}
 		if h == nil {
 			w.Header().Set("Allow", allow)
-			return &apitype.Error{Code: apitype.CodeMethod, Message: "this path does not answer " + fields.Quote(r.Method), Hint: "it answers " + allow}
+			return &apitype.Error{Code: apitype.CodeMethod, Message: "this path does not support " + fields.Quote(r.Method), Hint: "it supports " + allow}
 		}
 		return h(s, w, r)
 	}

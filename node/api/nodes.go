@@ -19,9 +19,9 @@ type Nodes interface {
 	Standing(ctx context.Context) apitype.Standing
 	// Ready reports whether a leader is known and the replica has caught up, and if not, why.
 	Ready(ctx context.Context) (ready bool, reason string)
-	// PassOn forwards a request to another node, or to the leader if node is "". An error means
+	// Forward forwards a request to another node, or to the leader if node is "". An error means
 	// that the node was not reached and nothing was written.
-	PassOn(w http.ResponseWriter, r *http.Request, node string) error
+	Forward(w http.ResponseWriter, r *http.Request, node string) error
 	// AuditLog reads the audit logs of all nodes, and also returns the names of the nodes that did
 	// not respond.
 	AuditLog(ctx context.Context, q audit.Query) (entries []audit.Entry, missing []string)
@@ -30,7 +30,7 @@ type Nodes interface {
 // nodes serves this node's local view, without a quorum. Every caller sees the machines, but a
 // node's workspace details are shown only to callers with access to that workspace.
 func (s *Server) nodes(w http.ResponseWriter, r *http.Request) (*apitype.Nodes, error) {
-	sees, err := s.scope(r)
+	access, err := s.scope(r)
 	if err != nil {
 		return nil, err
 	}
@@ -41,14 +41,14 @@ func (s *Server) nodes(w http.ResponseWriter, r *http.Request) (*apitype.Nodes, 
 	for i := range doc.Nodes {
 		n := &doc.Nodes[i]
 		n.Modules = apitype.OrEmpty(n.Modules)
-		if n.Project != sees.project || !sees.by.Sees(n.Project, n.Workspace) {
+		if n.Project != access.project || !access.principal.CanAccess(n.Project, n.Workspace) {
 			n.Hidden = n.Project != "" // otherwise the node has reported nothing
 			n.Modules, n.Workspace, n.Provides = []apitype.NodeModule{}, "", nil
 		}
 	}
 	for name, d := range doc.Drains {
 		switch {
-		case d.Project == sees.project && sees.by.Sees(d.Project, d.Workspace):
+		case d.Project == access.project && access.principal.CanAccess(d.Project, d.Workspace):
 		case slices.ContainsFunc(doc.Nodes, func(n apitype.Node) bool { return n.Name == name }):
 			d.Runs = nil
 			doc.Drains[name] = d

@@ -31,7 +31,7 @@ func TestNodesOfOtherWorkspaces(t *testing.T) {
 			t.Errorf("a token for %s sees %+v", workspace, n)
 		}
 		if doc.Nodes[1].Hidden {
-			t.Error("what serves nothing hides nothing")
+			t.Error("a node that serves nothing is marked as hidden")
 		}
 	}
 }
@@ -67,7 +67,7 @@ func (n *fakeNodes) AuditLog(_ context.Context, q audit.Query) ([]audit.Entry, [
 	return entries, nil
 }
 
-func (n *fakeNodes) PassOn(w http.ResponseWriter, r *http.Request, node string) error {
+func (n *fakeNodes) Forward(w http.ResponseWriter, r *http.Request, node string) error {
 	n.forwardedTo = node
 	if n.older != nil {
 		return ProxyTo("leader", leaderTransport{n.older}, w, r)

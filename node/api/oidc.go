@@ -69,7 +69,7 @@ func (s *Server) startLogin(w http.ResponseWriter, r *http.Request) error {
 	}
 	page, err := s.providers.AuthURL(ctx, login)
 	if err != nil {
-		return writeLoginError(w, r, &apitype.Error{Code: scheduler.CodeUnavailable, Message: "the login cannot begin: " + err.Error(), Hint: "try again, or at another node"})
+		return writeLoginError(w, r, &apitype.Error{Code: scheduler.CodeUnavailable, Message: "the login cannot start: " + err.Error(), Hint: "try again, or use another node"})
 	}
 	http.SetCookie(w, signinCookie(id+"."+secret+"."+at, int(signinTimeout/time.Second)))
 	http.Redirect(w, r, page, http.StatusSeeOther)
@@ -83,16 +83,16 @@ var uiPathPattern = regexp.MustCompile(`^/([A-Za-z0-9_~-][A-Za-z0-9._~-]*/)*$`)
 // the base path of the web UI that started the login.
 func (s *Server) signin(ctx context.Context, r *http.Request, id, secret, at string) (i *state.Issuer, login openid.Login, err error) {
 	if len(at) > 200 || !uiPathPattern.MatchString(at) {
-		return nil, login, invalid("at", "invalid", "at is the path of the page, such as /flows/")
+		return nil, login, invalid("at", "invalid", "at must be the path of the web UI, such as /flows/")
 	}
 	i, err = s.issuer(ctx, func(v *state.View) *state.Issuer { return v.Issuer(id) })
 	switch {
 	case err != nil:
 		return nil, login, err
 	case i == nil || i.ClientID == "" || !s.NeedsToken:
-		return nil, login, &apitype.Error{Code: scheduler.CodeNotFound, Message: "nobody can log in this way", Hint: "begin again at the page of this node"}
+		return nil, login, &apitype.Error{Code: scheduler.CodeNotFound, Message: "this login method is not available", Hint: "start again from this node's web UI"}
 	}
-	login = openid.Login{Issuer: i.URL, ClientID: i.ClientID, Return: "https://" + r.Host + strings.TrimSuffix(at, "/") + loginCallbackPath, Secret: secret}
+	login = openid.Login{Issuer: i.URL, ClientID: i.ClientID, RedirectURL: "https://" + r.Host + strings.TrimSuffix(at, "/") + loginCallbackPath, Secret: secret}
 	if len(i.ClientSecret) > 0 {
 		login.ClientSecret, err = s.Secrets.Open("", issuerSecret(i.URL), i.ClientSecret)
 	}
@@ -133,11 +133,11 @@ func (s *Server) finishLogin(w http.ResponseWriter, r *http.Request) error {
 // the base path of the web UI.
 func (s *Server) verifyLoginCallback(ctx context.Context, r *http.Request) (i *state.Issuer, by scheduler.Principal, at string, err error) {
 	refuse := func(format string, args ...any) error {
-		return &apitype.Error{Code: scheduler.CodeBadRequest, Message: "the login failed: " + fmt.Sprintf(format, args...), Hint: "begin again at the page of this node"}
+		return &apitype.Error{Code: scheduler.CodeBadRequest, Message: "the login failed: " + fmt.Sprintf(format, args...), Hint: "start again from this node's web UI"}
 	}
 	cookie, err := r.Cookie(signinCookie("", 0).Name)
 	if err != nil {
-		return nil, by, "", refuse("it was begun in another browser, or more than %d minutes ago", signinTimeout/time.Minute)
+		return nil, by, "", refuse("it was started in another browser, or more than %d minutes ago", signinTimeout/time.Minute)
 	}
 	id, rest, _ := strings.Cut(cookie.Value, ".")
 	secret, at, _ := strings.Cut(rest, ".")
@@ -148,10 +148,10 @@ func (s *Server) verifyLoginCallback(ctx context.Context, r *http.Request) (i *s
 	}
 	params := r.URL.Query()
 	if secret == "" || subtle.ConstantTimeCompare([]byte(params.Get("state")), []byte(login.State())) != 1 {
-		return nil, by, "", refuse("the answer belongs to another login")
+		return nil, by, "", refuse("the response belongs to another login")
 	}
 	if params.Get("code") == "" {
-		return nil, by, "", refuse("%s says %s", i.URL, fields.Quote(cmp.Or(params.Get("error_description"), params.Get("error"))))
+		return nil, by, "", refuse("%s reported %s", i.URL, fields.Quote(cmp.Or(params.Get("error_description"), params.Get("error"))))
 	}
 	text, more, err := s.providers.Token(ctx, login, params.Get("code"))
 	if err != nil {
@@ -161,9 +161,9 @@ func (s *Server) verifyLoginCallback(ctx context.Context, r *http.Request) (i *s
 	if err != nil {
 		return nil, by, "", err
 	}
-	audiences, _ := claims.Texts("aud")
-	if party := cmp.Or(claims.Text("azp"), i.ClientID); !login.MatchesNonce(claims) || !slices.Contains(audiences, i.ClientID) || party != i.ClientID {
-		return nil, by, "", refuse("%s has made the token for something else", i.URL)
+	audiences, _ := claims.Values("aud")
+	if party := cmp.Or(claims.Value("azp"), i.ClientID); !login.MatchesNonce(claims) || !slices.Contains(audiences, i.ClientID) || party != i.ClientID {
+		return nil, by, "", refuse("%s issued the token for something else", i.URL)
 	}
 	claims.Add(more)
 	by, err = principalFromClaims(i, claims)
@@ -184,6 +184,6 @@ func writeLoginError(w http.ResponseWriter, r *http.Request, err error) error {
 			text += strings.ToTitle(sentence[:first]) + sentence[first:] + ". "
 		}
 	}
-	_, _ = fmt.Fprintf(w, "<!doctype html><title>Log in - Coflux</title><h1>Log in</h1><p>%s</p><p><a href=\"../\">Back to the page</a></p>", html.EscapeString(text))
+	_, _ = fmt.Fprintf(w, "<!doctype html><title>Log in - Coflux</title><h1>Log in</h1><p>%s</p><p><a href=\"../\">Back to the web UI</a></p>", html.EscapeString(text))
 	return nil
 }

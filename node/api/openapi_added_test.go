@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	// knownFieldsFile records the request fields of each route, so that a new one is noticed.
+	// knownFieldsFile records the request fields of each route, so that a new one is detected.
 	knownFieldsFile = "testdata/request-fields.txt"
 	pythonTableFile = "../../pyexec/sdk/coflux/_client/_added_fields.py"
 )

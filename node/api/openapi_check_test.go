@@ -18,14 +18,14 @@ import (
 // commonParameters apply to many routes, whether or not the description of each repeats them.
 var commonParameters = []string{"project", "consistency", "link"}
 
-// checkDescribed holds a request that was answered, and its reply, against the OpenAPI document.
-// All requests of ask come by here.
+// checkDescribed validates a request and its response against the OpenAPI document. It is called
+// for every request that ask sends.
 func checkDescribed(t testing.TB, r *http.Request, body string, w *httptest.ResponseRecorder) {
 	t.Helper()
 	e := routeNamed(r.Method + " " + r.Pattern)
 	kind, _, _ := strings.Cut(w.Header().Get("Content-Type"), ";")
 	if e == nil && w.Code < 300 && isRoute(r.URL.Path) && r.Method != http.MethodOptions && r.Method != http.MethodHead {
-		t.Errorf("%s %s was answered by %q, which is not described", r.Method, r.URL.Path, r.Pattern)
+		t.Errorf("%s %s was handled by %q, which is not described", r.Method, r.URL.Path, r.Pattern)
 	}
 	if e == nil || kind == "text/event-stream" || r.Method == http.MethodHead {
 		return
@@ -33,7 +33,7 @@ func checkDescribed(t testing.TB, r *http.Request, body string, w *httptest.Resp
 	operation := "/paths/" + strings.NewReplacer("...", "", "~", "~0", "/", "~1").Replace(r.Pattern) + "/" + strings.ToLower(r.Method)
 	if w.Code >= 300 {
 		if kind == "application/json" && r.Pattern != "/readyz" {
-			fits(t, operation+"/responses/default/content/application~1json/schema", "the refusal by "+e.name(), w.Body.String())
+			checkSchema(t, operation+"/responses/default/content/application~1json/schema", "the refusal by "+e.name(), w.Body.String())
 		}
 		return
 	}
@@ -44,20 +44,20 @@ func checkDescribed(t testing.TB, r *http.Request, body string, w *httptest.Resp
 		}
 	}
 	if (e.reply == nil) != (w.Code == http.StatusNoContent) {
-		t.Errorf("%s answered with %d, which its row in routes.go does not say", e.name(), w.Code)
+		t.Errorf("%s responded with %d, which does not match its row in routes.go", e.name(), w.Code)
 	}
 	if kind == "application/json" {
-		fits(t, operation+"/responses/200/content/application~1json/schema", "the reply of "+e.name(), w.Body.String())
+		checkSchema(t, operation+"/responses/200/content/application~1json/schema", "the reply of "+e.name(), w.Body.String())
 	}
 	if _, isContent := e.body.(content); e.body != nil && !isContent {
-		fits(t, operation+"/requestBody/content/application~1json/schema", "a request that was accepted by "+e.name(), body)
+		checkSchema(t, operation+"/requestBody/content/application~1json/schema", "a request that was accepted by "+e.name(), body)
 	}
 }
 
-// fits checks a JSON text against the schema at a place of the document.
-func fits(t testing.TB, place, what, text string) {
+// checkSchema validates a JSON string against the schema at a JSON pointer in the document.
+func checkSchema(t testing.TB, pointer, what, text string) {
 	t.Helper()
-	schema, err := strict()(place)
+	schema, err := strictCompiler()(pointer)
 	if err != nil {
 		t.Errorf("%s is not described: %v", what, err)
 		return
@@ -71,9 +71,9 @@ func fits(t testing.TB, place, what, text string) {
 	}
 }
 
-// strict compiles schemas of the document, in which objects have no fields but those that are
-// described.
-var strict = sync.OnceValue(func() func(place string) (*jsonschema.Schema, error) {
+// strictCompiler returns a function that compiles the document's schemas so that objects allow only
+// the described fields.
+var strictCompiler = sync.OnceValue(func() func(pointer string) (*jsonschema.Schema, error) {
 	text, err := json.Marshal(openAPI().document)
 	if err != nil {
 		panic(err)
@@ -88,10 +88,10 @@ var strict = sync.OnceValue(func() func(place string) (*jsonschema.Schema, error
 	if err := c.AddResource("openapi.json", doc); err != nil {
 		panic(err)
 	}
-	return func(place string) (*jsonschema.Schema, error) {
+	return func(pointer string) (*jsonschema.Schema, error) {
 		mu.Lock()
 		defer mu.Unlock()
-		return c.Compile("openapi.json#" + place)
+		return c.Compile("openapi.json#" + pointer)
 	}
 })
 
@@ -111,15 +111,15 @@ func closeObjects(v any) {
 	}
 }
 
-// TestFieldsAreDescribed: the fields and parameters that handlers still read by name are those of
-// the request types.
+// TestFieldsAreDescribed checks that the fields and parameters that handlers still read by name
+// exist in the request types.
 func TestFieldsAreDescribed(t *testing.T) {
 	t.Parallel()
-	known := map[string]bool{"project": true, "schedule": true, "watch": true} // a parameter of every request; part of a workflow that is registered
+	known := map[string]bool{"project": true, "schedule": true, "watch": true} // a parameter of every request; parts of a registered workflow
 	for _, c := range sections {
 		for _, e := range c.routes {
-			for _, of := range []any{e.query, e.body} {
-				for _, f := range fieldsOf(of) {
+			for _, requestType := range []any{e.query, e.body} {
+				for _, f := range fieldsOf(requestType) {
 					known[f.name] = true
 				}
 			}
@@ -147,12 +147,12 @@ func TestFieldsAreDescribed(t *testing.T) {
 		}
 	}
 	if found < 20 {
-		t.Errorf("only %d reads of fields were found: does the expression fit the handlers?", found)
+		t.Errorf("only %d field reads were found: does the regular expression still match the handlers?", found)
 	}
 }
 
-// TestRequiredFields: what is described as required is refused without it. (set_history needs any
-// one of its fields.)
+// TestRequiredFields checks that a request without a field that is described as required is
+// refused. (set_history needs any one of its fields.)
 func TestRequiredFields(t *testing.T) {
 	t.Parallel()
 	s, _ := newMemoryNode(t).server(nil)
@@ -166,7 +166,7 @@ func TestRequiredFields(t *testing.T) {
 			_ = json.Unmarshal(w.Body.Bytes(), &refusal)
 			for _, f := range fieldsOf(e.body) {
 				if _, special := routeOverrides[e.name()][f.name]; special && !f.required {
-					continue // that or another field
+					continue // one of several alternative fields is required
 				}
 				if missing := refusal.Details[f.name] != ""; missing != f.required {
 					t.Errorf("%s: whether %s is required differs from its description (%s)", e.name(), f.name, w.Body)

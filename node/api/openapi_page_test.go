@@ -38,8 +38,8 @@ curl 'http://localhost:7777/api/await_run?workspaceId=Wb3k&runId=RUN'  # its res
 
 `
 
-// explained are the fields that the head of the page explains.
-var explained = []string{"consistency", "requestId"}
+// explainedFields lists the fields that the introduction in pageHead explains.
+var explainedFields = []string{"consistency", "requestId"}
 
 const errorsHead = `## Errors
 
@@ -47,8 +47,8 @@ A request that is refused changes nothing. The reply has a status of 400 or more
 
 `
 
-// page is the reference for people.
-func (r description) page() string {
+// markdown returns the human-readable HTTP reference.
+func (r description) markdown() string {
 	out := &strings.Builder{}
 	out.WriteString(pageHead)
 	for _, c := range sections {
@@ -72,8 +72,8 @@ func (r description) page() string {
 	for _, name := range slices.Sorted(maps.Keys(r.schemas.components)) {
 		switch t := r.schemas.types[name]; {
 		case t == nil:
-			fmt.Fprintf(out, "\n### %s\n\nOne of: %s.\n", name, kindOf(r.schemas.components[name].(object)))
-		case !r.whole(t):
+			fmt.Fprintf(out, "\n### %s\n\nOne of: %s.\n", name, describeSchema(r.schemas.components[name].(object)))
+		case !r.isInlined(t):
 			fmt.Fprintf(out, "\n### %s\n\n", name)
 			r.fields(out, t)
 		}
@@ -81,8 +81,8 @@ func (r description) page() string {
 	return out.String()
 }
 
-// whole reports whether a type is shown where its only route is.
-func (r description) whole(t reflect.Type) bool {
+// isInlined reports whether a type is documented inline, under the only route that uses it.
+func (r description) isInlined(t reflect.Type) bool {
 	return t == reflect.TypeFor[apitype.Error]() || r.schemas.uses[t] == 1 && slices.ContainsFunc(routes, func(e route) bool {
 		return reflect.TypeOf(e.body) == t || reflect.TypeOf(e.reply) == t
 	})
@@ -107,19 +107,19 @@ func (r description) route(out *strings.Builder, e route) {
 	r.body(out, "Body", e.body)
 	r.body(out, "Reply", e.reply)
 	if e.events != nil {
-		fmt.Fprintf(out, "Live: each event has %s.\n\n", kindOf(r.schemas.of(reflect.TypeOf(e.events))))
+		fmt.Fprintf(out, "Live: each event has %s.\n\n", describeSchema(r.schemas.of(reflect.TypeOf(e.events))))
 	}
 }
 
-func (r description) body(out *strings.Builder, title string, of any) {
-	t := reflect.TypeOf(of)
-	kind, raw := of.(content)
+func (r description) body(out *strings.Builder, title string, value any) {
+	t := reflect.TypeOf(value)
+	kind, raw := value.(content)
 	switch {
-	case of == nil || kind == "" && raw || kind == "websocket":
+	case value == nil || kind == "" && raw || kind == "websocket":
 	case raw:
 		fmt.Fprintf(out, "%s: `%s`.\n\n", title, kind)
-	case t.Kind() != reflect.Struct || t.Name() != "" && !r.whole(t):
-		fmt.Fprintf(out, "%s: %s.\n\n", title, kindOf(r.schemas.of(t)))
+	case t.Kind() != reflect.Struct || t.Name() != "" && !r.isInlined(t):
+		fmt.Fprintf(out, "%s: %s.\n\n", title, describeSchema(r.schemas.of(t)))
 	case t.NumField() == 0:
 		fmt.Fprintf(out, "%s: `{}`.\n\n", title)
 	default:
@@ -129,22 +129,22 @@ func (r description) body(out *strings.Builder, title string, of any) {
 	}
 }
 
-// fields lists the fields of a struct in its order.
+// fields writes the fields of a struct in declaration order.
 func (r description) fields(out *strings.Builder, t reflect.Type) {
 	for _, f := range r.schemas.fields(t) {
-		fmt.Fprintf(out, "* `%s`: %s", f.name, kindOf(f.schema))
+		fmt.Fprintf(out, "* `%s`: %s", f.name, describeSchema(f.schema))
 		if !f.required {
 			out.WriteString(", optional")
 		}
-		if text, ok := f.schema["description"].(string); ok && !slices.Contains(explained, f.name) {
+		if text, ok := f.schema["description"].(string); ok && !slices.Contains(explainedFields, f.name) {
 			out.WriteString(". " + text)
 		}
 		out.WriteString("\n")
 	}
 }
 
-// kindOf is a schema in words.
-func kindOf(schema object) string {
+// describeSchema returns a description of a schema's type in words.
+func describeSchema(schema object) string {
 	if ref, ok := schema["$ref"].(string); ok {
 		name := ref[strings.LastIndexByte(ref, '/')+1:]
 		return fmt.Sprintf("[%s](#%s)", name, strings.ToLower(name))
@@ -155,7 +155,7 @@ func kindOf(schema object) string {
 	if forms, ok := schema["anyOf"].([]object); ok {
 		var names []string
 		for _, f := range forms {
-			names = append(names, kindOf(f))
+			names = append(names, describeSchema(f))
 		}
 		return strings.Join(names, " or ")
 	}
@@ -167,9 +167,9 @@ func kindOf(schema object) string {
 	case kind == nil:
 		return "any JSON"
 	case kind == "array":
-		return "list of " + kindOf(schema["items"].(object)) + null
+		return "list of " + describeSchema(schema["items"].(object)) + null
 	case kind == "object" && schema["additionalProperties"] != nil:
-		return "object whose values are " + kindOf(schema["additionalProperties"].(object)) + null
+		return "object whose values are " + describeSchema(schema["additionalProperties"].(object)) + null
 	}
 	return fmt.Sprint(kind) + null
 }

@@ -23,11 +23,11 @@ import (
 	"github.com/getkin/kin-openapi/openapi3"
 )
 
-// object is a JSON object of the document.
+// object is a JSON object in the OpenAPI document.
 type object = map[string]any
 
-// TestOpenAPI compares node/docs/openapi.json and http.md with what the table of routes and the
-// types of the documents say.
+// TestOpenAPI compares node/docs/openapi.json and http.md with the output generated from the route
+// table and the document types.
 func TestOpenAPI(t *testing.T) {
 	text := indented(t, openAPI().document)
 	loaded, err := openapi3.NewLoader().LoadFromData(text)
@@ -38,8 +38,8 @@ func TestOpenAPI(t *testing.T) {
 		t.Fatal(err)
 	}
 	const test = "./node/api -run TestOpenAPI"
-	reference.Current(t, "openapi.json", string(text), test, *update)
-	reference.Current(t, "http.md", openAPI().page(), test, *update)
+	reference.CheckUpToDate(t, "openapi.json", string(text), test, *update)
+	reference.CheckUpToDate(t, "http.md", openAPI().markdown(), test, *update)
 }
 
 func indented(t *testing.T, doc any) []byte {
@@ -54,13 +54,13 @@ func indented(t *testing.T, doc any) []byte {
 	return text.Bytes()
 }
 
-// description is the OpenAPI document, and what it was made of.
+// description holds the OpenAPI document and the schemas that it was built from.
 type description struct {
 	document object
 	schemas  *schemas
 }
 
-// openAPI describes all routes of the table.
+// openAPI returns the description of all routes in the route table.
 var openAPI = sync.OnceValue(func() description {
 	s := &schemas{components: object{}, types: map[string]reflect.Type{}, uses: map[reflect.Type]int{}, comments: comments()}
 	paths, tags := object{}, []object{}
@@ -80,7 +80,7 @@ var openAPI = sync.OnceValue(func() description {
 		"info": object{"title": "Coflux", "version": fullVersion, "license": object{"name": "Apache-2.0", "identifier": "Apache-2.0"},
 			"description": "The HTTP interface of every node. The page /docs/http explains it."},
 		"servers":  []object{{"url": "/"}},
-		"security": []object{{"token": []string{}}, {}}, // none where the mesh needs no tokens
+		"security": []object{{"token": []string{}}, {}}, // the empty one is for a mesh that needs no tokens
 		"tags":     tags,
 		"paths":    paths,
 		"components": object{"schemas": s.components, "securitySchemes": object{"token": object{"type": "http", "scheme": "bearer"}}, "parameters": object{"project": object{"name": "X-Project", "in": "header", "schema": object{"type": "string"},
@@ -123,9 +123,9 @@ func (s *schemas) operation(r route, tag string) object {
 		op["parameters"] = parameters
 	}
 	if r.body != nil {
-		s.asking = true
+		s.inRequest = true
 		op["requestBody"] = object{"required": true, "content": s.content(r.body)}
-		s.asking = false
+		s.inRequest = false
 	}
 	op["responses"] = s.responses(r)
 	return op
@@ -149,14 +149,15 @@ func (s *schemas) responses(r route) object {
 	return object{"200": object{"description": "The reply.", "content": body}, "default": refusal}
 }
 
-func (s *schemas) content(of any) object {
-	if kind, ok := of.(content); ok {
+func (s *schemas) content(value any) object {
+	if kind, ok := value.(content); ok {
 		return object{string(kind): object{"schema": object{}}}
 	}
-	return object{"application/json": object{"schema": s.of(reflect.TypeOf(of))}}
+	return object{"application/json": object{"schema": s.of(reflect.TypeOf(value))}}
 }
 
-// operationID is the name that generated clients use: submit_workflow, get_topics_workspaces.
+// operationID returns the name that generated clients use, such as submit_workflow or
+// get_topics_workspaces.
 func operationID(r route) string {
 	name := strings.TrimPrefix(r.path, "/api/")
 	if name == r.path {
@@ -165,7 +166,7 @@ func operationID(r route) string {
 	return strings.ReplaceAll(strings.Trim(regexp.MustCompile(`[^a-z_]+`).ReplaceAllString(name, "_"), "_"), "__", "_")
 }
 
-// sentence begins with a capital letter, unless with a name, and ends with a full stop.
+// sentence capitalizes text, unless it starts with a name, and ends it with a period.
 func sentence(text string) string {
 	if text = strings.TrimSpace(text); text == "" {
 		return ""
@@ -176,17 +177,17 @@ func sentence(text string) string {
 	return strings.TrimSuffix(text, ".") + "."
 }
 
-// schemas makes a JSON Schema of each type, and a component of each struct with a name.
+// schemas generates a JSON Schema for each type, and a component for each named struct.
 type schemas struct {
 	components object
-	types      map[string]reflect.Type // of the components
+	types      map[string]reflect.Type // by component name
 	uses       map[reflect.Type]int
-	asking     bool              // the schemas are those of requests, whose optional fields may be null
-	complete   bool              // nothing changes any more
-	comments   map[string]string // of fields, by package.Type.Field
+	inRequest  bool              // building request schemas, whose optional fields may be null
+	complete   bool              // the document is complete
+	comments   map[string]string // field comments, by package.Type.Field
 }
 
-// comments reads what this package and apitype say about the fields of their types.
+// comments returns the comments on the struct fields in this package and in apitype.
 func comments() map[string]string {
 	files, err := filepath.Glob("*.go")
 	if err != nil {
@@ -220,9 +221,9 @@ func comments() map[string]string {
 	return out
 }
 
-// fieldsOf are those of a description of a query or a body.
-func fieldsOf(of any) []field {
-	if t := reflect.TypeOf(of); of != nil && t.Kind() == reflect.Struct {
+// fieldsOf returns the fields of the type that describes a query or a body.
+func fieldsOf(value any) []field {
+	if t := reflect.TypeOf(value); value != nil && t.Kind() == reflect.Struct {
 		return openAPI().schemas.fields(t)
 	}
 	return nil
@@ -234,7 +235,8 @@ type field struct {
 	schema   object
 }
 
-// fields are those of a struct as JSON has them, with those of the structs that it embeds.
+// fields returns the fields of a struct as they appear in JSON, including the fields of embedded
+// structs.
 func (s *schemas) fields(t reflect.Type) (out []field) {
 	for i := range t.NumField() {
 		f := t.Field(i)
@@ -262,25 +264,25 @@ func (s *schemas) fields(t reflect.Type) (out []field) {
 		omit := options != ""
 		switch {
 		case omit && f.Type.Kind() == reflect.Pointer:
-			schema = s.of(f.Type.Elem()) // it is left out instead of null
-		case slices.Contains(orNull, key):
+			schema = s.of(f.Type.Elem()) // it is omitted instead of null
+		case slices.Contains(nullableLists, key):
 			schema = nullable(schema)
 		}
-		if omit && s.asking {
+		if omit && s.inRequest {
 			schema = nullable(schema)
 		}
 		if text := s.comments[t.String()+"."+f.Name]; text != "" {
 			schema = maps.Clone(schema)
-			schema["description"] = sentence(inJSON(text, t))
+			schema["description"] = sentence(withJSONNames(text, t))
 		}
 		out = append(out, field{tag, !omit, schema})
 	}
 	return out
 }
 
-// inJSON puts the names that JSON has into a comment, for those of Go at the beginning of its
-// sentences.
-func inJSON(text string, t reflect.Type) string {
+// withJSONNames replaces Go field names at the start of a comment's sentences with their JSON
+// names.
+func withJSONNames(text string, t reflect.Type) string {
 	for i := range t.NumField() {
 		f := t.Field(i)
 		if name, _, _ := strings.Cut(f.Tag.Get("json"), ","); name != "" {
@@ -322,7 +324,8 @@ func (s *schemas) of(t reflect.Type) object {
 	panic("no schema for " + t.String())
 }
 
-// element is of for what a list or a map holds: documents there are never null.
+// element returns the schema for the elements of a list or a map. Documents in those are never
+// null.
 func (s *schemas) element(t reflect.Type) object {
 	if t.Kind() == reflect.Pointer && t.Elem().Kind() == reflect.Struct {
 		t = t.Elem()
@@ -342,7 +345,7 @@ func nullable(schema object) object {
 	return object{"anyOf": []object{schema, {"type": "null"}}}
 }
 
-// component gives a reference to the schema of a struct, which it makes the first time.
+// component returns a reference to the schema of a struct, and creates the schema on first use.
 func (s *schemas) component(t reflect.Type) object {
 	name := cmp.Or(renamed[t.Name()], strings.Replace(strings.TrimSuffix(t.Name(), "Doc"), "Request", "Body", 1))
 	if name == "" {
@@ -377,7 +380,8 @@ func (s *schemas) structure(t reflect.Type) object {
 	return out
 }
 
-// union is one of several forms, in the place of any, a list or a map of it.
+// union returns a schema with the alternatives of u, for a field of type any or a list or map of
+// any.
 func (s *schemas) union(t reflect.Type, u union) object {
 	switch t.Kind() {
 	case reflect.Slice:

@@ -6,9 +6,9 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 )
 
-// This file has what the OpenAPI document needs beyond the Go types.
+// This file contains what the OpenAPI document needs beyond the Go types.
 
-// unions are what Go knows as any, by type and field.
+// unions lists the alternatives for fields whose Go type is any, by type and field.
 var unions = map[string]union{
 	"executionDoc.Dependencies":  {"Dependency", []any{resultDependency{}, inputDependency{}, assetReference{}}},
 	"executionDoc.Result":        result,
@@ -25,11 +25,11 @@ type union struct {
 	forms []any
 }
 
-// orNull are lists that may be null in replies.
-var orNull = []string{"inputDoc.Actions", "Workflow.Parameters"}
+// nullableLists names the list fields that may be null in responses.
+var nullableLists = []string{"inputDoc.Actions", "Workflow.Parameters"}
 
-// renamed are the released names of schemas, by Go type. Other schemas have the name of their type,
-// without the suffix Doc, and with Body for Request.
+// renamed maps Go types to the released names of their schemas. Other schemas are named after their
+// type, without the suffix Doc, and with Body in place of Request.
 var renamed = map[string]string{
 	"BackfillOptions":          "EachBody",
 	"CacheOptions":             "GivenCache",
@@ -78,7 +78,7 @@ var renamed = map[string]string{
 
 var result = union{"Result", []any{valueResult{}, errorResult{}, lostResult{}, followedResult{}, linkedResult{}, cancelledResult{}}}
 
-// describedAs has types for the fields whose Go type is less exact than the API.
+// describedAs provides types for the fields whose Go type is less precise than the API.
 var describedAs = map[string]any{
 	"RegisterManifestsRequest.Manifests": map[string]map[string]registeredWorkflow{},
 	"Schedule.Arguments":                 []valueDoc{},
@@ -94,10 +94,10 @@ type givenLimits struct {
 
 type registeredWorkflow struct {
 	Parameters  []registeredParameter    `json:"parameters"`            // at most 20
-	WaitFor     []int                    `json:"waitFor"`               // indexes of parameters whose executions must be over before the start
-	Delay       int64                    `json:"delay"`                 // start after so many ms
-	Instruction string                   `json:"instruction,omitempty"` // what people should know who start it, at most 5000 characters
-	Limits      *givenLimits             `json:"limits,omitempty"`      // what each process of an execution may use
+	WaitFor     []int                    `json:"waitFor"`               // indexes of parameters whose executions must finish before it starts
+	Delay       int64                    `json:"delay"`                 // delay before the start, in ms
+	Instruction string                   `json:"instruction,omitempty"` // instructions for users who start it, at most 5000 characters
+	Limits      *givenLimits             `json:"limits,omitempty"`      // resource limits for each process of an execution
 	Share       []string                 `json:"share,omitempty"`       // the groups that may start it at the desk
 	Schedule    *apitype.ScheduleOptions `json:"schedule,omitempty"`    // starts it at fixed times
 	Trigger     *apitype.Source          `json:"trigger,omitempty"`     // starts it on events
@@ -108,27 +108,27 @@ type registeredWorkflow struct {
 type registeredParameter struct {
 	Name       string          `json:"name"`
 	Default    *string         `json:"default,omitempty"`    // JSON text
-	Annotation *string         `json:"annotation,omitempty"` // as Python writes it
+	Annotation *string         `json:"annotation,omitempty"` // in Python syntax
 	Optional   bool            `json:"optional,omitempty"`   // it has a default that JSON cannot express
-	Schema     json.RawMessage `json:"schema,omitempty"`     // a JSON Schema that arguments have to fit
+	Schema     json.RawMessage `json:"schema,omitempty"`     // a JSON Schema that arguments must match
 }
 
 type postedLog struct {
 	RunID       string                     `json:"runId"`
 	ExecutionID string                     `json:"executionId"`
 	WorkspaceID string                     `json:"workspaceId,omitempty"`
-	Timestamp   int64                      `json:"timestamp,omitempty"` // ms since 1970; now if it is left out
+	Timestamp   int64                      `json:"timestamp,omitempty"` // ms since 1970; defaults to the current time
 	Level       int                        `json:"level,omitempty"`     // 0 debug, 1 stdout, 2 info, 3 stderr, 4 warning, 5 error
 	Template    *string                    `json:"template,omitempty"`  // the text, with {name} for values
 	Values      map[string]json.RawMessage `json:"values,omitempty"`
-	Origin      string                     `json:"origin,omitempty"` // with seq: what tells a line that comes twice
+	Origin      string                     `json:"origin,omitempty"` // with seq, identifies duplicate lines
 	Seq         uint64                     `json:"seq,omitempty"`
 }
 
 type postedPoint struct {
 	Key   string  `json:"key"`
 	Value float64 `json:"value"`
-	At    float64 `json:"at"` // the place on the x axis
+	At    float64 `json:"at"` // the position on the x axis
 	postedEntry
 }
 
@@ -141,7 +141,7 @@ type postedEntry struct {
 	RunID       string `json:"runId"`
 	ExecutionID string `json:"executionId"`
 	WorkspaceID string `json:"workspaceId,omitempty"`
-	Timestamp   int64  `json:"timestamp,omitempty"` // ms since 1970; now if it is left out
-	Origin      string `json:"origin,omitempty"`    // with seq: what tells an entry that comes twice
+	Timestamp   int64  `json:"timestamp,omitempty"` // ms since 1970; defaults to the current time
+	Origin      string `json:"origin,omitempty"`    // with seq, identifies duplicate entries
 	Seq         uint64 `json:"seq,omitempty"`
 }

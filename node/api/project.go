@@ -27,7 +27,7 @@ func (s *Server) project(r *http.Request) (string, error) {
 	case name == "":
 		return cmp.Or(r.Header.Get(defaultProjectHeader), s.Project), nil
 	case by.Project != "" && by.Project != name:
-		return "", by.Outside("the project " + name)
+		return "", by.OutOfScope("project " + name)
 	}
 	return name, nil
 }
@@ -45,31 +45,31 @@ func (s *Server) namedProject(r *http.Request) (string, error) {
 		byHeader = r.URL.Query().Get("project")
 	}
 	if bySubdomain != "" && byHeader != "" && bySubdomain != byHeader {
-		return "", &apitype.Error{Code: apitype.CodeProjectMismatch, Message: "the host names another project than the header",
-			Hint: "name the project in one place only"}
+		return "", &apitype.Error{Code: apitype.CodeProjectMismatch, Message: "the host and the header name different projects",
+			Hint: "specify the project in only one place"}
 	}
 	name := cmp.Or(byHeader, bySubdomain)
 	if name != "" && !projectName.MatchString(name) {
-		return "", invalid("project", "invalid", fmt.Sprintf("a project cannot be called %.100q", name))
+		return "", invalid("project", "invalid", fmt.Sprintf("a project cannot be named %.100q", name))
 	}
 	return name, nil
 }
 
 // workspaceNamed returns the id of the named workspace in the request's project.
 func (s *Server) workspaceNamed(ctx context.Context, r *http.Request, name string) (string, error) {
-	sees, err := s.scope(r)
+	access, err := s.scope(r)
 	if err != nil {
 		return "", err
 	}
-	if !sees.by.Sees(sees.project, name) { // whether or not it exists
-		return "", sees.by.Outside(name)
+	if !access.principal.CanAccess(access.project, name) { // whether or not it exists
+		return "", access.principal.OutOfScope(name)
 	}
 	for _, stale := range []bool{true, false} {
 		reading, err := s.State.Read(ctx, stale)
 		if err != nil {
 			return "", err
 		}
-		if w := reading.View.WorkspaceByName(sees.project, name); w != nil {
+		if w := reading.View.WorkspaceByName(access.project, name); w != nil {
 			return w.ID, nil
 		}
 	}
@@ -79,7 +79,7 @@ func (s *Server) workspaceNamed(ctx context.Context, r *http.Request, name strin
 // checkWorkspace is like scope.workspace, for write requests. The local replica suffices if it has
 // the workspace, because workspaces do not move between projects.
 func (s *Server) checkWorkspace(ctx context.Context, r *http.Request, id string) error {
-	sees, err := s.scope(r)
+	access, err := s.scope(r)
 	if err != nil {
 		return err
 	}
@@ -88,7 +88,7 @@ func (s *Server) checkWorkspace(ctx context.Context, r *http.Request, id string)
 		if err != nil {
 			return err
 		}
-		_, err = sees.workspace(reading.View, id)
+		_, err = access.workspace(reading.View, id)
 		if err == nil || !stale {
 			return err
 		}

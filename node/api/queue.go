@@ -15,19 +15,19 @@ func (s *Server) queue(w http.ResponseWriter, r *http.Request, params *apitype.Q
 	if err != nil {
 		return nil, err
 	}
-	doc, left := newQueueDoc(reading.View, workspace, int(params.Limit))
-	if left > 0 {
-		w.Header().Set("Coflux-Left-Off", decimal(left))
+	doc, omitted := newQueueDoc(reading.View, workspace, int(params.Limit))
+	if omitted > 0 {
+		w.Header().Set("Coflux-Left-Off", decimal(omitted))
 	}
 	return doc, nil
 }
 
-func newQueueDoc(v *state.View, workspace string, limit int) (doc map[string]apitype.Queued, left int) {
+func newQueueDoc(v *state.View, workspace string, limit int) (doc map[string]apitype.Queued, omitted int) {
 	doc = map[string]apitype.Queued{}
 	reasons := newReasons(v)
 	for e := range v.Unfinished(workspace) {
 		if len(doc) == limit {
-			left++
+			omitted++
 			continue
 		}
 		id := e.ID()
@@ -58,7 +58,7 @@ func newQueueDoc(v *state.View, workspace string, limit int) (doc map[string]api
 		entry.Inputs = slices.Compact(entry.Inputs)
 		doc[id.String()] = entry
 	}
-	return doc, left
+	return doc, omitted
 }
 
 // unanswered reports whether id identifies an input that has no response.

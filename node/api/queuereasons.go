@@ -47,7 +47,7 @@ func (r reasons) ofRun(id string) []string {
 	if found, known := r.runs[id]; known {
 		return found
 	}
-	r.runs[id] = nil // ends a circle
+	r.runs[id] = nil // breaks cycles
 	found := map[string]bool{}
 	for e := range r.view.RunExecutions(id, 0) {
 		found[r.of(e)] = true

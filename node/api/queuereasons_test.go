@@ -13,7 +13,7 @@ import (
 
 // A run reports which of its steps no node can run, including those of the workflows that it
 // called, and sends updates when that changes.
-func TestWhyARunWaits(t *testing.T) {
+func TestQueueReasons(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		m, s, w := newWatchFixture(t)
@@ -25,8 +25,8 @@ func TestWhyARunWaits(t *testing.T) {
 		call(1, a.ExecutionID, "steps", state.TypeTask)
 		call(2, a.ExecutionID, "steps", state.TypeTask)
 		flowCall := call(3, a.ExecutionID, "flows", state.TypeWorkflow)
-		task := "no node serves the task steps/t in this workspace: deploy it, or start one with --repo steps. If it has the module, 'coflux nodes' says why that cannot be imported"
-		flow := "no node serves the workflow flows/t in this workspace: deploy it, or start one with --repo flows. If it has the module, 'coflux nodes' says why that cannot be imported"
+		task := "no node serves the task steps/t in this workspace: deploy it, or start a node with --repo steps. If a node has the module, 'coflux nodes' shows why it cannot be imported"
+		flow := "no node serves the workflow flows/t in this workspace: deploy it, or start a node with --repo flows. If a node has the module, 'coflux nodes' shows why it cannot be imported"
 		await := func() (doc struct{ Reasons, Questions []string }) {
 			if err := json.Unmarshal(ask(s, "GET", "/api/await_run?timeoutMs=0&workspaceId="+w+"&runId="+a.RunID, "").Body.Bytes(), &doc); err != nil {
 				t.Fatal(err)
@@ -65,7 +65,7 @@ func TestWhyARunWaits(t *testing.T) {
 		m.submit(w, "m", "flow") // makes the scheduler assign it to the new session
 		inner := m.store.View().Execution(flowCall).Result.Link
 		call(1, inner, "deep", state.TypeTask)
-		deep := "no node serves the task deep/t in this workspace: deploy it, or start one with --repo deep. If it has the module, 'coflux nodes' says why that cannot be imported"
+		deep := "no node serves the task deep/t in this workspace: deploy it, or start a node with --repo deep. If a node has the module, 'coflux nodes' shows why it cannot be imported"
 		expect(map[string]string{"4": deep})
 		if got := await().Reasons; !slices.Equal(got, []string{deep, task}) {
 			t.Errorf("%q", got)

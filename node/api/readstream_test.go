@@ -35,9 +35,9 @@ func TestReadStream(t *testing.T) {
 		item := func(text string) streamItem {
 			return streamItem{&valueDoc{Type: "raw", Data: []byte(text), References: []any{}}, "gA=="}
 		}
-		began := time.Now()
-		if got := read("0", "1000"); len(got.Items) != 0 || got.Ended != nil || time.Since(began) != time.Second {
-			t.Errorf("of an empty stream: %+v after %v", got, time.Since(began))
+		start := time.Now()
+		if got := read("0", "1000"); len(got.Items) != 0 || got.Ended != nil || time.Since(start) != time.Second {
+			t.Errorf("empty stream: %+v after %v", got, time.Since(start))
 		}
 		go func() {
 			time.Sleep(time.Second)
@@ -51,7 +51,7 @@ func TestReadStream(t *testing.T) {
 			t.Error(diff)
 		}
 		if got := read("4", "60000"); got.Ended == nil || got.Ended.Reason != "errored" || got.Ended.Error.Type != "E" || got.Ended.Where != "t" {
-			t.Errorf("its end is %+v", got.Ended)
+			t.Errorf("the stream's ending is %+v", got.Ended)
 		}
 		if diff := cmp.Diff([]string{id + " 0", id + " 1", id + " 3", id + " 4"}, m.wanted); diff != "" {
 			t.Error(diff)

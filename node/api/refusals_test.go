@@ -31,7 +31,7 @@ func checkRefusal(t *testing.T, w *httptest.ResponseRecorder, status int, code s
 		t.Errorf("%d %s, want %d %s (%s)", w.Code, doc.Code, status, code, doc.Message)
 	}
 	if len(strings.Fields(doc.Message)) < 3 || strings.ContainsAny(doc.Message, "\n\x00") || strings.Contains(doc.Message, "%!") || strings.HasSuffix(doc.Message, ".") {
-		t.Errorf("message %q is no sentence of the house", doc.Message)
+		t.Errorf("message %q does not follow the style of error messages", doc.Message)
 	}
 	if diff := cmp.Diff(details, doc.Details); diff != "" {
 		t.Error(diff)
@@ -56,7 +56,7 @@ func TestBadBodies(t *testing.T) {
 		details          any
 	}{
 		{"empty", "submit_workflow", ``, 400, "bad_request", "invalid_json"},
-		{"no json", "submit_workflow", `{`, 400, "bad_request", "invalid_json"},
+		{"invalid json", "submit_workflow", `{`, 400, "bad_request", "invalid_json"},
 		{"two documents", "submit_workflow", `{}{}`, 400, "bad_request", "invalid_json"},
 		{"list", "submit_workflow", `[]`, 400, "bad_request", "invalid_json"},
 		{"null", "submit_workflow", `null`, 400, "bad_request", "invalid_json"},
@@ -78,27 +78,27 @@ func TestBadBodies(t *testing.T) {
 		{"fraction", "submit_workflow", submit(`,"timeout":1.5`), 400, "bad_request", details{"timeout": "invalid"}},
 		{"huge number", "submit_workflow", submit(`,"delay":1e400`), 400, "bad_request", details{"delay": "invalid"}},
 		{"control in key", "submit_workflow", submit(`,"idempotencyKey":"a\u0000b"`), 400, "bad_request", details{"idempotencyKey": "invalid"}},
-		{"no ulid", "submit_workflow", submit(`,"requestId":"7"`), 400, "bad_request", details{"requestId": "invalid"}},
+		{"not a ulid", "submit_workflow", submit(`,"requestId":"7"`), 400, "bad_request", details{"requestId": "invalid"}},
 		{"waitFor", "submit_workflow", submit(`,"waitFor":[-1]`), 400, "bad_request", details{"waitFor": "invalid"}},
-		{"waitFor of a wrong kind", "submit_workflow", submit(`,"waitFor":true`), 400, "bad_request", details{"waitFor": "invalid"}},
+		{"waitFor of the wrong type", "submit_workflow", submit(`,"waitFor":true`), 400, "bad_request", details{"waitFor": "invalid"}},
 		{"cache without params", "submit_workflow", submit(`,"cache":{"maxAge":-1}`), 400, "bad_request",
 			details{"cache.params": "invalid", "cache.maxAge": "invalid"}},
 		{"cache with a long namespace", "submit_workflow", submit(`,"cache":{"params":[],"namespace":"` + strings.Repeat("n", 201) + `"}`), 400, "bad_request",
 			details{"cache.namespace": "invalid"}},
-		{"defer of a wrong kind", "submit_workflow", submit(`,"defer":true`), 400, "bad_request", details{"defer": "invalid"}},
+		{"defer of the wrong type", "submit_workflow", submit(`,"defer":true`), 400, "bad_request", details{"defer": "invalid"}},
 		{"defer without params", "submit_workflow", submit(`,"defer":{}`), 400, "bad_request", details{"defer.params": "invalid"}},
-		{"defer by nothing", "submit_workflow", submit(`,"defer":{"params":[-1]}`), 400, "bad_request", details{"defer.params": "invalid"}},
-		{"retries of a wrong kind", "submit_workflow", submit(`,"retries":2`), 400, "bad_request", details{"retries": "invalid"}},
+		{"defer with a negative index", "submit_workflow", submit(`,"defer":{"params":[-1]}`), 400, "bad_request", details{"defer.params": "invalid"}},
+		{"retries of the wrong type", "submit_workflow", submit(`,"retries":2`), 400, "bad_request", details{"retries": "invalid"}},
 		{"retries below zero", "submit_workflow", submit(`,"retries":{"limit":-1,"backoffMin":-5,"backoffMax":1e13}`), 400, "bad_request",
 			details{"retries": "invalid"}},
 		{"negative retries", "submit_workflow", submit(`,"retries":{"limit":-1,"backoffMin":-5,"backoffMax":9999999999999}`), 400, "bad_request",
 			details{"retries.limit": "invalid", "retries.backoffMin": "invalid", "retries.backoffMax": "invalid"}},
 		{"requires", "submit_workflow", submit(`,"requires":{"g p":true}`), 400, "bad_request", details{"requires": "invalid"}},
 		{"requires a number", "submit_workflow", submit(`,"requires":{"gpu":1}`), 400, "bad_request", details{"requires": "invalid"}},
-		{"requires nothing", "submit_workflow", submit(`,"requires":{"gpu":null}`), 400, "bad_request", details{"requires": "invalid"}},
+		{"requires null", "submit_workflow", submit(`,"requires":{"gpu":null}`), 400, "bad_request", details{"requires": "invalid"}},
 		{"requires mixed", "submit_workflow", submit(`,"requires":{"gpu":["a",true]}`), 400, "bad_request", details{"requires": "invalid"}},
-		{"requires text", "submit_workflow", submit(`,"requires":"gpu"`), 400, "bad_request", details{"requires": "invalid"}},
-		{"options of a wrong kind", "submit_workflow", submit(`,"waitFor":1,"memo":"x","cache":2`), 400, "bad_request",
+		{"requires a string", "submit_workflow", submit(`,"requires":"gpu"`), 400, "bad_request", details{"requires": "invalid"}},
+		{"options of the wrong type", "submit_workflow", submit(`,"waitFor":1,"memo":"x","cache":2`), 400, "bad_request",
 			details{"waitFor": "invalid", "memo": "invalid", "cache": "invalid"}},
 		{"unknown workspace", "submit_workflow", `{"workspaceId":"Wnone","module":"m","target":"t","arguments":[]}`, 404, "not_found", nil},
 		{"too large", "submit_workflow", submit(`,"x":"` + strings.Repeat("x", maxBody) + `"`), 413, "too_large", details{"limit": float64(maxBody)}},
@@ -106,7 +106,7 @@ func TestBadBodies(t *testing.T) {
 		{"workspace name", "create_workspace", `{"name":"a b"}`, 400, "bad_request", details{"name": "invalid"}},
 		{"workspace without name", "create_workspace", `{}`, 400, "bad_request", details{"name": "required"}},
 		{"workspace with an unknown base", "create_workspace", `{"name":"x","baseId":"W"}`, 400, "bad_request", details{"baseId": "invalid"}},
-		{"base of a wrong kind", "create_workspace", `{"name":"x","baseId":7}`, 400, "bad_request", details{"baseId": "invalid"}},
+		{"base of the wrong type", "create_workspace", `{"name":"x","baseId":7}`, 400, "bad_request", details{"baseId": "invalid"}},
 		{"update nothing", "update_workspace", `{}`, 400, "bad_request", details{"workspaceId": "required"}},
 		{"update an unknown one", "update_workspace", `{"workspaceId":"Wx","name":"y"}`, 404, "not_found", nil},
 		{"update to a bad name", "update_workspace", `{"workspaceId":"` + w + `","name":"a b"}`, 400, "bad_request", details{"name": "invalid"}},
@@ -144,8 +144,8 @@ func TestBadPaths(t *testing.T) {
 	if other.Code != 200 {
 		t.Fatal(other.Body)
 	}
-	var made struct{ ID string }
-	_ = json.Unmarshal(other.Body.Bytes(), &made)
+	var created struct{ ID string }
+	_ = json.Unmarshal(other.Body.Bytes(), &created)
 	key := strings.Repeat("ab", 32)
 	tests := []struct {
 		method, path string
@@ -169,7 +169,7 @@ func TestBadPaths(t *testing.T) {
 		{"GET", "/api/runs?workspaceId=" + w + "&before=5.%00", nil, 400, "bad_request", details{"before": "invalid"}},
 		{"GET", "/api/runs?workspaceId=" + w + "&consistency=best", nil, 400, "bad_request", details{"consistency": "invalid"}},
 		{"GET", "/api/runs?workspaceId=Wx", nil, 404, "not_found", nil},
-		{"GET", "/api/runs?workspaceId=" + made.ID, nil, 404, "not_found", nil},
+		{"GET", "/api/runs?workspaceId=" + created.ID, nil, 404, "not_found", nil},
 		{"GET", "/api/await_run?workspaceId=" + w, nil, 400, "bad_request", details{"runId": "required"}},
 		{"GET", "/api/await_run?workspaceId=" + w + "&runId=R&timeoutMs=-1", nil, 400, "bad_request", details{"timeoutMs": "invalid"}},
 		{"GET", "/api/await_run?workspaceId=" + w + "&runId=Rx", nil, 404, "not_found", nil},
@@ -178,7 +178,7 @@ func TestBadPaths(t *testing.T) {
 		{"GET", "/topics/workspaces/" + w + "/runs/Rx", []string{"Accept", "text/event-stream"}, 404, "not_found", nil},
 		{"GET", "/topics/workspaces/" + w + "/runs/R%00x", nil, 404, "not_found", nil},
 		{"GET", "/topics/workspaces/" + w + "/workflows/m/t", nil, 404, "not_found", nil},
-		{"GET", "/topics/workspaces/" + made.ID + "/queue", nil, 404, "not_found", nil},
+		{"GET", "/topics/workspaces/" + created.ID + "/queue", nil, 404, "not_found", nil},
 		{"GET", "/topics/workspaces/" + w + "/queue", []string{"X-Project", "acme"}, 404, "not_found", nil},
 		{"GET", "/topics/workspaces/" + w + "/queue", []string{"Host", "acme.localhost:7777"}, 404, "not_found", nil},
 		{"GET", "/topics/workspaces", []string{"Host", "acme.localhost", "X-Project", "shop"}, 403, "project_mismatch", nil},
@@ -230,9 +230,9 @@ func TestWithoutQuorum(t *testing.T) {
 	m.noQuorum, m.logs.slow = false, true
 	checkRefusal(t, ask(s, "GET", "/logs?run="+run+"&grep=x", ""), 504, "timeout", nil)
 	m.busy = true
-	over := ask(s, "POST", "/api/submit_workflow", body)
-	checkRefusal(t, over, 503, "overloaded", nil)
-	if over.Header().Get("Retry-After") != "1" {
+	overloaded := ask(s, "POST", "/api/submit_workflow", body)
+	checkRefusal(t, overloaded, 503, "overloaded", nil)
+	if overloaded.Header().Get("Retry-After") != "1" {
 		t.Error("no Retry-After")
 	}
 }

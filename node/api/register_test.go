@@ -19,7 +19,7 @@ func TestBadManifests(t *testing.T) {
 	with := func(more string) string { return flow(`{` + minimalDefinition + `,` + more + `}`) }
 	before := m.store.Index()
 	for name, manifests := range map[string]string{
-		"a list": `[]`, "a text": `"x"`, "module is no object": `{"m":1}`, "module name": `{"a b":{}}`, "empty module name": `{"":{}}`,
+		"a list": `[]`, "a text": `"x"`, "module is not an object": `{"m":1}`, "module name": `{"a b":{}}`, "empty module name": `{"":{}}`,
 		"workflow name": `{"m":{"a b":{` + minimalDefinition + `}}}`, "definition is null": flow(`null`), "definition is a list": flow(`[]`), "nothing": flow(`{}`),
 		"no parameters": flow(`{"waitFor":[],"delay":0}`), "no waitFor": flow(`{"parameters":[],"delay":0}`), "no delay": flow(`{"parameters":[],"waitFor":[]}`),
 		"parameters": flow(`{"parameters":{},"waitFor":[],"delay":0}`), "parameter without name": flow(`{"parameters":[{}],"waitFor":[],"delay":0}`),
@@ -83,29 +83,29 @@ func TestRegister(t *testing.T) {
 		}
 		return all
 	}
-	see := func(want ...string) {
+	checkNames := func(want ...string) {
 		t.Helper()
 		if diff := cmp.Diff(want, names()); diff != "" {
 			t.Error(diff)
 		}
 	}
 	register(`{"m":{"f":{` + minimalDefinition + `},"g":{` + minimalDefinition + `}},"n":{"h":{` + minimalDefinition + `}}}`)
-	see("m/f", "m/g", "n/h")
+	checkNames("m/f", "m/g", "n/h")
 	full := `{"parameters":[{"name":"order","default":"1","annotation":"int"},{"name":"x"}],"waitFor":[0],"delay":5,"cache":{"params":[0, 1],"maxAge":60000},
 		"defer":{"params":true},"retries":{"limit":null,"backoffMin":1,"backoffMax":2},"recurrent":true,"timeout":7,"requires":{"gpu":true,"region":["eu","us"]},"memo":true,"instruction":"a <b>",
 		"limits":{"memory":134217728,"cpu":60}}`
 	register(`{"m":{"f":` + full + `}}`)
-	see("m/f", "n/h")
+	checkNames("m/f", "n/h")
 	rep := ask(s, "GET", "/topics/workspaces/"+w+"/workflows/m/f", "")
 	golden(t, "workflow_full", rep.Body.Bytes())
 	golden(t, "manifests_full", ask(s, "GET", "/topics/workspaces/"+w+"/manifests", "").Body.Bytes())
 	register(`{"n":{}}`)
-	see("m/f")
+	checkNames("m/f")
 	register(`{}`)
-	see("m/f")
+	checkNames("m/f")
 	for range 2 {
 		mustChange(t, s, "archive_module", `{"workspaceId":"`+w+`","moduleName":"m"}`)
-		see()
+		checkNames()
 	}
 	checkRefusal(t, ask(s, "GET", "/topics/workspaces/"+w+"/workflows/m/f", ""), 404, "not_found", nil)
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// repairStep returns a step new arguments or a result, or resumes it with the current code.
+// repairStep sets new arguments or a result for a step, or resumes it with the current code.
 func (s *Server) repairStep(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.RepairStepRequest) (*apitype.Repaired, error) {
 	q := &scheduler.RepairStep{RequestID: req.RequestID, Workspace: req.WorkspaceID, Step: req.Step,
 		Note: req.Note, Alone: req.Alone, Repeat: req.Repeat, Check: req.Check}
@@ -29,7 +29,7 @@ func (s *Server) repairStep(w http.ResponseWriter, r *http.Request, b *fields.Ob
 	}
 	for key, text := range req.Arguments {
 		if position, err := strconv.Atoi(key); err != nil || position < 1 {
-			b.Invalid("arguments", `JSON texts by their position from 1, as in {"2": "7"}`)
+			b.Invalid("arguments", `JSON strings keyed by 1-based position, as in {"2": "7"}`)
 		} else {
 			read(position, "arguments."+key, text)
 		}
@@ -54,8 +54,8 @@ func (s *Server) repairStep(w http.ResponseWriter, r *http.Request, b *fields.Ob
 	}
 	for position, a := range given {
 		if by := PrincipalOf(r.Context()); a.RunsCode() && !by.Allows(scheduler.RoleWorker) {
-			return nil, &apitype.Error{Code: scheduler.CodeForbidden, Message: "the result is a Python object, which can run any code where it is read: this needs the rights of the role worker, too, and " + by.String() + " has the role " + by.Role,
-				Hint: "give the result as JSON with 'coflux runs repair --value', or use a token with the role admin"}
+			return nil, &apitype.Error{Code: scheduler.CodeForbidden, Message: "the result is a Python object, which can run arbitrary code when it is read: this also requires the permissions of the role worker, but " + by.String() + " has the role " + by.Role,
+				Hint: "pass the result as JSON with 'coflux runs repair --value', or use a token with the role admin"}
 		}
 		value, err := s.store(ctx, a)
 		switch {
@@ -79,7 +79,7 @@ func newRepairDoc(r *state.Repair) *apitype.Repair {
 	if r == nil {
 		return nil
 	}
-	doc := &apitype.Repair{HandedIn: r.HandedIn, Note: r.Note}
+	doc := &apitype.Repair{HandedIn: r.ResultProvided, Note: r.Note}
 	var before []state.Value
 	for _, a := range r.Former {
 		if doc.Arguments = append(doc.Arguments, a.Index+1); !a.Added() {

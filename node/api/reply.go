@@ -54,7 +54,7 @@ func wantsStale(r *http.Request) (bool, error) {
 	case "stale":
 		return true, nil
 	default:
-		return false, invalid("consistency", "invalid", "there is no consistency "+fields.Quote(c)+": leave it out, or use stale")
+		return false, invalid("consistency", "invalid", "unknown consistency "+fields.Quote(c)+": omit it, or use stale")
 	}
 }
 
@@ -84,7 +84,7 @@ func (s *Server) read(w http.ResponseWriter, r *http.Request) (Reading, error) {
 
 // readWorkspace is like read, and also checks access to a workspace of the request's project.
 func (s *Server) readWorkspace(w http.ResponseWriter, r *http.Request, id string) (Reading, error) {
-	sees, err := s.scope(r)
+	access, err := s.scope(r)
 	if err != nil {
 		return Reading{}, err
 	}
@@ -92,7 +92,7 @@ func (s *Server) readWorkspace(w http.ResponseWriter, r *http.Request, id string
 	if err != nil {
 		return Reading{}, err
 	}
-	_, err = sees.workspace(reading.View, id)
+	_, err = access.workspace(reading.View, id)
 	return reading, err
 }
 
@@ -103,10 +103,10 @@ func (s *Server) readRuns(w http.ResponseWriter, r *http.Request, workspace stri
 	if err != nil {
 		return reading, err
 	}
-	sees, err := s.scope(r)
+	access, err := s.scope(r)
 	for _, id := range runs {
 		if err == nil {
-			err = sees.run(reading.View, id)
+			err = access.run(reading.View, id)
 		}
 	}
 	return reading, err

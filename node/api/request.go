@@ -25,7 +25,7 @@ func readBody(w http.ResponseWriter, r *http.Request) (*fields.Object, error) {
 		return nil, err
 	case err != nil:
 		w.Header().Set("Connection", "close") // do not wait for the rest of the body
-		return nil, &apitype.Error{Code: scheduler.CodeBadRequest, Message: "the body did not arrive"}
+		return nil, &apitype.Error{Code: scheduler.CodeBadRequest, Message: "the request body was not received"}
 	}
 	_ = http.NewResponseController(w).SetReadDeadline(time.Time{}) // set by withGuards
 	r.Body = io.NopCloser(bytes.NewReader(data))                   // for forward
@@ -46,8 +46,8 @@ func (s *Server) decideFor(w http.ResponseWriter, r *http.Request, req scheduler
 	}
 	reply, err := s.State.Decide(ctx, req)
 	if errors.Is(err, context.DeadlineExceeded) && r.Context().Err() == nil {
-		return scheduler.Answer{}, &apitype.Error{Code: apitype.CodeNoQuorum, Message: "no majority of the voting nodes decided on this in time; it may still be decided",
-			Hint: "repeat it with the same requestId"}
+		return scheduler.Answer{}, &apitype.Error{Code: apitype.CodeNoQuorum, Message: "a majority of the voting nodes did not decide on this request in time; it may still be decided",
+			Hint: "retry it with the same requestId"}
 	}
 	if err != nil {
 		return scheduler.Answer{}, err

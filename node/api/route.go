@@ -7,10 +7,10 @@ import (
 	"github.com/coflux-mesh/coflux/node/internal/fields"
 )
 
-// handler answers a request, or returns the error to answer with.
+// handler serves a request, or returns the error to respond with.
 type handler func(*Server, http.ResponseWriter, *http.Request) error
 
-// route is a row of the table of routes.
+// route is an entry in the route table.
 type route struct {
 	method, path string
 	needs        permission

@@ -8,7 +8,7 @@ type section struct {
 	routes []route
 }
 
-// routes are the rows of all sections.
+// routes holds the routes of all sections.
 var routes = func() (all []route) {
 	for _, s := range sections {
 		all = append(all, s.routes...)
@@ -16,66 +16,66 @@ var routes = func() (all []route) {
 	return all
 }()
 
-// sections is the table of routes: all that can be requested over HTTP. The OpenAPI document and
-// the reference are generated from it, in this order.
+// sections is the route table, which lists every HTTP endpoint. The OpenAPI document and the
+// reference are generated from it, in this order.
 var sections = []section{
 	{"Runs", []route{
 		callUnchecked("/api/submit_workflow", permSubmit, (*Server).submitWorkflow,
 			"start a run").
-			withNotes("Options that are left out are those with which the workflow is registered; null turns one off."),
+			withNotes("Omitted options default to those that the workflow is registered with; null disables an option."),
 		get("/api/runs", permRead, (*Server).listRuns,
-			"the runs of a workspace, the newest first, by state, workflow and time").
+			"the runs of a workspace, newest first, filtered by status, workflow and time").
 			withQuery(apitype.RunsQuery{}).
-			withNotes("All parameters that select runs hold together."),
+			withNotes("A run must match all filter parameters."),
 		get("/api/costs", permRead, (*Server).costs,
-			"what runs have used, by workflow, task, person, label or node").
+			"the resource usage of runs, by workflow, task, person, label or node").
 			withQuery(apitype.CostsQuery{}),
 		raw("GET", "/api/costs.csv", permRead, (*Server).costsFile,
-			"the same as a file for spreadsheets").
+			"the resource usage of runs as a CSV file for spreadsheets").
 			withQuery(apitype.CostsQuery{}).withReply(content("text/csv")),
-		get("/api/usual", permRead, (*Server).usual,
+		get("/api/usual", permRead, (*Server).typicalDurations,
 			"how long the tasks of a workflow usually take").
 			withQuery(apitype.UsualQuery{}),
 		get("/api/days", permRead, (*Server).days,
-			"how many runs of each workflow there were on each of the last days, by state").
+			"the number of runs of each workflow on each recent day, by status").
 			withQuery(apitype.DaysQuery{}),
 		raw("GET", "/topics/workspaces/{workspace}/runs/{run}", permRead, (*Server).run,
 			"a run with all its steps").
 			withQuery(apitype.ReadQuery{}).withReply(runDoc{}).withEvents(runEvent{}),
 		raw("GET", "/topics/workspaces/{workspace}/runs/{run}/steps", permRead, (*Server).steps,
-			"how the steps of a run stand, in short").
+			"the status of the steps of a run, in short form").
 			withQuery(apitype.ReadQuery{}).withReply(stepsDoc{}).withEvents(stepsDoc{}).
-			withNotes("This is for lists and timelines of runs with thousands of steps."),
+			withNotes("Use this for lists and timelines of runs with thousands of steps."),
 		get("/topics/workspaces/{workspace}/runs/{run}/steps/{step}", permRead, (*Server).step,
 			"one step of a run, with all its attempts").
 			withQuery(apitype.ReadQuery{}),
 		get("/topics/workspaces/{workspace}/runs/{run}/steps/{step}/observations", permRead, (*Server).stepObservations,
-			"what a step of a durable run replays").
+			"the observations that a step of a durable run replays").
 			withQuery(apitype.ReadQuery{}),
 		get("/topics/workspaces/{workspace}/runs/{run}/steps/{step}/values", permRead, (*Server).stepValues,
-			"what a step needs to run on another machine").
+			"the values that a step needs to run on another machine").
 			withQuery(apitype.ReadQuery{}),
 		getQuery("/api/await_run", permRead, (*Server).awaitRun,
-			"wait until a run is over"),
+			"wait until a run has finished"),
 		getQuery("/api/read_stream", permRead, (*Server).readStream,
 			"wait for the next items of a stream that a task writes").
-			withNotes("Who asks counts as a reader of the stream. So a task that waits for its readers goes on."),
+			withNotes("The caller counts as a reader of the stream, so a task that is waiting for its readers continues."),
 		getQuery("/topics/workspaces/{workspace}/streams/{stream}", permRead, (*Server).showStream,
-			"how a stream stands, with its newest items").
-			withNotes("This is for people who look at it: it has at most 100 items, and who asks does not count as a reader."),
+			"the status of a stream, with its newest items").
+			withNotes("This is for inspecting a stream: it returns at most 100 items, and the caller does not count as a reader."),
 		callUnchecked("/api/await_runs", permRead, (*Server).awaitRuns,
-			"wait until one of several runs is over"),
+			"wait until one of several runs has finished"),
 		call("/api/cancel_execution", permSubmit, (*Server).cancelExecution,
-			"cancel an execution, with all that it has called"),
+			"cancel an execution and everything that it called"),
 		call("/api/rerun_step", permSubmit, (*Server).rerunStep,
-			"run a step again"),
+			"rerun a step"),
 		callUnchecked("/api/repair_step", permSubmit, (*Server).repairStep,
-			"give a step other arguments or a result, and let its workflow go on").
-			withNotes("Arguments and results need the role operate. With neither, the run goes on with the current code. If steps that have succeeded would run again, the error is would_repeat."),
+			"set new arguments or a result for a step, and resume its workflow").
+			withNotes("Setting arguments or a result requires the role operate. With neither, the run resumes with the current code. If successful steps would be rerun, the error is would_repeat."),
 		getQuery("/topics/workspaces/{workspace}/queue", permRead, (*Server).queue,
-			"the executions that wait or run, by id"),
+			"the queued and running executions, by id"),
 		getQuery("/api/why", permRead, (*Server).why,
-			"what a run or a step waits for, and what would free it"),
+			"what a run or a step is waiting for, and what would unblock it"),
 		getQuery("/api/trace", permRead, (*Server).trace,
 			"when an execution reached each of its stages on this node"),
 	}},
@@ -87,117 +87,117 @@ var sections = []section{
 			"the registered workflows with their unfinished runs").
 			withQuery(apitype.ReadQuery{}),
 		get("/topics/workspaces/{workspace}/workflows", permRead, (*Server).workflows,
-			"the registered workflows, with how their latest runs went").
+			"the registered workflows, with the outcomes of their latest runs").
 			withQuery(apitype.ReadQuery{}),
 		get("/topics/workspaces/{workspace}/workflows/{module}/{target}", permRead, (*Server).workflow,
 			"a workflow with its newest runs").
 			withQuery(apitype.ReadQuery{}),
 		getQuery("/api/search", permRead, (*Server).search,
-			"find modules, workflows and tasks by their names"),
+			"find modules, workflows and tasks by name"),
 		actionUnchecked("/api/register_manifests", permSubmit, (*Server).registerManifests,
 			"register the workflows of modules, so that they can be submitted"),
 		action("/api/archive_module", permSubmit, (*Server).archiveModule,
-			"forget the workflows of a module"),
+			"unregister the workflows of a module"),
 	}},
 	{"Webhooks", []route{
 		get("/topics/workspaces/{workspace}/webhooks", permRead, (*Server).webhooks,
 			"the webhooks with their latest calls, without their secrets").
 			withQuery(apitype.ReadQuery{}),
 		callUnchecked("/api/add_webhook", permOperate, (*Server).addWebhook,
-			"give a workflow an address at which a request starts it"),
+			"create a URL at which a request starts a workflow"),
 		actionUnchecked("/api/update_webhook", permOperate, (*Server).updateWebhook,
 			"change what a webhook starts, and how").
-			withNotes("What is left out stays as it is, and so do the address and the secret."),
+			withNotes("Omitted fields are unchanged, as are the URL and the secret."),
 		callUnchecked("/api/renew_webhook", permOperate, (*Server).renewWebhook,
-			"give a webhook a new secret").
-			withNotes("The old one ends at once."),
+			"replace the secret of a webhook").
+			withNotes("The old secret stops working immediately."),
 		action("/api/pause_webhook", permOperate, (*Server).pauseWebhook,
-			"have a webhook refuse requests"),
+			"pause a webhook, so that it refuses requests"),
 		action("/api/resume_webhook", permOperate, (*Server).resumeWebhook,
-			"end the pause of a webhook"),
+			"resume a paused webhook"),
 		action("/api/remove_webhook", permOperate, (*Server).removeWebhook,
 			"remove a webhook").
-			withNotes("Its runs go on."),
+			withNotes("Its runs continue."),
 		raw("POST", hookPath+"{webhook}", permOpen, (*Server).callWebhook,
 			"start the workflow of a webhook").
 			withQuery(apitype.CallWebhookQuery{}).withBody(content("*/*")).withReply(calledDoc{}).
-			withNotes("It needs the secret of the webhook or a signature, and no token. The body is JSON, a form or a text. The status is 202 if the answer does not have the end of the run. " +
-				"With the sender slack or jira it is 200, and a form from Slack is answered with the result as a Slack message, or with no body."),
+			withNotes("Requires the webhook's secret or a signature, and no token. The body is JSON, a form or plain text. The status is 202 if the response does not include the outcome of the run. " +
+				"With the sender slack or jira, the status is 200, and the response to a form from Slack is the result as a Slack message, or has no body."),
 		raw("GET", hookPath+"{webhook}", permOpen, (*Server).checkWebhook,
 			"check that a webhook exists, without starting a run").
 			withQuery(apitype.CallWebhookQuery{}).withReply(calledDoc{}).
-			withNotes("Some senders test a URL this way before they save it. It works for a webhook with sender, signature or deliveryId. For others it gets 405, as does a request with a body, the header Authorization, or another query than the secret."),
+			withNotes("Some senders test a URL this way before they save it. It works for a webhook with sender, signature or deliveryId. Other webhooks respond with 405. So does any request with a body, an Authorization header, or a query parameter other than the secret."),
 	}},
 	{"Deployments", []route{
 		get("/topics/workspaces/{workspace}/deployments", permRead, (*Server).deployments,
 			"the deployments of a workspace by name, with their versions and nodes").
 			withQuery(apitype.ReadQuery{}),
 		callUnchecked("/api/deploy", permWorker, (*Server).deploy,
-			"have all nodes of a workspace run a new version of some modules").
-			withNotes("The node that is asked imports the modules first, so this takes as long as that. Then the version is the current one, and the other nodes of the workspace import it, too. " +
-				"Who deploys can run any code on the nodes, so this needs the role worker."),
+			"deploy a new version of some modules to all nodes of a workspace").
+			withNotes("The node that receives the request imports the modules first, so the request takes as long as the import. The version then becomes current, and the other nodes of the workspace import it too. " +
+				"Anyone who deploys can run arbitrary code on the nodes, so this requires the role worker."),
 		callUnchecked("/api/rollback", permWorker, (*Server).rollback,
-			"go back to an older version of a deployment").
-			withNotes("It gets a new number. The node that is asked imports it first."),
+			"roll back to an older version of a deployment").
+			withNotes("The version gets a new number. The node that receives the request imports it first."),
 		action("/api/remove_deployment", permWorker, (*Server).removeDeployment,
 			"remove a deployment with all its versions").
-			withNotes("Its workflows are not registered any more. This is refused while unfinished executions need it."),
+			withNotes("Its workflows are unregistered. The request is refused while unfinished executions need the deployment."),
 	}},
 	{"Triggers", []route{
 		getQuery("/topics/workspaces/{workspace}/triggers", permRead, (*Server).triggers,
 			"the triggers by name: what they watch, and what they have found").
-			withNotes("Only the leader knows the latest looks: a stale answer may be without them."),
+			withNotes("Only the leader has the latest polls, so a stale response may lack them."),
 		action("/api/pause_trigger", permSubmit, (*Server).pauseTrigger,
 			"pause a trigger, so that it starts nothing"),
 		action("/api/resume_trigger", permSubmit, (*Server).resumeTrigger,
-			"end the pause of a trigger"),
+			"resume a paused trigger"),
 		action("/api/forget_trigger", permSubmit, (*Server).forgetTrigger,
-			"empty the memory of a trigger, so that everything is new to it").
-			withNotes("What it has found and not started yet is dropped."),
+			"clear the state of a trigger, so that it treats everything as new").
+			withNotes("Trigger events that have not started a run yet are dropped."),
 		actionUnchecked("/api/look_trigger", permSubmit, (*Server).pollTrigger,
-			"have a trigger look now").
-			withNotes("The answer does not wait for the look."),
+			"poll a trigger now").
+			withNotes("The response does not wait for the poll."),
 		callUnchecked("/api/test_trigger", permSubmit, (*Server).testTrigger,
-			"what a trigger would find now; it starts nothing").
-			withNotes("The answer takes as long as the look."),
+			"what a trigger would find now, without starting anything").
+			withNotes("The request takes as long as the poll."),
 	}},
 	{"Schedules", []route{
 		getQuery("/topics/workspaces/{workspace}/schedules", permRead, (*Server).schedules,
 			"the schedules by name, with their next and latest runs"),
 		actionUnchecked("/api/create_schedule", permSubmit, (*Server).createSchedule,
-			"start a workflow again and again, at fixed times").
-			withNotes("The workflow must be registered. Either cron or every says when, or each makes it a backfill."),
+			"start a workflow repeatedly, at fixed times").
+			withNotes("The workflow must be registered. Set either cron or every to specify the times, or set each to create a backfill."),
 		actionUnchecked("/api/update_schedule", permSubmit, (*Server).updateSchedule,
 			"change what a schedule starts, and when").
-			withNotes("What is left out stays as it is. A schedule in the code of a module is changed there."),
+			withNotes("Omitted fields are unchanged. A schedule that is declared in a module's code must be changed there."),
 		action("/api/pause_schedule", permSubmit, (*Server).pauseSchedule,
 			"pause a schedule, so that it starts nothing").
-			withNotes("Due times that come meanwhile are skipped."),
+			withNotes("Due times that pass while it is paused are skipped."),
 		action("/api/resume_schedule", permSubmit, (*Server).resumeSchedule,
-			"end the pause of a schedule"),
+			"resume a paused schedule"),
 		action("/api/delete_schedule", permSubmit, (*Server).deleteSchedule,
 			"delete a schedule").
-			withNotes("Its runs go on."),
+			withNotes("Its runs continue."),
 		call("/api/run_schedule", permSubmit, (*Server).runSchedule,
-			"start a run of a schedule at once"),
+			"start a run of a schedule immediately"),
 		getQuery("/api/schedule_times", permRead, (*Server).scheduleTimes,
 			"the next due times of a schedule"),
 		getQuery("/topics/calendars", permRead, (*Server).calendars,
 			"the calendars by name, with their holidays"),
 		actionUnchecked("/api/set_calendar", permOperateMesh, (*Server).setCalendar,
-			"make or change a calendar, which says on which days schedules run").
-			withNotes("What is left out stays as it is. The next due times of its schedules move at once."),
+			"create or change a calendar, which determines the days on which schedules run").
+			withNotes("Omitted fields are unchanged. The next due times of its schedules are updated immediately."),
 		action("/api/delete_calendar", permOperateMesh, (*Server).deleteCalendar,
-			"delete a calendar that no schedule names"),
+			"delete a calendar that no schedule uses"),
 		getQuery("/api/due_times", permRead, (*Server).dueTimes,
-			"when all schedules are due in the next hours"),
+			"the due times of all schedules in the coming hours"),
 	}},
 	{"Questions", []route{
 		get("/topics/workspaces/{workspace}/inputs", permRead, (*Server).inputs,
-			"the open questions that a run waits for, by id").
+			"the open questions that a run is waiting for, by id").
 			withQuery(apitype.ReadQuery{}),
 		get("/topics/inputs/{input}", permRead, (*Server).input,
-			"a question, and whether a run waits for the answer").
+			"a question, and whether a run is waiting for the answer").
 			withQuery(apitype.ReadQuery{}),
 		call("/api/get_input", permRead, (*Server).getInput,
 			"a question, and its answer if there is one"),
@@ -213,11 +213,11 @@ var sections = []section{
 		raw("GET", "/logs/text", permRead, (*Server).logText,
 			"the log of a run as a text file").
 			withQuery(apitype.LogTextQuery{}).withReply(content("text/plain")).
-			withNotes("Each line has its time (UTC), its level, and its step. Codes that colour text are left out."),
+			withNotes("Each line includes its time (UTC), level and step. Color codes are removed."),
 		raw("GET", "/metrics", permRead, (*Server).metrics,
-			"what Prometheus reads; with run or execution, the points that executions have recorded").
+			"Prometheus metrics or, with run or execution, the points that executions have recorded").
 			withQuery(apitype.MetricsQuery{}).withReply(apitype.MetricPage{}).withEvents([]apitype.MetricPoint{}).
-			withNotes("What Prometheus reads is about the whole mesh, so a token has to be for all workspaces."),
+			withNotes("The Prometheus metrics cover the whole mesh, so they require a token for all workspaces."),
 	}},
 	{"Files and values", []route{
 		get("/topics/asset/{asset}", permRead, (*Server).asset,
@@ -233,30 +233,30 @@ var sections = []section{
 			"store a blob; its key is the SHA-256 of its content").
 			withBody(content("application/octet-stream")),
 		raw("PUT", "/api/upload_file", permDesk, (*Server).uploadFile,
-			"store a file, so that it can be an argument").
+			"upload a file for use as an argument").
 			withQuery(apitype.UploadFileQuery{}).withBody(content("application/octet-stream")).withReply(apitype.File{}).
-			withNotes("The reply is the JSON argument for a parameter that is annotated with File. A file has at most 5 GiB, and is kept for a day unless a run takes it."),
+			withNotes("The reply is the JSON argument for a parameter that is annotated with File. A file can be at most 5 GiB, and is kept for a day unless a run uses it."),
 	}},
 	{"The desk", []route{
 		get("/api/desk", permDesk, (*Server).desk,
-			"what the caller may start at the desk, and has started there").
+			"the workflows that the caller may start at the desk, and the runs that the caller started there").
 			withQuery(apitype.ReadQuery{}).
-			withNotes("The roles desk:GROUP and link:MODULE/NAME allow the requests of this chapter and upload_file, and no others. The role submit allows them for all workflows."),
+			withNotes("The roles desk:GROUP and link:MODULE/NAME allow only the requests in this section and upload_file. The role submit allows them for all workflows."),
 		callUnchecked("/api/desk/start", permDesk, (*Server).startAtDesk,
 			"start a run that belongs to the caller"),
 		get("/api/desk/run", permDesk, (*Server).deskRun,
-			"how a run of the caller stands, with its arguments and its result").
+			"the status of one of the caller's runs, with its arguments and result").
 			withQuery(apitype.DeskRunRequest{}),
 		raw("GET", "/api/desk/file", permDesk, (*Server).deskFile,
-			"a file in the arguments or the result of a run of the caller").
+			"a file in the arguments or result of one of the caller's runs").
 			withQuery(apitype.DeskFileQuery{}).withReply(content("application/octet-stream")),
 		action("/api/desk/stop", permDesk, (*Server).stopAtDesk,
-			"cancel a run of the caller"),
+			"cancel one of the caller's runs"),
 		actionUnchecked("/api/desk/mail", permDesk, (*Server).requestMail,
-			"send a mail when a run of the caller has ended").
-			withNotes("A run has one mail at most."),
+			"send an email when one of the caller's runs has ended").
+			withNotes("At most one email is sent per run."),
 		call("/api/open_link", permOpen, (*Server).openLink,
-			"have a browser remember a link to the desk"),
+			"store a desk link in a browser"),
 	}},
 	{"Workspaces", []route{
 		get("/topics/workspaces", permRead, (*Server).workspaces,
@@ -265,133 +265,133 @@ var sections = []section{
 		call("/api/create_workspace", permSubmit, (*Server).createWorkspace,
 			"create a workspace"),
 		actionUnchecked("/api/update_workspace", permOperate, (*Server).updateWorkspace,
-			"rename a workspace, or change what it is based on"),
+			"rename a workspace, or change its base"),
 		action("/api/pause_workspace", permOperate, (*Server).pauseWorkspace,
-			"start nothing new in a workspace; running work goes on"),
+			"pause a workspace: nothing new starts, but running work continues"),
 		action("/api/resume_workspace", permOperate, (*Server).resumeWorkspace,
-			"end a pause"),
+			"resume a paused workspace"),
 		action("/api/archive_workspace", permOperate, (*Server).archiveWorkspace,
-			"end a workspace for good"),
+			"archive a workspace permanently"),
 		get("/api/history", permRead, (*Server).history,
 			"how many finished runs are archived, and how long they are kept").
 			withQuery(apitype.ReadQuery{}),
 		callUnchecked("/api/set_history", permAdmin, (*Server).setHistory,
 			"change when finished runs are archived, and how long they are kept").
-			withNotes("At least one of the last four fields is needed."),
+			withNotes("At least one of the last four fields is required."),
 		get("/topics/workspaces/{workspace}/concurrency", permRead, (*Server).concurrency,
-			"how many executions may run at once, by the names that they need").
+			"how many executions may run concurrently, by limit name").
 			withQuery(apitype.ReadQuery{}),
 		action("/api/set_concurrency", permOperate, (*Server).setConcurrency,
-			"set how many executions that need a name may run at once").
-			withNotes("Either limit or rate is needed."),
+			"set how many executions may run concurrently under a named limit").
+			withNotes("Either limit or rate is required."),
 		actionUnchecked("/api/clear_concurrency", permOperate, (*Server).clearConcurrency,
-			"remove a limit that was set, so that the one in the code counts again"),
+			"remove a limit that was set manually, so that the limit in the code applies again"),
 		get("/topics/workspaces/{workspace}/secrets", permRead, (*Server).secrets,
 			"the secrets of a workspace by name, without their values").
 			withQuery(apitype.ReadQuery{}),
 		get("/topics/workspaces/{workspace}/alerts", permRead, (*Server).alerts,
-			"who is told when something goes wrong").
+			"the alerts: who is notified when something goes wrong").
 			withQuery(apitype.ReadQuery{}),
 		actionUnchecked("/api/create_alert", permAdmin, (*Server).createAlert,
-			"tell people when something goes wrong"),
+			"notify people when something goes wrong"),
 		call("/api/test_alert", permAdmin, (*Server).testAlert,
-			"send a notice that says that it is a test"),
+			"send a test notification"),
 		action("/api/delete_alert", permAdmin, (*Server).deleteAlert,
 			"delete an alert"),
 		actionUnchecked("/api/set_secret", permOperate, (*Server).setSecret,
 			"set a secret of a workspace"),
 		actionUnchecked("/api/delete_secret", permOperate, (*Server).deleteSecret,
-			"forget a secret"),
+			"delete a secret"),
 		get("/topics/workspaces/{workspace}/sessions", permRead, (*Server).sessions,
-			"the nodes and workers that run work of the workspace, by session").
+			"the nodes and workers that serve the workspace, by session").
 			withQuery(apitype.ReadQuery{}),
 	}},
 	{"Tokens", []route{
 		get("/topics/tokens", permAdmin, (*Server).tokens,
-			"the tokens that are valid").
+			"the valid tokens").
 			withQuery(apitype.ReadQuery{}),
 		callUnchecked("/api/create_token", permAdmin, (*Server).createToken,
-			"create a token for a person or a program"),
+			"create a token for a user or a program"),
 		action("/api/revoke_token", permAdmin, (*Server).revokeToken,
 			"revoke a token"),
 		getQuery("/api/audit", permAdminMesh, (*Server).auditLog,
 			"who did what through which node").
-			withNotes("Each node notes the changes that clients make through it, and the requests that it refuses because the client is not entitled to them."),
+			withNotes("Each node records the changes that clients make through it, and the requests that it refuses because the client is not authorized."),
 		call("/api/login", permOpen, (*Server).login,
-			"have a browser remember a token").
-			withNotes("Sets a cookie with the token, which the browser sends from then on and no page can read."),
+			"log a browser in with a token").
+			withNotes("Sets a cookie with the token, which the browser sends with later requests and no web page can read."),
 		raw("POST", "/api/logout", permOpen, (*Server).logout,
-			"have it forget the token"),
+			"log a browser out"),
 		get("/topics/issuers", permAdminMesh, (*Server).issuers,
 			"the OpenID providers whose tokens are accepted").
 			withQuery(apitype.ReadQuery{}),
 		action("/api/add_issuer", permAdminMesh, (*Server).addIssuer,
 			"accept the tokens of an OpenID provider").
-			withNotes("Either audiences or clientId is needed. The node asks the provider for its keys, unless they are given."),
+			withNotes("Either audiences or clientId is required. The node fetches the provider's keys, unless the request includes them."),
 		action("/api/remove_issuer", permAdminMesh, (*Server).removeIssuer,
-			"end the access of all that a provider has vouched for"),
+			"revoke the access of everyone authenticated by a provider"),
 		get("/api/logins", permOpen, (*Server).logins,
-			"the providers with which people can log in on the page"),
+			"the providers with which users can log in to the web UI"),
 		raw("GET", "/login/start", permOpen, (*Server).startLogin,
-			"send a browser to a provider, so that somebody logs in there").
+			"redirect a browser to a provider's login page").
 			withQuery(apitype.StartLoginQuery{}).withReply(content("text/html")).
 			withNotes("For browsers."),
 		raw("GET", loginCallbackPath, permOpen, (*Server).finishLogin,
-			"where the provider sends it back to").
+			"the callback to which the provider redirects the browser").
 			withQuery(apitype.FinishLoginQuery{}).withReply(content("text/html")).
-			withNotes("For browsers. Sets a cookie as a login with a token does, and goes on to the page."),
+			withNotes("For browsers. Sets a cookie, as a login with a token does, and redirects to the web UI."),
 	}},
 	{"Mesh", []route{
 		get("/api/nodes", permRead, (*Server).nodes,
 			"the nodes of the mesh, as this node sees them"),
 		raw("POST", "/api/rotate_secret", permAdminMesh, (*Server).rotateSecret,
-			"give the mesh a new secret, so that nobody gets in with the old one").
+			"rotate the mesh secret, so that the old one no longer grants access").
 			withReply(apitype.Rotated{}),
 		callUnchecked("/api/create_join_token", permAdminMesh, (*Server).createJoinToken,
-			"let machines join the mesh"),
+			"create a token with which machines can join the mesh"),
 		callUnchecked("/api/remove_node", permAdminMesh, (*Server).removeNode,
-			"take a node out of the mesh for good, or say how far the removal is"),
+			"remove a node from the mesh permanently, or report the progress of its removal"),
 		action("/api/lose_node", permOperateMesh, (*Server).loseNode,
-			"say that the machine of a node that is out of contact is off, so that nothing waits for it"),
+			"declare that the machine of an unreachable node is off, so that nothing waits for it"),
 		action("/api/drain_node", permOperateMesh, (*Server).drainNode,
-			"keep new work away from a node or worker, or let it take work again"),
+			"stop assigning new work to a node or worker, or let it take work again"),
 		action("/api/set_lease", permAdminMesh, (*Server).setLease,
-			"change how long work may be out of contact before it is given up"),
+			"change how long work may be out of contact before it is abandoned"),
 		action("/api/resume", permOperateMesh, (*Server).resume,
-			"let work start again in a mesh that was recovered or restored"),
+			"resume work in a mesh that was recovered or restored"),
 		raw("GET", "/api/backup", permAdminMesh, (*Server).backup,
 			"a backup of the whole mesh, as one file").
 			withQuery(apitype.BackupQuery{}).withReply(content("application/zstd")),
 		raw("POST", "/api/rotate_epoch", permSuper, (*Server).rotate,
-			"does nothing, and is here for scripts of Coflux 0.11"),
+			"does nothing; exists for scripts written for Coflux 0.11"),
 		raw("POST", "/api/rotate_logs", permSuper, (*Server).rotate,
-			"does nothing, and is here for scripts of Coflux 0.11"),
+			"does nothing; exists for scripts written for Coflux 0.11"),
 	}},
 	{"Health", []route{
 		get("/api/discover", permRead, (*Server).discover,
 			"the versions of the node, and what the caller may see"),
 		get("/healthz", permOpen, (*Server).healthz,
-			"whether the process lives: always 200"),
+			"whether the process is alive: always 200"),
 		raw("GET", "/readyz", permOpen, (*Server).readyz,
-			"whether the node can answer: 200 once a leader is known and the node has caught up, otherwise 503").
+			"whether the node can serve requests: 200 once a leader is known and the node has caught up, otherwise 503").
 			withReply(apitype.Readiness{}),
 		raw("GET", "/ca.pem", permOpen, (*Server).authority,
-			"the certificate of the mesh's authority").
+			"the CA certificate of the mesh").
 			withQuery(apitype.CertificateQuery{}).withReply(content("application/x-pem-file")),
 		raw("GET", "/debug/pprof/{name...}", permAdminMesh, (*Server).profile,
-			"Go's profiles of this node, with --pprof").
+			"the Go profiles of this node, if it was started with --pprof").
 			withReply(content("application/octet-stream")),
 	}},
 	{"Workers", []route{
 		callUnchecked("/logs", permWorker, (*Server).postLogs,
-			"store log lines of a worker"),
+			"store a worker's log lines"),
 		callUnchecked("/metrics", permWorker, (*Server).postMetrics,
-			"store points of a worker's metrics"),
+			"store a worker's metric points"),
 		raw("GET", "/api/worker", permWorker, (*Server).worker,
-			"attach an agent-only process: a WebSocket").
+			"attach an agent-only process over a WebSocket").
 			withReply(content("websocket")),
 		actionUnchecked("/api/worker_died", permWorker, (*Server).workerDied,
-			"say that a worker has died with all that it ran"),
+			"report that a worker has died, along with everything that it was running"),
 		actionUnchecked("/api/hold_blobs", permWorker, (*Server).holdBlobs,
 			"keep blobs for an hour, until a row refers to them"),
 	}},

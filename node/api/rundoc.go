@@ -261,19 +261,19 @@ func newChildDocs(v *state.View, parent state.ExecutionID) []apitype.Child {
 	for c := range v.Children(parent) {
 		calls = append(calls, call{c.Request, apitype.Child{StepID: c.ID().String(), Attempt: 1, GroupID: c.Group}})
 	}
-	made := len(calls)
+	created := len(calls)
 	for h := range v.Hits(parent) {
 		if id, ok := state.ParseExecutionID(h.Execution); ok {
 			calls = append(calls, call{h.Request, apitype.Child{StepID: id.StepID().String(), Attempt: id.Attempt, GroupID: h.Group}})
 		}
 	}
-	if len(calls) > made {
+	if len(calls) > created {
 		slices.SortFunc(calls, func(a, b call) int { return cmp.Compare(a.request, b.request) })
 	}
 	docs, seen := []apitype.Child{}, map[string]bool{}
 	for _, c := range calls {
 		name := c.doc.StepID + ":" + strconv.Itoa(c.doc.Attempt)
-		if len(calls) > made && seen[name] {
+		if len(calls) > created && seen[name] {
 			continue
 		}
 		seen[name] = true

@@ -85,7 +85,7 @@ func parseRunFilter(r *http.Request) (f runFilter, err error) {
 	if text := r.URL.Query().Get("status"); text != "" {
 		for status := range strings.SplitSeq(text, ",") {
 			if !slices.Contains(statusNames, status) {
-				return f, invalid("status", "invalid", "there is no status "+fields.Quote(status)+": give one or more of "+strings.Join(statusNames, ","))
+				return f, invalid("status", "invalid", "unknown status "+fields.Quote(status)+": use one or more of "+strings.Join(statusNames, ","))
 			}
 			f.statuses = append(f.statuses, status)
 			if status == statusFailed {
@@ -99,7 +99,7 @@ func parseRunFilter(r *http.Request) (f runFilter, err error) {
 			module, target = "", text
 		}
 		if found && !fields.ModuleName.MatchString(module) || !fields.TargetName.MatchString(target) {
-			return f, invalid("workflow", "invalid", fields.Quote(text)+" is no workflow: give its name, or module/name")
+			return f, invalid("workflow", "invalid", fields.Quote(text)+" is not a valid workflow: use its name, or module/name")
 		}
 		f.module, f.target = module, target
 	}
@@ -141,7 +141,7 @@ func (s *Server) listRuns(w http.ResponseWriter, r *http.Request) (*apitype.RunP
 		return nil, err
 	}
 	var archived []archive.Run
-	if q, any := filter.query(int(limit) + 1); any {
+	if q, ok := filter.query(int(limit) + 1); ok {
 		if archived, err = s.Archive.List(r.Context(), reading.View, q); err != nil {
 			return nil, err
 		}
@@ -242,7 +242,7 @@ func parseRunsCursor(cursor string) (before int64, id string, err error) {
 	at, id, found := strings.Cut(cursor, ".")
 	before, perr := strconv.ParseInt(at, 10, 64)
 	if !found || perr != nil || before <= 0 || !fields.PlainText.MatchString(id) {
-		return 0, "", invalid("before", "invalid", "the cursor was not made by this interface: leave it out to begin at the newest run")
+		return 0, "", invalid("before", "invalid", "the cursor did not come from this API: omit it to start at the newest run")
 	}
 	return before, id, nil
 }

@@ -44,7 +44,7 @@ func severalRuns(t testing.TB) (m *memoryNode, s *Server, workspace string, name
 	return m, s, workspace, names
 }
 
-func TestRunsAreSelected(t *testing.T) {
+func TestRunListFilters(t *testing.T) {
 	t.Parallel()
 	_, s, w, names := severalRuns(t)
 	for query, want := range map[string]string{
@@ -71,12 +71,12 @@ func TestRunsAreSelected(t *testing.T) {
 			got = append(got, names[run.RunID])
 		}
 		if strings.Join(got, " ") != want {
-			t.Errorf("%q selects %q, not %q", query, got, want)
+			t.Errorf("%q selects %q, want %q", query, got, want)
 		}
 	}
 }
 
-func TestRunsSayWhatMatters(t *testing.T) {
+func TestRunListSummaries(t *testing.T) {
 	t.Parallel()
 	_, s, w, names := severalRuns(t)
 	var page apitype.RunPage
@@ -124,7 +124,7 @@ func TestRerunAt(t *testing.T) {
 			t.Fatal(err)
 		}
 		if at := steps.Steps["1"].RerunAt; at != run.RerunAt {
-			t.Errorf("%s: the page of the run has %d, the list %d", names[run.RunID], at, run.RerunAt)
+			t.Errorf("%s: the run's steps document has %d, the run list has %d", names[run.RunID], at, run.RerunAt)
 		}
 	}
 }

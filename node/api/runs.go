@@ -15,9 +15,9 @@ import (
 
 // Archive provides access to the runs that have been moved out of the state tables.
 type Archive interface {
-	// Beside returns v extended with the archived rows that a run's document needs: the run itself,
-	// or other runs that it refers to.
-	Beside(ctx context.Context, v *state.View, run string) (*state.View, error)
+	// WithRelated returns v extended with the archived rows that a run's document needs: the run
+	// itself, or other runs that it refers to.
+	WithRelated(ctx context.Context, v *state.View, run string) (*state.View, error)
 	// WithRun returns a view that has the rows of a run, even an archived one. It adds nothing that
 	// the run refers to, and repeated calls for the same run are cheap.
 	WithRun(ctx context.Context, v *state.View, run string) (*state.View, error)
@@ -95,9 +95,9 @@ func (s *Server) awaitRun(w http.ResponseWriter, r *http.Request, params *apityp
 	id := params.RunID
 	var doc awaited
 	v, err := s.await(w, r, params.WorkspaceID, []string{id}, params.TimeoutMs, func(ctx context.Context, v *state.View) (bool, error) {
-		beside, result, err := s.outcome(ctx, v, params.WorkspaceID, id)
+		runView, result, err := s.outcome(ctx, v, params.WorkspaceID, id)
 		if result != nil {
-			doc = awaited{Done: true, Index: v.Index(), Result: newResultDoc(beside, result)}
+			doc = awaited{Done: true, Index: v.Index(), Result: newResultDoc(runView, result)}
 		}
 		return doc.Done, err
 	})
@@ -138,7 +138,7 @@ func (s *Server) await(w http.ResponseWriter, r *http.Request, workspace string,
 // outcome returns the final result of a run, or nil if there is none yet, and a view that contains
 // what the result refers to.
 func (s *Server) outcome(ctx context.Context, v *state.View, workspace, id string) (*state.View, *state.Result, error) {
-	v, err := s.Archive.Beside(ctx, v, id)
+	v, err := s.Archive.WithRelated(ctx, v, id)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -43,9 +43,9 @@ func (s *Server) schedules(w http.ResponseWriter, r *http.Request, params *apity
 	doc, why, waiting, only := map[string]apitype.Schedule{}, scheduler.NewWhy(reading.View), newWaiting(reading.View, workspace), params.Name
 	for row := range reading.View.Schedules(workspace) {
 		if !row.Removed && (only == "" || only == row.Name) {
-			one := newScheduleDoc(reading.View, row, why)
-			s.addStatuses(ctx, reading.View, row, one.Past, waiting, only != "")
-			doc[row.Name] = one
+			entry := newScheduleDoc(reading.View, row, why)
+			s.addStatuses(ctx, reading.View, row, entry.Past, waiting, only != "")
+			doc[row.Name] = entry
 		}
 	}
 	return doc, nil
@@ -150,7 +150,7 @@ func (s *Server) scheduledArguments(ctx context.Context, q *scheduler.PutSchedul
 	}
 	for _, a := range arguments {
 		if len(a.Extra.References) > 0 || a.RunsCode() {
-			return nil, invalid("arguments", "invalid", "the arguments of a schedule are plain values, without handles, files and objects of other libraries")
+			return nil, invalid("arguments", "invalid", "the arguments of a schedule must be plain values, without handles, files or objects from other libraries")
 		}
 		v, err := s.store(ctx, a)
 		if err != nil {

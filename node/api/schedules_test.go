@@ -13,7 +13,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-func TestScheduleLife(t *testing.T) {
+func TestScheduleLifecycle(t *testing.T) {
 	t.Parallel()
 	m := newMemoryNode(t)
 	s, w := m.server(nil)
@@ -30,7 +30,7 @@ func TestScheduleLife(t *testing.T) {
 	mustChange(t, s, "create_schedule", this+`,"module":"shop","target":"report","arguments":[],"namedArguments":{"day":["json","1"]},"cron":"30 2 * * *","timezone":"Europe/Berlin"}`)
 	got := schedules()["nightly"]
 	if got.Next == nil || len(got.Arguments) != 1 || *got.Cron != "30 2 * * *" || got.Overlap != "skip" || string(got.CatchUp) != "3600000" {
-		t.Errorf("made %+v", got)
+		t.Errorf("created %+v", got)
 	}
 	var next struct{ Times []string }
 	if err := json.Unmarshal(ask(s, "GET", "/api/schedule_times?count=3&workspaceId="+w+"&name=nightly", "").Body.Bytes(), &next); err != nil {
@@ -55,7 +55,7 @@ func TestScheduleLife(t *testing.T) {
 		t.Errorf("run %q: %v", run.RunID, err)
 	}
 	if step := m.store.View().Step(state.StepID{Run: run.RunID, Number: 1}); step == nil || string(step.Arguments[0].Data) != "2" {
-		t.Errorf("it was started as %+v", step)
+		t.Errorf("the run was started as %+v", step)
 	}
 	mustChange(t, s, "delete_schedule", this+`}`)
 	backfill := func(values string) string {
@@ -74,7 +74,7 @@ func TestScheduleLife(t *testing.T) {
 	}
 	mustChange(t, s, "delete_schedule", `{"workspaceId":"`+w+`","name":"pays"}`)
 	if e := schedules()["days"].Each; e == nil || e.Total != 3 || e.Done != 0 || e.Argument != "day" {
-		t.Errorf("it is shown as %+v", e)
+		t.Errorf("the backfill is shown as %+v", e)
 	}
 	mustChange(t, s, "delete_schedule", `{"workspaceId":"`+w+`","name":"days"}`)
 	if diff := cmp.Diff(map[string]apitype.Schedule{}, schedules()); diff != "" {
@@ -91,23 +91,23 @@ func TestScheduleRefusals(t *testing.T) {
 	for _, c := range []struct{ body, code, message string }{
 		{`{}`, "bad_request", ""},
 		{this + `}`, "bad_request", "either a cron expression or an interval"},
-		{this + `,"cron":"* * 31 2 *"}`, "bad_request", `"* * 31 2 *" never comes true`},
+		{this + `,"cron":"* * 31 2 *"}`, "bad_request", `"* * 31 2 *" never fires`},
 		{this + `,"cron":"@daily","catchUp":"some"}`, "bad_request", ""},
 		{this + `,"cron":"@daily","overlap":"some"}`, "bad_request", "skip, queue, cancel or allow"},
 		{strings.Replace(this, "report", "nothing", 1) + `,"cron":"@daily"}`, "not_found", "nothing"},
 		{strings.Replace(this, "[]", `[["json","1"]]`, 1) + `,"cron":"@daily"}`, "bad_request", "takes no arguments"},
-		{strings.NewReplacer("report", "sum", "[]", `[["value","{\"data\":1,\"exact\":\"gASILg==\"}"]]`).Replace(this) + `,"cron":"@daily"}`, "bad_request", "are plain values"},
+		{strings.NewReplacer("report", "sum", "[]", `[["value","{\"data\":1,\"exact\":\"gASILg==\"}"]]`).Replace(this) + `,"cron":"@daily"}`, "bad_request", "must be plain values"},
 	} {
 		rep := ask(s, "POST", "/api/create_schedule", c.body)
 		var refused apitype.Error
 		if err := json.Unmarshal(rep.Body.Bytes(), &refused); err != nil || refused.Code != c.code || !strings.Contains(refused.Message, c.message) {
-			t.Errorf("%s is answered with %s", c.body, rep.Body)
+			t.Errorf("%s: got %s", c.body, rep.Body)
 		}
 	}
 }
 
 // The latest runs are shown with their outcomes, although most are archived by then.
-func TestSchedulesShowHowTheirRunsEnded(t *testing.T) {
+func TestSchedulesShowRunOutcomes(t *testing.T) {
 	t.Parallel()
 	m := newMemoryNode(t)
 	s, w := m.server(nil)
@@ -145,7 +145,7 @@ func TestSchedulesShowHowTheirRunsEnded(t *testing.T) {
 			}
 		}
 		if strings.Join(got, " ") != want {
-			t.Errorf("%q gives %q, want %q", query, got, want)
+			t.Errorf("%q: got %q, want %q", query, got, want)
 		}
 	}
 }
@@ -159,7 +159,7 @@ func TestDueTimes(t *testing.T) {
 	for name, when := range map[string]string{"often": `"every":60000`, "nightly": `"cron":"0 2 * * *"`, "seldom": `"cron":"0 2 1 1 *"`, "off": `"every":60000,"paused":true`} {
 		mustChange(t, s, "create_schedule", `{"workspaceId":"`+w+`","name":"`+name+`","module":"shop","target":"report",`+when+`}`)
 	}
-	var doc aheadDoc
+	var doc upcomingDoc
 	if err := json.Unmarshal(ask(s, "GET", "/api/due_times?hours=24&workspaceId="+w, "").Body.Bytes(), &doc); err != nil {
 		t.Fatal(err)
 	}

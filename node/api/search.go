@@ -40,7 +40,7 @@ type (
 // search finds the modules and targets of a workspace by prefixes of the words in their names.
 func (s *Server) search(w http.ResponseWriter, r *http.Request, params *apitype.SearchQuery) (*matchesDoc, error) {
 	if len(params.Query) > fields.MaxName {
-		return nil, invalid("query", "too_long", "a search has at most "+decimal(fields.MaxName)+" characters")
+		return nil, invalid("query", "too_long", "a search query can be at most "+decimal(fields.MaxName)+" characters")
 	}
 	reading, err := s.readWorkspace(w, r, params.WorkspaceID)
 	if err != nil {
@@ -153,5 +153,5 @@ func matchScore(words, name, qualifier []string) (score float64) {
 
 // matchesDoc is the reply of /api/search.
 type matchesDoc struct {
-	Matches []any `json:"matches"` // at most 20, the best first
+	Matches []any `json:"matches"` // at most 20, best first
 }

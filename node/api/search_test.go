@@ -42,7 +42,7 @@ func TestSearch(t *testing.T) {
 			case targetMatch:
 				got = append(got, fmt.Sprint(x.Type, " ", x.Module, "/", x.Name))
 				if (x.Run != nil) != (x.Name == "report") {
-					t.Errorf("%s has the run %+v", x.Name, x.Run)
+					t.Errorf("%s has run %+v", x.Name, x.Run)
 				}
 			}
 		}

@@ -39,12 +39,12 @@ func (s *Server) secrets(w http.ResponseWriter, r *http.Request) (map[string]api
 	return newSecretsDoc(reading.View, id, s.Secrets.CanOpen), nil
 }
 
-func newSecretsDoc(v *state.View, workspace string, opens func([]byte) bool) map[string]apitype.Secret {
+func newSecretsDoc(v *state.View, workspace string, canOpen func([]byte) bool) map[string]apitype.Secret {
 	doc := map[string]apitype.Secret{}
 	for w := range v.Lineage(workspace) {
 		for secret := range v.Secrets(w.ID) {
-			if _, nearer := doc[secret.Name]; !nearer {
-				doc[secret.Name] = apitype.Secret{WorkspaceID: w.ID, SetAt: secret.SetAt, SetBy: apitype.OrNil(secret.SetBy), Locked: !opens(secret.Sealed)}
+			if _, shadowed := doc[secret.Name]; !shadowed {
+				doc[secret.Name] = apitype.Secret{WorkspaceID: w.ID, SetAt: secret.SetAt, SetBy: apitype.OrNil(secret.SetBy), Locked: !canOpen(secret.Sealed)}
 			}
 		}
 	}
@@ -80,9 +80,9 @@ func checkSecretName(b *fields.Object, name string) {
 	switch {
 	case b.Failed("name"):
 	case !scheduler.ValidSecret(name):
-		b.Reject("name", "invalid", "a secret becomes an environment variable: its name is letters, digits and _, and does not begin with a digit")
+		b.Reject("name", "invalid", "a secret becomes an environment variable: its name must consist of letters, digits and _, and must not start with a digit")
 	case strings.HasPrefix(name, "COFLUX_"):
-		b.Reject("name", "invalid", "names that begin with COFLUX_ are for the settings of Coflux")
+		b.Reject("name", "invalid", "names that start with COFLUX_ are reserved for Coflux settings")
 	}
 }
 
@@ -90,11 +90,11 @@ func checkSecretName(b *fields.Object, name string) {
 func secretProblem(value string) string {
 	switch {
 	case utf8.RuneCountInString(value) < minSecretLength:
-		return fmt.Sprintf("a secret has at least %d characters: a shorter text also occurs in ordinary output, which would be masked with it", minSecretLength)
+		return fmt.Sprintf("a secret must be at least %d characters long: a shorter string also occurs in ordinary output, which would then be masked", minSecretLength)
 	case len(value) > maxSecretBytes:
-		return fmt.Sprintf("a secret has at most %d KiB, because it becomes an environment variable", maxSecretBytes>>10)
+		return fmt.Sprintf("a secret can be at most %d KiB, because it becomes an environment variable", maxSecretBytes>>10)
 	case strings.Contains(value, "\x00"):
-		return "a secret cannot have a NUL character, because it becomes an environment variable"
+		return "a secret cannot contain a NUL character, because it becomes an environment variable"
 	}
 	return ""
 }

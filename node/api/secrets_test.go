@@ -11,7 +11,7 @@ import (
 
 // A secret is listed with its scope and time, but its value appears in neither the state nor a
 // response.
-func TestSecretsAreNeverTold(t *testing.T) {
+func TestSecretValuesAreNeverRevealed(t *testing.T) {
 	t.Parallel()
 	m := newMemoryNode(t)
 	s, w := m.server(nil)
@@ -41,7 +41,7 @@ func TestSecretsAreNeverTold(t *testing.T) {
 		t.Fatal(err)
 	}
 	if strings.Contains(answer.Body.String(), canary) || strings.Contains(state.String(), canary) {
-		t.Error("a value is told")
+		t.Error("a secret value was revealed")
 	}
 	if value, err := m.secrets.Open(derived, "KEY", m.store.View().Secret(derived, "KEY").Sealed); value != canary+"2" {
 		t.Errorf("the state has %q, %v", value, err)
@@ -50,23 +50,23 @@ func TestSecretsAreNeverTold(t *testing.T) {
 	checkRefusal(t, ask(s, "POST", "/api/delete_secret", `{"workspaceId":"`+derived+`","name":"KEY"}`), 404, "not_found", nil)
 }
 
-func TestSecretsThatCannotBe(t *testing.T) {
+func TestInvalidSecrets(t *testing.T) {
 	t.Parallel()
 	s, w := newMemoryNode(t).server(nil)
-	for name, c := range map[string]struct{ name, value, field, says string }{
-		"too short":       {"A", `"1234567"`, "value", "at least 8 characters"},
-		"missing":         {"A", `null`, "value", "at least 8 characters"},
-		"too long":        {"A", `"` + strings.Repeat("x", maxSecretBytes+1) + `"`, "value", "at most 32 KiB"},
-		"with NUL":        {"A", `"12345678\u0000"`, "value", "NUL"},
-		"no text":         {"A", `12345678`, "value", ""},
-		"a name of words": {"A B", `"12345678"`, "name", "environment variable"},
-		"a name of ours":  {"COFLUX_TOKEN", `"12345678"`, "name", "settings of Coflux"},
+	for name, c := range map[string]struct{ name, value, field, want string }{
+		"too short":           {"A", `"1234567"`, "value", "at least 8 characters"},
+		"missing":             {"A", `null`, "value", "at least 8 characters"},
+		"too long":            {"A", `"` + strings.Repeat("x", maxSecretBytes+1) + `"`, "value", "at most 32 KiB"},
+		"with NUL":            {"A", `"12345678\u0000"`, "value", "NUL"},
+		"not a string":        {"A", `12345678`, "value", ""},
+		"a name with a space": {"A B", `"12345678"`, "name", "environment variable"},
+		"a reserved name":     {"COFLUX_TOKEN", `"12345678"`, "name", "settings of Coflux"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			got := ask(s, "POST", "/api/set_secret", `{"workspaceId":"`+w+`","name":"`+c.name+`","value":`+c.value+`}`)
 			checkRefusal(t, got, 400, "bad_request", details{c.field: "invalid"})
-			if !strings.Contains(got.Body.String(), c.says) || strings.Contains(got.Body.String(), "12345678") {
+			if !strings.Contains(got.Body.String(), c.want) || strings.Contains(got.Body.String(), "12345678") {
 				t.Error(got.Body)
 			}
 		})

@@ -42,8 +42,8 @@ type Config struct {
 	// is called. Only the leader can notify the task, so other nodes return an error that makes the
 	// server forward the request to the leader.
 	ReadsStream func(stream string, item int64) (release func(), err error)
-	// Looks returns the trigger poller. Only the leader has one, so other nodes return the same
-	// error as for ReadsStream.
+	// TriggerPoller returns the trigger poller. Only the leader has one, so other nodes return the
+	// same error as for ReadsStream.
 	Looks func() (Poller, error)
 	// AttachWorker serves the connection of an agent-only process until the connection closes or
 	// ctx is done.
@@ -86,7 +86,7 @@ type Config struct {
 	Audit *audit.Log
 	// Prometheus serves GET /metrics requests that name no run or execution. It may be nil.
 	Prometheus http.Handler
-	// Page serves the web UI on all paths that are not API routes. It may be nil.
+	// UI serves the web UI on all paths that are not API routes. It may be nil.
 	Page http.Handler
 }
 
@@ -159,7 +159,7 @@ func (s *Server) beginLongRequest(r *http.Request) (ctx context.Context, done fu
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.stop.Err() != nil {
-		return nil, nil, &apitype.Error{Code: scheduler.CodeUnavailable, Message: "this node is stopping", Hint: "try again, or ask another node"}
+		return nil, nil, &apitype.Error{Code: scheduler.CodeUnavailable, Message: "this node is stopping", Hint: "try again, or use another node"}
 	}
 	s.open.Add(1)
 	ctx, cancel := context.WithCancel(r.Context())

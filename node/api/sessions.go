@@ -29,13 +29,13 @@ func (s *Server) sessions(w http.ResponseWriter, r *http.Request) (map[string]ap
 // newSessionsDoc lists the sessions that are not lost. A session is connected if its node is alive.
 // A worker's session counts as connected until it has been silent for ten seconds.
 func newSessionsDoc(v *state.View, workspace string, alive map[string]bool) map[string]apitype.Session {
-	doc, stock, byID := map[string]apitype.Session{}, scheduler.NewAllocations(v), scheduler.NodesByID(v)
+	doc, allocations, byID := map[string]apitype.Session{}, scheduler.NewAllocations(v), scheduler.NodesByID(v)
 	for s := range v.SessionsByWorkspace(workspace) {
 		if s.State == state.SessionLost {
 			continue
 		}
 		entry := apitype.Session{Connected: s.SilentSince == 0 && (alive[s.Node] || strings.HasPrefix(s.Node, scheduler.WorkerPrefix)), SilentSince: timeOrNil(s.SilentSince), Concurrency: s.Slots,
-			Node: s.NodeName, Targets: map[string][]string{}, Provides: apitype.Tags(s.Provides), Accepts: apitype.Tags(s.Accepts), Resources: ResourcesOf(s, stock)}
+			Node: s.NodeName, Targets: map[string][]string{}, Provides: apitype.Tags(s.Provides), Accepts: apitype.Tags(s.Accepts), Resources: ResourcesOf(s, allocations)}
 		if byID && !strings.HasPrefix(s.Node, scheduler.WorkerPrefix) {
 			entry.NodeID = s.Node
 		}
@@ -62,15 +62,15 @@ func newSessionsDoc(v *state.View, workspace string, alive map[string]bool) map[
 }
 
 // ResourcesOf returns the resources of a session by name.
-func ResourcesOf(s *state.Session, stock scheduler.Allocations) map[string]apitype.ResourceUse {
+func ResourcesOf(s *state.Session, allocations scheduler.Allocations) map[string]apitype.ResourceUse {
 	all := map[string]apitype.ResourceUse{}
 	for name, n := range s.Resources {
 		if n > 0 {
-			all[name] = apitype.ResourceUse{Has: float64(n) / state.One, Used: float64(stock.Used(s.ID, name)) / state.One}
+			all[name] = apitype.ResourceUse{Has: float64(n) / state.One, Used: float64(allocations.Used(s.ID, name)) / state.One}
 		}
 	}
 	if memory, has := all[state.ResourceMemory]; has {
-		memory.Used += float64(stock.Expected(s.ID))
+		memory.Used += float64(allocations.Expected(s.ID))
 		all[state.ResourceMemory] = memory
 	}
 	return all

@@ -45,13 +45,13 @@ type streams struct {
 func (s *streams) acquire(client string) (release func(), err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	refused := func(n int, whose string) error {
-		return &apitype.Error{Code: scheduler.CodeOverloaded, Message: fmt.Sprintf("%d live streams%s are open at this node, which is the most that it allows", n, whose),
-			Hint: "close some of them, or ask another node"}
+	refused := func(n int, scope string) error {
+		return &apitype.Error{Code: scheduler.CodeOverloaded, Message: fmt.Sprintf("%d live streams%s are open on this node, which is the maximum", n, scope),
+			Hint: "close some of them, or use another node"}
 	}
 	switch {
 	case s.byClient[client] >= maxClientStreams:
-		return nil, refused(maxClientStreams, " of "+client)
+		return nil, refused(maxClientStreams, " from "+client)
 	case s.total >= maxStreams:
 		return nil, refused(maxStreams, "")
 	}

@@ -150,7 +150,7 @@ func (s *Server) readVisibleRun(w http.ResponseWriter, r *http.Request) (*state.
 	if err != nil {
 		return nil, visibleRun{}, err
 	}
-	v, err := s.Archive.Beside(r.Context(), reading.View, id)
+	v, err := s.Archive.WithRelated(r.Context(), reading.View, id)
 	if err != nil {
 		return nil, visibleRun{}, err
 	}
@@ -165,10 +165,10 @@ func (s *Server) readVisibleRun(w http.ResponseWriter, r *http.Request) (*state.
 func (s *Server) sendShort(_ context.Context, out *eventWriter, v *state.View, run visibleRun, steps []*state.Step, first bool) error {
 	reasons := newReasons(v)
 	for {
-		some := steps[:min(len(steps), shortEventSteps)]
-		steps = steps[len(some):]
-		event := stepsDoc{Index: v.Index(), Steps: make(map[string]shortStep, len(some)), More: len(steps) > 0}
-		for _, step := range some {
+		batch := steps[:min(len(steps), shortEventSteps)]
+		steps = steps[len(batch):]
+		event := stepsDoc{Index: v.Index(), Steps: make(map[string]shortStep, len(batch)), More: len(steps) > 0}
+		for _, step := range batch {
 			event.Steps[strconv.Itoa(step.Number)] = newShortStep(v, run, step, reasons)
 		}
 		if first {
@@ -245,7 +245,7 @@ func newShortStep(v *state.View, run visibleRun, s *state.Step, why reasons) sho
 	}
 	if s.Number == 1 && last != nil {
 		doc.RerunAt, doc.RerunBy = archive.RerunAt(v, last), archive.RerunBy(v, last)
-		doc.WaitedMs = archive.WaitedOf(v, run.Run, max(run.CreatedAt, doc.RerunAt), scheduler.Last(v, last.ID()))
+		doc.WaitedMs = archive.IdleTime(v, run.Run, max(run.CreatedAt, doc.RerunAt), scheduler.Last(v, last.ID()))
 	}
 	return doc
 }
@@ -284,7 +284,7 @@ func newShortAttempt(v *state.View, e *state.Execution, why reasons) shortAttemp
 	default:
 		doc.Status = statusOf(result.Type.String())
 		if doc.Reason = result.Reason; result.Type == state.ResultTimeout {
-			doc.Reason = "it ran longer than its timeout allows"
+			doc.Reason = "it exceeded its timeout"
 		}
 		doc.Error = newShortError(result.Error)
 	}

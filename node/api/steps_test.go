@@ -15,7 +15,7 @@ import (
 	"github.com/oklog/ulid/v2"
 )
 
-func TestStepsInShort(t *testing.T) {
+func TestStepSummaries(t *testing.T) {
 	t.Parallel()
 	_, s, w, run := example(t)
 	path := "/topics/workspaces/" + w + "/runs/" + run + "/steps"
@@ -27,14 +27,14 @@ func TestStepsInShort(t *testing.T) {
 }
 
 // A step that has only called other steps is not resent. Otherwise a run of n steps would send n².
-func TestStepsInShortSendWhatChanged(t *testing.T) {
+func TestStepSummariesSendOnlyChanges(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		m, s, w := newWatchFixture(t)
 		a := m.submit(w, "m", "flow")
 		ctx, cancel := context.WithCancel(t.Context())
 		l, done := follow(ctx, s, "/topics/workspaces/"+w+"/runs/"+a.RunID+"/steps")
-		expect := func(begins bool, want map[string]string) {
+		expect := func(wantRun bool, want map[string]string) {
 			t.Helper()
 			var event stepsDoc
 			if err := json.Unmarshal([]byte(strings.TrimPrefix(<-l.sent, "data: ")), &event); err != nil {
@@ -44,7 +44,7 @@ func TestStepsInShortSendWhatChanged(t *testing.T) {
 			for number, step := range event.Steps {
 				got[number] = step.Attempts[len(step.Attempts)-1].Status
 			}
-			if diff := cmp.Diff(want, got); diff != "" || (event.Run != nil) != begins {
+			if diff := cmp.Diff(want, got); diff != "" || (event.Run != nil) != wantRun {
 				t.Errorf("with the run: %v; %s", event.Run != nil, diff)
 			}
 		}
@@ -64,7 +64,7 @@ func TestStepsInShortSendWhatChanged(t *testing.T) {
 
 // A step's summary includes the steps whose results it received, its files, and any non-default
 // priority.
-func TestStepsInShortSayWhatTheyUse(t *testing.T) {
+func TestStepSummariesIncludeUsesAssetsAndPriority(t *testing.T) {
 	t.Parallel()
 	m, s, w := newWatchFixture(t)
 	low := 0
@@ -97,9 +97,9 @@ func TestStepsInShortSayWhatTheyUse(t *testing.T) {
 		t.Error(diff)
 	}
 	if p := doc.Run.Priority; p == nil || *p != 0 {
-		t.Errorf("the run has the priority %v", p)
+		t.Errorf("the run has priority %v", p)
 	}
 	if page := ask(s, "GET", "/api/runs?workspaceId="+w, "").Body.String(); !strings.Contains(page, `"priority":0`) {
-		t.Errorf("the list does not say the priority: %s", page)
+		t.Errorf("the run list does not include the priority: %s", page)
 	}
 }

@@ -64,7 +64,7 @@ func (s *Server) showStream(w http.ResponseWriter, r *http.Request, params *apit
 	for next := doc.First; next < end; {
 		items, err := s.Archive.Items(r.Context(), v, id, next)
 		if err == nil && len(items) == 0 {
-			err = fmt.Errorf("stream %s has no item %d, although it has %d of them", name, next, doc.Length)
+			err = fmt.Errorf("stream %s has no item %d, although its length is %d", name, next, doc.Length)
 		}
 		if err != nil {
 			return nil, err

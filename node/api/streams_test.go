@@ -41,7 +41,7 @@ func TestShowStream(t *testing.T) {
 		if n := len(doc.Items); n > 0 {
 			facts += fmt.Sprint(": ", doc.First, " to ", string(doc.Items[n-1].Data))
 			if first := string(doc.Items[0].Data); first != fmt.Sprint(doc.First) {
-				t.Errorf("the first item is %s, and not %d", first, doc.First)
+				t.Errorf("the first item is %s, want %d", first, doc.First)
 			}
 		}
 		if doc.Error != nil {
@@ -64,7 +64,7 @@ func TestShowStream(t *testing.T) {
 	write(1, &state.Ending{Reason: "errored", Error: &state.Error{Type: "E"}})
 	want("errored 141 of flow: 41 to 140 E", show(""))
 	if len(m.wanted) > 0 {
-		t.Errorf("it counts as a reader: %v", m.wanted)
+		t.Errorf("viewing the stream counts as reading it: %v", m.wanted)
 	}
 	checkRefusal(t, ask(s, "GET", "/topics/workspaces/"+w+"/streams/"+a.RunID+":1_7", ""), 404, "not_found", nil)
 }
@@ -112,7 +112,7 @@ func TestStepsShowStreams(t *testing.T) {
 			t.Error(diff)
 		}
 		if len(doc.Checkpoints) != 1 || string(doc.Checkpoints["page"].Data) != "7" {
-			t.Errorf("its checkpoints are %v", doc.Checkpoints)
+			t.Errorf("the step's checkpoints are %v", doc.Checkpoints)
 		}
 		handle := `{"type":"dict","items":["a",[{"type":"stream","id":"` + a.RunID + `:1_0","stride":{"start":0,"stop":null,"step":2}}]]}`
 		if got := usesOf(&state.Step{Run: a.RunID, Arguments: []state.Value{{Data: []byte(handle)}}}); !slices.Equal(got, []int{1}) {

@@ -39,21 +39,21 @@ func (s *Server) submitWorkflow(w http.ResponseWriter, r *http.Request, b *field
 	if err := s.checkWorkspace(ctx, r, sub.Workspace); err != nil {
 		return nil, err
 	}
-	older, err := s.reloadChanges(r.Context(), sub)
+	staleWarning, err := s.reloadChanges(r.Context(), sub)
 	if err != nil {
 		return nil, err
 	}
-	bound, done := context.WithTimeout(r.Context(), readTimeout) // an import may have used up the earlier timeout
+	bindCtx, done := context.WithTimeout(r.Context(), readTimeout) // an import may have used up the earlier timeout
 	defer done()
-	arguments, err := s.bindSubmission(bound, sub)
+	arguments, err := s.bindSubmission(bindCtx, sub)
 	if err != nil {
 		return nil, err
 	}
 	by := PrincipalOf(r.Context())
 	for _, a := range arguments {
 		if a.RunsCode() && !by.Allows(scheduler.RoleWorker) {
-			return nil, &apitype.Error{Code: scheduler.CodeForbidden, Message: "an argument is a Python object, which can run any code where it is read: this needs the role worker, and " + by.String() + " has the role " + by.Role,
-				Hint: "give numbers, texts, lists and dicts, or use a token with the role worker"}
+			return nil, &apitype.Error{Code: scheduler.CodeForbidden, Message: "an argument is a Python object, which can run arbitrary code when it is read: this requires the role worker, but " + by.String() + " has the role " + by.Role,
+				Hint: "pass numbers, strings, lists and dicts, or use a token with the role worker"}
 		}
 		v, err := s.store(r.Context(), a)
 		if err != nil {
@@ -65,18 +65,18 @@ func (s *Server) submitWorkflow(w http.ResponseWriter, r *http.Request, b *field
 	if err != nil {
 		return nil, err
 	}
-	return &apitype.SubmitWorkflowResponse{RunID: answer.RunID, StepID: answer.StepID, ExecutionID: answer.ExecutionID, WorkspaceID: sub.Workspace, Warning: older}, nil
+	return &apitype.SubmitWorkflowResponse{RunID: answer.RunID, StepID: answer.StepID, ExecutionID: answer.ExecutionID, WorkspaceID: sub.Workspace, Warning: staleWarning}, nil
 }
 
 // reloadChanges waits for recently saved code to be imported. If older code will run instead, it
 // returns the reason.
-func (s *Server) reloadChanges(ctx context.Context, sub *submission) (older string, err error) {
+func (s *Server) reloadChanges(ctx context.Context, sub *submission) (staleWarning string, err error) {
 	reading, err := s.State.Read(ctx, true)
 	if err != nil {
 		return "", err
 	}
-	sub.renewed, older = s.Modules.Changed(ctx, reading.View, sub.Workspace, sub.Module)
-	return older, nil
+	sub.renewed, staleWarning = s.Modules.Changed(ctx, reading.View, sub.Workspace, sub.Module)
+	return staleWarning, nil
 }
 
 // parseSubmission validates a request without reading the state.

@@ -30,7 +30,7 @@ func submit(t *testing.T, s *Server, body map[string]any) submitted {
 	return out
 }
 
-func TestSubmitKeepsWhatItWasGiven(t *testing.T) {
+func TestSubmitStoresArgumentsAndOptions(t *testing.T) {
 	t.Parallel()
 	m := newMemoryNode(t)
 	s, w := m.server(nil)
@@ -89,11 +89,11 @@ func TestSubmitCached(t *testing.T) {
 	}
 	body["cache"] = map[string]any{"params": false}
 	if third := submit(t, s, body); m.store.View().Step(state.StepID{Run: third.RunID, Number: 1}).Cache != nil {
-		t.Error("params false is a cache")
+		t.Error("params false enables the cache")
 	}
 }
 
-func TestRunsThatWereCalled(t *testing.T) {
+func TestSpawnedRuns(t *testing.T) {
 	t.Parallel()
 	m := newMemoryNode(t)
 	s, w := m.server(nil)
@@ -144,7 +144,7 @@ func TestSubmitDeferred(t *testing.T) {
 	}
 }
 
-func TestSubmitTwiceIsOneRun(t *testing.T) {
+func TestSubmitIsIdempotent(t *testing.T) {
 	t.Parallel()
 	m := newMemoryNode(t)
 	s, w := m.server(nil)
@@ -184,15 +184,15 @@ func TestCreateWorkspaceInAProject(t *testing.T) {
 	t.Parallel()
 	s, _ := newMemoryNode(t).server(nil)
 	w := ask(s, "POST", "/api/create_workspace", `{"name":"staging/eu"}`, "Host", "acme.localhost:7777")
-	var made struct{ ID string }
-	if err := json.Unmarshal(w.Body.Bytes(), &made); err != nil || !strings.HasPrefix(made.ID, "W") {
+	var created struct{ ID string }
+	if err := json.Unmarshal(w.Body.Bytes(), &created); err != nil || !strings.HasPrefix(created.ID, "W") {
 		t.Fatal(w.Code, w.Body)
 	}
-	for _, how := range [][]string{{"Host", "acme.localhost"}, {"X-Project", "acme"}, {"Host", "acme.localhost", "X-Project", "acme"}} {
+	for _, header := range [][]string{{"Host", "acme.localhost"}, {"X-Project", "acme"}, {"Host", "acme.localhost", "X-Project", "acme"}} {
 		var doc map[string]apitype.Workspace
-		_ = json.Unmarshal(ask(s, "GET", "/topics/workspaces", "", how...).Body.Bytes(), &doc)
-		if diff := cmp.Diff(map[string]apitype.Workspace{made.ID: {Name: "staging/eu", State: "active"}}, doc); diff != "" {
-			t.Error(how, diff)
+		_ = json.Unmarshal(ask(s, "GET", "/topics/workspaces", "", header...).Body.Bytes(), &doc)
+		if diff := cmp.Diff(map[string]apitype.Workspace{created.ID: {Name: "staging/eu", State: "active"}}, doc); diff != "" {
+			t.Error(header, diff)
 		}
 	}
 }
@@ -217,7 +217,7 @@ func TestRerun(t *testing.T) {
 	var page apitype.RunPage
 	_ = json.Unmarshal(ask(s, "GET", "/api/runs?workspaceId="+w, "").Body.Bytes(), &page)
 	if len(page.Runs) != 1 || page.Runs[0].Status != "queued" {
-		t.Errorf("the run's status is not that of the latest attempt: %+v", page.Runs)
+		t.Errorf("the run's status does not match the latest attempt: %+v", page.Runs)
 	}
 	doc := ask(s, "GET", "/topics/workspaces/"+w+"/runs/"+got.RunID, "").Body.String()
 	if !strings.Contains(doc, `"1":{"executionId"`) || !strings.Contains(doc, `"2":{"executionId"`) {

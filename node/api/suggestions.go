@@ -15,11 +15,11 @@ import (
 func missingHint(m apitype.MissingWorkflow, module, target string) string {
 	switch {
 	case m.Plain:
-		return fmt.Sprintf("%s is an ordinary function there: write @workflow above it", target)
+		return fmt.Sprintf("%s is an ordinary function in that module: decorate it with @workflow", target)
 	case !m.Served:
-		return fmt.Sprintf("no node serves the module %s: deploy it, or start one with --repo %s", module, module)
+		return fmt.Sprintf("no node serves module %s: deploy it, or start a node with --repo %s", module, module)
 	case m.Stale:
-		return "if it is new: nodes use changed code after a restart, or at once if they were started with --reload"
+		return "if it is new: nodes pick up changed code after a restart, or immediately if they were started with --reload"
 	}
 	return ""
 }
@@ -32,7 +32,7 @@ func (s *Server) noWorkflow(v *state.View, workspace, module, target string) *ap
 		missing.Importing = startingWorker(v, workspace)
 	}
 	if missing.Importing != "" {
-		return &apitype.Error{Code: apitype.CodeImporting, Message: fmt.Sprintf("%s still imports the module %s", missing.Importing, module), Hint: "try again in a moment"}
+		return &apitype.Error{Code: apitype.CodeImporting, Message: fmt.Sprintf("%s is still importing module %s", missing.Importing, module), Hint: "try again in a moment"}
 	}
 	refusal := notFound("workflow", module+"/"+target)
 	for s := range v.SessionsByWorkspace(workspace) {
@@ -44,12 +44,12 @@ func (s *Server) noWorkflow(v *state.View, workspace, module, target string) *ap
 	for f := range v.Workflows(workspace) {
 		missing.Served = missing.Served || f.Module == module // perhaps by a worker
 	}
-	meant, sure := similarWorkflow(v, workspace, module, target)
+	suggestion, confident := similarWorkflow(v, workspace, module, target)
 	refusal.Hint = missingHint(missing, module, target)
-	if meant != "" && !missing.Plain && (sure || refusal.Hint == "") {
-		refusal.Hint = "did you mean " + meant + "?"
-	} else if meant != "" && !missing.Plain {
-		refusal.Hint += "; or did you mean " + meant + "?"
+	if suggestion != "" && !missing.Plain && (confident || refusal.Hint == "") {
+		refusal.Hint = "did you mean " + suggestion + "?"
+	} else if suggestion != "" && !missing.Plain {
+		refusal.Hint += "; or did you mean " + suggestion + "?"
 	}
 	return refusal
 }
@@ -59,7 +59,7 @@ func (s *Server) noWorkflow(v *state.View, workspace, module, target string) *ap
 func startingWorker(v *state.View, workspace string) string {
 	for s := range v.SessionsByWorkspace(workspace) {
 		if strings.HasPrefix(s.Node, scheduler.WorkerPrefix) && s.State != state.SessionLost && len(s.Targets) == 0 && v.Time()-s.OpenedAt < registrationGracePeriod.Milliseconds() {
-			return "the worker " + s.NodeName
+			return "worker " + s.NodeName
 		}
 	}
 	return ""
@@ -68,26 +68,26 @@ func startingWorker(v *state.View, workspace string) string {
 // registrationGracePeriod is how long a worker may take to register its workflows.
 const registrationGracePeriod = 10 * time.Second
 
-// similarWorkflow suggests the workflow that the user may have meant, or returns "". sure is true
-// if only a few letters differ, or if the user named the package instead of the module in it.
+// similarWorkflow suggests the workflow that the user may have meant, or returns "". confident is
+// true if only a few letters differ, or if the user named the package instead of the module in it.
 // Otherwise the suggestion is a workflow of the same name in another module.
-func similarWorkflow(v *state.View, workspace, module, target string) (meant string, sure bool) {
+func similarWorkflow(v *state.View, workspace, module, target string) (suggestion string, confident bool) {
 	best, threshold := 0, min(maxEditDistance, (len(module)+len(target))/3)
 	for f := range v.Workflows(workspace) {
-		differs := suggest.Distance(module, f.Module) + suggest.Distance(target, f.Name)
+		distance := suggest.Distance(module, f.Module) + suggest.Distance(target, f.Name)
 		moved := f.Name == target // or imported by the named module
 		inside := moved && strings.HasPrefix(f.Module, module+".")
-		near := inside || differs <= threshold
+		near := inside || distance <= threshold
 		if inside {
-			differs = 1
+			distance = 1
 		} else if moved {
-			differs = min(differs, maxEditDistance)
+			distance = min(distance, maxEditDistance)
 		}
-		if (moved || near) && (best == 0 || differs < best) {
-			best, meant, sure = differs, f.Module+"/"+f.Name, near
+		if (moved || near) && (best == 0 || distance < best) {
+			best, suggestion, confident = distance, f.Module+"/"+f.Name, near
 		}
 	}
-	return meant, sure
+	return suggestion, confident
 }
 
 // maxEditDistance is the maximum edit distance between a name and a suggestion.

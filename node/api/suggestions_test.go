@@ -8,7 +8,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-func TestWhatWasMeant(t *testing.T) {
+func TestWorkflowSuggestions(t *testing.T) {
 	t.Parallel()
 	m := newMemoryNode(t)
 	s, w := m.server(nil)
@@ -18,10 +18,10 @@ func TestWhatWasMeant(t *testing.T) {
 	m.modules.missing = map[string]apitype.MissingWorkflow{"shop.flows": {Served: true}, "old": {Served: true, Stale: true}, "shop.deco": {Served: true, Plain: true}}
 	for name, want := range map[string]string{
 		"shop.flows/shpi": "did you mean shop.flows/ship?", "shop.flow/refund": "did you mean shop.flows/refund?",
-		"shop/ship": "did you mean shop.flows/ship?", "warehouse/ship": "no node serves the module warehouse: deploy it, or start one with --repo warehouse; or did you mean late/ship?", "shop.steps/clean": "it is a task, and only workflows can be started",
-		"other/thing": "no node serves the module other: deploy it, or start one with --repo other", "shop.flows/anything": "", "old/thing": "if it is new: nodes use changed code after a restart",
-		"old/ship":       "if it is new: nodes use changed code after a restart, or at once if they were started with --reload; or did you mean late/ship?",
-		"shop.deco/ship": "ship is an ordinary function there: write @workflow above it",
+		"shop/ship": "did you mean shop.flows/ship?", "warehouse/ship": "no node serves module warehouse: deploy it, or start a node with --repo warehouse; or did you mean late/ship?", "shop.steps/clean": "it is a task, and only workflows can be started",
+		"other/thing": "no node serves module other: deploy it, or start a node with --repo other", "shop.flows/anything": "", "old/thing": "if it is new: nodes pick up changed code after a restart",
+		"old/ship":       "if it is new: nodes pick up changed code after a restart, or immediately if they were started with --reload; or did you mean late/ship?",
+		"shop.deco/ship": "ship is an ordinary function in that module: decorate it with @workflow",
 	} {
 		module, target, _ := strings.Cut(name, "/")
 		got := s.noWorkflow(m.store.View(), w, module, target)
@@ -33,11 +33,11 @@ func TestWhatWasMeant(t *testing.T) {
 		t.Errorf("%d %s", rep.Code, rep.Body)
 	}
 	m.modules.missing = map[string]apitype.MissingWorkflow{"shop.late": {Importing: "the node alpha"}}
-	if rep := ask(s, "GET", "/topics/workspaces/"+w+"/workflows/shop.late/ship", ""); rep.Code != 503 || !strings.Contains(rep.Body.String(), "the node alpha still imports the module shop.late") {
+	if rep := ask(s, "GET", "/topics/workspaces/"+w+"/workflows/shop.late/ship", ""); rep.Code != 503 || !strings.Contains(rep.Body.String(), "the node alpha is still importing module shop.late") {
 		t.Errorf("%d %s", rep.Code, rep.Body)
 	}
 	m.openSession("s9", scheduler.WorkerPrefix+"9", "gpu-box") // it registers before it declares anything
-	if rep := ask(s, "GET", "/topics/workspaces/"+w+"/workflows/new/flow", ""); rep.Code != 503 || !strings.Contains(rep.Body.String(), "the worker gpu-box still imports the module new") {
+	if rep := ask(s, "GET", "/topics/workspaces/"+w+"/workflows/new/flow", ""); rep.Code != 503 || !strings.Contains(rep.Body.String(), "the worker gpu-box is still importing module new") {
 		t.Errorf("%d %s", rep.Code, rep.Body)
 	}
 }

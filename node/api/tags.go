@@ -11,12 +11,12 @@ import (
 // requiredTags returns a step's required tags for display. For same_node=True, they identify the
 // caller's node by the tag that every node provides.
 func requiredTags(v *state.View, required state.Tags) map[string][]string {
-	home := required[scheduler.SameNode]
-	if len(home) == 0 {
+	callerNode := required[scheduler.SameNode]
+	if len(callerNode) == 0 {
 		return apitype.Tags(required)
 	}
 	shown := maps.Clone(required)
 	delete(shown, scheduler.SameNode)
-	shown["node"] = []string{scheduler.NodeTag(*nodeName(v, home[0]))}
+	shown["node"] = []string{scheduler.NodeTag(*nodeName(v, callerNode[0]))}
 	return shown
 }

@@ -32,7 +32,7 @@ func TestTags(t *testing.T) {
 		t.Error(diff)
 	}
 	if diff := cmp.Diff(map[string][]string{}, run.Steps[got.StepID].Requires); diff != "" {
-		t.Error("the root step's own:", diff)
+		t.Error("the root step's own tags:", diff)
 	}
 	var queue map[string]apitype.Queued
 	read("/queue", &queue)
@@ -50,12 +50,12 @@ func TestTags(t *testing.T) {
 	}
 	m.must(&scheduler.UpdateSession{Session: "s1", Targets: []state.DeclaredTarget{workflowTarget("m", "t")}})
 	if s := m.store.View().Session("s1"); cmp.Diff(state.Tags{"node": {"alpha"}, "region": {"eu"}}, s.Provides) != "" {
-		t.Error("an update took the tags off")
+		t.Error("an update removed the tags")
 	}
 }
 
 // Steps with same_node=True show their caller's node by name, not by ID.
-func TestTheNodeOfTheCallerHasItsName(t *testing.T) {
+func TestSameNodeTagShowsNodeName(t *testing.T) {
 	t.Parallel()
 	m := newMemoryNode(t)
 	m.must(&scheduler.OpenSession{Session: "s1", Project: "default", Workspace: "default", Node: "01ABC", NodeName: "alpha one", Boot: "1", Slots: 4})

@@ -24,7 +24,7 @@ func (s *Server) tokens(w http.ResponseWriter, r *http.Request) (map[string]apit
 func tokensDoc(v *state.View, by scheduler.Principal, now int64) map[string]apitype.Token {
 	doc := map[string]apitype.Token{}
 	for t := range v.Tokens() {
-		if !t.Valid(now) || slices.ContainsFunc(t.Workspaces, func(p string) bool { return !by.Sees(t.Project, p) }) {
+		if !t.Valid(now) || slices.ContainsFunc(t.Workspaces, func(p string) bool { return !by.CanAccess(t.Project, p) }) {
 			continue
 		}
 		entry := apitype.Token{ID: t.ID, ExternalID: t.ID, Name: apitype.OrNil(t.Name), Role: t.Role, Project: apitype.OrNil(t.Project),
@@ -46,7 +46,7 @@ func (s *Server) createToken(w http.ResponseWriter, r *http.Request, b *fields.O
 	if b.Has("role") {
 		q.Role = req.Role
 	}
-	b.Field("workspaces", &q.Workspaces) // over those of the caller
+	b.Field("workspaces", &q.Workspaces) // overrides the caller's workspaces
 	if req.ExpiresAt < 0 || req.ExpiresAt > 1<<40 {
 		b.Invalid("expiresAt", "seconds since 1970, or 0 for never")
 	}

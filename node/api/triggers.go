@@ -16,8 +16,8 @@ import (
 
 // Poller is the part of the leader that schedules trigger polls on agents.
 type Poller interface {
-	// Watches returns the status of the latest polls by trigger name.
-	Watches(workspace string) map[string]wire.PollStatus
+	// PollStatuses returns the status of the latest polls by trigger name.
+	PollStatuses(workspace string) map[string]wire.PollStatus
 	PollSoon(workspace, name string)
 	// TestPoll returns what a poll of the trigger would find now.
 	TestPoll(ctx context.Context, t *state.Trigger) (wire.PollStatus, error)
@@ -35,7 +35,7 @@ func (s *Server) triggers(w http.ResponseWriter, r *http.Request, params *apityp
 	}
 	var polls map[string]wire.PollStatus
 	if poller != nil {
-		polls = poller.Watches(workspace)
+		polls = poller.PollStatuses(workspace)
 	}
 	doc, only := map[string]apitype.Trigger{}, params.Name
 	v, predecessors := reading.View, map[string]string{}
@@ -47,13 +47,13 @@ func (s *Server) triggers(w http.ResponseWriter, r *http.Request, params *apityp
 		if t.Removed || only != "" && only != t.Name() {
 			continue
 		}
-		one := newTriggerDoc(t, polls[t.Name()])
-		one.Succeeds = predecessors[t.Name()]
-		one.ExpectedBy, one.Overdue = scheduler.ExpectedBy(v, t, time.Now().UnixMilli())
-		for i := range one.Past {
-			s.addOutcome(r.Context(), v, workspace, &one.Past[i], waiting, only != "")
+		entry := newTriggerDoc(t, polls[t.Name()])
+		entry.Succeeds = predecessors[t.Name()]
+		entry.ExpectedBy, entry.Overdue = scheduler.ExpectedBy(v, t, time.Now().UnixMilli())
+		for i := range entry.Past {
+			s.addOutcome(r.Context(), v, workspace, &entry.Past[i], waiting, only != "")
 		}
-		doc[t.Name()] = one
+		doc[t.Name()] = entry
 	}
 	if stale, _ := wantsStale(r); notLeaderErr != nil && len(doc) > 0 && !stale && !HasForwardedHeader(r) {
 		return nil, notLeaderErr
@@ -87,7 +87,7 @@ func newTriggerDoc(t *state.Trigger, w wire.PollStatus) apitype.Trigger {
 		doc.Next = timeOrNil(w.Next)
 	}
 	for _, p := range t.Past {
-		doc.Past = append(doc.Past, apitype.TriggeredRun{At: p.At, RunID: p.Run, What: p.What})
+		doc.Past = append(doc.Past, apitype.TriggeredRun{At: p.At, RunID: p.Run, What: p.Description})
 	}
 	return doc
 }
@@ -150,7 +150,7 @@ func (s *Server) readPollRequest(w http.ResponseWriter, r *http.Request, b *fiel
 	case t == nil || t.Removed:
 		return nil, nil, scheduler.NoTrigger(name)
 	case t.Source.Kind == state.SourceFinished:
-		return nil, nil, invalid("name", "invalid", "trigger "+name+" does not look: it starts when a run of "+strings.Join(t.Source.What, " or ")+" ends")
+		return nil, nil, invalid("name", "invalid", "trigger "+name+" does not poll: it starts when a run of "+strings.Join(t.Source.What, " or ")+" ends")
 	}
 	poller, err := s.Looks()
 	return poller, t, err
@@ -158,20 +158,20 @@ func (s *Server) readPollRequest(w http.ResponseWriter, r *http.Request, b *fiel
 
 // pollTrigger requests an immediate poll of a trigger and does not wait for it.
 func (s *Server) pollTrigger(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.TriggerRequest) error {
-	looks, t, err := s.readPollRequest(w, r, b, req)
+	poller, t, err := s.readPollRequest(w, r, b, req)
 	if err != nil {
 		return err
 	}
 	if t.Paused {
 		return &apitype.Error{Code: scheduler.CodeBadRequest, Message: "trigger " + t.Name() + " is paused", Hint: "resume it, or test it to see what it would find"}
 	}
-	looks.PollSoon(t.Workspace, t.Name())
+	poller.PollSoon(t.Workspace, t.Name())
 	return nil
 }
 
 // testTrigger responds with what a poll of the trigger would find now.
 func (s *Server) testTrigger(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.TriggerRequest) (*apitype.Look, error) {
-	looks, t, err := s.readPollRequest(w, r, b, req)
+	poller, t, err := s.readPollRequest(w, r, b, req)
 	if err != nil {
 		return nil, err
 	}
@@ -180,7 +180,7 @@ func (s *Server) testTrigger(w http.ResponseWriter, r *http.Request, b *fields.O
 		return nil, err
 	}
 	defer done()
-	found, err := looks.TestPoll(ctx, t)
+	found, err := poller.TestPoll(ctx, t)
 	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(replyTimeout)) // some test writers do not support deadlines
 	if err != nil {
 		return nil, err

@@ -119,7 +119,7 @@ func newWatchFixture(t *testing.T) (m *memoryNode, s *Server, w string) {
 	return m, s, w
 }
 
-func TestStreamOfARunSendsWhatChanged(t *testing.T) {
+func TestRunStreamSendsOnlyChanges(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		m, s, w := newWatchFixture(t)
@@ -153,7 +153,7 @@ func TestStreamOfARunSendsWhatChanged(t *testing.T) {
 		m.submit(w, "m", "flow") // another run causes no event
 		time.Sleep(20 * time.Second)
 		if _, raw := l.next(t); raw != ": alive\n\n" {
-			t.Errorf("instead of a sign of life: %q", raw)
+			t.Errorf("got %q, want a keepalive", raw)
 		}
 		m.finish("s1", a.ExecutionID, state.Result{Type: state.ResultValue})
 		expect(map[string]string{"1": "alpha value child child dep"})
@@ -166,7 +166,7 @@ func TestStreamOfARunSendsWhatChanged(t *testing.T) {
 }
 
 // Many changes in a short time are coalesced into few events.
-func TestStreamGathersChanges(t *testing.T) {
+func TestStreamCoalescesChanges(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		m, s, w := newWatchFixture(t)
@@ -196,7 +196,7 @@ func TestStreamGathersChanges(t *testing.T) {
 	})
 }
 
-func TestSlowClientIsCut(t *testing.T) {
+func TestSlowClientIsDisconnected(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		m, s, w := newWatchFixture(t)
@@ -204,11 +204,11 @@ func TestSlowClientIsCut(t *testing.T) {
 		l, done := follow(t.Context(), s, "/topics/workspaces/"+w+"/runs/"+a.RunID)
 		l.next(t)
 		close(l.stuck)
-		began := time.Now()
+		start := time.Now()
 		m.finish("s1", a.ExecutionID, state.Result{Type: state.ResultTimeout})
 		<-done
-		if d := time.Since(began); d < eventWriteTimeout || d > 2*eventWriteTimeout {
-			t.Errorf("cut after %s", d)
+		if d := time.Since(start); d < eventWriteTimeout || d > 2*eventWriteTimeout {
+			t.Errorf("disconnected after %s", d)
 		}
 	})
 }
@@ -225,13 +225,13 @@ func TestStopEndsStreamsAndPolls(t *testing.T) {
 		polled := make(chan *httptest.ResponseRecorder)
 		go func() { polled <- ask(s, "GET", "/api/await_run?workspaceId="+w+"&runId="+a.RunID, "") }()
 		synctest.Wait()
-		began := time.Now()
+		start := time.Now()
 		s.Stop()
 		s.Stop()
 		<-done
 		<-logsDone
-		if rep := <-polled; rep.Code != 200 || time.Since(began) > time.Second {
-			t.Errorf("%d after %s", rep.Code, time.Since(began))
+		if rep := <-polled; rep.Code != 200 || time.Since(start) > time.Second {
+			t.Errorf("%d after %s", rep.Code, time.Since(start))
 		}
 		for _, path := range []string{"/topics/workspaces/" + w + "/runs/" + a.RunID, "/logs?run=" + a.RunID} {
 			checkRefusal(t, ask(s, "GET", path, "", "Accept", "text/event-stream"), 503, "unavailable", nil)
@@ -256,20 +256,20 @@ func TestAwaitRun(t *testing.T) {
 			}
 			return doc
 		}
-		began := time.Now()
-		if doc := await("&timeoutMs=30000"); doc.Done || doc.Result != nil || time.Since(began) != 30*time.Second {
-			t.Errorf("unfinished run: %+v after %s", doc, time.Since(began))
+		start := time.Now()
+		if doc := await("&timeoutMs=30000"); doc.Done || doc.Result != nil || time.Since(start) != 30*time.Second {
+			t.Errorf("unfinished run: %+v after %s", doc, time.Since(start))
 		}
-		began = time.Now()
-		if doc := await("&timeoutMs=0"); doc.Done || time.Since(began) != 0 {
-			t.Errorf("no patience: %+v after %s", doc, time.Since(began))
+		start = time.Now()
+		if doc := await("&timeoutMs=0"); doc.Done || time.Since(start) != 0 {
+			t.Errorf("zero timeout: %+v after %s", doc, time.Since(start))
 		}
 		time.AfterFunc(1700*time.Millisecond, func() {
 			m.must(&scheduler.Cancel{Workspace: w, Execution: a.ExecutionID})
 		})
-		began = time.Now()
-		if doc := await(""); !doc.Done || doc.Result.Type != "cancelled" || time.Since(began) != 1700*time.Millisecond {
-			t.Errorf("cancelled run: %+v after %s", doc, time.Since(began))
+		start = time.Now()
+		if doc := await(""); !doc.Done || doc.Result.Type != "cancelled" || time.Since(start) != 1700*time.Millisecond {
+			t.Errorf("cancelled run: %+v after %s", doc, time.Since(start))
 		}
 	})
 }
@@ -285,10 +285,10 @@ func TestAwaitSurvivesARestore(t *testing.T) {
 		restore(t, later.store, m.store)
 		later.finish("s1", a.ExecutionID, state.Result{Type: state.ResultTimeout})
 		time.AfterFunc(time.Second, func() { restore(t, m.store, later.store) })
-		began := time.Now()
+		start := time.Now()
 		rep := ask(s, "GET", "/api/await_run?workspaceId="+w+"&runId="+a.RunID, "")
-		if !strings.Contains(rep.Body.String(), `"timeout"`) || time.Since(began) > time.Second+recheckInterval {
-			t.Errorf("%s after %s", rep.Body, time.Since(began))
+		if !strings.Contains(rep.Body.String(), `"timeout"`) || time.Since(start) > time.Second+recheckInterval {
+			t.Errorf("%s after %s", rep.Body, time.Since(start))
 		}
 	})
 }
@@ -303,7 +303,7 @@ func restore(t *testing.T, into, from *state.Store) {
 	}
 }
 
-func TestStreamOfLogs(t *testing.T) {
+func TestLogStream(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		m, s, _ := newWatchFixture(t)
@@ -313,7 +313,7 @@ func TestStreamOfLogs(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		l, done := follow(ctx, s, "/logs?run=R&after=1")
 		cursor := ""
-		next := func() (said string) {
+		next := func() (lines string) {
 			raw := <-l.sent
 			head, text, _ := strings.Cut(raw, "data: ")
 			cursor = strings.TrimSpace(strings.TrimPrefix(head, "cursor: "))
@@ -322,20 +322,20 @@ func TestStreamOfLogs(t *testing.T) {
 				t.Fatal(err, raw)
 			}
 			for _, e := range entries {
-				said += *e.Template
+				lines += *e.Template
 			}
-			return said
+			return lines
 		}
 		if got := next() + "," + next(); got != "ab,c" {
-			t.Errorf("what exists: %s", got)
+			t.Errorf("existing lines: %s", got)
 		}
 		m.logs.addLine("d")
 		if got := next(); got != "d" {
-			t.Errorf("what arrives: %s", got)
+			t.Errorf("new lines: %s", got)
 		}
 		time.Sleep(16 * time.Second)
 		if raw := <-l.sent; raw != ": alive\n\n" {
-			t.Errorf("instead of a sign of life: %q", raw)
+			t.Errorf("got %q, want a keepalive", raw)
 		}
 		cancel()
 		<-done
@@ -343,7 +343,7 @@ func TestStreamOfLogs(t *testing.T) {
 		ctx, cancel = context.WithCancel(t.Context())
 		l, done = follow(ctx, s, "/logs?run=R&cursor="+cursor)
 		if got := next(); got != "e" {
-			t.Errorf("behind a cursor: %s", got)
+			t.Errorf("after a cursor: %s", got)
 		}
 		cancel()
 		<-done
@@ -381,13 +381,13 @@ func TestStreamsAreLimited(t *testing.T) {
 		cancel()
 		<-done
 		if s.streams.total != 0 || len(s.streams.byClient) != 0 {
-			t.Errorf("streams are left over: %d %v", s.streams.total, s.streams.byClient)
+			t.Errorf("streams leaked: %d %v", s.streams.total, s.streams.byClient)
 		}
 	})
 }
 
 // No event has more steps than one batch, and together the events contain all steps.
-func TestWideRunsComeInParts(t *testing.T) {
+func TestWideRunsAreSentInBatches(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		m, s, w := newWatchFixture(t)

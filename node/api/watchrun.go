@@ -37,7 +37,7 @@ func (s *Server) streamRun(w http.ResponseWriter, r *http.Request, form runStrea
 	if err != nil {
 		return err
 	}
-	v, err := s.Archive.Beside(r.Context(), reading.View, id)
+	v, err := s.Archive.WithRelated(r.Context(), reading.View, id)
 	if err != nil {
 		return err
 	}
@@ -51,7 +51,7 @@ func (s *Server) streamRun(w http.ResponseWriter, r *http.Request, form runStrea
 	}
 	defer done()
 	out := newEventWriter(w)
-	began := time.Now()
+	start := time.Now()
 	watch := newRunWatch(run)
 	watch.childless = form.childless
 	steps, changed := watch.scan(v)
@@ -60,14 +60,14 @@ func (s *Server) streamRun(w http.ResponseWriter, r *http.Request, form runStrea
 	}
 	last := time.Now()
 	for {
-		throttle(ctx, form.minInterval, time.Since(began))
+		throttle(ctx, form.minInterval, time.Since(start))
 		if v = s.nextView(ctx, changed); v == nil {
 			return nil
 		}
-		if v, err = s.Archive.Beside(ctx, v, id); err != nil {
+		if v, err = s.Archive.WithRelated(ctx, v, id); err != nil {
 			return nil // the client reconnects
 		}
-		began = time.Now()
+		start = time.Now()
 		steps, changed = watch.scan(v)
 		switch {
 		case len(steps) > 0:
@@ -95,10 +95,10 @@ func (s *Server) sendSteps(ctx context.Context, out *eventWriter, v *state.View,
 	}
 	definitions, reasons := s.Metrics.Definitions(ctx, run.ID), newReasons(v)
 	for {
-		some := steps[:min(len(steps), eventSteps)]
-		steps = steps[len(some):]
-		docs := make(map[string]*stepDoc, len(some))
-		for _, step := range some {
+		batch := steps[:min(len(steps), eventSteps)]
+		steps = steps[len(batch):]
+		docs := make(map[string]*stepDoc, len(batch))
+		for _, step := range batch {
 			docs[step.ID().String()] = newStepDoc(v, run, step, reasons)
 		}
 		addMetricDefinitions(definitions, docs)

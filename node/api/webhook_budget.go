@@ -10,13 +10,13 @@ import (
 // signatures are verified. It allows four bodies of the maximum size.
 const maxUnverifiedBytes = 100 << 20
 
-var errUnverifiedLimit = errors.New("this node is receiving too much from senders whose signatures it has not checked yet")
+var errUnverifiedLimit = errors.New("this node is receiving too much data from senders whose signatures it has not verified yet")
 
 // unverifiedBody is the request body of a sender that is not yet authenticated. Bytes are counted
 // as they arrive, so announcing a large body does not use up the budget of other senders.
 type unverifiedBody struct {
 	io.ReadCloser
-	total    *atomic.Int64 // of the node
+	total    *atomic.Int64 // node-wide
 	held     int64
 	released bool
 }

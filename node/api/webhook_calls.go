@@ -33,9 +33,9 @@ func (s *Server) findWebhook(r *http.Request) (*state.View, *state.Webhook, erro
 	if err != nil {
 		return nil, nil, err
 	}
-	h := reading.View.WebhookAt(r.PathValue("webhook"))
+	h := reading.View.WebhookByID(r.PathValue("webhook"))
 	if h == nil {
-		return nil, nil, &apitype.Error{Code: scheduler.CodeNotFound, Message: "there is no webhook at this address", Hint: "'coflux webhooks list' shows the addresses"}
+		return nil, nil, &apitype.Error{Code: scheduler.CodeNotFound, Message: "there is no webhook at this URL", Hint: "'coflux webhooks list' shows the URLs"}
 	}
 	auditRecordOf(r).addSubject("workspaceId", h.Workspace)
 	auditRecordOf(r).addSubject("name", h.Name)
@@ -54,7 +54,7 @@ func (s *Server) checkWebhook(w http.ResponseWriter, r *http.Request) error {
 		w.Header().Set("Allow", http.MethodPost)
 		return &apitype.Error{Code: apitype.CodeMethod, Message: "a GET request cannot start a run", Hint: "set the sender's method to POST"}
 	}
-	writeJSON(w, http.StatusOK, calledDoc{Warning: "no run was started: that takes a POST request"})
+	writeJSON(w, http.StatusOK, calledDoc{Warning: "no run was started: that requires a POST request"})
 	return nil
 }
 
@@ -86,12 +86,12 @@ func (s *Server) callWebhook(w http.ResponseWriter, r *http.Request) error {
 	if after, ok := e.Details.(map[string]string); ok && after["retryAfter"] != "" {
 		w.Header().Set("Retry-After", after["retryAfter"])
 	}
-	undecided := needsForwarding(err) || e.Code == apitype.CodeNoQuorum // which is no refusal
+	undecided := needsForwarding(err) || e.Code == apitype.CodeNoQuorum // not a refusal
 	if note := (&scheduler.NoteRefusal{Webhook: h.ID, Why: truncate.Middle(e.Message, maxRefusal), Proven: authenticated}); !undecided && note.ShouldRecord(h, now) {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), readTimeout)
 		defer cancel()
 		if _, err := s.State.Decide(ctx, note); err != nil {
-			s.Logger.Warn("the refusal by a webhook could not be noted", "webhook", h.Name, "refusal", e.Code, "error", err)
+			s.Logger.Warn("failed to record a webhook's refusal", "webhook", h.Name, "refusal", e.Code, "error", err)
 		}
 	}
 	return err
@@ -108,7 +108,7 @@ func (s *Server) deliver(w http.ResponseWriter, r *http.Request, v *state.View, 
 	}
 	delivery, err := senderOf(h.Terms).Identify(r.Header, data)
 	if err != nil {
-		return acceptedCall{}, &apitype.Error{Code: scheduler.CodeBadRequest, Message: err.Error(), Hint: "'coflux webhooks update --id' says where the delivery id is"}
+		return acceptedCall{}, &apitype.Error{Code: scheduler.CodeBadRequest, Message: err.Error(), Hint: "set the location of the delivery id with 'coflux webhooks update --id'"}
 	}
 	q := &scheduler.CallWebhook{Webhook: h.ID, Sealed: h.Sealed, Delivery: delivery.ID, Ping: delivery.Ping, Module: h.Terms.Module, Target: h.Terms.Target}
 	// A delivery whose record is about to expire still gets arguments, in case the leader treats it
@@ -135,17 +135,17 @@ func lazyHookBody(w http.ResponseWriter, r *http.Request, h *state.Webhook, from
 		_ = control.SetWriteDeadline(time.Now().Add(replyTimeout))
 		switch {
 		case errors.As(err, new(*http.MaxBytesError)):
-			return nil, &apitype.Error{Code: scheduler.CodeTooLarge, Message: fmt.Sprintf("the body has more than the %d bytes that the webhook takes", h.Terms.MaxSize),
-				Hint: "send less, or raise the limit with 'coflux webhooks update --max-size'"}
+			return nil, &apitype.Error{Code: scheduler.CodeTooLarge, Message: fmt.Sprintf("the body is larger than the %d bytes that the webhook accepts", h.Terms.MaxSize),
+				Hint: "send a smaller body, or raise the limit with 'coflux webhooks update --max-size'"}
 		case errors.Is(err, errUnverifiedLimit):
 			w.Header().Set("Connection", "close")
-			return nil, &apitype.Error{Code: scheduler.CodeOverloaded, Message: err.Error(), Hint: "send the request again in a second, or to another node"}
+			return nil, &apitype.Error{Code: scheduler.CodeOverloaded, Message: err.Error(), Hint: "retry the request in a second, or send it to another node"}
 		case err != nil:
 			w.Header().Set("Connection", "close")
-			return nil, &apitype.Error{Code: scheduler.CodeBadRequest, Message: "the body did not arrive"}
+			return nil, &apitype.Error{Code: scheduler.CodeBadRequest, Message: "the request body was not received"}
 		}
 		_ = control.SetReadDeadline(time.Time{})
-		r.Body = io.NopCloser(bytes.NewReader(data)) // for passOn
+		r.Body = io.NopCloser(bytes.NewReader(data)) // for forward
 		return data, nil
 	})
 }
@@ -159,9 +159,9 @@ func (s *Server) authenticateSender(r *http.Request, h *state.Webhook, body func
 	if err = senderOf(h.Terms).Authenticate(r, secret, time.Now(), body); err == nil || errors.As(err, new(*apitype.Error)) {
 		return err
 	}
-	hint := "give the sender the secret of the webhook; 'coflux webhooks renew' makes a new one"
-	if senderOf(h.Terms).MakesSecret() {
-		hint = "check the clocks, and give the webhook the sender's signing secret with 'coflux webhooks renew --secret-file'"
+	hint := "configure the sender with the webhook's secret; 'coflux webhooks renew' creates a new one"
+	if senderOf(h.Terms).GeneratesSecret() {
+		hint = "check the clocks, and set the sender's signing secret on the webhook with 'coflux webhooks renew --secret-file'"
 	}
 	return &apitype.Error{Code: scheduler.CodeUnauthorized, Message: err.Error(), Hint: hint}
 }
@@ -188,7 +188,7 @@ func (s *Server) hookArguments(r *http.Request, v *state.View, h *state.Webhook,
 	defer cancel()
 	for _, a := range arguments {
 		if len(a.Extra.References) > 0 {
-			return nil, &apitype.Error{Code: scheduler.CodeForbidden, Message: "the sender of a webhook cannot name files of the mesh", Hint: "submit the workflow with a token"}
+			return nil, &apitype.Error{Code: scheduler.CodeForbidden, Message: "the sender of a webhook cannot refer to files in the mesh", Hint: "submit the workflow with a token"}
 		}
 		value, err := s.store(ctx, a)
 		if err != nil {
@@ -202,7 +202,7 @@ func (s *Server) hookArguments(r *http.Request, v *state.View, h *state.Webhook,
 // parametersOf returns the parameters of the webhook's workflow by name. The map is empty if the
 // workflow is not registered.
 func parametersOf(v *state.View, h *state.Webhook) map[string]apitype.Parameter {
-	f, _ := definition.Lookup(v, h.Workspace, h.Terms.Module, h.Terms.Target) // bindSubmission says what is wrong with the workflow
+	f, _ := definition.Lookup(v, h.Workspace, h.Terms.Module, h.Terms.Target) // bindSubmission reports any problem with the workflow
 	all := map[string]apitype.Parameter{}
 	for _, p := range f.Parameters {
 		all[p.Name] = p
@@ -211,7 +211,7 @@ func parametersOf(v *state.View, h *state.Webhook) map[string]apitype.Parameter 
 }
 
 // namedArguments maps the body and headers of a webhook request to the workflow's parameters.
-func namedArguments(t state.WebhookTerms, parameters map[string]apitype.Parameter, header http.Header, data []byte) (map[string]bind.Argument, error) {
+func namedArguments(t state.WebhookConfig, parameters map[string]apitype.Parameter, header http.Header, data []byte) (map[string]bind.Argument, error) {
 	body, err := senderOf(t).Parse(header, data)
 	if err != nil {
 		return nil, &apitype.Error{Code: scheduler.CodeBadRequest, Message: err.Error()}
@@ -222,7 +222,7 @@ func namedArguments(t state.WebhookTerms, parameters map[string]apitype.Paramete
 	case t.Body != "":
 		values, body.Form = map[string]json.RawMessage{t.Body: body.JSON}, nil
 	case json.Unmarshal(body.JSON, &values) != nil:
-		return nil, &apitype.Error{Code: scheduler.CodeBadRequest, Message: "the body is neither a JSON object nor a form, so it names no arguments",
+		return nil, &apitype.Error{Code: scheduler.CodeBadRequest, Message: "the body is neither a JSON object nor a form, so it has no named arguments",
 			Hint: "with 'coflux webhooks update --body PARAMETER', one parameter gets the whole body"}
 	}
 	named := map[string]bind.Argument{}

@@ -54,7 +54,7 @@ func (s *Server) answerCall(w http.ResponseWriter, r *http.Request, h *state.Web
 	if result != nil && result.Type == state.ResultValue {
 		var err error
 		if doc.Result, err = s.plainJSON(r.Context(), v, result.Value); err != nil {
-			doc.Warning = "the run is completed, but its result cannot be sent: " + err.Error()
+			doc.Warning = "the run completed, but its result cannot be sent: " + err.Error()
 		}
 		status = http.StatusOK
 	}
@@ -107,9 +107,9 @@ func (s *Server) describeRepeat(ctx context.Context, h *state.Webhook, doc *call
 		return
 	}
 	status := s.deliveryStatus(ctx, reading.View, h, *doc.RunID)
-	if how := unsuccessful[status]; how != "" {
+	if outcome := unsuccessful[status]; outcome != "" {
 		doc.Status = status
-		doc.Warning = fmt.Sprintf("the run of the first delivery %s, and a redelivery starts no other: 'coflux runs rerun %s' runs it again", how, *doc.RunID)
+		doc.Warning = fmt.Sprintf("the run of the first delivery %s, and a redelivery does not start another: use 'coflux runs rerun %s' to rerun it", outcome, *doc.RunID)
 	}
 }
 
@@ -124,7 +124,7 @@ const statusTimeout = 2 * time.Second
 func (s *Server) deliveryStatus(ctx context.Context, v *state.View, h *state.Webhook, id string) string {
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
-	v, err := s.Archive.Beside(ctx, v, id)
+	v, err := s.Archive.WithRelated(ctx, v, id)
 	if err != nil {
 		return ""
 	}
@@ -136,7 +136,7 @@ func (s *Server) deliveryStatus(ctx context.Context, v *state.View, h *state.Web
 }
 
 // awaitCall waits for the outcome of a run. It returns nil if the run does not finish in time.
-func (s *Server) awaitCall(r *http.Request, h *state.Webhook, run string) (beside *state.View, result *state.Result) {
+func (s *Server) awaitCall(r *http.Request, h *state.Webhook, run string) (runView *state.View, result *state.Result) {
 	ctx, done, err := s.beginLongRequest(r)
 	if err != nil {
 		return nil, nil
@@ -144,15 +144,15 @@ func (s *Server) awaitCall(r *http.Request, h *state.Webhook, run string) (besid
 	defer done()
 	ctx, cancel := context.WithTimeout(ctx, time.Duration(h.Terms.Wait)*time.Millisecond)
 	defer cancel()
-	reading, err := s.State.Read(ctx, false) // which has the run
+	reading, err := s.State.Read(ctx, false) // includes the run
 	if err != nil {
 		return nil, nil
 	}
 	_, _, _ = s.waitUntil(ctx, reading.View, func(v *state.View) (found bool, err error) {
-		beside, result, err = s.outcome(ctx, v, h.Workspace, run)
+		runView, result, err = s.outcome(ctx, v, h.Workspace, run)
 		return result != nil, err
 	})
-	return beside, result
+	return runView, result
 }
 
 // plainJSON encodes a value as plain JSON for programs that are unaware of Coflux.
@@ -162,15 +162,15 @@ func (s *Server) plainJSON(ctx context.Context, v *state.View, value *state.Valu
 	}
 	ctx, cancel := context.WithTimeout(ctx, replyTimeout)
 	defer cancel()
-	left := int64(maxHookSize)
+	remaining := int64(maxHookSize)
 	load := func(key string) ([]byte, error) {
 		content, size, err := s.Blobs.Open(ctx, key)
 		if err != nil {
 			return nil, err
 		}
 		defer content.Close()
-		if left -= size; left < 0 {
-			return nil, fmt.Errorf("it has more than %d MiB", maxHookSize>>20)
+		if remaining -= size; remaining < 0 {
+			return nil, fmt.Errorf("it is larger than %d MiB", maxHookSize>>20)
 		}
 		return io.ReadAll(content)
 	}

@@ -36,7 +36,7 @@ func TestSlackWebhook(t *testing.T) {
 		h.checkResponse(ask(h.s, "POST", h.Path, challenge), 401, "X-Slack-Signature")
 		h.checkResponse(ask(h.s, "POST", h.Path, "ssl_check=1&token=x", "Content-Type", formType), 200, "")
 		if len(h.runs()) != 0 {
-			t.Fatal("a check has started a run")
+			t.Fatal("a verification request started a run")
 		}
 		h.checkResponse(h.fromSlack("application/json", event), 200, `"repeated":false`)
 		time.Sleep(time.Minute) // a retry has a new timestamp and signature
@@ -48,7 +48,7 @@ func TestSlackWebhook(t *testing.T) {
 		}
 		h.checkResponse(h.fromSlack(formType, "payload=%5B1%5D"), 200, "")
 		if got := h.store.View().Step(state.StepID{Run: *h.listed().RunID, Number: 1}).Arguments[0].Data; string(got) != "[1]" {
-			t.Errorf("an interaction has the argument %s", got)
+			t.Errorf("an interaction has argument %s", got)
 		}
 	})
 }
@@ -106,7 +106,7 @@ func TestGetChecksAWebhook(t *testing.T) {
 	h.checkResponse(ask(h.s, "GET", h.Path+"?payload=1&secret="+h.Secret, ""), 405, "POST")
 	h.checkResponse(ask(h.s, "GET", h.Path, "", "Authorization", "Bearer "+h.Secret), 405, "POST")
 	if len(h.runs()) > 0 {
-		t.Error("a check has started a run")
+		t.Error("a verification request started a run")
 	}
 }
 

@@ -24,7 +24,7 @@ const (
 	minHookSecretLength            = 16
 )
 
-func senderOf(t state.WebhookTerms) webhook.Sender {
+func senderOf(t state.WebhookConfig) webhook.Sender {
 	return webhook.Sender{Preset: t.Sender, Signature: t.Signature, ID: t.DeliveryID}
 }
 
@@ -67,11 +67,11 @@ func (s *Server) newWebhookDoc(ctx context.Context, v *state.View, h *state.Webh
 }
 
 func lockedWebhookError() *apitype.Error {
-	return &apitype.Error{Code: scheduler.CodeUnavailable, Message: "the webhook needs a new secret, because its secret was encrypted by another mesh", Hint: "'coflux webhooks renew' makes one"}
+	return &apitype.Error{Code: scheduler.CodeUnavailable, Message: "the webhook needs a new secret, because its secret was encrypted by another mesh", Hint: "'coflux webhooks renew' creates one"}
 }
 
 // applyOptions changes the terms that a request sets, and validates the result.
-func applyOptions(b *fields.Object, o apitype.WebhookOptions, t *state.WebhookTerms) {
+func applyOptions(b *fields.Object, o apitype.WebhookOptions, t *state.WebhookConfig) {
 	t.Body, t.Wait = valueOr(o.Body, t.Body), valueOr(o.Wait, t.Wait)
 	t.PerMinute, t.MaxSize = valueOr(o.PerMinute, t.PerMinute), valueOr(o.MaxSize, t.MaxSize)
 	t.Sender = strings.ToLower(valueOr(o.Sender, t.Sender))
@@ -83,46 +83,46 @@ func applyOptions(b *fields.Object, o apitype.WebhookOptions, t *state.WebhookTe
 	for parameter, header := range t.Headers.Sorted() {
 		switch {
 		case !webhook.IsHeaderName(header):
-			b.Reject("headers", "invalid", fields.Quote(header)+" is not the name of a header")
+			b.Reject("headers", "invalid", fields.Quote(header)+" is not a valid header name")
 		case senderOf(*t).IsCredential(header):
-			b.Reject("headers", "invalid", "the header "+header+" cannot be an argument, because everybody who sees the run could then call the webhook")
+			b.Reject("headers", "invalid", "the header "+header+" cannot be an argument, because anyone who can see the run could then call the webhook")
 		case parameter == t.Body:
 			b.Reject("headers", "invalid", "the parameter "+fields.Quote(parameter)+" cannot get both the body and a header")
 		}
 	}
 	if t.Wait < 0 || t.Wait > maxAwait {
-		b.Reject("wait", "invalid", "the answer of a webhook waits for at most five minutes")
+		b.Reject("wait", "invalid", "a webhook's response can wait for at most five minutes")
 	}
 	if t.PerMinute < 1 || t.PerMinute > maxPerMinute {
-		b.Reject("perMinute", "invalid", fmt.Sprintf("the limit of a webhook is 1 to %d runs a minute", maxPerMinute))
+		b.Reject("perMinute", "invalid", fmt.Sprintf("the rate limit of a webhook must be 1 to %d runs per minute", maxPerMinute))
 	}
 	if t.MaxSize < 1 || t.MaxSize > maxHookSize {
-		b.Reject("maxSize", "invalid", fmt.Sprintf("the limit of a body is 1 byte to %d MiB", maxHookSize>>20))
+		b.Reject("maxSize", "invalid", fmt.Sprintf("the body size limit must be 1 byte to %d MiB", maxHookSize>>20))
 	}
 }
 
-// checkSender validates the terms that say how requests are authenticated and identified.
-func checkSender(b *fields.Object, t state.WebhookTerms) {
+// checkSender validates the terms that define how requests are authenticated and identified.
+func checkSender(b *fields.Object, t state.WebhookConfig) {
 	if t.Sender != "" && !slices.Contains(webhook.Presets(), t.Sender) {
 		b.Reject("sender", "invalid", "there is no preset for the sender "+fields.Quote(t.Sender)+": choose one of "+strings.Join(webhook.Presets(), ", ")+
-			", or say where its signature and delivery id are")
+			", or specify where its signature and delivery id are")
 	}
 	if t.Signature != "" && !webhook.IsHeaderName(t.Signature) {
-		b.Reject("signature", "invalid", fields.Quote(t.Signature)+" is not the name of a header")
+		b.Reject("signature", "invalid", fields.Quote(t.Signature)+" is not a valid header name")
 	}
 	if t.DeliveryID != "" && !webhook.IsIDLocation(t.DeliveryID) {
-		b.Reject("deliveryId", "invalid", fields.Quote(t.DeliveryID)+" does not say where the delivery id is: write header:NAME, body:FIELD or body:FIELD.FIELD")
+		b.Reject("deliveryId", "invalid", fields.Quote(t.DeliveryID)+" is not a valid delivery id location: use header:NAME, body:FIELD or body:FIELD.FIELD")
 	}
 }
 
 // checkTerms refuses settings with which no request could start a run.
-func (s *Server) checkTerms(v *state.View, workspace string, t state.WebhookTerms) error {
+func (s *Server) checkTerms(v *state.View, workspace string, t state.WebhookConfig) error {
 	f, ok := definition.Lookup(v, workspace, t.Module, t.Target)
 	if !ok {
 		return s.noWorkflow(v, workspace, t.Module, t.Target)
 	}
 	refuse := func(message string) error {
-		return &apitype.Error{Code: scheduler.CodeBadRequest, Message: message, Hint: "it is " + bind.Signature(t.Target, f.Parameters)}
+		return &apitype.Error{Code: scheduler.CodeBadRequest, Message: message, Hint: "the signature is " + bind.Signature(t.Target, f.Parameters)}
 	}
 	given := slices.Sorted(maps.Keys(t.Headers))
 	if t.Body != "" {
@@ -135,7 +135,7 @@ func (s *Server) checkTerms(v *state.View, workspace string, t state.WebhookTerm
 	}
 	for _, p := range f.Parameters {
 		if t.Body != "" && p.Default == nil && !p.Optional && !slices.Contains(given, p.Name) {
-			return refuse(fmt.Sprintf("the parameter %s of %s needs a default or a header, because the whole body goes to %s", p.Name, t.Target, t.Body))
+			return refuse(fmt.Sprintf("parameter %s of %s needs a default or a header, because the whole body goes to %s", p.Name, t.Target, t.Body))
 		}
 	}
 	return nil
@@ -147,14 +147,14 @@ func (s *Server) newHookSecret(b *fields.Object, workspace, name string) []byte 
 	if !b.Has("secret") {
 		secret = webhook.NewSecret()
 	} else if len(secret) < minHookSecretLength {
-		b.Reject("secret", "invalid", fmt.Sprintf("the secret of a webhook has at least %d characters, so that nobody guesses it", minHookSecretLength))
+		b.Reject("secret", "invalid", fmt.Sprintf("a webhook secret must be at least %d characters long, so that it cannot be guessed", minHookSecretLength))
 	}
 	return s.Secrets.Seal(workspace, webhookSecretName(name), secret)
 }
 
 func (s *Server) addWebhook(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.AddWebhookRequest) (*apitype.WebhookSecret, error) {
 	q := &scheduler.AddWebhook{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name,
-		Terms: state.WebhookTerms{Module: req.Module, Target: req.Target, PerMinute: defaultPerMinute, MaxSize: defaultHookSize}}
+		Terms: state.WebhookConfig{Module: req.Module, Target: req.Target, PerMinute: defaultPerMinute, MaxSize: defaultHookSize}}
 	applyOptions(b, req.WebhookOptions, &q.Terms)
 	q.Sealed = s.newHookSecret(b, q.Workspace, q.Name)
 	if err := b.Err(); err != nil {
@@ -174,8 +174,8 @@ func (s *Server) addWebhook(w http.ResponseWriter, r *http.Request, b *fields.Ob
 	return s.webhookSecret(q.Workspace, q.Name, answer)
 }
 
-// webhookSecret returns the secret that the decision has. For a repeated request, that is not the
-// one that was just made.
+// webhookSecret returns the secret recorded in the decision. For a retried request, it differs from
+// the secret that was just generated.
 func (s *Server) webhookSecret(workspace, name string, answer scheduler.Answer) (*apitype.WebhookSecret, error) {
 	if answer.Webhook == "" {
 		return nil, notFound("webhook", name)
@@ -187,7 +187,7 @@ func (s *Server) webhookSecret(workspace, name string, answer scheduler.Answer) 
 	return &apitype.WebhookSecret{Name: name, Path: hookPath + answer.Webhook, Secret: secret}, nil
 }
 
-// newWebhookChange returns a change of a webhook that changes nothing yet.
+// newWebhookChange returns an empty change request for a webhook.
 func newWebhookChange(req apitype.WebhookRequest) *scheduler.ChangeWebhook {
 	return &scheduler.ChangeWebhook{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name}
 }

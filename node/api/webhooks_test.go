@@ -35,8 +35,8 @@ func newWebhookFixture(t *testing.T, terms string) *webhookFixture {
 	return h
 }
 
-func (h *webhookFixture) manage(how, fields string) *httptest.ResponseRecorder {
-	return ask(h.s, "POST", "/api/"+how+"_webhook", `{"workspaceId":"`+h.workspace+`","name":"orders"`+fields+`}`)
+func (h *webhookFixture) manage(action, fields string) *httptest.ResponseRecorder {
+	return ask(h.s, "POST", "/api/"+action+"_webhook", `{"workspaceId":"`+h.workspace+`","name":"orders"`+fields+`}`)
 }
 
 func (h *webhookFixture) call(body string, header ...string) *httptest.ResponseRecorder {
@@ -71,20 +71,20 @@ func TestWebhookArguments(t *testing.T) {
 		status      int
 		want        string // the arguments, or a substring of the refusal
 	}{
-		"JSON":             {"", `{"count":2,"item":{"a":1.50}}`, nil, 202, `{"type":"dict","items":["a",1.50]} 2`},
-		"form":             {"", `item=tea&count=3`, form, 202, `"tea" 3`},
-		"any host":         {"", `{"item":1}`, []string{"Host", "hooks.example.com", "Origin", "https://shop.example.com"}, 202, `1`},
-		"whole text":       {`,"body":"item"`, `12`, text, 202, `"12"`},
-		"whole form":       {`,"body":"item"`, `item=1`, form, 202, `{"type":"dict","items":["item","1"]}`},
-		"header":           {`,"body":"item","headers":{"count":"X-Count"}`, `[]`, []string{"x-count", "7"}, 202, `[] 7`},
-		"above the usual":  {`,"body":"item","maxSize":2000000`, strings.Repeat("x", maxBody+1), text, 202, ``},
-		"forged header":    {`,"headers":{"count":"X-Count"}`, `{"item":1,"count":2}`, nil, 400, "comes from a header"},
-		"wrong type":       {"", `{"item":1,"count":"x"}`, nil, 400, "has to be a whole number"},
-		"unknown":          {"", `{"item":1,"ref":2}`, nil, 400, "--body PARAMETER"},
-		"empty":            {"", ``, nil, 400, "missing the argument item"},
-		"text, but fields": {"", `tea`, text, 400, "names no arguments"},
-		"large":            {`,"maxSize":10`, `{"item":"tea"}`, nil, 413, "more than the 10 bytes"},
-		"deep":             {`,"body":"item"`, strings.Repeat("[", 200) + strings.Repeat("]", 200), nil, 400, "too deeply"},
+		"JSON":                   {"", `{"count":2,"item":{"a":1.50}}`, nil, 202, `{"type":"dict","items":["a",1.50]} 2`},
+		"form":                   {"", `item=tea&count=3`, form, 202, `"tea" 3`},
+		"any host":               {"", `{"item":1}`, []string{"Host", "hooks.example.com", "Origin", "https://shop.example.com"}, 202, `1`},
+		"whole body as text":     {`,"body":"item"`, `12`, text, 202, `"12"`},
+		"complete form":          {`,"body":"item"`, `item=1`, form, 202, `{"type":"dict","items":["item","1"]}`},
+		"header":                 {`,"body":"item","headers":{"count":"X-Count"}`, `[]`, []string{"x-count", "7"}, 202, `[] 7`},
+		"above the default size": {`,"body":"item","maxSize":2000000`, strings.Repeat("x", maxBody+1), text, 202, ``},
+		"forged header":          {`,"headers":{"count":"X-Count"}`, `{"item":1,"count":2}`, nil, 400, "comes from a header"},
+		"wrong type":             {"", `{"item":1,"count":"x"}`, nil, 400, "must be a whole number"},
+		"unknown":                {"", `{"item":1,"ref":2}`, nil, 400, "--body PARAMETER"},
+		"empty":                  {"", ``, nil, 400, "missing the argument item"},
+		"text, but fields":       {"", `tea`, text, 400, "has no named arguments"},
+		"large":                  {`,"maxSize":10`, `{"item":"tea"}`, nil, 413, "is larger than the 10 bytes"},
+		"deep":                   {`,"body":"item"`, strings.Repeat("[", 200) + strings.Repeat("]", 200), nil, 400, "too deeply"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -113,11 +113,11 @@ func TestWebhookArguments(t *testing.T) {
 }
 
 // A sender who knows a file's ID may have no access to the file's workspace.
-func TestWebhooksTakeNoFilesOfTheMesh(t *testing.T) {
+func TestWebhooksRefuseFileReferences(t *testing.T) {
 	t.Parallel()
 	h := newWebhookFixture(t, "")
 	h.register(h.workspace, "shop", map[string]apitype.Definition{"order": {Parameters: []apitype.Parameter{{Name: "item", Schema: json.RawMessage(`{"type":"object","title":"` + apitype.FileTitle + `"}`)}}}})
-	h.checkResponse(h.call(`{"item":{"asset":"A1"}}`), 403, "cannot name files")
+	h.checkResponse(h.call(`{"item":{"asset":"A1"}}`), 403, "cannot refer to files")
 }
 
 func TestWebhookTerms(t *testing.T) {
@@ -125,8 +125,8 @@ func TestWebhookTerms(t *testing.T) {
 	h := newWebhookFixture(t, `,"perMinute":5,"headers":{"count":"X-Count"}`)
 	for fields, want := range map[string]string{
 		`"body":"nothing"`: "has no parameter", `"body":"count","headers":{}`: "item of order needs a default", `"body":"count"`: "both",
-		`"headers":{"item":"x-gitlab-token"}`: "cannot be an argument", `"headers":{"item":"a b"}`: "not the name of a header",
-		`"sender":"strip"`: "slack, stripe", `"signature":"a b"`: "not the name of a header", `"deliveryId":"id"`: "write header:NAME",
+		`"headers":{"item":"x-gitlab-token"}`: "cannot be an argument", `"headers":{"item":"a b"}`: "not a valid header name",
+		`"sender":"strip"`: "slack, stripe", `"signature":"a b"`: "not a valid header name", `"deliveryId":"id"`: "use header:NAME",
 		`"signature":"x-count"`: "cannot be an argument", `"sender":"stripe","headers":{"count":"stripe-signature"}`: "cannot be an argument",
 		`"wait":300001`: "five minutes", `"perMinute":0`: "1 to 6000", `"maxSize":30000000`: "25 MiB",
 	} {
@@ -141,7 +141,7 @@ func TestWebhookTerms(t *testing.T) {
 	}
 	h.must(&scheduler.ArchiveModule{Workspace: h.workspace, Module: "shop"})
 	if h.checkResponse(h.call(`{"item":1}`), 404, "shop/order"); h.listed().Trouble == nil {
-		t.Error("the list does not say that the workflow is gone")
+		t.Error("the list does not report that the workflow is gone")
 	}
 }
 
@@ -176,7 +176,7 @@ func TestWebhookRepeatsAndLimits(t *testing.T) {
 }
 
 // Other nodes accept requests concurrently, so the leader repeats the node's checks.
-func TestTheLeaderChecksCallsOfWebhooks(t *testing.T) {
+func TestLeaderRechecksWebhookCalls(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		h := newWebhookFixture(t, `,"perMinute":2`)
@@ -204,8 +204,8 @@ func TestTheLeaderChecksCallsOfWebhooks(t *testing.T) {
 		h.manage("renew", "")
 		decide(id(), "a", "unauthorized")
 		h.must(&scheduler.ArchiveWorkspace{Workspace: h.workspace})
-		if decide(id(), "a", "not_found"); h.store.View().WebhookAt(row.ID) != nil {
-			t.Error("it outlasts its workspace")
+		if decide(id(), "a", "not_found"); h.store.View().WebhookByID(row.ID) != nil {
+			t.Error("the webhook outlives its workspace")
 		}
 	})
 }
@@ -223,15 +223,15 @@ func TestWebhookSecrets(t *testing.T) {
 		for range 20 {
 			h.checkResponse(h.call(`{"item":1}`), 401, "is wrong")
 		}
-		if got := h.store.Index() - before; got != 1 || *h.listed().Refusal != "the secret in the address is wrong" {
+		if got := h.store.Index() - before; got != 1 || *h.listed().Refusal != "secret in the address is invalid" {
 			t.Errorf("%d entries, and %+v", got, h.listed())
 		}
 		h.Secret = renewed.Secret
 		if h.checkResponse(h.call(`{}`), 400, "missing"); !strings.Contains(*h.listed().Refusal, "missing") {
-			t.Errorf("strangers hide why the sender is refused: %s", *h.listed().Refusal)
+			t.Errorf("unauthenticated requests hide why the sender was refused: %s", *h.listed().Refusal)
 		}
-		_, late := twoNodes(h.memoryNode, h.s)
-		h.checkResponse(ask(late, "POST", h.Path, "item=1", "Authorization", "Bearer "+h.Secret, "Content-Type", "application/x-www-form-urlencoded"), 202, "runId")
+		_, lagging := twoNodes(h.memoryNode, h.s)
+		h.checkResponse(ask(lagging, "POST", h.Path, "item=1", "Authorization", "Bearer "+h.Secret, "Content-Type", "application/x-www-form-urlencoded"), 202, "runId")
 
 		other, err := vault.New(bytes.Repeat([]byte{1}, 32))
 		if err != nil {
@@ -239,14 +239,14 @@ func TestWebhookSecrets(t *testing.T) {
 		}
 		h.s.Secrets = other
 		if h.checkResponse(h.call(`{"item":1}`), 503, "needs a new secret"); h.listed().Trouble == nil {
-			t.Error("the list does not say that the secret is locked")
+			t.Error("the list does not report that the secret cannot be decrypted")
 		}
 		h.checkResponse(h.manage("remove", ""), 204, "")
 		h.checkResponse(h.call(`{"item":1}`), 404, "no webhook")
 	})
 }
 
-func TestWebhookAnswersWithTheResult(t *testing.T) {
+func TestWebhookRespondsWithResult(t *testing.T) {
 	t.Parallel()
 	for want, c := range map[string]struct {
 		status int
@@ -270,7 +270,7 @@ func TestWebhookAnswersWithTheResult(t *testing.T) {
 	}
 }
 
-func TestBodiesOfUnprovenSendersShareABudget(t *testing.T) {
+func TestUnverifiedBodiesShareABudget(t *testing.T) {
 	t.Parallel()
 	h := newWebhookFixture(t, "")
 	const body, others = `{"item":"tea"}`, maxUnverifiedBytes - 20
@@ -278,10 +278,10 @@ func TestBodiesOfUnprovenSendersShareABudget(t *testing.T) {
 		return ask(h.s, "POST", h.Path, body, "X-Hub-Signature-256", "sha256=00")
 	}
 	h.s.unverifiedBytes.Store(others)
-	h.checkResponse(signed(body), 401, "another secret")
+	h.checkResponse(signed(body), 401, "a different secret")
 	h.checkResponse(signed(body+body), 503, "overloaded")
 	h.checkResponse(h.call(body+strings.Repeat(" ", 100)), 202, "") // a sender that presents the secret is exempt
 	if left := h.s.unverifiedBytes.Load() - others; left != 0 {
-		t.Errorf("%d bytes were not given back", left)
+		t.Errorf("%d bytes were not released", left)
 	}
 }

@@ -18,7 +18,7 @@ func (s *Server) worker(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	if !strings.EqualFold(r.Header.Get("Upgrade"), "websocket") {
-		return &apitype.Error{Code: scheduler.CodeBadRequest, Message: "this path is for workers, which speak WebSocket",
+		return &apitype.Error{Code: scheduler.CodeBadRequest, Message: "this path is for workers, which use WebSocket",
 			Hint: "start one with: coflux worker MODULE"}
 	}
 	ctx, done, err := s.beginLongRequest(r)
@@ -39,7 +39,7 @@ func (s *Server) worker(w http.ResponseWriter, r *http.Request) error {
 // (../RULES.md 6). Only worker sessions can be declared lost this way; a node's guard reports to
 // nodes.
 func (s *Server) workerDied(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.WorkerDiedRequest) error {
-	sees, err := s.scope(r)
+	access, err := s.scope(r)
 	if err != nil {
 		return err
 	}
@@ -52,8 +52,8 @@ func (s *Server) workerDied(w http.ResponseWriter, r *http.Request, b *fields.Ob
 		return err
 	}
 	if row := reading.View.Session(id); row != nil {
-		of, err := sees.workspace(reading.View, row.Workspace)
-		if of == nil || !strings.HasPrefix(row.Node, scheduler.WorkerPrefix) {
+		workspace, err := access.workspace(reading.View, row.Workspace)
+		if workspace == nil || !strings.HasPrefix(row.Node, scheduler.WorkerPrefix) {
 			return notFound("session", id)
 		}
 		if err != nil {

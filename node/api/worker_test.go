@@ -23,8 +23,8 @@ func TestWorkerConnects(t *testing.T) {
 	}{
 		{"worker", http.Header{"X-Project": {"acme"}}, 101},
 		{"another version", http.Header{"X-Api-Version": {"9.9"}}, 409},
-		{"a page of another origin", http.Header{"Origin": {"http://evil.test"}}, 403},
-		{"no project's name", http.Header{"X-Project": {"a b"}}, 400},
+		{"a page from another origin", http.Header{"Origin": {"http://evil.test"}}, 403},
+		{"invalid project name", http.Header{"X-Project": {"a b"}}, 400},
 	}
 	for _, tt := range tests {
 		conn, res, err := websocket.Dial(t.Context(), srv.URL+"/api/worker", &websocket.DialOptions{HTTPHeader: tt.header})
@@ -39,7 +39,7 @@ func TestWorkerConnects(t *testing.T) {
 		}
 		s.Stop() // closes it without any message from the worker
 		if _, _, err := conn.Read(t.Context()); err == nil {
-			t.Errorf("%s: the connection goes on", tt.name)
+			t.Errorf("%s: the connection is still open", tt.name)
 		}
 		_ = conn.CloseNow()
 		s, _ = newMemoryNode(t).server(nil)
@@ -103,6 +103,6 @@ func TestPostLogs(t *testing.T) {
 	}
 	checkRefusal(t, ask(s, "POST", "/logs", good, "X-Project", "acme"), 404, "not_found", nil)
 	if len(m.logs.list) != 1 || m.logs.list[0].Seq != 0 || m.logs.list[0].ExecutionID != a.ExecutionID {
-		t.Errorf("kept: %+v", m.logs.list)
+		t.Errorf("stored: %+v", m.logs.list)
 	}
 }

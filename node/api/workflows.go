@@ -17,11 +17,11 @@ import (
 const (
 	// latestRuns is the number of runs per workflow in the summary.
 	latestRuns = 30
-	// maxSummarised is the maximum number of archived runs scanned for a summary.
-	maxSummarised = 100_000
+	// maxSummarized is the maximum number of archived runs scanned for a summary.
+	maxSummarized = 100_000
 )
 
-// workflows summarises the registered workflows of a workspace.
+// workflows summarizes the registered workflows of a workspace.
 func (s *Server) workflows(w http.ResponseWriter, r *http.Request) (map[string]*apitype.WorkflowSummary, error) {
 	workspace := r.PathValue("workspace")
 	reading, err := s.readWorkspace(w, r, workspace)
@@ -52,7 +52,7 @@ func newWorkflowSummaries(v *state.View, workspace string) map[string]*apitype.W
 			if last != nil {
 				latest.CompletedAt = timeOrNil(last.CompletedAt)
 			}
-			latest.WaitedMs = archive.WaitedOf(v, run, max(run.CreatedAt, latest.RerunAt), last)
+			latest.WaitedMs = archive.IdleTime(v, run, max(run.CreatedAt, latest.RerunAt), last)
 			if summary.Runs = append(summary.Runs, latest); len(summary.Runs) == latestRuns {
 				break
 			}
@@ -62,8 +62,8 @@ func newWorkflowSummaries(v *state.View, workspace string) map[string]*apitype.W
 	return doc
 }
 
-// addArchived fills the summaries up with archived runs. With few exceptions, these are older than
-// the unarchived runs.
+// addArchived adds archived runs to the summaries until they are full. With few exceptions, these
+// are older than the unarchived runs.
 func (s *Server) addArchived(ctx context.Context, v *state.View, workspace string, doc map[string]*apitype.WorkflowSummary) error {
 	open, scanned := 0, 0 // workflows that need more runs; runs scanned
 	for _, summary := range doc {
@@ -78,7 +78,7 @@ func (s *Server) addArchived(ctx context.Context, v *state.View, workspace strin
 		if err != nil {
 			return err
 		}
-		if scanned++; scanned > maxSummarised {
+		if scanned++; scanned > maxSummarized {
 			break
 		}
 		summary := doc[run.Module+"/"+run.Target]

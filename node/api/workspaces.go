@@ -12,7 +12,7 @@ import (
 )
 
 func (s *Server) workspaces(w http.ResponseWriter, r *http.Request) (map[string]apitype.Workspace, error) {
-	sees, err := s.scope(r)
+	access, err := s.scope(r)
 	if err != nil {
 		return nil, err
 	}
@@ -20,13 +20,13 @@ func (s *Server) workspaces(w http.ResponseWriter, r *http.Request) (map[string]
 	if err != nil {
 		return nil, err
 	}
-	return workspacesDoc(reading.View, sees), nil
+	return workspacesDoc(reading.View, access), nil
 }
 
-func workspacesDoc(v *state.View, sees scope) map[string]apitype.Workspace {
+func workspacesDoc(v *state.View, access scope) map[string]apitype.Workspace {
 	doc := map[string]apitype.Workspace{}
-	for ws := range v.AllWorkspaces(sees.project) {
-		if sees.by.Sees(ws.Project, ws.Name) {
+	for ws := range v.AllWorkspaces(access.project) {
+		if access.principal.CanAccess(ws.Project, ws.Name) {
 			doc[ws.ID] = apitype.Workspace{Name: ws.Name, BaseID: apitype.OrNil(ws.Base), State: ws.State, PausedAt: ws.PausedAt, PausedBy: ws.PausedBy}
 		}
 	}

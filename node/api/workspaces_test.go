@@ -39,8 +39,8 @@ func fetchWorkspaces(t *testing.T, s *Server) (doc map[string]apitype.Workspace)
 	return doc
 }
 
-// TestWorkspaceLife takes a workspace through its whole lifecycle.
-func TestWorkspaceLife(t *testing.T) {
+// TestWorkspaceLifecycle takes a workspace through its whole lifecycle.
+func TestWorkspaceLifecycle(t *testing.T) {
 	t.Parallel()
 	m := newMemoryNode(t)
 	s, w := m.server(nil)
@@ -86,13 +86,13 @@ func TestWorkspaceLife(t *testing.T) {
 		t.Error(doc.Code, doc.Body)
 	}
 	if again := mustCreateWorkspace(t, s, `{"name":"dev/jim"}`); again == id {
-		t.Error("the archived workspace came back")
+		t.Error("the archived workspace was reused")
 	}
 }
 
 // A repeated request gets the same response as the first and changes nothing, even after a later
 // change.
-func TestWorkspaceChangesOnce(t *testing.T) {
+func TestWorkspaceChangesAreIdempotent(t *testing.T) {
 	t.Parallel()
 	s, w := newMemoryNode(t).server(nil)
 	once := func() string { return `"requestId":"` + ulid.Make().String() + `"` }
@@ -140,7 +140,7 @@ func TestRunSeenFromAWorkspace(t *testing.T) {
 	}
 	for from, want := range map[string]int{w: 1, derived: 2, other: 1} {
 		if got := attempts(from); len(got) != want {
-			t.Errorf("from %s %d attempts are seen, want %d", from, len(got), want)
+			t.Errorf("%s sees %d attempts, want %d", from, len(got), want)
 		}
 	}
 	checkRefusal(t, ask(s, "GET", "/topics/workspaces/"+foreign+"/runs/"+run.RunID, "", "X-Project", "acme"), 404, "not_found", nil)
@@ -153,8 +153,8 @@ func TestRunSeenFromAWorkspace(t *testing.T) {
 	}
 }
 
-// TestOtherProjectsDoNotExist calls every route that takes an ID with the IDs of another project.
-func TestOtherProjectsDoNotExist(t *testing.T) {
+// TestOtherProjectsAreNotFound calls every route that takes an ID with the IDs of another project.
+func TestOtherProjectsAreNotFound(t *testing.T) {
 	t.Parallel()
 	m, s, w, run := example(t)
 	mine := mustCreateWorkspace(t, s, `{"name":"mine"}`, "X-Project", "acme")

@@ -10,12 +10,12 @@ type Asset struct {
 
 // AssetFile is a file of an asset, whose content is a blob.
 type AssetFile struct {
-	BlobKey  string         `json:"blobKey"` // GET /blobs/KEY gives the file
+	BlobKey  string         `json:"blobKey"` // GET /blobs/KEY returns the file
 	Size     int64          `json:"size"`
 	Metadata map[string]any `json:"metadata"`
 }
 
-// AssetEntry is the file of an asset that has just one.
+// AssetEntry is the file of a single-file asset.
 type AssetEntry struct {
 	Path     string          `json:"path"`
 	BlobKey  string          `json:"blobKey"`

@@ -1,8 +1,8 @@
 package apitype
 
-// BackupQuery is the query of GET /api/backup. It says which blobs the backup may leave out.
+// BackupQuery is the query of GET /api/backup. It specifies which blobs the backup may omit.
 type BackupQuery struct {
-	Base     string `json:"base,omitempty"`     // the id of an earlier backup, whose blobs are left out
-	BaseName string `json:"baseName,omitempty"` // what the file of that backup is called
-	Without  string `json:"without,omitempty"`  // the key of a blob with the keys of what that backup has
+	Base     string `json:"base,omitempty"`     // id of an earlier backup, whose blobs are omitted
+	BaseName string `json:"baseName,omitempty"` // file name of that backup
+	Without  string `json:"without,omitempty"`  // key of a blob that lists the keys of that backup's blobs
 }

@@ -6,22 +6,22 @@ type Bound struct {
 	Rate  *string `json:"rate"`
 }
 
-// Limit says how many executions that need a name may run at once, and which do.
+// Limit describes a named limit: how many executions may run concurrently, and which are running.
 type Limit struct {
-	// Limit that holds now, null for none. A name with braces, such as customer:{id}, stands for
-	// many, each with this limit.
+	// Limit is the limit in effect, or null if there is none. A name with braces, such as
+	// customer:{id}, represents many names, each with this limit.
 	Limit *int `json:"limit"`
-	// Rate is how many may start in a time, such as 10/m, null for any number.
+	// Rate is how many executions may start per period, such as 10/m, or null if unlimited.
 	Rate     *string         `json:"rate"`
-	Declared []DeclaredLimit `json:"declared"` // by the code that is served
-	Set      *SetLimit       `json:"set"`      // by a person, instead of what is declared
+	Declared []DeclaredLimit `json:"declared"` // limits declared in the served code
+	Set      *SetLimit       `json:"set"`      // limit set by a user, which overrides the declared ones
 	Running  []RunningLimit  `json:"running"`
-	Waiting  int             `json:"waiting"` // queued executions that need it; at most 10000 are counted
+	Waiting  int             `json:"waiting"` // queued executions subject to the limit; at most 10000 are counted
 	// Bound repeats Limit and Rate. Client.Concurrency in package client sets it.
 	Bound Bound `json:"-"`
 }
 
-// DeclaredLimit is what a target declares: a limit or a rate, the other is nil.
+// DeclaredLimit is the limit or rate that a target declares. The other field is nil.
 type DeclaredLimit struct {
 	Module string  `json:"module"`
 	Target string  `json:"target"`
@@ -31,7 +31,7 @@ type DeclaredLimit struct {
 	Bound Bound `json:"-"`
 }
 
-// SetLimit is what a person has set: a limit or a rate, the other is nil.
+// SetLimit is the limit or rate that a user has set. The other field is nil.
 type SetLimit struct {
 	Limit *int    `json:"limit"`
 	Rate  *string `json:"rate"`
@@ -41,7 +41,7 @@ type SetLimit struct {
 	Bound Bound `json:"-"`
 }
 
-// RunningLimit is an execution that runs and needs the name.
+// RunningLimit is a running execution that counts toward the limit.
 type RunningLimit struct {
 	ExecutionID string `json:"executionId"`
 	Module      string `json:"module"`
@@ -52,9 +52,9 @@ type RunningLimit struct {
 // SetConcurrencyRequest is the body of POST /api/set_concurrency.
 type SetConcurrencyRequest struct {
 	WorkspaceID string  `json:"workspaceId" check:"text"`
-	Name        string  `json:"name" check:"text"` // that executions need; customer:{id} stands for all customers that have no limit of their own
-	Limit       *int    `json:"limit,omitempty"`   // from 0
-	Rate        *string `json:"rate,omitempty"`    // instead of a limit: how many may start in a time, such as 10/m or 100/15m
+	Name        string  `json:"name" check:"text"` // name of the limit; customer:{id} applies to all customers without a limit of their own
+	Limit       *int    `json:"limit,omitempty"`   // 0 or more
+	Rate        *string `json:"rate,omitempty"`    // instead of a limit: how many may start per period, such as 10/m or 100/15m
 	Idempotent
 }
 

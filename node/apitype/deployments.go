@@ -2,84 +2,85 @@ package apitype
 
 import "encoding/json"
 
-// Deployed is the version that is current now.
+// Deployed is the version that is now current.
 type Deployed struct {
 	Name    string `json:"name"`
 	Version int    `json:"version"`
-	// By is who has deployed it, and At when, ms; only in documents of runs.
+	// By is who deployed the version, and At is when, in ms. Both are set only in run documents.
 	By string `json:"by,omitempty"`
 	At int64  `json:"at,omitempty"`
 }
 
-// Deployment is code that the mesh carries to the nodes of a workspace.
+// Deployment is code that the mesh distributes to the nodes of a workspace.
 type Deployment struct {
-	Version int      `json:"version"` // the current one, which new runs use
-	Modules []string `json:"modules"` // that new runs take from it
-	// TakenOver says that new runs take a module of its current version from another deployment.
+	Version int      `json:"version"` // current version, which new runs use
+	Modules []string `json:"modules"` // modules that new runs load from this deployment
+	// TakenOver indicates that new runs load a module of its current version from another
+	// deployment.
 	TakenOver bool                `json:"takenOver,omitempty"`
-	Versions  []DeploymentVersion `json:"versions"` // that are kept, the newest first
-	Script    bool                `json:"script"`   // it is a single file that was sent only to be run
-	// Nodes are those that serve the workspace and are alive, by name: "" if the node offers the
-	// current version, otherwise what holds it up.
+	Versions  []DeploymentVersion `json:"versions"` // retained versions, newest first
+	Script    bool                `json:"script"`   // a single file that was uploaded only to be run
+	// Nodes maps the name of each live node that serves the workspace to "" if the node serves the
+	// current version, or else to the reason why it does not.
 	Nodes map[string]string `json:"nodes"`
-	// Unmet says for targets of the current version what they need and no node has, a sentence
-	// each: their executions wait.
+	// Unmet lists the requirements of the current version's targets that no node meets, one
+	// sentence each. Executions of these targets wait.
 	Unmet []string `json:"unmet"`
 }
 
 // DeploymentVersion is one version of a deployment.
 type DeploymentVersion struct {
 	Version     int             `json:"version"`
-	Bundle      string          `json:"bundle"` // GET /blobs/KEY gives it
-	Size        int64           `json:"size"`   // of the bundle, bytes
+	Bundle      string          `json:"bundle"` // GET /blobs/KEY returns the bundle
+	Size        int64           `json:"size"`   // size of the bundle in bytes
 	Modules     []string        `json:"modules"`
-	Environment json.RawMessage `json:"environment"` // as it was given; null = each node has its own
+	Environment json.RawMessage `json:"environment"` // as provided; null = each node uses its own
 	CreatedAt   int64           `json:"createdAt"`
 	CreatedBy   *string         `json:"createdBy"`
-	From        *int            `json:"from"`             // the older version to which this one went back
-	Executions  int             `json:"executions"`       // unfinished ones that use it
-	Repair      bool            `json:"repair,omitempty"` // it was made by 'coflux fix'
+	From        *int            `json:"from"`             // the older version that this one rolled back to
+	Executions  int             `json:"executions"`       // number of unfinished executions that use this version
+	Repair      bool            `json:"repair,omitempty"` // created by 'coflux fix'
 }
 
 // DeploymentCode identifies the code of a deployment that nodes import.
 type DeploymentCode struct {
 	Deployment, Bundle string
 	Imports            []string
-	// Environment as in state.DeployedVersion.
+	// Environment is as in state.DeployedVersion.
 	Environment []byte
 }
 
-// DeploymentHost is a node that serves deployments. Trouble is the error from importing the
+// DeploymentHost is a node that serves deployments. ImportError is the error from importing the
 // requested code, if any.
-type DeploymentHost struct{ ID, Name, Trouble string }
+type DeploymentHost struct{ ID, Name, ImportError string }
 
 // DeployRequest is the body of POST /api/deploy.
 type DeployRequest struct {
 	WorkspaceID string          `json:"workspaceId" check:"text"`
-	Name        string          `json:"name" check:"deployment"` // letters, digits, dots, _ and -, at most 63
-	Bundle      string          `json:"bundle" check:"text"`     // the key of the blob that has the code: a tar, compressed with zstd, whose paths are those of the modules
-	Modules     []string        `json:"modules"`                 // to import
-	Expects     int             `json:"expects,omitempty"`       // the version that is current as far as you know, 0 for none; if it is another one by now, nothing changes
-	Environment json.RawMessage `json:"environment,omitempty"`   // how the Python environment is made; if it is left out, each node uses its own
-	Replace     bool            `json:"replace,omitempty"`       // take over modules that another deployment or a node by itself serves, for new runs
-	Script      bool            `json:"script,omitempty"`        // a single file that is sent only to be run: its schedules do not start, and it is removed when the workspace has 100 deployments
-	Repair      bool            `json:"repair,omitempty"`        // the code is a repair that the project may lack; 'coflux deploy' warns before it undoes that
+	Name        string          `json:"name" check:"deployment"` // letters, digits, dots, _ and -, at most 63 characters
+	Bundle      string          `json:"bundle" check:"text"`     // key of the blob with the code: a zstd-compressed tar whose paths are the module paths
+	Modules     []string        `json:"modules"`                 // modules to import
+	Expects     int             `json:"expects,omitempty"`       // the version that you expect to be current, 0 for none; if it is not, nothing changes
+	Environment json.RawMessage `json:"environment,omitempty"`   // how to build the Python environment; if omitted, each node uses its own
+	Replace     bool            `json:"replace,omitempty"`       // for new runs, take over modules that another deployment serves, or that a node serves on its own
+	Script      bool            `json:"script,omitempty"`        // a single file uploaded only to be run: its schedules do not start, and it is removed when the workspace has 100 deployments
+	Repair      bool            `json:"repair,omitempty"`        // the code is a repair that the project may lack; 'coflux deploy' warns before undoing it
 	RenameOptions
 	Idempotent
 }
 
-// RenameOptions say what happens if a trigger of the new version seems to be renamed.
+// RenameOptions controls what happens if a trigger in the new version appears to have been renamed.
 type RenameOptions struct {
-	ConfirmRenames bool `json:"confirmRenames,omitempty"` // if a trigger looks renamed, refuse with trigger_renamed; the details map new names to old ones
-	CarryOver      bool `json:"carryOver,omitempty"`      // give a trigger that looks renamed the state and pause of the old one
+	ConfirmRenames bool `json:"confirmRenames,omitempty"` // if a trigger appears renamed, refuse with trigger_renamed; the details map new names to old ones
+	CarryOver      bool `json:"carryOver,omitempty"`      // if a trigger appears renamed, carry over the old trigger's state and paused status
 }
 
 // RollbackRequest is the body of POST /api/rollback.
 type RollbackRequest struct {
 	WorkspaceID   string `json:"workspaceId" check:"text"`
 	Name          string `json:"name" check:"deployment"`
-	Version       int    `json:"version,omitempty"` // to go back to; if it is left out, the newest one whose code differs from the current
-	Expects       int    `json:"expects,omitempty"` // as for a deployment, but may be left out
+	Version       int    `json:"version,omitempty"` // version to roll back to; defaults to the newest one whose code differs from the current version
+	Expects       int    `json:"expects,omitempty"` // as for a deployment, but optional
 	RenameOptions `check:"deferred"`
 	Idempotent
 }

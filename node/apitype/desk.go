@@ -2,20 +2,21 @@ package apitype
 
 import "encoding/json"
 
-// Desk is what a person may start at the desk, and has started there.
+// Desk lists the workflows that a user may start at the desk, and the runs that the user started
+// there.
 type Desk struct {
-	Who       string         `json:"who"` // the name of the person; "" for a link, and without a token
+	Who       string         `json:"who"` // name of the user; "" for a link or without a token
 	Workflows []DeskWorkflow `json:"workflows"`
-	Runs      []DeskRun      `json:"runs"` // the newest first
+	Runs      []DeskRun      `json:"runs"` // newest first
 }
 
 // DeskWorkflow describes the form of a workflow.
 type DeskWorkflow struct {
 	WorkspaceID string      `json:"workspaceId"`
-	Workspace   string      `json:"workspace"` // its name
+	Workspace   string      `json:"workspace"` // workspace name
 	Module      string      `json:"module"`
 	Target      string      `json:"target"`
-	Help        *string     `json:"help"` // its docstring
+	Help        *string     `json:"help"` // the workflow's docstring
 	Parameters  []Parameter `json:"parameters"`
 }
 
@@ -26,8 +27,8 @@ type DeskRun struct {
 	Module      string `json:"module"`
 	Target      string `json:"target"`
 	CreatedAt   int64  `json:"createdAt"` // milliseconds since 1970
-	Status      string `json:"status"`    // queued, running, waiting, completed, failed, cancelled, gone if its record was removed, or unavailable if that cannot be read now
-	Arguments   string `json:"arguments"` // in short
+	Status      string `json:"status"`    // queued, running, waiting, completed, failed, cancelled, gone if its record was removed, or unavailable if the record cannot be read now
+	Arguments   string `json:"arguments"` // short preview of the arguments
 }
 
 // DeskResult is a DeskRun with its arguments and result.
@@ -36,28 +37,28 @@ type DeskResult struct {
 	Given      []DeskValue `json:"given"`
 	Result     *DeskValue  `json:"result"`
 	Problem    string      `json:"problem,omitempty"`    // the message of a ValueError, or of an exception that the workflow's own package defines
-	Warnings   []string    `json:"warnings,omitempty"`   // about the files that were sent, once the run has completed or failed
+	Warnings   []string    `json:"warnings,omitempty"`   // warnings about the uploaded files, once the run has completed or failed
 	CanMail    bool        `json:"canMail"`              // whether the workspace has a mail server
-	MailTo     string      `json:"mailTo,omitempty"`     // who is told of the end
-	MailFailed bool        `json:"mailFailed,omitempty"` // the mail could not be delivered yet
+	MailTo     string      `json:"mailTo,omitempty"`     // who is notified when the run ends
+	MailFailed bool        `json:"mailFailed,omitempty"` // the email could not be delivered yet
 }
 
 // DeskValue is an argument or a result.
 type DeskValue struct {
-	Name       string          `json:"name,omitempty"` // of the parameter
-	Data       json.RawMessage `json:"data"`           // as Python packages it
-	Key        string          `json:"key,omitempty"`  // of the file that has the data, if it is too long for here
-	Size       int64           `json:"size,omitempty"` // of that file, bytes
-	References []DeskFiles     `json:"references"`     // what the data names by {"type":"ref","index":...}
+	Name       string          `json:"name,omitempty"` // parameter name
+	Data       json.RawMessage `json:"data"`           // as Python encodes it
+	Key        string          `json:"key,omitempty"`  // key of the file that holds data too large to inline
+	Size       int64           `json:"size,omitempty"` // size of that file in bytes
+	References []DeskFiles     `json:"references"`     // what the data refers to with {"type":"ref","index":...}
 }
 
 // DeskFiles lists the files of an asset. It is empty for other references.
 type DeskFiles struct {
 	Files []DeskFile `json:"files"`
-	More  int        `json:"more,omitempty"` // how many are not listed
+	More  int        `json:"more,omitempty"` // number of files not listed
 }
 
-// DeskFile is a file of a run of the desk.
+// DeskFile is a file of a desk run.
 type DeskFile struct {
 	Path string `json:"path"`
 	Key  string `json:"key"`
@@ -69,18 +70,18 @@ type DeskStarted struct {
 	RunID string `json:"runId"`
 }
 
-// OpenedLink is a link that a browser remembers.
+// OpenedLink is a link that a browser has stored.
 type OpenedLink struct {
 	Link string `json:"link"` // the id of its token, for link=ID in later requests
 }
 
 // DeskStartRequest is the body of POST /api/desk/start.
 type DeskStartRequest struct {
-	RequestID   string                     `json:"requestId,omitempty" check:"ulid"` // a ULID; a repeat with the same one starts no second run
+	RequestID   string                     `json:"requestId,omitempty" check:"ulid"` // a ULID; a retry with the same id does not start a second run
 	WorkspaceID string                     `json:"workspaceId" check:"text"`
 	Module      string                     `json:"module" check:"module"`
 	Target      string                     `json:"target" check:"target"`
-	Values      map[string]json.RawMessage `json:"values,omitempty"` // the arguments by name. Files have to be the caller's own uploads
+	Values      map[string]json.RawMessage `json:"values,omitempty"` // arguments by name. Files must be the caller's own uploads
 }
 
 // DeskRunRequest names a run that was started at the desk.
@@ -91,20 +92,20 @@ type DeskRunRequest struct {
 // DeskMailRequest is the body of POST /api/desk/mail.
 type DeskMailRequest struct {
 	RunID string  `json:"runId" check:"text"`
-	To    string  `json:"to" check:"text"` // one mail address
-	At    *string `json:"at,omitempty"`    // the path below which a proxy has the page, for the link in the mail
+	To    string  `json:"to" check:"text"` // a single email address
+	At    *string `json:"at,omitempty"`    // path at which a proxy serves the web UI, for the link in the email
 }
 
 // OpenLinkRequest is the body of POST /api/open_link.
 type OpenLinkRequest struct {
-	Token string `json:"token" check:"text,200"` // what the link has behind its #
+	Token string `json:"token" check:"text,200"` // the part of the link after the #
 }
 
 // DeskFileQuery is the query of GET /api/desk/file.
 type DeskFileQuery struct {
-	Link  string `json:"link,omitempty"` // what open_link has answered, in a browser; all requests of the desk take it
+	Link  string `json:"link,omitempty"` // in a browser, the value returned by open_link; all desk requests accept it
 	RunID string `json:"runId"`
-	Key   string `json:"key"`           // as the document of the run has it
+	Key   string `json:"key"`           // as it appears in the run's document
 	PDF   string `json:"pdf,omitempty"` // if present, the file is sent as a PDF for the browser to display
 	BlobQuery
 }

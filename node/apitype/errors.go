@@ -1,13 +1,14 @@
 package apitype
 
-// Error is a refused request. Code is stable, Message is one sentence, and Hint says what to do.
+// Error is a refused request. Code is stable, Message is one sentence, and Hint suggests what to
+// do.
 type Error struct {
 	Code    string `json:"error"`             // one of the codes below, for programs
-	Message string `json:"message"`           // one sentence for people
+	Message string `json:"message"`           // one human-readable sentence
 	Hint    string `json:"hint,omitempty"`    // what to do
-	Details any    `json:"details,omitempty"` // for a bad_request mostly the fields that are wrong, each with the reason
+	Details any    `json:"details,omitempty"` // for bad_request, usually the invalid fields, each with the reason
 
-	Ask string `json:"-"` // the id of a node that can answer: the request is passed on to it
+	ForwardTo string `json:"-"` // id of a node that can serve the request, to which it is forwarded
 }
 
 func (e *Error) Error() string { return e.Code + ": " + e.Message }
@@ -20,7 +21,7 @@ const (
 	CodeVersionMismatch = "version_mismatch"
 	CodeNoQuorum        = "no_quorum"
 	CodeBehind          = "behind"
-	CodeImporting       = "importing" // a node still imports the module that is meant
+	CodeImporting       = "importing" // a node is still importing the requested module
 	CodeTimeout         = "timeout"
 	CodeMisdirected     = "misdirected"
 	CodeForbiddenOrigin = "forbidden_origin"
@@ -30,18 +31,19 @@ const (
 	CodeHashMismatch    = "hash_mismatch"
 	CodeInvalidKey      = "invalid_key"
 	CodeAmbiguousNode   = "ambiguous_node"
-	// CodeValidationFailed: an answer does not fit the schema of its input; the details say where,
-	// as a text.
+	// CodeValidationFailed means that an answer does not match the schema of its input. The details
+	// are a string that identifies the mismatch.
 	CodeValidationFailed = "validation_failed"
-	// CodeImportFailed: this node cannot import the modules that are to be deployed; the details
-	// may have a traceback.
+	// CodeImportFailed means that this node cannot import the modules to be deployed. The details
+	// may include a traceback.
 	CodeImportFailed = "import_failed"
-	// CodeRunFailed: the run for which a webhook has waited has no result; the details have its id.
+	// CodeRunFailed means that the run that a webhook waited for has no result. The details include
+	// its id.
 	CodeRunFailed = "run_failed"
 )
 
 // NoQuorum returns the error for a request that needs a quorum while there is none.
 func NoQuorum() *Error {
-	return &Error{Code: CodeNoQuorum, Message: "no majority of the voting nodes can be reached from this node",
-		Hint: "reads can be answered from this node's own copy with ?consistency=stale"}
+	return &Error{Code: CodeNoQuorum, Message: "this node cannot reach a majority of the voting nodes",
+		Hint: "reads can be served from this node's local replica with ?consistency=stale"}
 }

@@ -5,12 +5,12 @@ import (
 	"encoding/json"
 )
 
-// FileTitle is the title that the Python package gives to the schema of a File.
+// FileTitle is the schema title that the Python package uses for a File.
 const FileTitle = "a file"
 
 // File is an uploaded file, and also the argument for a parameter that is annotated with File.
 type File struct {
-	Asset string `json:"asset"` // the id of the asset that has the file
+	Asset string `json:"asset"` // id of the asset that contains the file
 }
 
 // TakesFiles reports whether File is the annotation of the parameter, or a part of it.
@@ -22,7 +22,7 @@ func (p Parameter) TakesFiles() bool {
 // UploadFileQuery is the query of PUT /api/upload_file.
 type UploadFileQuery struct {
 	WorkspaceID string `json:"workspaceId"`
-	Name        string `json:"name"` // of the file, without a directory
+	Name        string `json:"name"` // file name, without a directory
 }
 
 // BlobQuery is the query of GET /blobs/{key...}.

@@ -7,15 +7,15 @@ type Health struct {
 
 // Readiness is the reply of GET /readyz.
 type Readiness struct {
-	Ready    bool   `json:"ready"`              // the status is 503 if not
+	Ready    bool   `json:"ready"`              // if false, the status is 503
 	Reason   string `json:"reason,omitempty"`   // why it is not ready
-	Survives int    `json:"survives,omitempty"` // how many more nodes the mesh may lose at once
-	Standing string `json:"standing,omitempty"` // the same in a sentence that the mesh begins
+	Survives int    `json:"survives,omitempty"` // how many more simultaneous node failures the mesh can tolerate
+	Standing string `json:"standing,omitempty"` // the same in words, completing a sentence that starts with "the mesh"
 }
 
 // CertificateQuery is the query of GET /ca.pem.
 type CertificateQuery struct {
-	// what the SHA-256 of the certificate begins with, 32 digits in hex, as tokens name it; if it
-	// is left out, or unknown: the present one
+	// The first 32 hex digits of the certificate's SHA-256, as they appear in tokens. If omitted or
+	// unknown, the current certificate is returned.
 	Mesh string `json:"mesh,omitempty"`
 }

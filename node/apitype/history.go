@@ -8,42 +8,43 @@ type Keep struct {
 	KeepBytes int64 `json:"keepBytes"`
 }
 
-// History says how much is archived of a project's finished runs.
+// History describes how many of a project's finished runs are archived.
 type History struct {
 	ArchiveAfterMs int64 `json:"archiveAfterMs"`
 	// PackAfterMs is the former name of ArchiveAfterMs. Client.History in package client sets both.
 	PackAfterMs int64 `json:"-"`
 	Keep
-	// Values are kept of archived executions for their cache keys, in the whole mesh.
+	// Values is the number of values of archived executions that are kept for their cache keys, in
+	// the whole mesh.
 	Values     int                         `json:"values"`
 	Workspaces map[string]*WorkspaceRecord `json:"workspaces"` // by id
 }
 
-// WorkspaceRecord says how much is archived of a workspace.
+// WorkspaceRecord describes the archived runs of a workspace.
 type WorkspaceRecord struct {
 	Name    string `json:"name"`
 	Packs   int    `json:"packs"`   // files with archived runs
-	Runs    int    `json:"runs"`    // that are archived
-	Removed int    `json:"removed"` // runs that are not kept any more
-	Bytes   int64  `json:"bytes"`   // of the files, each copy
+	Runs    int    `json:"runs"`    // number of archived runs
+	Removed int    `json:"removed"` // runs that are no longer retained
+	Bytes   int64  `json:"bytes"`   // size of the files, per copy
 	Oldest  *int64 `json:"oldest"`  // when the oldest run was created
 	Keep
-	// Workflows are those with bounds of their own, by module/target.
+	// Workflows lists the workflows with their own retention limits, by module/target.
 	Workflows map[string]*WorkflowKeep `json:"workflows"`
 }
 
 // WorkflowKeep is the retention policy of one workflow.
 type WorkflowKeep struct {
-	KeepMs   *int64 `json:"keepMs"`   // null where the workspace's bound holds
-	KeepRuns *int64 `json:"keepRuns"` // likewise
+	KeepMs   *int64 `json:"keepMs"`   // null if the workspace's limit applies
+	KeepRuns *int64 `json:"keepRuns"` // null if the workspace's limit applies
 }
 
 // SetHistoryRequest is the body of POST /api/set_history.
 type SetHistoryRequest struct {
-	WorkspaceID    string `json:"workspaceId,omitempty" check:"text"`  // if it is left out: what holds for all workspaces without a setting of their own
+	WorkspaceID    string `json:"workspaceId,omitempty" check:"text"`  // if omitted, the change applies to all workspaces without their own setting
 	Workflow       string `json:"workflow,omitempty" check:"text,200"` // MODULE/TARGET: only keepMs and keepRuns, and only for this workflow of the workspace
-	ArchiveAfterMs *int64 `json:"archiveAfterMs,omitempty"`            // archive finished runs after so many ms; always of the whole mesh
-	KeepMs         *int64 `json:"keepMs,omitempty"`                    // remove runs so many ms after their end
-	KeepRuns       *int64 `json:"keepRuns,omitempty"`                  // keep the newest so many runs
-	KeepBytes      *int64 `json:"keepBytes,omitempty"`                 // keep the newest runs that take so many bytes together
+	ArchiveAfterMs *int64 `json:"archiveAfterMs,omitempty"`            // archive finished runs after this many ms; always applies to the whole mesh
+	KeepMs         *int64 `json:"keepMs,omitempty"`                    // remove runs this many ms after they end
+	KeepRuns       *int64 `json:"keepRuns,omitempty"`                  // keep this many of the newest runs
+	KeepBytes      *int64 `json:"keepBytes,omitempty"`                 // keep the newest runs, up to this many bytes in total
 }

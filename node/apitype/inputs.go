@@ -10,18 +10,18 @@ type InputSummary struct {
 	Requires  map[string][]string `json:"requires"`
 }
 
-// Input is a question to a person.
+// Input is a question for a user.
 type Input struct {
 	Key          *string             `json:"key"`
 	Template     string              `json:"template"`
 	Placeholders map[string]*Value   `json:"placeholders"`
-	Schema       *string             `json:"schema"` // JSON Schema as JSON text
+	Schema       *string             `json:"schema"` // JSON Schema, encoded as a string
 	Initial      json.RawMessage     `json:"initial"`
 	Title        *string             `json:"title"`
 	Actions      []string            `json:"actions"` // labels: respond, dismiss
 	Requires     map[string][]string `json:"requires"`
 	CreatedAt    int64               `json:"createdAt"` // ms
-	Response     *InputResponse      `json:"response"`  // nil while it is open
+	Response     *InputResponse      `json:"response"`  // nil while the input is open
 }
 
 // InputResponse is how an input ended.
@@ -40,7 +40,7 @@ type GetInputRequest struct {
 // RespondInputRequest is the body of POST /api/respond_input.
 type RespondInputRequest struct {
 	InputID string          `json:"inputId" check:"text"`
-	Value   json.RawMessage `json:"value,omitempty"` // has to fit the schema of the input; null if it is left out
+	Value   json.RawMessage `json:"value,omitempty"` // must match the schema of the input; defaults to null
 	Idempotent
 }
 

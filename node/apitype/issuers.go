@@ -2,34 +2,34 @@ package apitype
 
 import "encoding/json"
 
-// Issuer is an OpenID provider whose users have access. Times are seconds.
+// Issuer is an OpenID provider whose users have access. Times are in seconds.
 type Issuer struct {
 	URL       string   `json:"url"`
 	Audiences []string `json:"audiences"`
-	ClientID  *string  `json:"clientId"` // for logins on the page; null if there are none
+	ClientID  *string  `json:"clientId"` // for logins to the web UI; null if they are not enabled
 	Project   *string  `json:"project"`  // null for all
-	Grants    []Grant  `json:"grants"`   // the first that fits counts
-	// FixedKeys says that the keys were given by a person, so the provider is not asked for them.
+	Grants    []Grant  `json:"grants"`   // the first match applies
+	// FixedKeys indicates that a user provided the keys, so they are not fetched from the provider.
 	FixedKeys bool  `json:"fixedKeys"`
 	CreatedAt int64 `json:"createdAt"` // seconds
 }
 
-// Grant gives a role to the users with a claim that has a value, or to all.
+// Grant assigns a role to the users whose claim has a given value, or to all users.
 type Grant struct {
 	Role       string   `json:"role"`
-	Workspaces []string `json:"workspaces,omitempty"` // patterns, or {CLAIM} for those that a claim lists; all if left out
-	Claim      string   `json:"claim,omitempty"`      // for example groups; everybody if left out
+	Workspaces []string `json:"workspaces,omitempty"` // patterns, or {CLAIM} for the workspaces listed in a claim; all if omitted
+	Claim      string   `json:"claim,omitempty"`      // for example groups; everyone if omitted
 	Value      string   `json:"value,omitempty"`
 }
 
 // AddIssuerRequest is the body of POST /api/add_issuer.
 type AddIssuerRequest struct {
-	URL          string          `json:"url" check:"text,200"`                // how the provider names itself: the claim iss of its tokens
-	Audiences    []string        `json:"audiences,omitempty"`                 // for which tokens may be made that clients send
-	ClientID     string          `json:"clientId,omitempty" check:"text,200"` // lets people log in on the page
-	ClientSecret string          `json:"clientSecret,omitempty"`              // if the provider has given one
-	Grants       []Grant         `json:"grants"`                              // the first that fits counts
-	Keys         json.RawMessage `json:"keys,omitempty"`                      // a JWKS; the provider is not asked then
+	URL          string          `json:"url" check:"text,200"`                // the provider's issuer URL: the iss claim of its tokens
+	Audiences    []string        `json:"audiences,omitempty"`                 // accepted audiences of the tokens that clients send
+	ClientID     string          `json:"clientId,omitempty" check:"text,200"` // lets users log in to the web UI
+	ClientSecret string          `json:"clientSecret,omitempty"`              // if the provider issued one
+	Grants       []Grant         `json:"grants"`                              // the first match applies
+	Keys         json.RawMessage `json:"keys,omitempty"`                      // a JWKS; if set, keys are not fetched from the provider
 }
 
 // RemoveIssuerRequest is the body of POST /api/remove_issuer.
@@ -39,7 +39,7 @@ type RemoveIssuerRequest struct {
 
 // StartLoginQuery is the query of GET /login/start.
 type StartLoginQuery struct {
-	Issuer string `json:"issuer"` // id of /api/logins
+	Issuer string `json:"issuer"` // an id from /api/logins
 }
 
 // FinishLoginQuery is the query of GET /login/done.

@@ -16,11 +16,11 @@ type LogPage struct {
 	Logs   []LogEntry `json:"logs"`
 	Cursor *string    `json:"cursor"`
 
-	Earlier string `json:"earlier,omitempty"` // asks for what comes before it, if LogQuery.Last was given and there is something
-	Later   string `json:"later,omitempty"`   // is Cursor where that is not set
-	More    bool   `json:"more,omitempty"`    // there are lines that were not looked at
-	Reached int64  `json:"reached,omitempty"` // up to which time a search has come, ms
-	Silent  int    `json:"silent,omitempty"`  // how many nodes have not answered
+	Earlier string `json:"earlier,omitempty"` // selects the preceding lines, if LogQuery.Last was set and there are any
+	Later   string `json:"later,omitempty"`   // replaces Cursor when Cursor is not set
+	More    bool   `json:"more,omitempty"`    // some lines were not scanned
+	Reached int64  `json:"reached,omitempty"` // timestamp that a search has reached, ms
+	Silent  int    `json:"silent,omitempty"`  // number of nodes that did not respond
 }
 
 // LogsQuery is the query of GET /logs.
@@ -28,33 +28,33 @@ type LogsQuery struct {
 	Run string `json:"run"`
 	EntryFilter
 	LineFilter
-	Last     int    `json:"last,omitempty"`     // the newest so many lines, at most 1000, instead of the first ones; they are in the order of time
-	Before   string `json:"before,omitempty"`   // with last: the field earlier of a page, for the lines before it
-	Patience int    `json:"patience,omitempty"` // after so many ms, at most 10000, a search answers with what it has found and how far it has come, instead of a refusal
+	Last     int    `json:"last,omitempty"`     // return the last N lines, at most 1000, instead of the first; they are in chronological order
+	Before   string `json:"before,omitempty"`   // with last: the earlier field of a page, to fetch the preceding lines
+	Patience int    `json:"patience,omitempty"` // search timeout in ms, at most 10000, after which a search returns its results and progress so far instead of an error
 }
 
 // LogTextQuery is the query of GET /logs/text.
 type LogTextQuery struct {
 	Run string `json:"run"`
 	LineFilter
-	Execution  string `json:"execution,omitempty"`  // only of this execution, or of this step
-	Workspaces string `json:"workspaces,omitempty"` // only of these workspaces: ids, separated by commas
-	From       int    `json:"from,omitempty"`       // only what was stored since then, ms since 1970
+	Execution  string `json:"execution,omitempty"`  // only lines of this execution or step
+	Workspaces string `json:"workspaces,omitempty"` // only lines of these workspaces: comma-separated ids
+	From       int    `json:"from,omitempty"`       // only lines stored from this time on, ms since 1970
 }
 
 // LineFilter selects log lines.
 type LineFilter struct {
 	Level int    `json:"level,omitempty"` // only lines of this level or above: 0 debug, 1 stdout, 2 info, 3 stderr, 4 warning, 5 error
-	Grep  string `json:"grep,omitempty"`  // only lines that match this regular expression (RE2), with or without the codes that colour their text
-	Steps string `json:"steps,omitempty"` // only of the step with this number, and of all that it has called; NUMBER/MODULE/TARGET: only of its calls of one target, and of what these have called
-	Until int    `json:"until,omitempty"` // only what was stored before then, ms since 1970
+	Grep  string `json:"grep,omitempty"`  // only lines that match this regular expression (RE2), with or without their color codes
+	Steps string `json:"steps,omitempty"` // only lines of the step with this number and its descendants; NUMBER/MODULE/TARGET selects only its calls to one target, and their descendants
+	Until int    `json:"until,omitempty"` // only lines stored before this time, ms since 1970
 }
 
 // EntryFilter selects log lines or metric points.
 type EntryFilter struct {
-	Execution  string `json:"execution,omitempty"`  // only of this execution, or of this step
-	Workspaces string `json:"workspaces,omitempty"` // only of these workspaces: ids, separated by commas
-	From       int    `json:"from,omitempty"`       // only what was stored since then, ms since 1970
-	After      string `json:"after,omitempty"`      // the cursor of an earlier page: go on behind it
-	Cursor     string `json:"cursor,omitempty"`     // the same for a stream: the field cursor of the last event
+	Execution  string `json:"execution,omitempty"`  // only entries of this execution or step
+	Workspaces string `json:"workspaces,omitempty"` // only entries of these workspaces: comma-separated ids
+	From       int    `json:"from,omitempty"`       // only entries stored from this time on, ms since 1970
+	After      string `json:"after,omitempty"`      // cursor of an earlier page to continue after
+	Cursor     string `json:"cursor,omitempty"`     // like after, for a stream: the cursor field of the last event
 }

@@ -1,6 +1,6 @@
 package apitype
 
-// MetricDefinition says how a metric is drawn.
+// MetricDefinition describes how a metric is plotted.
 type MetricDefinition struct {
 	Group      *string  `json:"group"`
 	GroupUnits *string  `json:"groupUnits"`
@@ -13,24 +13,24 @@ type MetricDefinition struct {
 	Upper      *float64 `json:"upper"`
 }
 
-// MetricPoint is a point that an execution recorded. At is its place on the x axis.
+// MetricPoint is a point that an execution recorded. At is its position on the x axis.
 type MetricPoint struct {
 	ExecutionID string  `json:"executionId"`
 	WorkspaceID string  `json:"workspaceId"`
 	Key         string  `json:"key"`
 	Value       float64 `json:"value"`
-	At          float64 `json:"at"` // the place on the x axis: seconds since the start, unless the task says otherwise
+	At          float64 `json:"at"` // position on the x axis: seconds since the start, unless the task sets it
 }
 
 // MetricPage is a page of points. Cursor, if set, requests the next page.
 type MetricPage struct {
 	Metrics []MetricPoint `json:"metrics"`
-	Cursor  *string       `json:"cursor"` // gives what comes behind, as the parameter after; null if there was nothing
+	Cursor  *string       `json:"cursor"` // pass as after for the next page; null if there were no points
 }
 
 // MetricsQuery is the query of GET /metrics.
 type MetricsQuery struct {
-	Run string `json:"run,omitempty"` // without run and execution, the reply is the text that Prometheus reads
+	Run string `json:"run,omitempty"` // without run and execution, the reply is in the Prometheus text format
 	EntryFilter
 	Keys string `json:"keys,omitempty"` // only these metrics, separated by commas
 }

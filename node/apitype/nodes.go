@@ -5,18 +5,18 @@ import "strings"
 // Session is one agent's registration.
 type Session struct {
 	Connected   bool                `json:"connected"`
-	Executing   int                 `json:"executing"`             // executions that it has now
-	Concurrency int                 `json:"concurrency"`           // its slots
+	Executing   int                 `json:"executing"`             // number of executions currently assigned
+	Concurrency int                 `json:"concurrency"`           // number of slots
 	PoolName    *string             `json:"poolName"`              // always null
-	Node        string              `json:"node"`                  // its name
-	NodeID      string              `json:"nodeId,omitempty"`      // of a node of the mesh, not of a worker; tasks may require node:ID
+	Node        string              `json:"node"`                  // node name
+	NodeID      string              `json:"nodeId,omitempty"`      // set for mesh nodes, not for workers; tasks may require node:ID
 	Targets     map[string][]string `json:"targets"`               // tasks and workflows that it serves, by module
-	Provides    map[string][]string `json:"provides"`              // its tags
-	Accepts     map[string][]string `json:"accepts"`               // tags of which an execution must require one
+	Provides    map[string][]string `json:"provides"`              // tags that it provides
+	Accepts     map[string][]string `json:"accepts"`               // an execution must require one of these tags
 	WorkerState *string             `json:"workerState"`           // draining, or null
-	Executions  int                 `json:"executions"`            // that it was ever given
-	SilentSince *int64              `json:"silentSince,omitempty"` // out of contact
-	// Resources are what tasks can need of it, by name.
+	Executions  int                 `json:"executions"`            // total number of executions ever assigned
+	SilentSince *int64              `json:"silentSince,omitempty"` // when contact was lost
+	// Resources lists the resources that tasks can request from it, by name.
 	Resources map[string]ResourceUse `json:"resources,omitempty"`
 }
 
@@ -25,28 +25,28 @@ type Nodes struct {
 	Leader *string `json:"leader"` // node id
 	Quorum bool    `json:"quorum"` // whether a majority of the voters can be reached
 	Term   uint64  `json:"term"`
-	Index  uint64  `json:"index"` // of the newest change that the node has
-	// Paused says that nothing starts in the whole mesh, because it was recovered or restored and
-	// nobody has resumed it yet.
+	Index  uint64  `json:"index"` // log index of the newest change on this node
+	// Paused indicates that nothing starts anywhere in the mesh, because it was recovered or
+	// restored and has not been resumed yet.
 	Paused bool `json:"paused,omitempty"`
-	// Insecure says that this node lets clients in from other machines without a token.
+	// Insecure indicates that this node admits clients from other machines without a token.
 	Insecure bool `json:"insecure,omitempty"`
-	// Survives is how many more nodes the mesh may lose at once, Standing says it in a sentence
-	// that the mesh begins.
+	// Survives is how many more simultaneous node failures the mesh can tolerate. Standing is the
+	// same in words, completing a sentence that starts with "the mesh".
 	Survives int    `json:"survives"`
 	Standing string `json:"standing"`
 	Nodes    []Node `json:"nodes"`
-	// Faults are what is wrong with machines and their network while the mesh still works.
+	// Faults lists problems with machines and their network that do not stop the mesh from working.
 	Faults []Fault `json:"faults,omitempty"`
-	// Drains are the nodes and workers that take no new work because a person has said so, by name.
+	// Drains lists, by name, the nodes and workers that a user has drained, which take no new work.
 	Drains map[string]Drain `json:"drains,omitempty"`
 }
 
 // NameOf returns the name of the node with the given id, or else its argument.
 func (n Nodes) NameOf(node string) string {
-	for _, one := range n.Nodes {
-		if one.ID == node {
-			return one.Name
+	for _, member := range n.Nodes {
+		if member.ID == node {
+			return member.Name
 		}
 	}
 	return node
@@ -56,27 +56,28 @@ func (n Nodes) NameOf(node string) string {
 type Drain struct {
 	At int64  `json:"at"` // ms
 	By string `json:"by,omitempty"`
-	// Busy is how many executions still run there. Durable ones that only wait do not count,
-	// because they go on elsewhere when the node stops.
+	// Busy is the number of executions still running there. Durable executions that are only
+	// waiting do not count, because they resume elsewhere when the node stops.
 	Busy int `json:"busy"`
-	// Runs are the ids of up to five runs to which these belong, if the caller may see them.
+	// Runs lists the ids of up to five runs that these executions belong to, if the caller may see
+	// them.
 	Runs []string `json:"runs,omitempty"`
-	// Project and Workspace are those that it serves.
+	// Project and Workspace identify the workspace that the node or worker serves.
 	Project   string `json:"-"`
 	Workspace string `json:"-"`
 }
 
-// Fault is something wrong with a node, as some node sees it.
+// Fault is a problem with a node, as observed by some node.
 type Fault struct {
 	// Kind is time if the time of the mesh differs from the clocks, and clock if the clocks of
-	// machines differ. The others are for people.
+	// machines differ from each other. Other kinds are informational.
 	Kind  string `json:"kind"`
 	Node  string `json:"node"`  // id
 	Text  string `json:"text"`  // a sentence that names the node and the remedy
 	Since int64  `json:"since"` // ms
 }
 
-// RoleOther is the role of a node that knows the secret of this mesh and belongs to another one.
+// RoleOther is the role of a node that has this mesh's secret but belongs to another mesh.
 const RoleOther = "other mesh"
 
 // Node is one member of the mesh.
@@ -89,41 +90,41 @@ type Node struct {
 	Role    string `json:"role"`    // leader, voter, replica, none or "other mesh" (RoleOther)
 	State   string `json:"state"`   // alive, suspect or gone
 	Version string `json:"version"`
-	// Python is the version of the node's interpreter, Platform its machine and C library, as
-	// "x86_64 glibc 2.36". Both are empty if it runs no Python.
+	// Python is the version of the node's interpreter, and Platform is its architecture and C
+	// library, such as "x86_64 glibc 2.36". Both are empty if the node does not run Python.
 	Python   string `json:"python,omitempty"`
 	Platform string `json:"platform,omitempty"`
-	Slots    *int   `json:"slots"` // executions that may run at once; null if the node did not answer in time
-	Used     *int   `json:"used"`  // slots that are taken
-	// DiskFull says that the node takes no more values, files and log lines.
+	Slots    *int   `json:"slots"` // executions that may run concurrently; null if the node did not respond in time
+	Used     *int   `json:"used"`  // slots in use
+	// DiskFull indicates that the node accepts no more values, files or log lines.
 	DiskFull bool `json:"diskFull,omitempty"`
-	// Divided says that the replicas of the state differ, as the node sees it, and that no majority
-	// agrees on one.
+	// Divided indicates that, as this node sees it, the replicas of the state have diverged and no
+	// majority agrees on one.
 	Divided bool `json:"divided,omitempty"`
-	// Leaving says what the removal of the node waits for, if a person has removed it.
+	// Leaving describes what the removal of the node is waiting for, if a user has removed it.
 	Leaving string `json:"leaving,omitempty"`
-	// Draining says that the node takes no new work, because it is being stopped or removed.
+	// Draining indicates that the node takes no new work, because it is being stopped or removed.
 	Draining bool         `json:"draining,omitempty"`
 	Modules  []NodeModule `json:"modules"`
-	Project  string       `json:"-"`     // of its workspace
-	Self     bool         `json:"self"`  // it is the node that answers
+	Project  string       `json:"-"`     // project of its workspace
+	Self     bool         `json:"self"`  // whether this is the responding node
 	Since    int64        `json:"since"` // ms
-	// SilentSince is since when the mesh is out of contact with what runs there, ms; nil while it
-	// is not.
+	// SilentSince is when the mesh lost contact with the work running on the node, in ms, or nil if
+	// it is in contact.
 	SilentSince *int64 `json:"silentSince,omitempty"`
-	// Past says that it has been away for a day and has no vote, so lists leave it out. It takes
-	// part again if it comes back.
+	// Past indicates that the node has been away for a day and has no vote, so lists omit it. It
+	// rejoins if it comes back.
 	Past bool `json:"past,omitempty"`
-	// Resources are what tasks can need of it, by name.
+	// Resources lists the resources that tasks can request from the node, by name.
 	Resources map[string]ResourceUse `json:"resources,omitempty"`
-	// Machine is how busy the machine is, with all that runs on it; left out if the node did not
-	// say it.
+	// Machine is the utilization of the machine, including everything else that runs on it. It is
+	// omitted if the node did not report it.
 	Machine *MachineUse `json:"machine,omitempty"`
-	// Workspace is the one that the node serves, Provides are its tags.
+	// Workspace is the workspace that the node serves, and Provides holds its tags.
 	Workspace string              `json:"workspace,omitempty"`
 	Provides  map[string][]string `json:"provides,omitempty"`
-	// Hidden says that the node serves a workspace that the caller may not see, so its modules and
-	// tags are left out.
+	// Hidden indicates that the node serves a workspace that the caller may not see, so its modules
+	// and tags are omitted.
 	Hidden bool `json:"hidden,omitempty"`
 }
 
@@ -134,13 +135,13 @@ type ResourceUse struct {
 	Used float64 `json:"used"`
 }
 
-// MachineUse is how busy a machine is. Sizes are bytes.
+// MachineUse is the utilization of a machine. Sizes are in bytes.
 type MachineUse struct {
-	CPU         []int `json:"cpu"`    // percent of all processors, in each of the last 60 minutes, the latest last
-	Memory      []int `json:"memory"` // likewise
+	CPU         []int `json:"cpu"`    // percentage of all CPUs in each of the last 60 minutes, latest last
+	Memory      []int `json:"memory"` // like cpu, for memory
 	MemoryUsed  int64 `json:"memoryUsed"`
 	MemoryTotal int64 `json:"memoryTotal"`
-	DiskUsed    int64 `json:"diskUsed"` // of the disk with the node's data
+	DiskUsed    int64 `json:"diskUsed"` // on the disk that holds the node's data
 	DiskTotal   int64 `json:"diskTotal"`
 }
 
@@ -150,9 +151,9 @@ type NodeModule struct {
 	Targets int     `json:"targets"`
 	Error   *string `json:"error"`
 	Serving bool    `json:"serving"`
-	// Refused are sentences about targets of the module that cannot be served.
+	// Refused explains, one sentence each, which targets of the module cannot be served.
 	Refused []string `json:"refused,omitempty"`
-	// Plain are the functions, as MODULE/FUNCTION, of a module that has no tasks and no workflows.
+	// Plain lists the functions, as MODULE/FUNCTION, of a module that has no tasks or workflows.
 	Plain []string `json:"plain,omitempty"`
 }
 
@@ -170,7 +171,7 @@ type Removal struct {
 	ID       string `json:"id"`
 	Name     string `json:"name"`
 	Removed  bool   `json:"removed"`
-	Stays    bool   `json:"stays,omitempty"` // nobody has it removed, or not any more
+	Stays    bool   `json:"stays,omitempty"` // no removal was requested, or it was cancelled
 	WaitsFor string `json:"waitsFor,omitempty"`
 	Survives int    `json:"survives"`
 	Standing string `json:"standing"`
@@ -178,15 +179,15 @@ type Removal struct {
 
 // Discovery describes a node and the caller's access.
 type Discovery struct {
-	Version    string              `json:"version"`     // of the interface
-	APIVersion string              `json:"api_version"` // what the header X-API-Version has to say, if it is sent
-	Node       string              `json:"node"`        // the version of the program
-	Who        string              `json:"who"`         // the caller, for people; anonymous without a token
-	Role       string              `json:"role"`        // that of the caller's token
-	Access     map[string][]string `json:"access"`      // workspaces: patterns of those that the caller may see
+	Version    string              `json:"version"`     // API version
+	APIVersion string              `json:"api_version"` // required value of the X-API-Version header, if it is sent
+	Node       string              `json:"node"`        // program version
+	Who        string              `json:"who"`         // display name of the caller; anonymous without a token
+	Role       string              `json:"role"`        // role of the caller's token
+	Access     map[string][]string `json:"access"`      // workspaces: patterns of the workspaces that the caller may see
 }
 
-// TraceEvent says when an execution passed a stage on a node; At is wall time in nanoseconds.
+// TraceEvent records when an execution passed a stage on a node. At is wall time in nanoseconds.
 type TraceEvent struct {
 	ExecutionID string `json:"executionId"`
 	Stage       string `json:"stage"`
@@ -194,42 +195,43 @@ type TraceEvent struct {
 	At          int64  `json:"at"` // wall clock, ns
 }
 
-// WithoutTargets says why a module may have no tasks and no workflows. plain are its functions, as
-// MODULE/FUNCTION.
+// WithoutTargets returns a hint for a module that has no tasks and no workflows. plain lists its
+// functions as MODULE/FUNCTION.
 func WithoutTargets(plain []string) string {
 	if len(plain) == 0 {
-		return "does Python find another module of that name?"
+		return "is Python finding another module with that name?"
 	}
 	var names []string
 	for _, function := range plain[:min(3, len(plain))] {
 		names = append(names, function[strings.LastIndexByte(function, '/')+1:])
 	}
-	return "write @workflow or @task above its functions: " + strings.Join(names, ", ")
+	return "decorate its functions with @workflow or @task: " + strings.Join(names, ", ")
 }
 
-// Standing is the fault tolerance of the mesh: how many more nodes it can lose at once.
+// Standing is the fault tolerance of the mesh: how many more simultaneous node failures it can
+// tolerate.
 type Standing struct {
 	Survives int    `json:"survives"`
-	Text     string `json:"text"` // what the mesh does, and why: "survives the loss of any one node"
-	// Leaving tells by id of each node that is being removed what its removal waits for.
+	Text     string `json:"text"` // the fault tolerance in words, and why: "survives the loss of any one node"
+	// Leaving maps the id of each node that is being removed to what its removal is waiting for.
 	Leaving map[string]string `json:"leaving,omitempty"`
 }
 
 // RemoveNodeRequest is the body of POST /api/remove_node.
 type RemoveNodeRequest struct {
-	Node      string `json:"node" check:"text,200"`            // its id or name
-	Destroyed bool   `json:"destroyed,omitempty"`              // its disk is lost: do not wait for what only this node had
-	Action    string `json:"action,omitempty" check:"text,10"` // look: only tell how far the removal is; cancel: let the node stay
+	Node      string `json:"node" check:"text,200"`            // node id or name
+	Destroyed bool   `json:"destroyed,omitempty"`              // its disk is lost: do not wait for data that only this node had
+	Action    string `json:"action,omitempty" check:"text,10"` // look: only report the progress of the removal; cancel: keep the node
 }
 
 // LoseNodeRequest is the body of POST /api/lose_node.
 type LoseNodeRequest struct {
-	Node string `json:"node" check:"text"` // its id or name
+	Node string `json:"node" check:"text"` // node id or name
 }
 
 // DrainNodeRequest is the body of POST /api/drain_node.
 type DrainNodeRequest struct {
-	Node string `json:"node" check:"text"` // its id or name
+	Node string `json:"node" check:"text"` // node id or name
 	Back bool   `json:"back,omitempty"`    // end the drain
 }
 

@@ -1,6 +1,6 @@
 package apitype
 
-// Queued is an execution without result.
+// Queued is an execution that has no result yet.
 type Queued struct {
 	Module       string              `json:"module"`
 	Target       string              `json:"target"`
@@ -8,19 +8,19 @@ type Queued struct {
 	StepID       string              `json:"stepId"`
 	StepNumber   int                 `json:"stepNumber"`
 	Attempt      int                 `json:"attempt"`
-	ExecuteAfter *int64              `json:"executeAfter"` // it does not start before
+	ExecuteAfter *int64              `json:"executeAfter"` // earliest start time
 	CreatedAt    int64               `json:"createdAt"`
-	AssignedAt   *int64              `json:"assignedAt"`       // null while it waits
-	Node         *string             `json:"node"`             // null while it waits
+	AssignedAt   *int64              `json:"assignedAt"`       // null until it is assigned
+	Node         *string             `json:"node"`             // null until it is assigned
 	Dependencies []string            `json:"dependencies"`     // executions that it waits for
 	Inputs       []string            `json:"inputs,omitempty"` // questions whose answers it waits for
 	Requires     map[string][]string `json:"requires"`
-	// Reason says why no session could take it, however many slots were free.
+	// Reason explains why no session could run the execution, even with free slots.
 	Reason *string `json:"reason"`
 }
 
 // QueueQuery is the query of GET /topics/workspaces/{workspace}/queue.
 type QueueQuery struct {
-	Limit int64 `json:"limit,omitempty" range:"1,10000" default:"10000"` // at most 10,000. The header Coflux-Left-Off says how many more there are
+	Limit int64 `json:"limit,omitempty" range:"1,10000" default:"10000"` // at most 10,000. The Coflux-Left-Off header reports the number omitted
 	ReadQuery
 }

@@ -2,11 +2,12 @@ package apitype
 
 import "encoding/json"
 
-// StepObservations are what a step of a durable run has observed, and replays when it resumes.
+// StepObservations holds the observations that a step of a durable run has recorded, and replays
+// when it resumes.
 type StepObservations struct {
 	Observations []Observation `json:"observations"` // oldest first
-	// HandledFailure is set if the step made calls after a failure that a rerun would forget. It
-	// says which step has failed, and what was called afterwards.
+	// HandledFailure is set if the step made calls after a failure that a rerun would discard. It
+	// describes which step failed, and what was called afterward.
 	HandledFailure string `json:"handledFailure,omitempty"`
 	Strict         bool   `json:"strict"` // the run keeps such failures by default
 }
@@ -18,44 +19,44 @@ type Observation struct {
 	Kind string `json:"kind"`
 	// Subject is the handle or timer that was observed, or the length of a sleep in milliseconds.
 	Subject string `json:"subject,omitempty"`
-	At      int64  `json:"at,omitempty"`    // what now() returned, or when a sleep began, ms
-	Count   int64  `json:"count,omitempty"` // of empty polls or timers in a row
+	At      int64  `json:"at,omitempty"`    // what now() returned, or when a sleep started, ms
+	Count   int64  `json:"count,omitempty"` // number of consecutive empty polls or timers
 }
 
-// Repaired is what a repair has started.
+// Repaired identifies what a repair started.
 type Repaired struct {
 	ExecutionID string `json:"executionId"` // the first new attempt
 	GoesOn      string `json:"goesOn"`      // the outermost run whose workflow has a new attempt; empty if there is none
 }
 
-// Repair is what a person has done in an attempt.
+// Repair describes the changes that a user made in an attempt.
 type Repair struct {
-	HandedIn  bool   `json:"handedIn,omitempty"`  // its result was given by hand
-	Arguments []int  `json:"arguments,omitempty"` // the positions of those that were replaced, from 1
-	Before    string `json:"before,omitempty"`    // what they were before, in short
-	Texts     []int  `json:"texts,omitempty"`     // the positions of those that were texts before
+	HandedIn  bool   `json:"handedIn,omitempty"`  // the result was provided manually
+	Arguments []int  `json:"arguments,omitempty"` // 1-based positions of the replaced arguments
+	Before    string `json:"before,omitempty"`    // short preview of their previous values
+	Texts     []int  `json:"texts,omitempty"`     // positions of the arguments that were previously strings
 	Note      string `json:"note,omitempty"`
 }
 
-// StepValues is what a step needs to run on another machine.
+// StepValues holds the values that a step needs to run on another machine.
 type StepValues struct {
 	Module    string       `json:"module"`
 	Target    string       `json:"target"`
 	Arguments []ExactValue `json:"arguments"`
-	Outside   bool         `json:"outside"` // people gave the arguments, so annotations say what they become
-	Items     int          `json:"items"`   // how many calls it makes, if it is a batch
-	// ScheduledAt is the time for which its run was planned, ms, and Zone the time zone of that.
+	Outside   bool         `json:"outside"` // a user supplied the arguments, so annotations determine their types
+	Items     int          `json:"items"`   // number of calls, if the step is a batch
+	// ScheduledAt is the time for which the run was scheduled, in ms, and Zone is its time zone.
 	ScheduledAt int64  `json:"scheduledAt"`
 	Zone        string `json:"zone"`
-	// Calls are those that it has made and that have succeeded, and Results the values of the
-	// executions to which any of the values refers, by id.
+	// Calls lists the step's successful calls. Results holds the values of the executions that any
+	// of the values refer to, by id.
 	Calls   []FinishedCall        `json:"calls"`
 	Results map[string]ExactValue `json:"results"`
-	Cut     bool                  `json:"cut"` // there are more than these
+	Cut     bool                  `json:"cut"` // the lists are truncated
 	// HashSeed is the PYTHONHASHSEED of the mesh, unless the environment of a node sets one.
 	HashSeed int64 `json:"hashSeed,omitempty"`
-	// Batches are the finished batches of its maps, or the step itself if it is one. Their
-	// arguments are the items and the settings of the batch. Older nodes leave the field out.
+	// Batches lists the finished batches of the step's maps, or the step itself if it is a batch.
+	// Their arguments are the items and the settings of the batch. Older nodes omit the field.
 	Batches []FinishedCall `json:"batches"`
 }
 
@@ -69,21 +70,21 @@ type FinishedCall struct {
 
 // ExactValue is a value with everything that Python needs to reconstruct it.
 type ExactValue struct {
-	Value  json.RawMessage `json:"value"`            // as in the document of a run
-	Exact  string          `json:"exact,omitempty"`  // a pickle, base64
-	Masked bool            `json:"masked,omitempty"` // it has *** in place of a secret
+	Value  json.RawMessage `json:"value"`            // as in the run document
+	Exact  string          `json:"exact,omitempty"`  // a base64-encoded pickle
+	Masked bool            `json:"masked,omitempty"` // a secret in the value was replaced with ***
 }
 
 // RepairRequest repairs a step. With neither Arguments nor Result, the step continues with the
 // current code.
 type RepairRequest struct {
 	Step      string            `json:"stepId" check:"text,200"`
-	Arguments map[string]string `json:"arguments,omitempty"` // JSON texts that replace arguments, by their position from 1
-	Result    string            `json:"result,omitempty"`    // a JSON text that is handed in instead of running the step
-	Note      string            `json:"note,omitempty"`      // why; the run shows it
-	Alone     bool              `json:"alone,omitempty"`     // the workflow is not run again, although it has failed
-	Repeat    bool              `json:"repeat,omitempty"`    // steps that have succeeded may run again
-	Check     bool              `json:"check,omitempty"`     // nothing is changed, but a refusal is the same
+	Arguments map[string]string `json:"arguments,omitempty"` // JSON-encoded replacement arguments, by 1-based position
+	Result    string            `json:"result,omitempty"`    // JSON-encoded result to use instead of running the step
+	Note      string            `json:"note,omitempty"`      // reason for the repair, shown with the run
+	Alone     bool              `json:"alone,omitempty"`     // do not rerun the workflow, even if it has failed
+	Repeat    bool              `json:"repeat,omitempty"`    // allow successful steps to be rerun
+	Check     bool              `json:"check,omitempty"`     // dry run: change nothing, but return the same errors
 	// ResultValue replaces Result. It is a Python value as the Python client encodes arguments.
 	ResultValue string `json:"resultValue,omitempty"`
 }

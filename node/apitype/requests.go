@@ -2,12 +2,12 @@ package apitype
 
 // Idempotent is embedded in requests that must not be executed twice.
 type Idempotent struct {
-	RequestID string `json:"requestId,omitempty" check:"ulid"` // a ULID. A change that is sent again with the same one within ten minutes is made once
+	RequestID string `json:"requestId,omitempty" check:"ulid"` // a ULID. A change that is retried with the same id within ten minutes is applied only once
 }
 
 // ReadQuery is the query of all reads.
 type ReadQuery struct {
-	Consistency string `json:"consistency,omitempty"` // stale: answer from this node's own copy, also without a majority. The header Coflux-Stale-For says how old it may be, in ms
+	Consistency string `json:"consistency,omitempty"` // stale: read from this node's local replica, even without a quorum. The Coflux-Stale-For header reports how old the data may be, in ms
 }
 
 // OKResponse is the reply of some routes that have nothing else to return.

@@ -6,14 +6,14 @@ import "strconv"
 type Run struct {
 	CreatedAt int64               `json:"createdAt"`
 	CreatedBy *Actor              `json:"createdBy"`
-	Schedule  string              `json:"schedule"` // that has started it
+	Schedule  string              `json:"schedule"` // the schedule that started the run
 	Labels    map[string]string   `json:"labels"`
 	Parent    *ExecRef            `json:"parent"`
 	Requires  map[string][]string `json:"requires"`
 	Steps     map[string]*Step    `json:"steps"` // by step id
 }
 
-// Step of a run.
+// Step is a step of a run.
 type Step struct {
 	StepNumber int                   `json:"stepNumber"`
 	Module     string                `json:"module"`
@@ -22,24 +22,24 @@ type Step struct {
 	Arguments  []Value               `json:"arguments"`
 	Retries    *Retries              `json:"retries"` // nil = none
 	Durable    bool                  `json:"durable"`
-	Items      int                   `json:"items"` // of a batch: how many calls it makes
+	Items      int                   `json:"items"` // number of calls, for a batch
 	CreatedAt  int64                 `json:"createdAt"`
 	Executions map[string]*Execution `json:"executions"` // by attempt number
-	// Streams that it has written, by id, and Checkpoints that its next attempt would find, by
-	// name.
+	// Streams holds the streams that the step wrote, by id. Checkpoints holds the checkpoints
+	// visible to its next attempt, by name.
 	Streams     map[string]StreamFacts `json:"streams"`
 	Checkpoints map[string]Value       `json:"checkpoints"`
-	// Item is set if the step stands for an item of a map that was in a batch before.
+	// Item is set if the step represents a map item from an earlier batch.
 	Item *BatchItem `json:"item,omitempty"`
 }
 
-// BatchItem says where an item of a map was called first.
+// BatchItem identifies where a map item was first called.
 type BatchItem struct {
 	Batch int `json:"batch"` // the number of the batch's step
 	Index int `json:"index"` // the item's position in the map, from 0
 }
 
-// Retries of a step; Limit nil = any number.
+// Retries is the retry policy of a step. A nil Limit means unlimited retries.
 type Retries struct {
 	Limit      *int  `json:"limit"`
 	BackoffMin int64 `json:"backoffMin"` // ms
@@ -54,37 +54,37 @@ type Execution struct {
 	AssignedAt   *int64                  `json:"assignedAt"`
 	CompletedAt  *int64                  `json:"completedAt"`
 	Groups       map[string]*string      `json:"groups"`
-	Assets       map[string]AssetSummary `json:"assets"` // made by it, by id
+	Assets       map[string]AssetSummary `json:"assets"` // assets that it created, by id
 	Children     []Child                 `json:"children"`
 	Result       *Result                 `json:"result"`
 	Node         *string                 `json:"node"` // name of the node that ran it
-	// SilentSince is since when its node is out of contact, nil while it is not.
+	// SilentSince is when contact with its node was lost, or nil if the node is in contact.
 	SilentSince  *int64                      `json:"silentSince"`
 	Dependencies map[string]Dependency       `json:"dependencies"` // what it waits for, by id
 	Metrics      map[string]MetricDefinition `json:"metrics"`
-	// Reason says why no node could take it, or the execution that it waits for, however many slots
-	// were free.
+	// Reason explains why no node could run this execution, or the one that it waits for, even with
+	// free slots.
 	Reason      string `json:"reason"`
-	Used        *Usage `json:"used"`        // nil until its node has said it
-	FailedItems int    `json:"failedItems"` // calls of a batch
-	// CreatedBy is who had the step run again, and Repair what that person has changed. Deployment
-	// or Files say which code it has run.
+	Used        *Usage `json:"used"`        // nil until its node has reported it
+	FailedItems int    `json:"failedItems"` // number of failed calls in a batch
+	// CreatedBy is who reran the step, and Repair describes that user's changes. Deployment or
+	// Files identifies the code that ran.
 	CreatedBy  *Actor    `json:"createdBy"`
 	Repair     *Repair   `json:"repair"`
 	Deployment *Deployed `json:"deployment"`
 	Files      string    `json:"files"`
-	// Warnings say where a durable run may have repeated or dropped a call.
+	// Warnings report where a durable run may have repeated or dropped a call.
 	Warnings []string `json:"warnings"`
 }
 
-// Dependency is something that an execution waits for, or has waited for. Status is that of an
-// input: nil while it is open.
+// Dependency is something that an execution waits for, or has waited for. Status applies to inputs,
+// and is nil while the input is open.
 type Dependency struct {
 	Type   string  `json:"type"` // result | input | asset
 	Status *string `json:"status"`
 }
 
-// Asks reports whether the execution waits for the answer of a person.
+// Asks reports whether the execution is waiting for a user's answer.
 func (e *Execution) Asks() bool {
 	for _, d := range e.Dependencies {
 		if d.Type == "input" && d.Status == nil {
@@ -111,7 +111,7 @@ func (s *Step) Latest() (attempt int, e *Execution) {
 	return attempt, e
 }
 
-// Failed returns the failed result that the attempt follows as a retry, nil when it follows none.
+// Failed returns the failed result that the attempt retries, or nil if it is not a retry.
 func (s *Step) Failed(attempt int) *Result {
 	for _, x := range s.Executions {
 		if x.Result != nil && x.Result.Retry != nil && *x.Result.Retry == attempt {
@@ -137,38 +137,38 @@ type Submitted struct {
 	RunID       string `json:"runId"`
 	StepID      string `json:"stepId"`
 	ExecutionID string `json:"executionId"`
-	Warning     string `json:"warning,omitempty"` // why the run has older code than its author sees
+	Warning     string `json:"warning,omitempty"` // why the run uses older code than its author sees
 }
 
-// Rerun names the attempt that a re-run made.
+// Rerun identifies the attempt that a rerun created.
 type Rerun struct {
-	ExecutionID string `json:"executionId"` // of the new attempt
+	ExecutionID string `json:"executionId"` // id of the new attempt
 	Attempt     int    `json:"attempt"`
 }
 
-// RunSummary is a line of the list of runs.
+// RunSummary is an entry in the list of runs.
 type RunSummary struct {
 	RunID       string            `json:"runId"`
-	Parent      string            `json:"parent,omitempty"` // the run that called the workflow; none if it was started from outside
+	Parent      string            `json:"parent,omitempty"` // the run that called the workflow; omitted if it was started externally
 	Module      string            `json:"module"`
 	Target      string            `json:"target"`
 	CreatedAt   int64             `json:"createdAt"`
-	RerunAt     int64             `json:"rerunAt,omitempty"` // when a person has last run the workflow again, ms
+	RerunAt     int64             `json:"rerunAt,omitempty"` // when a user last reran the workflow, ms
 	CompletedAt *int64            `json:"completedAt"`
-	Status      string            `json:"status"`           // queued, running, waiting (for a person), completed, failed, cancelled or abandoned
-	Writes      bool              `json:"writes,omitempty"` // steps of it still write streams, although it may be completed
+	Status      string            `json:"status"`           // queued, running, waiting (for a user), completed, failed, cancelled or abandoned
+	Writes      bool              `json:"writes,omitempty"` // some steps are still writing streams, even if the run has completed
 	Steps       int               `json:"steps"`
-	Arguments   string            `json:"arguments,omitempty"` // in short, for people
+	Arguments   string            `json:"arguments,omitempty"` // short human-readable preview
 	Error       string            `json:"error,omitempty"`     // the first line of the error, or why the run was cancelled or abandoned
-	Call        string            `json:"call,omitempty"`      // the task in which the error was raised, as in read("b.csv"); none if it was the workflow itself
-	By          string            `json:"by,omitempty"`        // who has started it, as far as that is known
-	Schedule    string            `json:"schedule,omitempty"`  // that has started it
-	WaitedMs    int64             `json:"waitedMs,omitempty"`  // for how long nothing of it was done: it was queued, or waited for its time or for a person
-	StartsAt    int64             `json:"startsAt,omitempty"`  // when its time comes, ms, if it waits for that
+	Call        string            `json:"call,omitempty"`      // the task in which the error was raised, as in read("b.csv"); omitted if it was the workflow itself
+	By          string            `json:"by,omitempty"`        // who started the run, if known
+	Schedule    string            `json:"schedule,omitempty"`  // the schedule that started the run
+	WaitedMs    int64             `json:"waitedMs,omitempty"`  // how long the run was idle: queued, or waiting for its start time or for a user
+	StartsAt    int64             `json:"startsAt,omitempty"`  // scheduled start, ms, if the run is waiting for it
 	Labels      map[string]string `json:"labels,omitempty"`
 	Question    string            `json:"question,omitempty"` // the first line of the question that the run waits for
-	Priority    *int              `json:"priority,omitempty"` // from 0 to 9; left out if it is 5, the normal one, and for archived runs
-	// ExecutionID is the latest attempt of the workflow, by which an unfinished run is cancelled.
+	Priority    *int              `json:"priority,omitempty"` // 0 to 9; omitted for the default, 5, and for archived runs
+	// ExecutionID is the latest attempt of the workflow, which is used to cancel an unfinished run.
 	// Archived runs have none.
 	ExecutionID string `json:"executionId,omitempty"`
 }
@@ -176,33 +176,33 @@ type RunSummary struct {
 // RunPage is a page of runs, newest first. Cursor, if set, requests the next page.
 type RunPage struct {
 	Runs   []RunSummary `json:"runs"`
-	Cursor *string      `json:"cursor"` // of the next page; null if this is the last
-	// Searched says that the runs have the words of the parameter search, which older nodes do not
-	// know.
+	Cursor *string      `json:"cursor"` // cursor of the next page; null on the last page
+	// Searched indicates that the runs were filtered by the search parameter, which older nodes do
+	// not support.
 	Searched bool `json:"searched,omitempty"`
-	// Hours are the last hours, the oldest first, if the parameter hours asks for them.
+	// Hours holds the counts of recent hours, oldest first, if the hours parameter requests them.
 	Hours []Hour `json:"hours,omitempty"`
 }
 
 // Hour counts the runs that were created in one hour.
 type Hour struct {
-	At     int64          `json:"at"`     // when the hour began, ms
+	At     int64          `json:"at"`     // start of the hour, ms
 	Counts map[string]int `json:"counts"` // runs by status
 }
 
-// Awaited is the answer to one long poll.
+// Awaited is the response to one long poll.
 type Awaited struct {
 	Done   bool    `json:"done"`
 	Index  uint64  `json:"index"`
 	Result *Result `json:"result"`
-	// Reasons say why executions that the run waits for cannot begin, however many slots were free.
+	// Reasons explain why executions that the run waits for cannot start, even with free slots.
 	Reasons []string `json:"reasons"`
-	// Questions are the ids of the inputs that it waits for.
+	// Questions lists the ids of the inputs that the run waits for.
 	Questions []string `json:"questions"`
 }
 
-// RunEvent is a change of a run: the whole document (first, and after a reconnection), or the steps
-// that changed. With More the others follow at once.
+// RunEvent is a change to a run: the whole document (first, and after a reconnection), or the steps
+// that changed. If More is set, more steps follow immediately.
 type RunEvent struct {
 	Index    uint64           `json:"index"`
 	Document *Run             `json:"document"`
@@ -223,7 +223,7 @@ func (r *Run) Apply(e RunEvent) {
 	}
 }
 
-// Why says what a run or a step waits for.
+// Why describes what a run or a step is waiting for.
 type Why struct {
 	Over   bool    `json:"over"`
 	Causes []Cause `json:"causes"`
@@ -233,9 +233,9 @@ type Why struct {
 type Cause struct {
 	// Kind is quorum, queued, slot, time, question or running.
 	Kind string `json:"kind"`
-	// Sentence says it for people, with what would free it.
+	// Sentence is a human-readable description of the cause and of what would resolve it.
 	Sentence    string   `json:"sentence"`
-	ExecutionID string   `json:"executionId,omitempty"` // the first that waits for it
-	Others      int      `json:"others,omitempty"`      // how many more do
-	Holders     []string `json:"holders,omitempty"`     // executions that use up the limit or the slots which it needs
+	ExecutionID string   `json:"executionId,omitempty"` // the first execution that is waiting for this reason
+	Others      int      `json:"others,omitempty"`      // number of other executions waiting for the same reason
+	Holders     []string `json:"holders,omitempty"`     // executions that hold the limit or the slots that it needs
 }

@@ -15,11 +15,11 @@ type CancelExecutionRequest struct {
 
 // RerunStepRequest is the body of POST /api/rerun_step.
 type RerunStepRequest struct {
-	WorkspaceID string `json:"workspaceId" check:"text"` // that of the run, or one that is based on it
+	WorkspaceID string `json:"workspaceId" check:"text"` // the run's workspace, or one that is based on it
 	StepID      string `json:"stepId" check:"text,200"`
-	SameVersion bool   `json:"sameVersion,omitempty"` // run the version of the deployed code that the latest attempt had, instead of the current one
-	// KeepFailures says whether failures that a durable workflow has handled stay failures. By
-	// default they do only in a strict run.
+	SameVersion bool   `json:"sameVersion,omitempty"` // use the same version of the deployed code as the latest attempt, instead of the current version
+	// KeepFailures controls whether failures that a durable workflow has handled remain failures.
+	// By default they do only in a strict run.
 	KeepFailures *bool `json:"keepFailures,omitempty"`
 	Idempotent
 }
@@ -27,17 +27,17 @@ type RerunStepRequest struct {
 // RunsQuery is the query of GET /api/runs.
 type RunsQuery struct {
 	WorkspaceID string `json:"workspaceId"`
-	Limit       int    `json:"limit,omitempty"`  // 1 to 500; 50 if it is left out
-	Before      string `json:"before,omitempty"` // the cursor of an earlier page: go on behind it
-	// one or more, with commas: queued, running, waiting (for a person), completed, failed (with
-	// the abandoned ones), cancelled, abandoned
+	Limit       int    `json:"limit,omitempty"`  // 1 to 500; default 50
+	Before      string `json:"before,omitempty"` // cursor of an earlier page to continue after
+	// One or more of these, separated by commas: queued, running, waiting (for a user), completed,
+	// failed (includes abandoned runs), cancelled, abandoned.
 	Status   string `json:"status,omitempty"`
 	Workflow string `json:"workflow,omitempty"` // module/name, or the name alone
-	Since    int64  `json:"since,omitempty"`    // created then or later, ms
-	Until    int64  `json:"until,omitempty"`    // created earlier, ms
-	Search   string `json:"search,omitempty"`   // words that they must have: in ids, arguments, errors, and titles of questions. by:ann, node:alpha and schedule:nightly name who started them, and where they ran. "Two words" belong together
-	// also count the runs of so many last hours by their status, at most 168. Of the other
-	// parameters, only workflow matters for this
+	Since    int64  `json:"since,omitempty"`    // only runs created at or after this time, ms
+	Until    int64  `json:"until,omitempty"`    // only runs created before this time, ms
+	Search   string `json:"search,omitempty"`   // words that must appear in ids, arguments, errors or question titles. by:ann, node:alpha and schedule:nightly select by who started a run and where it ran. Quotes group "two words"
+	// Also count the runs of this many recent hours by status, at most 168. Of the other
+	// parameters, only workflow affects the counts.
 	Hours int `json:"hours,omitempty"`
 	ReadQuery
 }
@@ -46,7 +46,7 @@ type RunsQuery struct {
 type AwaitRunQuery struct {
 	WorkspaceID string `json:"workspaceId"`
 	RunID       string `json:"runId"`
-	TimeoutMs   int64  `json:"timeoutMs,omitempty" range:"0,300000" default:"30000"` // at most 300,000; 30,000 if it is left out
+	TimeoutMs   int64  `json:"timeoutMs,omitempty" range:"0,300000" default:"30000"` // at most 300,000; default 30,000
 	ReadQuery
 }
 
@@ -54,22 +54,22 @@ type AwaitRunQuery struct {
 type WhyQuery struct {
 	WorkspaceID string `json:"workspaceId"`
 	RunID       string `json:"runId"`
-	Step        int64  `json:"step,omitempty" range:"1,1073741824" default:"1"` // the whole run if it is left out
+	Step        int64  `json:"step,omitempty" range:"1,1073741824" default:"1"` // defaults to the whole run
 	ReadQuery
 }
 
 // UsualQuery is the query of GET /api/usual.
 type UsualQuery struct {
 	WorkspaceID string `json:"workspaceId"`
-	Workflow    string `json:"workflow"` // its name, or module/name
+	Workflow    string `json:"workflow"` // workflow name, or module/name
 }
 
 // DaysQuery is the query of GET /api/days.
 type DaysQuery struct {
 	WorkspaceID string `json:"workspaceId"`
-	Workflow    string `json:"workflow,omitempty"`                       // its name, or module/name
-	Days        int64  `json:"days,omitempty" range:"1,90" default:"30"` // 1 to 90, 30 if not given
-	Timezone    string `json:"timezone,omitempty"`                       // for example Europe/Berlin; UTC if not given
+	Workflow    string `json:"workflow,omitempty"`                       // workflow name, or module/name
+	Days        int64  `json:"days,omitempty" range:"1,90" default:"30"` // 1 to 90; default 30
+	Timezone    string `json:"timezone,omitempty"`                       // for example Europe/Berlin; default UTC
 }
 
 // TraceQuery is the query of GET /api/trace.

@@ -2,7 +2,7 @@ package apitype
 
 import "encoding/json"
 
-// Schedule starts runs of a workflow at its due times. Times are milliseconds.
+// Schedule starts runs of a workflow at its due times. Times are in milliseconds.
 type Schedule struct {
 	Module    string              `json:"module"`
 	Target    string              `json:"target"`
@@ -14,59 +14,60 @@ type Schedule struct {
 	Overlap   string              `json:"overlap"`
 	CatchUp   json.RawMessage     `json:"catchUp"` // a number, or "all"
 	Jitter    int64               `json:"jitter"`
-	Priority  *int                `json:"priority"`         // of its runs; null if the workflow says it
-	Labels    map[string]string   `json:"labels,omitempty"` // of its runs
-	// Calendar is the one on whose working days it runs, and FreeDay what becomes of other due
-	// times: skip, before or after.
+	Priority  *int                `json:"priority"`         // priority of its runs; null if the workflow's priority applies
+	Labels    map[string]string   `json:"labels,omitempty"` // labels of its runs
+	// Calendar is the calendar on whose working days the schedule runs. FreeDay is how due times on
+	// other days are handled: skip, before or after.
 	Calendar string `json:"calendar,omitempty"`
 	FreeDay  string `json:"freeDay,omitempty"`
-	// Blocked says why its calendar lets it start no further run, for example that there is none
-	// with this name.
+	// Blocked explains why the calendar prevents further runs, for example because no calendar has
+	// this name.
 	Blocked string `json:"blocked,omitempty"`
-	// Declared says that it is in the code of its module.
+	// Declared indicates that the schedule is declared in the code of its module.
 	Declared bool `json:"declared"`
 	Paused   bool `json:"paused"`
-	// Reason why it was paused, if no person did that.
+	// Reason explains why the schedule was paused, if it was not paused by a user.
 	Reason *string `json:"reason"`
-	// PausedAt is when it was paused, ms, and PausedBy who has done that, as far as that is known.
+	// PausedAt is when the schedule was paused, in ms, and PausedBy is who paused it, if known.
 	PausedAt int64  `json:"pausedAt,omitempty"`
 	PausedBy string `json:"pausedBy,omitempty"`
-	// Next is when it starts its next run, Waiting the due times whose runs start after others.
+	// Next is when the next run starts. Waiting lists the due times whose runs are queued behind
+	// other runs.
 	Next    *int64  `json:"next"`
 	Waiting []int64 `json:"waiting"`
-	// Past are the latest outcomes of due times, the newest last.
+	// Past lists the outcomes of the latest due times, newest last.
 	Past []ScheduleOutcome `json:"past"`
-	// Stranded is its latest run, if that waits for something that no node has.
+	// Stranded is the latest run, if it is waiting for something that no node provides.
 	Stranded *StrandedRun `json:"stranded"`
-	// Each says how far a backfill is, which has values instead of due times.
+	// Each is the progress of a backfill, which has values instead of due times.
 	Each *Each `json:"each,omitempty"`
 }
 
 // Each is the progress of a backfill.
 type Each struct {
-	Argument string            `json:"argument"` // the name of the one that gets the values
-	Total    int               `json:"total"`    // values
-	AtMost   int               `json:"atMost"`   // runs at once
+	Argument string            `json:"argument"` // name of the argument that receives the values
+	Total    int               `json:"total"`    // number of values
+	AtMost   int               `json:"atMost"`   // maximum number of concurrent runs
 	Running  int               `json:"running"`
-	Done     int               `json:"done"`   // values of which the run has succeeded
-	Failed   []json.RawMessage `json:"failed"` // values of which the run has failed
+	Done     int               `json:"done"`   // number of values whose run succeeded
+	Failed   []json.RawMessage `json:"failed"` // values whose run failed
 }
 
 // StrandedRun is a run that no node can execute.
 type StrandedRun struct {
 	RunID  string `json:"runId"`
-	Reason string `json:"reason"` // what no node has, a sentence
+	Reason string `json:"reason"` // a sentence that describes what no node provides
 }
 
-// ScheduleOutcome is the run of a due time, or the reason why there is none. With Before it stands
-// for all due times from At on that come before that.
+// ScheduleOutcome is the run of a due time, or the reason why there is none. If Before is set, it
+// covers all due times from At up to, but not including, Before.
 type ScheduleOutcome struct {
 	At      int64   `json:"at"`
 	Before  *int64  `json:"before,omitempty"`
 	RunID   *string `json:"runId"`
 	Skipped *string `json:"skipped"`
-	// Status of the run, as in the list of runs. It is null if there is no run or its record was
-	// removed, and for older runs if all schedules are listed.
+	// Status is the status of the run, as in the list of runs. It is null if there is no run or its
+	// record was removed, and for older runs if all schedules are listed.
 	Status *string `json:"status"`
 }
 
@@ -89,36 +90,36 @@ type CreateScheduleRequest struct {
 // UpdateScheduleRequest is the body of POST /api/update_schedule.
 type UpdateScheduleRequest struct {
 	Arguments      []Argument          `json:"arguments,omitzero"`      // by position
-	NamedArguments map[string]Argument `json:"namedArguments,omitzero"` // by name; needs arguments, too, which may be empty
+	NamedArguments map[string]Argument `json:"namedArguments,omitzero"` // by name; also requires arguments, which may be empty
 	ScheduleOptions
 	ScheduleRequest
 }
 
-// ScheduleOptions say when a schedule is due, and how it starts its runs.
+// ScheduleOptions defines when a schedule is due, and how it starts its runs.
 type ScheduleOptions struct {
-	Requires map[string]TagValues `json:"requires,omitempty"`                 // tags that the node has to provide
+	Requires map[string]TagValues `json:"requires,omitempty"`                 // tags that the node must provide
 	Cron     string               `json:"cron,omitempty"`                     // five fields, @daily and the like, or words such as "last working day at 18:00"
 	Every    int64                `json:"every,omitempty" check:"millis"`     // ms, counted from 1970-01-01 00:00 UTC
-	Timezone string               `json:"timezone,omitempty"`                 // for example Europe/Berlin; UTC if it was never given
-	Calendar string               `json:"calendar,omitempty"`                 // on whose working days it runs; an empty text for none
-	FreeDay  string               `json:"freeDay,omitempty"`                  // what becomes of a due time on a free day: skip, before or after
-	Overlap  string               `json:"overlap,omitempty"`                  // if the run before is not over: skip, queue, cancel or allow
-	CatchUp  json.RawMessage      `json:"catchUp,omitempty" check:"deferred"` // "all", or how old the latest missed time may be to be made up for, ms
+	Timezone string               `json:"timezone,omitempty"`                 // for example Europe/Berlin; UTC if never set
+	Calendar string               `json:"calendar,omitempty"`                 // calendar on whose working days the schedule runs; an empty string for none
+	FreeDay  string               `json:"freeDay,omitempty"`                  // how to handle a due time on a day off: skip, before or after
+	Overlap  string               `json:"overlap,omitempty"`                  // what to do if the previous run has not finished: skip, queue, cancel or allow
+	CatchUp  json.RawMessage      `json:"catchUp,omitempty" check:"deferred"` // "all", or the maximum age, in ms, at which the latest missed due time is still run
 	Jitter   int64                `json:"jitter,omitempty" check:"millis"`    // ms
-	Priority *int                 `json:"priority,omitempty"`                 // of its runs, 0 to 9; as the workflow says if it was never given
-	Labels   map[string]string    `json:"labels,omitempty"`                   // of its runs
+	Priority *int                 `json:"priority,omitempty"`                 // priority of its runs, 0 to 9; the workflow's priority if never set
+	Labels   map[string]string    `json:"labels,omitempty"`                   // labels of its runs
 }
 
-// BackfillOptions say what a backfill starts: one run for each value.
+// BackfillOptions defines what a backfill starts: one run for each value.
 type BackfillOptions struct {
-	Argument string            `json:"argument"` // the name of the one that gets the values
-	Values   []json.RawMessage `json:"values"`   // texts, numbers and booleans
-	AtMost   int               `json:"atMost"`   // runs at once, up to 100
+	Argument string            `json:"argument"` // name of the argument that receives the values
+	Values   []json.RawMessage `json:"values"`   // strings, numbers and booleans
+	AtMost   int               `json:"atMost"`   // maximum number of concurrent runs, up to 100
 }
 
 // RunScheduleResponse is the reply of POST /api/run_schedule.
 type RunScheduleResponse struct {
-	RunID string `json:"runId"` // empty for a backfill, which runs again what has failed
+	RunID string `json:"runId"` // empty for a backfill, which reruns its failed values
 }
 
 // SchedulesQuery is the query of GET /topics/workspaces/{workspace}/schedules.
@@ -130,14 +131,14 @@ type SchedulesQuery struct {
 // DueTimesQuery is the query of GET /api/due_times.
 type DueTimesQuery struct {
 	WorkspaceID string `json:"workspaceId"`
-	Hours       int64  `json:"hours,omitempty" range:"1,744" default:"24"` // 1 to 744, 24 if not given
+	Hours       int64  `json:"hours,omitempty" range:"1,744" default:"24"` // 1 to 744; default 24
 }
 
 // ScheduleTimesQuery is the query of GET /api/schedule_times.
 type ScheduleTimesQuery struct {
 	WorkspaceID string `json:"workspaceId"`
 	Name        string `json:"name"`
-	Count       int64  `json:"count,omitempty" range:"1,1000" default:"10"` // 1 to 1000; 10 if it is left out
+	Count       int64  `json:"count,omitempty" range:"1,1000" default:"10"` // 1 to 1000; default 10
 	ReadQuery
 }
 

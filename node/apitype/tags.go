@@ -10,11 +10,11 @@ type TagValues []string
 
 // UnmarshalJSON accepts a string, a boolean or a list of strings.
 func (v *TagValues) UnmarshalJSON(data []byte) error {
-	var one any
-	if err := json.Unmarshal(data, &one); err != nil {
+	var value any
+	if err := json.Unmarshal(data, &value); err != nil {
 		return err
 	}
-	switch one := one.(type) {
+	switch one := value.(type) {
 	case string:
 		*v = []string{one}
 		return nil
@@ -24,7 +24,7 @@ func (v *TagValues) UnmarshalJSON(data []byte) error {
 	}
 	var list []string
 	if json.Unmarshal(data, &list) != nil || list == nil {
-		return fmt.Errorf("the values of a tag are a text, true, false or a list of texts, not %.100s", data)
+		return fmt.Errorf("the values of a tag must be a string, true, false or a list of strings, not %.100s", data)
 	}
 	*v = list
 	return nil

@@ -1,9 +1,9 @@
 package apitype
 
-// Token is an entry of the list of tokens. Times are seconds.
+// Token is an entry in the list of tokens. Times are in seconds.
 type Token struct {
 	ID         string   `json:"id"`
-	ExternalID string   `json:"externalId"` // the same; Coflux 0.11 has two
+	ExternalID string   `json:"externalId"` // same as id; Coflux 0.11 has two ids
 	Name       *string  `json:"name"`
 	Role       string   `json:"role"`
 	Project    *string  `json:"project"` // null for all
@@ -15,17 +15,17 @@ type Token struct {
 
 // CreateTokenRequest is the body of POST /api/create_token.
 type CreateTokenRequest struct {
-	Name       string   `json:"name,omitempty" check:"text"`           // whom or what it is for
-	Role       string   `json:"role,omitempty"`                        // read, submit, worker, operate or admin; submit if it is left out
-	Workspaces []string `json:"workspaces,omitempty" check:"deferred"` // patterns of their names; if they are left out, those of the caller
+	Name       string   `json:"name,omitempty" check:"text"`           // who or what the token is for
+	Role       string   `json:"role,omitempty"`                        // read, submit, worker, operate or admin; default submit
+	Workspaces []string `json:"workspaces,omitempty" check:"deferred"` // workspace name patterns; defaults to the caller's workspaces
 	ExpiresAt  int64    `json:"expiresAt,omitempty"`                   // seconds since 1970; 0 means never
 }
 
 // CreateTokenResponse is the reply of POST /api/create_token.
 type CreateTokenResponse struct {
-	Token      string `json:"token"` // its text, which is shown only here
+	Token      string `json:"token"` // the token itself, which is shown only here
 	TokenID    string `json:"tokenId"`
-	ExternalID string `json:"externalId"` // the same
+	ExternalID string `json:"externalId"` // same as tokenId
 }
 
 // RevokeTokenRequest is the body of POST /api/revoke_token.
@@ -40,6 +40,6 @@ type LoginRequest struct {
 
 // LoginResponse is the reply of POST /api/login.
 type LoginResponse struct {
-	Who  string `json:"who"`  // the holder of the token, for people
-	Role string `json:"role"` // that of the token
+	Who  string `json:"who"`  // display name of the token's holder
+	Role string `json:"role"` // role of the token
 }

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// Traceback is the error as Python prints it.
+// Traceback returns the error as Python prints it.
 func (f *Failure) Traceback() string { return f.traceback(false) }
 
 // Folded returns the traceback with each sequence of library frames collapsed to one line. It keeps
@@ -21,10 +21,10 @@ func (f *Failure) traceback(fold bool) string {
 	if len(f.Frames) > 0 {
 		b.WriteString("Traceback (most recent call last):\n")
 	}
-	fold = fold && slices.ContainsFunc(f.Frames, Frame.own)
+	fold = fold && slices.ContainsFunc(f.Frames, Frame.isUserCode)
 	for i := 0; i < len(f.Frames); i++ {
 		end := i
-		for fold && end < len(f.Frames) && f.Frames[end].File != "" && !f.Frames[end].own() {
+		for fold && end < len(f.Frames) && f.Frames[end].File != "" && !f.Frames[end].isUserCode() {
 			end++
 		}
 		if hidden := end - 1 - i; hidden > 1 {
@@ -36,8 +36,8 @@ func (f *Failure) traceback(fold bool) string {
 	return b.String() + f.Text()
 }
 
-// Text is the last line of the traceback. An error that no exception has caused is its message
-// alone.
+// Text returns the last line of the traceback. For an error that was not caused by an exception, it
+// returns only the message.
 func (f *Failure) Text() string {
 	switch {
 	case f.Message == "":
@@ -48,8 +48,8 @@ func (f *Failure) Text() string {
 	return f.TypeName() + ": " + f.Message
 }
 
-// frameText is a frame as Python prints it. One without a file is a line between two tracebacks, or
-// names the step to which the frames below it belong.
+// frameText formats a frame as Python prints it. A frame without a file is either a line between
+// two tracebacks, or names the step that the following frames belong to.
 func frameText(f Frame) string {
 	var name, code string
 	if f.Name != nil {
@@ -74,5 +74,5 @@ func frameText(f Frame) string {
 	return text + "\n"
 }
 
-// TypeName is the error's type as Python prints it: that of a built-in one without its module.
+// TypeName returns the error's type as Python prints it. Built-in types have no module prefix.
 func (f *Failure) TypeName() string { return strings.TrimPrefix(f.Type, "builtins.") }

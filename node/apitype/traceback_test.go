@@ -28,12 +28,12 @@ func TestFolded(t *testing.T) {
 			t.Errorf("got %q, want %q", got, want)
 		}
 		if strings.Contains(failure.Traceback(), "inside libraries") {
-			t.Errorf("the whole traceback is folded:\n%s", failure.Traceback())
+			t.Errorf("the full traceback is folded:\n%s", failure.Traceback())
 		}
 	}
 }
 
-func TestAnErrorWithoutAnExceptionIsItsMessage(t *testing.T) {
+func TestTracebackWithoutExceptionIsMessage(t *testing.T) {
 	t.Parallel()
 	if got := (&Failure{Type: "internal", Message: "there is no secret A"}).Traceback(); got != "there is no secret A" {
 		t.Error(got)

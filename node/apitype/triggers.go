@@ -1,49 +1,49 @@
 package apitype
 
-// Trigger starts runs of the workflow of the same name when something happens. Times are
+// Trigger starts runs of the workflow of the same name when an event occurs. Times are in
 // milliseconds.
 type Trigger struct {
 	Module string `json:"module"`
 	Target string `json:"target"`
 	Source Source `json:"source"`
-	// Watches says in a few words what Source says.
+	// Watches is a short description of Source.
 	Watches string `json:"watches"`
 	Paused  bool   `json:"paused"`
-	// PausedBy names the person who has paused it. Reason says why it was paused, if no person did
-	// that.
+	// PausedBy is the user who paused the trigger. Reason explains why it was paused, if it was not
+	// paused by a user.
 	PausedBy string `json:"pausedBy,omitempty"`
 	Reason   string `json:"reason,omitempty"`
-	// Trouble is why it cannot poll, once that has failed three times in a row.
+	// Trouble is the last poll error, once polling has failed three times in a row.
 	Trouble string `json:"trouble,omitempty"`
-	// Looked is its latest look under the present leader, null for none.
+	// Looked is the latest poll under the current leader, or null if there is none.
 	Looked *Look `json:"looked"`
-	// Looking says that a poll is in progress. Next is when the next one is due, null if that is not
-	// known.
+	// Looking indicates that a poll is in progress. Next is when the next poll is due, or null if
+	// that is unknown.
 	Looking bool   `json:"looking"`
 	Next    *int64 `json:"next"`
-	// Waiting is how many things it has found that have no run yet.
+	// Waiting is the number of trigger events that have no run yet.
 	Waiting int `json:"waiting"`
-	// Started counts all its runs, and Past has the latest of them, the newest last.
+	// Started is the total number of runs started, and Past lists the latest ones, newest last.
 	Started int64          `json:"started"`
 	Past    []TriggeredRun `json:"past"`
-	// ExpectedBy is the deadline of Source.Expect. Overdue says that it has passed, or cannot be
-	// found.
+	// ExpectedBy is the deadline of Source.Expect. Overdue reports that the deadline has passed, or
+	// cannot be determined.
 	ExpectedBy int64  `json:"expectedBy,omitempty"`
 	Overdue    string `json:"overdue,omitempty"`
-	// Resembles names a trigger that this one seems to be a rename of, but whose state it did not
-	// get.
+	// Resembles names a trigger that this one appears to be a rename of, but whose state it did not
+	// inherit.
 	Resembles string `json:"resembles,omitempty"`
 	// Succeeds names the trigger whose state this one has taken over.
 	Succeeds string `json:"succeeds,omitempty"`
 }
 
-// Source says what a trigger watches. Times are milliseconds.
+// Source describes what a trigger watches. Times are in milliseconds.
 type Source struct {
 	Kind         string              `json:"kind"` // files, function or finished
 	What         []string            `json:"what"` // patterns, the name of the function, or workflows
 	Every        int64               `json:"every,omitempty"`
 	Timeout      int64               `json:"timeout,omitempty"`
-	Batch        int                 `json:"batch,omitempty"` // how many things a run gets at most; -1 = all
+	Batch        int                 `json:"batch,omitempty"` // maximum number of items per run; -1 = all
 	Bare         bool                `json:"bare,omitempty"`  // runs get no argument
 	Requires     map[string][]string `json:"requires,omitempty"`
 	Secrets      []string            `json:"secrets,omitempty"`
@@ -52,14 +52,14 @@ type Source struct {
 	Marker       string              `json:"marker,omitempty"`
 	Copy         bool                `json:"copy,omitempty"` // runs get files, not paths
 	SkipExisting bool                `json:"skipExisting,omitempty"`
-	Failed       bool                `json:"failed,omitempty"`    // it follows runs that fail
-	Exclude      []string            `json:"exclude,omitempty"`   // patterns of files that get no runs
-	ByContent    bool                `json:"byContent,omitempty"` // a file whose content has had a run gets none
-	Name         string              `json:"name,omitempty"`      // identifies it when its workflow is renamed
+	Failed       bool                `json:"failed,omitempty"`    // triggers on failed runs
+	Exclude      []string            `json:"exclude,omitempty"`   // patterns of files that start no runs
+	ByContent    bool                `json:"byContent,omitempty"` // skip files whose content has already started a run
+	Name         string              `json:"name,omitempty"`      // identifies the trigger when its workflow is renamed
 	Expect       string              `json:"expect,omitempty"`    // a cron expression for the times by which something must have arrived
 	Zone         string              `json:"timezone,omitempty"`  // for Expect, as for a schedule
-	Calendar     string              `json:"calendar,omitempty"`  // likewise
-	FreeDay      string              `json:"freeDay,omitempty"`   // likewise
+	Calendar     string              `json:"calendar,omitempty"`  // for Expect, as for a schedule
+	FreeDay      string              `json:"freeDay,omitempty"`   // for Expect, as for a schedule
 }
 
 // Look is the result of one trigger poll.
@@ -67,25 +67,25 @@ type Look struct {
 	At    int64  `json:"at"`
 	Node  string `json:"node,omitempty"`
 	Error string `json:"error,omitempty"`
-	// Runs is how many it has asked for, and Found describes the first twenty.
+	// Runs is the number of runs that the poll requested, and Found describes the first twenty.
 	Runs  int      `json:"runs"`
 	Found []string `json:"found"`
-	// Waits says what it waits for, and Notes what else people may wonder about.
+	// Waits describes what the trigger is waiting for, and Notes holds other information for users.
 	Waits string   `json:"waits,omitempty"`
 	Notes []string `json:"notes"`
-	// Warning is something that needs attention, although the poll has succeeded.
+	// Warning reports something that needs attention, although the poll succeeded.
 	Warning string `json:"warning,omitempty"`
-	// Output has the last lines that its function has printed, and the traceback.
+	// Output holds the last lines that the trigger's function printed, and the traceback.
 	Output []string `json:"output"`
 }
 
-// TriggeredRun is a run that a trigger has started, and for what.
+// TriggeredRun is a run that a trigger started, and the event that caused it.
 type TriggeredRun struct {
 	At    int64  `json:"at"`
 	RunID string `json:"runId"`
 	What  string `json:"what"`
-	// Status and Error are as in RunSummary, and for an archived run only there if one trigger was
-	// asked for.
+	// Status and Error are as in RunSummary. For an archived run, they are set only if a single
+	// trigger was requested.
 	Status string `json:"status,omitempty"`
 	Error  string `json:"error,omitempty"`
 }
@@ -93,7 +93,7 @@ type TriggeredRun struct {
 // TriggerRequest names a trigger.
 type TriggerRequest struct {
 	WorkspaceID string `json:"workspaceId" check:"text"`
-	Name        string `json:"name" check:"text,201"` // that of its workflow, module/name
+	Name        string `json:"name" check:"text,201"` // name of its workflow, as module/name
 	Idempotent
 }
 

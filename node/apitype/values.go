@@ -15,8 +15,8 @@ type Value struct {
 	References []Reference     `json:"references"`
 }
 
-// Reference is what {"type":"ref","index":n} inside the data of a Value points to. Assets in log
-// entries carry their name and totals directly, elsewhere in Asset.
+// Reference is what {"type":"ref","index":n} inside the data of a Value points to. An asset's name
+// and totals are set directly in log entries, and in Asset elsewhere.
 type Reference struct {
 	Type        string          `json:"type"` // execution | asset | input | fragment
 	ExecutionID string          `json:"executionId,omitempty"`
@@ -37,7 +37,7 @@ type Reference struct {
 // AssetSummary is what is known of an asset without reading its list of files.
 type AssetSummary struct {
 	Name       *string     `json:"name"`
-	TotalCount int         `json:"totalCount"` // of files
+	TotalCount int         `json:"totalCount"` // number of files
 	TotalSize  int64       `json:"totalSize"`  // bytes
 	Entry      *AssetEntry `json:"entry"`      // the file, if there is just one
 }
@@ -51,16 +51,16 @@ type ExecRef struct {
 
 // Actor is who did something.
 type Actor struct {
-	Type       string `json:"type"`           // token, webhook, or user: a person for whom an OpenID provider vouches
-	ExternalID string `json:"externalId"`     // the id of the token, the name of the webhook, or the claim sub
-	Name       string `json:"name,omitempty"` // of the token, or of the person who has it
+	Type       string `json:"type"`           // token, webhook, or user (someone authenticated by an OpenID provider)
+	ExternalID string `json:"externalId"`     // the id of the token, the name of the webhook, or the sub claim
+	Name       string `json:"name,omitempty"` // name of the token, or of the user who holds it
 }
 
 // Failure is the error of a target.
 type Failure struct {
 	Type    string  `json:"type"` // the exception's class, with its module
 	Message string  `json:"message"`
-	Frames  []Frame `json:"frames"` // of the traceback, the innermost last
+	Frames  []Frame `json:"frames"` // traceback frames, innermost last
 }
 
 // Frame is one line of a traceback, outermost first.
@@ -71,20 +71,20 @@ type Frame struct {
 	Code *string `json:"code"`
 }
 
-// foreign matches the files of installed packages and of Python's own library.
-var foreign = regexp.MustCompile(`/(site|dist)-packages/|/lib/python3[.0-9]*/`)
+// libraryFile matches the files of installed packages and of Python's standard library.
+var libraryFile = regexp.MustCompile(`/(site|dist)-packages/|/lib/python3[.0-9]*/`)
 
-// own reports whether a frame is in the user's own code. The files of extensions in C, such as
-// pandas/_libs/parsers.pyx, are relative.
-func (f Frame) own() bool { return path.IsAbs(f.File) && !foreign.MatchString(f.File) }
+// isUserCode reports whether a frame is in the user's own code. The paths of C extension files,
+// such as pandas/_libs/parsers.pyx, are relative.
+func (f Frame) isUserCode() bool { return path.IsAbs(f.File) && !libraryFile.MatchString(f.File) }
 
-// Raised is the frame that tells most about an error: the innermost one of the user's own code, or
-// else the innermost one. Nil if there is none.
+// Raised returns the most informative frame of an error: the innermost frame in the user's own
+// code, or else the innermost frame. It returns nil if there is none.
 func Raised(frames []Frame) *Frame {
 	var last *Frame
 	for i := len(frames) - 1; i >= 0; i-- {
 		f := &frames[i]
-		if f.own() {
+		if f.isUserCode() {
 			return f
 		}
 		if last == nil && f.File != "" {
@@ -117,11 +117,12 @@ type Result struct {
 	Retry     *int            `json:"retry"`
 	Successor *int            `json:"successor"`
 	Execution *ExecRef        `json:"execution"`
-	Result    *Result         `json:"result"` // of the linked execution, once known
-	Raw       json.RawMessage `json:"-"`      // the text it came as
+	Result    *Result         `json:"result"` // result of the linked execution, once known
+	Raw       json.RawMessage `json:"-"`      // the original JSON
 }
 
-// UnmarshalJSON keeps the text beside the fields, so that it can be handed on unchanged.
+// UnmarshalJSON decodes the fields and keeps the original JSON, so that it can be passed on
+// unchanged.
 func (r *Result) UnmarshalJSON(data []byte) error {
 	type plain Result
 	if err := json.Unmarshal(data, (*plain)(r)); err != nil {
@@ -131,7 +132,7 @@ func (r *Result) UnmarshalJSON(data []byte) error {
 	return nil
 }
 
-// Open reports whether the result is a link to an execution that has none yet.
+// Open reports whether the result is a link to an execution that has no result yet.
 func (r *Result) Open() bool {
 	switch r.Type {
 	case ResultCached, ResultSpawned, ResultDeferred:

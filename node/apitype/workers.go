@@ -15,11 +15,11 @@ type HoldBlobsRequest struct {
 // PostLogsRequest is the body of POST /logs.
 type PostLogsRequest struct {
 	Messages []json.RawMessage `json:"messages" check:"deferred"`
-	Batch    string            `json:"batch,omitempty"` // a batch that comes again with the same id is kept once
+	Batch    string            `json:"batch,omitempty"` // a batch that is resent with the same id is stored only once
 }
 
 // PostMetricsRequest is the body of POST /metrics.
 type PostMetricsRequest struct {
 	Entries []json.RawMessage `json:"entries" check:"deferred"`
-	Batch   string            `json:"batch,omitempty"` // a batch that comes again with the same id is kept once
+	Batch   string            `json:"batch,omitempty"` // a batch that is resent with the same id is stored only once
 }

@@ -2,13 +2,13 @@ package apitype
 
 import "encoding/json"
 
-// Parameter of a target; Default is JSON text.
+// Parameter is a parameter of a target. Default is JSON-encoded.
 type Parameter struct {
 	Name       string  `json:"name"`
 	Default    *string `json:"default"`
 	Annotation *string `json:"annotation"`
 	Optional   bool    `json:"optional,omitempty"` // it has a default that JSON cannot express
-	// Schema is a JSON Schema of what arguments may be; without it, anything.
+	// Schema is a JSON Schema for the valid arguments. Without it, any argument is accepted.
 	Schema json.RawMessage `json:"schema,omitempty"`
 }
 
@@ -30,12 +30,12 @@ type Definition struct {
 	Instruction *string             `json:"instruction"`
 	Limits      *Limits             `json:"limits,omitempty"`
 	Share       []string            `json:"share,omitempty"`    // the groups that may start it at the desk
-	Schedule    json.RawMessage     `json:"schedule,omitempty"` // when it starts by itself: the fields of a schedule
-	Watch       json.RawMessage     `json:"watch,omitempty"`    // what alerts look at: lateAfter, deadline, onFailure
-	Trigger     json.RawMessage     `json:"trigger,omitempty"`  // when else it starts by itself: the fields of a Source
+	Schedule    json.RawMessage     `json:"schedule,omitempty"` // when it starts automatically: the fields of a schedule
+	Watch       json.RawMessage     `json:"watch,omitempty"`    // what alerts check: lateAfter, deadline, onFailure
+	Trigger     json.RawMessage     `json:"trigger,omitempty"`  // which events start it automatically: the fields of a Source
 }
 
-// Cache says which earlier results may be taken. Params is true or a list of indexes.
+// Cache defines which earlier results may be reused. Params is true or a list of indexes.
 type Cache struct {
 	Params    json.RawMessage `json:"params"`
 	MaxAge    *int64          `json:"maxAge"` // ms
@@ -43,8 +43,8 @@ type Cache struct {
 	Version   *string         `json:"version"`
 }
 
-// Defer says by which arguments later submissions take the place of earlier ones. Params is true or
-// a list of indexes.
+// Defer defines which arguments must be equal for a later submission to replace an earlier one.
+// Params is true or a list of indexes.
 type Defer struct {
 	Params json.RawMessage `json:"params"`
 }
@@ -77,7 +77,7 @@ type Configuration struct {
 	Memo      bool                `json:"memo"`
 	Durable   bool                `json:"durable,omitempty"`
 	Lease     int64               `json:"lease,omitempty"`
-	Priority  *int                `json:"priority,omitempty"` // of its runs
+	Priority  *int                `json:"priority,omitempty"` // priority of its runs
 	Limits    *Limits             `json:"limits,omitempty"`
 }
 
@@ -88,19 +88,19 @@ type RunBrief struct {
 	CreatedBy *Actor `json:"createdBy"`
 }
 
-// WorkflowSummary is a registered workflow with how its latest runs went.
+// WorkflowSummary is a registered workflow with the outcomes of its latest runs.
 type WorkflowSummary struct {
 	Module      string `json:"module"`
 	Target      string `json:"target"`
 	Description string `json:"description,omitempty"` // the first line of its docstring
-	// Runs are the latest 30 of the newest 100,000 archived ones and of those in memory, the newest
-	// first.
+	// Runs lists the latest 30 runs, newest first, from the runs in memory and the newest 100,000
+	// archived runs.
 	Runs []LatestRun `json:"runs"`
-	// Success is the part of these runs that completed, of those that completed or failed; null if
-	// there is none.
+	// Success is the fraction of these runs that completed, out of the runs that completed or
+	// failed. It is null if there are none.
 	Success *float64 `json:"success"`
-	// MedianMs is the median duration of those that completed, without the time in which they
-	// waited; null if there is none.
+	// MedianMs is the median duration of the completed runs, excluding idle time. It is null if
+	// there are none.
 	MedianMs *int64 `json:"medianMs"`
 }
 
@@ -108,29 +108,29 @@ type WorkflowSummary struct {
 type LatestRun struct {
 	RunID       string `json:"runId"`
 	CreatedAt   int64  `json:"createdAt"`
-	RerunAt     int64  `json:"rerunAt,omitempty"` // when a person has last run it again, ms
+	RerunAt     int64  `json:"rerunAt,omitempty"` // when a user last reran it, ms
 	CompletedAt *int64 `json:"completedAt"`
 	Status      string `json:"status"`
 	WaitedMs    int64  `json:"waitedMs,omitempty"` // as in the list of runs
 }
 
-// MissingWorkflow is what the nodes of a workspace know about an unregistered workflow.
+// MissingWorkflow is what the nodes of a workspace report about an unregistered workflow.
 type MissingWorkflow struct {
-	Importing string // who still imports its module, or is about to register what it found there
+	Importing string // the node or worker that is still importing its module, or is about to register its workflows
 	Plain     bool   // it is a function without a decorator
-	Served    bool   // nodes serve the module, or the package that it lies in
-	Stale     bool   // one of these reads changed code only when it starts
+	Served    bool   // nodes serve the module, or the package that contains it
+	Stale     bool   // one of these nodes loads changed code only at startup
 }
 
 // RegisterManifestsRequest is the body of POST /api/register_manifests.
 type RegisterManifestsRequest struct {
 	WorkspaceID string                           `json:"workspaceId" check:"text"`
-	Manifests   map[string]map[string]Definition `json:"manifests" check:"deferred"`      // module -> workflow -> definition. The workflows of a module replace those that it had
-	Worker      string                           `json:"worker,omitempty" check:"worker"` // the id of the worker that registers them. Its schedules count only if its code is new to the mesh; without an id they always count
+	Manifests   map[string]map[string]Definition `json:"manifests" check:"deferred"`      // module -> workflow -> definition. The workflows of a module replace its previous ones
+	Worker      string                           `json:"worker,omitempty" check:"worker"` // id of the worker that registers them. Its schedules apply only if its code is new to the mesh; without an id they always apply
 	Idempotent
 }
 
-// WatchOptions say what alerts check about a workflow.
+// WatchOptions defines what alerts check about a workflow.
 type WatchOptions struct {
 	LateAfter int64  `json:"lateAfter,omitempty" check:"millis"`       // ms after its due time by which a run must have started
 	Deadline  int64  `json:"deadline,omitempty" check:"millis"`        // ms after its due time by which a run must have finished
@@ -147,6 +147,6 @@ type ArchiveModuleRequest struct {
 // SearchQuery is the query of GET /api/search.
 type SearchQuery struct {
 	WorkspaceID string `json:"workspaceId"`
-	Query       string `json:"query"` // beginnings of the words in the names
+	Query       string `json:"query"` // prefixes of the words in the names
 	ReadQuery
 }

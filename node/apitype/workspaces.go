@@ -5,7 +5,7 @@ type Workspace struct {
 	Name   string  `json:"name"`
 	BaseID *string `json:"baseId"`
 	State  string  `json:"state"` // active, paused or archived
-	// PausedAt is when it was paused, ms, and PausedBy who has done that, as far as that is known.
+	// PausedAt is when the workspace was paused, in ms, and PausedBy is who paused it, if known.
 	PausedAt int64  `json:"pausedAt,omitempty"`
 	PausedBy string `json:"pausedBy,omitempty"`
 }
@@ -21,7 +21,7 @@ type CreateWorkspaceRequest struct {
 type UpdateWorkspaceRequest struct {
 	WorkspaceID string `json:"workspaceId" check:"text"`
 	Name        string `json:"name,omitempty" check:"text,200"`
-	BaseID      string `json:"baseId,omitempty" check:"text"` // null takes the base away
+	BaseID      string `json:"baseId,omitempty" check:"text"` // null removes the base
 	Idempotent
 }
 

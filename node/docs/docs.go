@@ -73,10 +73,10 @@ var layout = template.Must(template.New("page").Parse(`<!doctype html>
 </body>
 </html>
 {{define "search"}}<article><h1>Search</h1>
-<p class="quiet">{{if not .Query}}Type a few words, the name of an option or the text of an error into the field above.
-{{- else if not .Results}}Nothing was found for “{{.Query}}”. Try another word, or look at the <a href="./">table of contents</a>.
+<p class="quiet">{{if not .Query}}Type a few words, an option name or an error message in the field above.
+{{- else if not .Results}}Nothing was found for “{{.Query}}”. Try another word, or see the <a href="./">table of contents</a>.
 {{- else}}{{if .Corrected}}Nothing was found for “{{.Query}}”. {{end}}{{.Total}} {{if eq .Total 1}}section has{{else}}sections have{{end}}
-{{- if .Partial}} only some of the words of{{end}} “{{or .Corrected .Query}}”.{{if gt .Total (len .Results)}} These are the best {{len .Results}}.{{end}}{{end}}</p>
+{{- if .Partial}} only some of the words of{{end}} “{{or .Corrected .Query}}”.{{if gt .Total (len .Results)}} Showing the top {{len .Results}}.{{end}}{{end}}</p>
 {{with .Results}}<ol class="results">{{range .}}
 <li><a href="{{.Address}}">{{.Page}}{{with .Heading}} › {{.}}{{end}}</a>
 <p>{{range .Excerpt}}{{if .Marked}}<mark>{{.Text}}</mark>{{else}}{{.Text}}{{end}}{{end}}</p></li>{{end}}
@@ -130,9 +130,9 @@ func (p page) html() []byte {
 	return out.Bytes()
 }
 
-func send(kind string, content func() []byte) http.HandlerFunc {
+func send(contentType string, content func() []byte) http.HandlerFunc {
 	return func(w http.ResponseWriter, _ *http.Request) {
-		w.Header().Set("Content-Type", kind)
+		w.Header().Set("Content-Type", contentType)
 		_, _ = w.Write(content()) // fails only if the client has disconnected
 	}
 }

@@ -39,27 +39,27 @@ func TestPages(t *testing.T) {
 			t.Errorf("%s: %d %.300s\nis %s listed in index.md?", path, w.Code, body, e.Name())
 		}
 		if strings.Contains(body, " style=") || strings.Contains(body, "<script") {
-			t.Errorf("%s has styles or scripts in its text, which the browser refuses", path)
+			t.Errorf("%s has inline styles or scripts, which the browser blocks", path)
 		}
 		for _, link := range regexp.MustCompile(`href="([^":]+)"`).FindAllStringSubmatch(body, -1) {
 			target, fragment, _ := strings.Cut(link[1], "#")
 			page := body
 			if strings.HasPrefix(target, "/") {
-				t.Errorf("%s has the link %s, which is wrong where a proxy has the pages below a path", path, link[1])
+				t.Errorf("%s has the link %s, which breaks when a proxy serves the docs under a path prefix", path, link[1])
 			}
 			if strings.HasPrefix(target, "../") {
 				continue // a link to the web UI
 			}
 			if target != "" {
 				target = "/docs/" + strings.TrimPrefix(target, "./")
-				there := get(handler, target)
-				if there.Code != http.StatusOK {
-					t.Errorf("%s leads to %s, which is not there", path, target)
+				linked := get(handler, target)
+				if linked.Code != http.StatusOK {
+					t.Errorf("%s links to %s, which does not exist", path, target)
 				}
-				page = there.Body.String()
+				page = linked.Body.String()
 			}
 			if fragment != "" && !strings.Contains(page, ` id="`+fragment+`"`) {
-				t.Errorf("%s leads to %s, where no heading has that name", path, link[1])
+				t.Errorf("%s links to %s, but there is no such heading", path, link[1])
 			}
 		}
 	}
@@ -68,8 +68,8 @@ func TestPages(t *testing.T) {
 	}
 }
 
-// The colours come from the web UI's stylesheet.
-func TestColours(t *testing.T) {
+// The colors come from the web UI's stylesheet.
+func TestColors(t *testing.T) {
 	t.Parallel()
 	page, err := os.ReadFile("../ui/static/style.css")
 	if err != nil {
@@ -77,7 +77,7 @@ func TestColours(t *testing.T) {
 	}
 	for _, used := range regexp.MustCompile(`var\((--[a-z-]+)\)`).FindAllStringSubmatch(string(read("docs.css")), -1) {
 		if !strings.Contains(string(page), used[1]+":") {
-			t.Errorf("docs.css uses %s, which style.css does not have", used[1])
+			t.Errorf("docs.css uses %s, which style.css does not define", used[1])
 		}
 	}
 }

@@ -13,7 +13,7 @@ var resultLinks = regexp.MustCompile(`<li><a href="([^"]*)">.*</a>\n<p>`)
 
 // The expected page is among the first three results, and every result links to an existing
 // heading.
-func TestSearchFinds(t *testing.T) {
+func TestSearchResults(t *testing.T) {
 	t.Parallel()
 	handler := Handler()
 	for query, want := range map[string]string{
@@ -31,12 +31,12 @@ func TestSearchFinds(t *testing.T) {
 		for _, link := range resultLinks.FindAllStringSubmatch(get(handler, "/docs/search?q="+url.QueryEscape(query)).Body.String(), -1) {
 			found = append(found, link[1])
 			name, fragment, _ := strings.Cut(strings.TrimPrefix(link[1], "./"), "#")
-			if there := get(handler, "/docs/"+name); there.Code != http.StatusOK || fragment != "" && !strings.Contains(there.Body.String(), ` id="`+fragment+`"`) {
-				t.Errorf("%q leads to %s, which is not there", query, link[1])
+			if linked := get(handler, "/docs/"+name); linked.Code != http.StatusOK || fragment != "" && !strings.Contains(linked.Body.String(), ` id="`+fragment+`"`) {
+				t.Errorf("%q links to %s, which does not exist", query, link[1])
 			}
 		}
 		if first := found[:min(3, len(found))]; !slices.Contains(first, want) {
-			t.Errorf("%q finds %v, not %s", query, first, want)
+			t.Errorf("%q found %v, want %s", query, first, want)
 		}
 	}
 }
@@ -58,7 +58,7 @@ func TestSearchPage(t *testing.T) {
 	} {
 		w := get(handler, "/docs/search?q="+url.QueryEscape(query))
 		if body := w.Body.String(); w.Code != http.StatusOK || !strings.Contains(body, want) || strings.Contains(body, "<script") {
-			t.Errorf("%.40q: status %d, and %.80q is missing or a script is there:\n%.2000s", query, w.Code, want, body)
+			t.Errorf("%.40q: status %d; %.80q is missing or the page contains a script:\n%.2000s", query, w.Code, want, body)
 		}
 	}
 }

@@ -17,11 +17,11 @@ type agents struct {
 	l       *leader
 	started time.Duration
 
-	mu     sync.Mutex // guards all below and the fields of conns
+	mu     sync.Mutex // guards the fields below and those of conns
 	closed bool
 	conns  map[string]*agentConn // by session; the latest connection of each
-	// renewals holds the time of the last contact with each session. For sessions not in it, the
-	// leader's start counts.
+	// renewals holds the time of the last contact with each session. For missing sessions, the
+	// leader's start time is used.
 	renewals map[string]time.Duration
 	// expiring counts, by session, the expired leases whose end is being decided. The session is
 	// not renewed until then.
@@ -74,11 +74,11 @@ func newAgents(l *leader) *agents {
 func (a *agents) close() {
 	a.mu.Lock()
 	a.closed = true
-	links := slices.Collect(maps.Values(a.conns))
+	conns := slices.Collect(maps.Values(a.conns))
 	a.conns = map[string]*agentConn{}
 	a.mu.Unlock()
-	for _, k := range links {
-		k.conn.Cut()
+	for _, k := range conns {
+		k.conn.Close()
 	}
 }
 
@@ -128,7 +128,7 @@ func (a *agents) attach(hello *wire.Hello, s wire.Conn, welcome *wire.Welcome) b
 	var old *agentConn
 	defer func() {
 		if old != nil {
-			old.conn.Cut() // may be slow, so not under the lock
+			old.conn.Close() // may be slow, so not under the lock
 		}
 	}()
 	a.mu.Lock()
@@ -325,18 +325,18 @@ func (a *agents) handleSelect(session string, q *wire.Select) {
 // answer. For a poll, only inputs are recorded, because users see an input once an execution has
 // requested it.
 func (l *leader) recordDependencies(session string, q *wire.Select) {
-	var fresh []string
+	var added []string
 	view := l.Store.View()
 	for _, on := range q.Handles {
 		_, input := state.ParseInputID(on)
 		if (input || !q.Poll) && !view.HasDependency(q.Execution, on) {
-			fresh = append(fresh, on)
+			added = append(added, on)
 		}
 	}
 	if q.Stream != "" && !view.HasDependency(q.Execution, q.Stream) {
-		fresh = append(fresh, q.Stream)
+		added = append(added, q.Stream)
 	}
-	for chunk := range slices.Chunk(fresh, wire.HandlesPerRequest) {
+	for chunk := range slices.Chunk(added, wire.HandlesPerRequest) {
 		r := &scheduler.AddDependency{Session: session, Execution: q.Execution, On: chunk}
 		_ = l.Enqueue(r, false, func(scheduler.Reply, error) {})
 	}
@@ -344,15 +344,15 @@ func (l *leader) recordDependencies(session string, q *wire.Select) {
 
 // answerLocked sends the outcomes of the handles that are final, and reports whether there were
 // any. The caller must hold mu.
-func (a *agents) answerLocked(k *agentConn, q *wire.Select) (any bool) {
+func (a *agents) answerLocked(k *agentConn, q *wire.Select) (answered bool) {
 	view := a.l.Store.View()
 	for _, name := range q.Handles {
 		if o := outcomeOf(view, k.workspace, name); o != nil {
 			k.conn.Send(&wire.Frame{Outcome: o})
-			any = true
+			answered = true
 		}
 	}
-	return any
+	return answered
 }
 
 // outcomeOf returns the outcome of an execution or input as seen from a workspace, or nil if there
@@ -412,8 +412,8 @@ func (a *agents) Conn(session string) wire.Conn {
 	return nil
 }
 
-// Quiet reports whether exactly the given number of agents are connected and all are idle.
-func (a *agents) Quiet(agents int) bool {
+// Idle reports whether exactly the given number of agents are connected and all are idle.
+func (a *agents) Idle(agents int) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for _, k := range a.conns {

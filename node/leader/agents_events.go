@@ -27,7 +27,7 @@ func (a *agents) sendEvents(events []scheduler.Event) {
 			}
 		case scheduler.EventSessionLost:
 			if k := a.conns[e.Session]; k != nil {
-				k.conn.Send(&wire.Frame{Fenced: &wire.Fenced{Reason: "the session was given up by the leader"}})
+				k.conn.Send(&wire.Frame{Fenced: &wire.Fenced{Reason: "the leader declared the session lost"}})
 				a.dropLocked(k)
 			}
 			delete(a.renewals, e.Session)

@@ -40,8 +40,8 @@ func (a *agents) silenceLocked(session string) (silence time.Duration, heard boo
 }
 
 // beginExpiry records that the given number of a session's leases are about to be ended. It returns
-// false if the session has been silent for less than the given time, or if other leases of it are
-// being ended. The session is not renewed until all of them are decided.
+// false if the session has been silent for less than the given time, or if any of its other leases
+// are being ended. The session is not renewed until all of them are decided.
 func (a *agents) beginExpiry(session string, silence time.Duration, leases int) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -78,5 +78,5 @@ func (a *agents) disconnectSilent(session string, silence time.Duration) {
 	}
 	a.dropLocked(k)
 	a.mu.Unlock()
-	k.conn.Cut()
+	k.conn.Close()
 }

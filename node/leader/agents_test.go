@@ -18,7 +18,7 @@ import (
 
 // An execution of two threads waits for two children. While one thread still waits, the execution
 // takes no slot. With a single slot, the second child could otherwise never run.
-func TestThreadsThatWaitKeepNoSlot(t *testing.T) {
+func TestWaitingThreadsHoldNoSlot(t *testing.T) {
 	t.Parallel()
 	h, _ := agentsWith(t, clock.Boot,
 		&state.Session{ID: "S1", State: state.SessionOpen, Slots: 1},
@@ -26,8 +26,8 @@ func TestThreadsThatWaitKeepNoSlot(t *testing.T) {
 		&state.Execution{Run: "R", Step: 2, Attempt: 1, Due: true},
 		&state.Execution{Run: "R", Step: 3, Attempt: 1, Due: true})
 	agent, s := wire.Pipe()
-	defer agent.Cut()
-	if !h.attach(helloOf("S1"), s, &wire.Welcome{}) {
+	defer agent.Close()
+	if !h.attach(helloFor("S1"), s, &wire.Welcome{}) {
 		t.Fatal("not attached")
 	}
 	running := func() int { return h.Soft().Sessions["S1"].Running }
@@ -42,7 +42,7 @@ func TestThreadsThatWaitKeepNoSlot(t *testing.T) {
 	}
 	h.unblock("S1", &wire.Unblock{Execution: "R:1:1", Number: 2})
 	if running() != 1 {
-		t.Errorf("%d slots used when none waits", running())
+		t.Errorf("%d slots used when no thread waits", running())
 	}
 }
 
@@ -54,14 +54,14 @@ func TestBrokenStreamReleasesNothing(t *testing.T) {
 		&state.Session{ID: "S1", State: state.SessionOpen, Slots: 1},
 		&state.Execution{Run: "R", Step: 1, Attempt: 1, Session: "S1", Due: true})
 	agent, s := wire.Pipe()
-	defer agent.Cut()
-	if !h.attach(helloOf("S1"), s, &wire.Welcome{}) {
+	defer agent.Close()
+	if !h.attach(helloFor("S1"), s, &wire.Welcome{}) {
 		t.Fatal("not attached")
 	}
 	soft := h.Soft()
 	h.detach("S1", s)
 	if !soft.Holds("S1", "R:1:1") {
-		t.Error("the execution counts as over although its agent is only out of contact")
+		t.Error("the execution counts as finished although its agent is only disconnected")
 	}
 }
 
@@ -73,14 +73,14 @@ func TestLostSessionIsNotAttached(t *testing.T) {
 	put(&state.Session{ID: "S1", State: state.SessionLost})
 	h.sendEvents([]scheduler.Event{{Kind: scheduler.EventSessionLost, Session: "S1"}})
 	agent, s := wire.Pipe()
-	defer agent.Cut()
-	if h.attach(helloOf("S1"), s, &wire.Welcome{}) {
+	defer agent.Close()
+	if h.attach(helloFor("S1"), s, &wire.Welcome{}) {
 		t.Error("a lost session was attached")
 	}
 }
 
-// A session is not renewed while its leases are being ended.
-func TestEndingLeasesAreNotRenewed(t *testing.T) {
+// A session is not renewed while its leases are being expired.
+func TestExpiringLeasesAreNotRenewed(t *testing.T) {
 	t.Parallel()
 	now := time.Duration(0)
 	h, _ := agentsWith(t, func() time.Duration { return now }, &state.Session{ID: "S1", State: state.SessionOpen})
@@ -89,39 +89,39 @@ func TestEndingLeasesAreNotRenewed(t *testing.T) {
 	}
 	now = 10 * time.Second
 	if h.beginExpiry("S1", 10*time.Second, 2) {
-		t.Error("silent before its time: an older renewal counted")
+		t.Error("expired too early: an older renewal was used")
 	}
 	now = 11 * time.Second
 	if !h.beginExpiry("S1", 10*time.Second, 2) {
-		t.Fatal("never silent")
+		t.Fatal("never expired")
 	}
 	for range 2 {
 		if h.renewed("S1", now) || h.beginExpiry("S1", 10*time.Second, 1) {
-			t.Error("renewed, or ended again, while leases are being ended")
+			t.Error("renewed, or expired again, while leases are being expired")
 		}
 		h.expiryDecided("S1")
 	}
 	if !h.renewed("S1", now) || h.beginExpiry("S1", 10*time.Second, 1) {
-		t.Error("not renewed after all")
+		t.Error("not renewed after the expiry was decided")
 	}
 }
 
 // A hung leader accepts the connection but never responds. The agent tries another node long before
 // its lease expires.
-func TestDialLeavesALeaderThatHangs(t *testing.T) {
+func TestDialAbandonsHungLeader(t *testing.T) {
 	t.Parallel()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer ln.Close()
-	began := time.Now()
+	start := time.Now()
 	if s, err := wire.Dial(t.Context(), &http.Client{Transport: &http.Transport{}}, "http://"+ln.Addr().String()+"/"); err == nil {
-		s.Cut()
+		s.Close()
 		t.Fatal("connected")
 	}
-	if took := time.Since(began); took > 2*wire.StallTimeout {
-		t.Errorf("it took %v", took)
+	if took := time.Since(start); took > 2*wire.StallTimeout {
+		t.Errorf("Dial took %v", took)
 	}
 }
 
@@ -131,17 +131,17 @@ func attachReaders(t *testing.T, h *agents, wants map[string]int64) (nextMessage
 	t.Helper()
 	h.started -= reportGracePeriod // do not wait for other agents
 	for _, session := range slices.Sorted(maps.Keys(wants)) {
-		hello := helloOf(session)
+		hello := helloFor(session)
 		hello.Wants = map[string]int64{"R:1_0": wants[session]}
 		agent, s := wire.Pipe()
-		t.Cleanup(agent.Cut)
+		t.Cleanup(agent.Close)
 		if !h.attach(hello, s, &wire.Welcome{}) {
 			t.Fatal("not attached")
 		}
 	}
 	writer, s := wire.Pipe()
-	t.Cleanup(writer.Cut)
-	hello := helloOf("S1")
+	t.Cleanup(writer.Close)
+	hello := helloFor("S1")
 	hello.Held = []string{"R:1:1"}
 	if !h.attach(hello, s, &wire.Welcome{}) {
 		t.Fatal("not attached")
@@ -156,7 +156,7 @@ func attachReaders(t *testing.T, h *agents, wants map[string]int64) (nextMessage
 			}
 			for _, f := range frames {
 				switch {
-				case f.Wanted != nil && f.Wanted.Over:
+				case f.Wanted != nil && f.Wanted.NoReaders:
 					last = "over"
 				case f.Wanted != nil:
 					last = fmt.Sprint("item ", f.Wanted.Item)
@@ -182,88 +182,89 @@ func TestWritersDoNotWaitForSilentReaders(t *testing.T) {
 	t.Parallel()
 	now := time.Duration(0)
 	h, _ := agentsWith(t, func() time.Duration { return now }, writerAndReaders(nil)...)
-	told := attachReaders(t, h, map[string]int64{"S2": 3, "S3": 7})
-	if got := told(); got != "item 3" {
-		t.Errorf("told %q, want the item of the slowest reader", got)
+	nextMessage := attachReaders(t, h, map[string]int64{"S2": 3, "S3": 7})
+	if got := nextMessage(); got != "item 3" {
+		t.Errorf("got %q, want the slowest reader's item", got)
 	}
 	now = 20 * time.Second
 	h.renewed("S3", now)
 	h.disconnectSilent("S2", 10*time.Second)
 	h.disconnectSilent("S3", 10*time.Second)
-	if got := told(); got != "item 7" {
-		t.Errorf("told %q after the slowest reader was out of contact", got)
+	if got := nextMessage(); got != "item 7" {
+		t.Errorf("got %q after the slowest reader was disconnected", got)
 	}
 }
 
-// A writer whose stream has no current or future readers is ended, which frees its slot and limits.
+// A writer whose stream has no current or future readers is stopped, which frees its slot and
+// limits.
 func TestUnreadStreamsEnd(t *testing.T) {
 	t.Parallel()
 	now := time.Duration(0)
 	rows := writerAndReaders(nil)
 	h, put := agentsWith(t, func() time.Duration { return now }, rows...)
-	told := attachReaders(t, h, map[string]int64{"S2": 3})
-	look := func(want string) {
+	nextMessage := attachReaders(t, h, map[string]int64{"S2": 3})
+	check := func(want string) {
 		t.Helper()
-		told() // discard earlier messages
+		nextMessage() // discard earlier messages
 		h.endUnread(h.l.Store.View())
-		if got := told(); got != want {
-			t.Errorf("after %v the writer was told %q, want %q", now, got, want)
+		if got := nextMessage(); got != want {
+			t.Errorf("after %v the writer received %q, want %q", now, got, want)
 		}
 	}
-	look("")
+	check("")
 	h.Wanted("S2", h.conns["S2"].conn, &wire.Wanted{Stream: "R:1_0", Item: -1})
 	h.started = now
-	look("") // a new leader may not have all readers' reports yet
+	check("") // a new leader may not have all readers' reports yet
 	now += reportGracePeriod
-	look("over")
+	check("over")
 	returned := *rows[len(rows)-2].(*state.Execution)
 	returned.Result = &state.Result{Type: state.ResultValue, Value: &state.Value{Data: []byte(`{"type":"stream","id":"R:1_0"}`)}}
 	put(&returned)
 	h.unread = nil
-	look("")
+	check("")
 	now += unreadTimeout - 1
-	look("") // a client may still connect
+	check("") // a client may still connect
 	now++
-	look("over")
+	check("over")
 }
 
 // An agent's message on an old connection may be handled after the agent has reconnected.
-func TestWhatReadersWantedBeforeTheyCameBack(t *testing.T) {
+func TestStaleReaderRequestIsIgnoredAfterReconnect(t *testing.T) {
 	t.Parallel()
 	h, _ := agentsWith(t, clock.Boot, writerAndReaders(nil)...)
 	nextMessage := attachReaders(t, h, map[string]int64{"S2": 3})
 	before := h.conns["S2"].conn
-	hello := helloOf("S2")
+	hello := helloFor("S2")
 	hello.Wants = map[string]int64{"R:1_0": 5}
 	agent, s := wire.Pipe()
-	defer agent.Cut()
+	defer agent.Close()
 	if !h.attach(hello, s, &wire.Welcome{}) {
 		t.Fatal("not attached")
 	}
 	h.Wanted("S2", before, &wire.Wanted{Stream: "R:1_0", Item: 4})
 	if got := nextMessage(); got != "item 5" {
-		t.Errorf("told %q at last, want what the reader wants now", got)
+		t.Errorf("last message is %q, want the reader's current request", got)
 	}
 }
 
 // Readers that have no access to a stream do not block it.
-func TestReadersOfOtherProjectsDoNotCount(t *testing.T) {
+func TestReadersInOtherProjectsAreIgnored(t *testing.T) {
 	t.Parallel()
 	h, _ := agentsWith(t, clock.Boot, writerAndReaders(nil)...)
 	nextMessage := attachReaders(t, h, map[string]int64{"S2": 3, "S4": 0})
 	h.Wanted("S4", h.conns["S4"].conn, &wire.Wanted{Stream: "R:1_0", Item: 1})
 	if got := nextMessage(); got != "item 3" {
-		t.Errorf("told %q", got)
+		t.Errorf("got %q", got)
 	}
 }
 
-// A writer that waits for readers would otherwise never learn that its stream was cancelled.
-func TestStreamsCancelledWhileTheWriterIsNotConnected(t *testing.T) {
+// A writer that waits for readers would otherwise never learn that its stream was canceled.
+func TestStreamCanceledWhileWriterIsDisconnected(t *testing.T) {
 	t.Parallel()
 	for reason, want := range map[string]string{scheduler.StreamCancelled: "abort", scheduler.StreamComplete: ""} {
 		h, _ := agentsWith(t, clock.Boot, writerAndReaders(&state.Ending{Reason: reason})...)
 		if got := attachReaders(t, h, nil)(); got != want {
-			t.Errorf("%s: the agent is told %q, want %q", reason, got, want)
+			t.Errorf("%s: the agent received %q, want %q", reason, got, want)
 		}
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-func helloOf(session string) *wire.Hello {
+func helloFor(session string) *wire.Hello {
 	return &wire.Hello{Open: scheduler.OpenSession{Session: session}}
 }
 

@@ -30,7 +30,7 @@ func (l *leader) evaluateAlerts(deliveries map[string]*delivery) {
 		return
 	}
 	if v := l.Store.View(); nonEmpty(v.Alerts()) || nonEmpty(v.MailRequestedDeskRuns()) {
-		_, _ = l.decide(l.ctx, l.alertRequest()) // on failure, the next evaluation finds the same
+		_, _ = l.decide(l.ctx, l.alertRequest()) // on failure, the next evaluation retries
 	}
 	l.deliver(deliveries)
 }
@@ -78,7 +78,7 @@ func (l *leader) deliver(deliveries map[string]*delivery) {
 func (l *leader) sendNotification(n *state.Notification, t *delivery) {
 	settled := &scheduler.SettleNotification{ID: n.ID}
 	var err error
-	if bug := panics.Call(l.Log, "the notice "+n.ID, func() { err = l.Tell(l.ctx, n) }); bug != nil {
+	if bug := panics.Call(l.Log, "notification "+n.ID, func() { err = l.Notify(l.ctx, n) }); bug != nil {
 		err = bug
 	}
 	if err != nil {
@@ -87,7 +87,7 @@ func (l *leader) sendNotification(n *state.Notification, t *delivery) {
 		}
 		settled.Trouble = err.Error()
 		settled.GivenUp = l.LogTime()-n.CreatedAt > notificationTTL.Milliseconds()
-		l.Log.Warn("a notice was not delivered", "alert", n.Alert, "error", err, "given_up", settled.GivenUp)
+		l.Log.Warn("notification delivery failed", "alert", n.Alert, "error", err, "given_up", settled.GivenUp)
 	}
 	_, _ = l.decide(l.ctx, settled) // if this is not recorded, the notification is resent
 	l.mu.Lock()

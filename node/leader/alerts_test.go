@@ -10,13 +10,13 @@ import (
 )
 
 // A restored mesh must not send notifications that the original mesh has sent or is still sending.
-func TestAPausedMeshSendsNoNotices(t *testing.T) {
+func TestPausedMeshSendsNoNotifications(t *testing.T) {
 	t.Parallel()
 	h, put := agentsWith(t, clock.Boot, &state.Setting{Name: state.SettingPaused, Value: 1}, &state.Notification{ID: "A1", Alert: "ops"})
 	l, sent := h.l, 0
 	ctx, cancel := context.WithCancel(t.Context())
 	l.ctx, l.Log = ctx, hclog.NewNullLogger()
-	l.Tell = func(context.Context, *state.Notification) error {
+	l.Notify = func(context.Context, *state.Notification) error {
 		sent++
 		cancel() // so that this leader does not record the delivery
 		return ctx.Err()
@@ -26,7 +26,7 @@ func TestAPausedMeshSendsNoNotices(t *testing.T) {
 		l.evaluateAlerts(map[string]*delivery{})
 		l.background.Wait()
 		if sent != want {
-			t.Errorf("%d notices were sent, want %d", sent, want)
+			t.Errorf("%d notifications were sent, want %d", sent, want)
 		}
 	}
 	check(0)

@@ -16,7 +16,7 @@ const clockCheckInterval = 5 * time.Second
 type logClock struct {
 	since func() time.Duration // time since boot
 
-	mu    sync.Mutex // guards the next two
+	mu    sync.Mutex // guards the next two fields
 	clock *scheduler.Clock
 	at    time.Duration // time since boot at the last advance
 }
@@ -47,31 +47,31 @@ func (c *logClock) observe(voters consensus.Clocks) {
 	c.clock.Observe(voters.Reached, voters.NotPassed)
 }
 
-// lag returns how far log time must be turned back, or 0 if it is correct or nearly so.
+// lag returns how far log time must be rewound, or 0 if it is correct or nearly so.
 func (c *logClock) lag() time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.clock.Lag()
 }
 
-func (c *logClock) turnBack(lag time.Duration) {
+func (c *logClock) rewind(lag time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.clock.TurnBack(lag)
 }
 
-// turnBack sets log time back. The change takes effect with the last of the entries that prepare
-// the state for it.
-func (l *leader) turnBack(lag time.Duration) error {
+// rewindLogTime sets log time back. The change takes effect with the last of the entries that
+// prepare the state for it.
+func (l *leader) rewindLogTime(lag time.Duration) error {
 	now := l.LogTime()
 	to, scratch := now-lag.Milliseconds(), l.Store.Scratch()
 	complete, err := false, error(nil)
-	if bug := panics.Call(l.Log, "turning log time back", func() { complete, err = scheduler.TurnBack(scratch, now, to, l.random) }); bug != nil {
+	if bug := panics.Call(l.Log, "rewinding log time", func() { complete, err = scheduler.Rewind(scratch, now, to, l.random) }); bug != nil {
 		err = bug
 	}
 	if err != nil { // pending decisions must not wait for this
-		l.Log.Warn("the time of the mesh is ahead of the clocks of its machines, and could not be set back; it is tried again in some minutes", "error", err)
-		l.Time.turnBack(0)
+		l.Log.Warn("mesh time is ahead of the machines' clocks and could not be set back; will retry in a few minutes", "error", err)
+		l.Time.rewind(0)
 		return nil
 	}
 	entry := scratch.Entry(now)
@@ -86,8 +86,8 @@ func (l *leader) turnBack(lag time.Duration) error {
 		return err // the next turn tries again
 	}
 	if complete {
-		l.Time.turnBack(lag)
-		l.Log.Warn("the time of the mesh was ahead of the clocks of its machines, and was set back", "by", lag.Round(time.Second))
+		l.Time.rewind(lag)
+		l.Log.Warn("mesh time was ahead of the machines' clocks and has been set back", "by", lag.Round(time.Second))
 	}
 	return nil
 }

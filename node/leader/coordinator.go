@@ -33,9 +33,9 @@ type RaftHost interface {
 var (
 	// ErrNotLeading means that this node is not the leader. The caller should look up the leader
 	// again.
-	ErrNotLeading = errors.New("this node does not lead")
+	ErrNotLeading = errors.New("this node is not the leader")
 	// ErrOverloaded means that too many requests are waiting for a decision.
-	ErrOverloaded error = &scheduler.Error{Code: scheduler.CodeOverloaded, Message: "too many requests wait to be decided", Hint: "try again in a second"}
+	ErrOverloaded error = &scheduler.Error{Code: scheduler.CodeOverloaded, Message: "too many requests are waiting to be decided", Hint: "try again in a second"}
 )
 
 // Config holds a leader's dependencies, which are the same in every term.
@@ -53,16 +53,16 @@ type Config struct {
 	// Fence makes the leases of this node's own agent expire again, measured from the given time
 	// (agent.FenceFrom). It is nil if the node has no agent.
 	Fence func(at time.Duration)
-	// Settle returns the requests that every new leader submits first.
-	Settle func() []scheduler.Request
+	// InitialRequests returns the requests that every new leader submits first.
+	InitialRequests func() []scheduler.Request
 	// Archive is where finished runs go. If it is nil, they stay in the tables.
 	Archive *archive.Reader
 	// Disks queries the voters about their disks. If it is nil, there is always room.
 	Disks func(ctx context.Context) VoterDisks
-	// Tell delivers an alert's notification. It is nil in tests without alerts.
-	Tell func(ctx context.Context, n *state.Notification) error
-	// HandOver transfers leadership to another voter.
-	HandOver func(ctx context.Context, to string) error
+	// Notify delivers an alert's notification. It is nil in tests without alerts.
+	Notify func(ctx context.Context, n *state.Notification) error
+	// TransferLeadership transfers leadership to another voter.
+	TransferLeadership func(ctx context.Context, to string) error
 	// Vault decrypts the secrets of executions.
 	Vault *vault.Vault
 	// ValuesKeys returns the keys that are sent in Welcome.
@@ -86,7 +86,7 @@ type Coordinator struct {
 
 func New(cfg Config) *Coordinator { return &Coordinator{Config: cfg} }
 
-// Start begins to follow leadership changes.
+// Start starts watching for leadership changes.
 func (c *Coordinator) Start() {
 	ctx, cancel := context.WithCancel(context.Background())
 	c.stop = cancel
@@ -110,10 +110,10 @@ func (c *Coordinator) run(ctx context.Context) {
 	defer func() { end() }()
 	for {
 		select {
-		case leads := <-c.Host.LeadershipEvents():
+		case isLeader := <-c.Host.LeadershipEvents():
 			end()
 			end = func() {}
-			if leads {
+			if isLeader {
 				end = c.lead(ctx)
 			}
 		case <-ctx.Done():
@@ -131,7 +131,7 @@ func (c *Coordinator) lead(ctx context.Context) (end func()) {
 		l, err := newLeader(ctx, c.Config)
 		for err != nil {
 			// Either the leadership has ended or the failure is transient. Raft reports which.
-			c.Log.Debug("cannot lead yet", "error", err)
+			c.Log.Debug("not ready to act as leader yet", "error", err)
 			if !clock.Pause(ctx, retryDelay) {
 				return
 			}
@@ -146,9 +146,9 @@ func (c *Coordinator) lead(ctx context.Context) (end func()) {
 				jobs.Go(func() { job(ctx) })
 			}
 		}
-		c.Log.Info("this node leads", "term", l.term, "index", c.Store.Index())
+		c.Log.Info("this node is now the leader", "term", l.term, "index", c.Store.Index())
 		l.run()
-		c.Log.Info("this node no longer leads", "term", l.term)
+		c.Log.Info("this node is no longer the leader", "term", l.term)
 	}()
 	return func() { cancel(); <-done }
 }

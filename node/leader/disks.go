@@ -25,24 +25,24 @@ const (
 // VoterDisks describes the usage and speed of the voters' disks.
 type VoterDisks struct {
 	Voters  int                  // including those that did not answer
-	Self    wire.Load            // of the leader
+	Self    wire.Load            // the leader's load
 	Appends uint64               // appends to the leader's log since it started
-	Others  map[string]wire.Load // of the other voters that answered
+	Others  map[string]wire.Load // other voters that responded
 }
 
 // full reports whether fewer than a majority of the voters have room. A voter that does not answer
 // does not count as full.
 func (d VoterDisks) full() bool {
-	without := 0
+	fullCount := 0
 	if d.Self.Full {
-		without++
+		fullCount++
 	}
 	for _, l := range d.Others {
 		if l.Full {
-			without++
+			fullCount++
 		}
 	}
-	return d.Voters-without < d.Voters/2+1
+	return d.Voters-fullCount < d.Voters/2+1
 }
 
 // best returns the voter that should lead instead of this node: the one with the fastest log among
@@ -94,9 +94,9 @@ func (w *diskWatch) check() {
 	full := d.full()
 	switch before := w.full.Swap(full); {
 	case full && !before:
-		w.Log.Warn("too few voters have room on their disks: new runs are refused")
+		w.Log.Warn("too few voters have free disk space: refusing new runs")
 	case before && !full:
-		w.Log.Info("enough voters have room on their disks again: new runs are accepted")
+		w.Log.Info("enough voters have free disk space again: accepting new runs")
 	}
 	slowForLong, to := w.slow.observe(d), d.best()
 	if !d.Self.Full && !slowForLong || to == "" || time.Since(w.lastTransfer) < transferRetryDelay {
@@ -104,11 +104,11 @@ func (w *diskWatch) check() {
 	}
 	w.lastTransfer = time.Now()
 	if d.Self.Full {
-		w.Log.Warn("this node's disk is full: it hands the lead to another node", "to", to)
+		w.Log.Warn("this node's disk is full: transferring leadership to another node", "to", to)
 	} else {
-		w.Log.Warn("this node's disk is slow: it hands the lead to another node", "to", to, "append", d.Self.Append, "append_there", d.Others[to].Append)
+		w.Log.Warn("this node's disk is slow: transferring leadership to another node", "to", to, "append", d.Self.Append, "append_there", d.Others[to].Append)
 	}
-	if err := w.HandOver(w.ctx, to); err != nil && w.ctx.Err() == nil {
-		w.Log.Warn("the lead could not be handed over", "error", err)
+	if err := w.TransferLeadership(w.ctx, to); err != nil && w.ctx.Err() == nil {
+		w.Log.Warn("leadership transfer failed", "error", err)
 	}
 }

@@ -17,7 +17,7 @@ func voterDisks(self int, others map[string]int) VoterDisks {
 	return d
 }
 
-func TestWhoShouldLead(t *testing.T) {
+func TestBestLeaderByDisk(t *testing.T) {
 	t.Parallel()
 	full := voterDisks(2, map[string]int{"b": 1, "c": 9})
 	full.Self.Full = true
@@ -29,17 +29,17 @@ func TestWhoShouldLead(t *testing.T) {
 		slow, full bool
 		best       string
 	}{
-		"alone":                     {disks: voterDisks(900, nil)},
-		"all are fast":              {disks: voterDisks(3, map[string]int{"b": 1, "c": 2}), best: "b"},
-		"a follower is slow":        {disks: voterDisks(3, map[string]int{"b": 200, "c": 2}), best: "c"},
-		"the leader is slow":        {disks: voterDisks(200, map[string]int{"b": 9, "c": 3}), best: "c", slow: true},
-		"all are slow":              {disks: voterDisks(200, map[string]int{"b": 190, "c": 120}), best: "c"},
-		"all but one are slow":      {disks: voterDisks(200, map[string]int{"b": 190, "c": 5}), best: "c", slow: true},
-		"slower, but fast enough":   {disks: voterDisks(30, map[string]int{"b": 1, "c": 1}), slow: false, best: "*"},
-		"nothing known of others":   {disks: voterDisks(200, map[string]int{"b": 0}), best: "b"},
-		"a known one is preferred":  {disks: voterDisks(200, map[string]int{"b": 0, "c": 7}), best: "c", slow: true},
-		"the leader and one full":   {disks: full, full: true, best: "c"},
-		"nobody else with any room": {disks: none, full: true},
+		"alone":                              {disks: voterDisks(900, nil)},
+		"all are fast":                       {disks: voterDisks(3, map[string]int{"b": 1, "c": 2}), best: "b"},
+		"a follower is slow":                 {disks: voterDisks(3, map[string]int{"b": 200, "c": 2}), best: "c"},
+		"the leader is slow":                 {disks: voterDisks(200, map[string]int{"b": 9, "c": 3}), best: "c", slow: true},
+		"all are slow":                       {disks: voterDisks(200, map[string]int{"b": 190, "c": 120}), best: "c"},
+		"all but one are slow":               {disks: voterDisks(200, map[string]int{"b": 190, "c": 5}), best: "c", slow: true},
+		"slower, but fast enough":            {disks: voterDisks(30, map[string]int{"b": 1, "c": 1}), slow: false, best: "*"},
+		"others are unmeasured":              {disks: voterDisks(200, map[string]int{"b": 0}), best: "b"},
+		"a measured one is preferred":        {disks: voterDisks(200, map[string]int{"b": 0, "c": 7}), best: "c", slow: true},
+		"the leader and a follower are full": {disks: full, full: true, best: "c"},
+		"no other voter has space":           {disks: none, full: true},
 	} {
 		best := c.disks.best()
 		if c.best == "*" {
@@ -53,30 +53,30 @@ func TestWhoShouldLead(t *testing.T) {
 
 // A node loses leadership neither for one latency spike nor for a measurement from before an idle
 // period.
-func TestSlownessHasToLast(t *testing.T) {
+func TestSlownessMustPersist(t *testing.T) {
 	t.Parallel()
 	slow, fast := voterDisks(200, map[string]int{"b": 2}), voterDisks(2, map[string]int{"b": 2})
 	var s slowness
-	look := func(d VoterDisks, appends uint64) bool {
+	observe := func(d VoterDisks, appends uint64) bool {
 		d.Appends = s.appends + appends
 		return s.observe(d)
 	}
 	for range slowChecks - 1 {
-		if look(slow, 1) {
+		if observe(slow, 1) {
 			t.Fatal("slow too soon")
 		}
 	}
-	look(fast, 1)
+	observe(fast, 1)
 	for range slowChecks - 1 {
-		if look(slow, 1) || look(slow, 0) {
-			t.Fatal("a fast moment in between was forgotten, or an idle one counted")
+		if observe(slow, 1) || observe(slow, 0) {
+			t.Fatal("a fast sample did not reset the count, or an idle one was counted")
 		}
 	}
-	if !look(slow, 1) {
-		t.Error("slow for long, and nothing follows")
+	if !observe(slow, 1) {
+		t.Error("sustained slowness was not detected")
 	}
-	look(fast, 1)
-	if very := voterDisks(3000, map[string]int{"b": 2}); look(very, 1) || !look(very, 1) {
-		t.Error("appends of three seconds are not enough at the second look")
+	observe(fast, 1)
+	if very := voterDisks(3000, map[string]int{"b": 2}); observe(very, 1) || !observe(very, 1) {
+		t.Error("three-second appends were not detected at the second check")
 	}
 }

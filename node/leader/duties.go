@@ -20,7 +20,7 @@ func (l *leader) duties() []duty {
 	if l.Disks != nil {
 		all = append(all, duty{every(DiskCheckInterval), new(diskWatch{leader: l}).check})
 	}
-	if l.Tell != nil {
+	if l.Notify != nil {
 		deliveries := map[string]*delivery{}
 		all = append(all, duty{every(alertInterval), func() { l.evaluateAlerts(deliveries) }})
 	}

@@ -46,9 +46,9 @@ type leader struct {
 
 	wake chan struct{} // capacity 1
 
-	mu      sync.Mutex // guards the next five
+	mu      sync.Mutex // guards the next five fields
 	waiting []*pending
-	lazy    int           // how many of waiting are lazy
+	lazy    int           // number of lazy requests in waiting
 	lazyAt  time.Duration // when the first of them arrived
 	kicked  bool          // an agent's status changed, so placement should run
 	closed  bool
@@ -101,8 +101,8 @@ func newLeader(ctx context.Context, c Config) (*leader, error) {
 // decide submits a request and waits for the answer.
 func (l *leader) decide(ctx context.Context, r scheduler.Request) (scheduler.Reply, error) {
 	if l.full.Load() && startsNewWork(r) {
-		return scheduler.Reply{Err: &scheduler.Error{Code: scheduler.CodeDiskFull, Message: "too few voting nodes have room on their disks, so nothing new is begun",
-			Hint: "free some space on them ('coflux nodes' shows which); what runs goes on"}}, nil
+		return scheduler.Reply{Err: &scheduler.Error{Code: scheduler.CodeDiskFull, Message: "too few voting nodes have free disk space, so no new work is started",
+			Hint: "free up space on them ('coflux nodes' shows which); work in progress continues"}}, nil
 	}
 	type answer struct {
 		reply scheduler.Reply
@@ -160,7 +160,7 @@ func (l *leader) wakeUp() {
 // run decides until the leadership ends.
 func (l *leader) run() {
 	defer l.close()
-	for _, r := range l.Settle() {
+	for _, r := range l.InitialRequests() {
 		_ = l.Enqueue(r, false, func(scheduler.Reply, error) {})
 	}
 	defer func() {
@@ -183,7 +183,7 @@ func (l *leader) run() {
 		}
 		var err error
 		if more, err = l.turn(batch); err != nil {
-			l.Log.Debug("nothing can be decided", "error", err)
+			l.Log.Debug("cannot make decisions", "error", err)
 			if !l.resume() {
 				return
 			}
@@ -224,7 +224,7 @@ func (l *leader) gather(more bool) ([]*pending, bool) {
 			return nil, false
 		}
 		l.mu.Lock()
-		due, in := l.nextWork()
+		due, wait := l.nextWork()
 		if more || due {
 			batch := l.waiting
 			if len(batch) > scheduler.MaxRequests {
@@ -241,7 +241,7 @@ func (l *leader) gather(more bool) ([]*pending, bool) {
 			return batch, true
 		}
 		l.mu.Unlock()
-		timer := time.NewTimer(in)
+		timer := time.NewTimer(wait)
 		select {
 		case <-l.wake:
 		case <-timer.C:
@@ -253,7 +253,7 @@ func (l *leader) gather(more bool) ([]*pending, bool) {
 
 // nextWork reports whether there is something to decide now, or else how soon to check again. The
 // caller must hold mu.
-func (l *leader) nextWork() (now bool, in time.Duration) {
+func (l *leader) nextWork() (now bool, wait time.Duration) {
 	if len(l.waiting) > l.lazy {
 		return true, 0
 	}
@@ -279,31 +279,31 @@ func (l *leader) nextWork() (now bool, in time.Duration) {
 			return true, 0
 		}
 	}
-	in = time.Minute
+	wait = time.Minute
 	if l.lazy > 0 {
 		if l.lazyAt < 0 {
 			l.lazyAt = l.Clock()
 		}
-		in = LazyDelay - (l.Clock() - l.lazyAt)
+		wait = LazyDelay - (l.Clock() - l.lazyAt)
 	}
 	if e := view.NextDue(); e != nil {
-		in = min(in, time.Duration(e.ExecuteAfter-l.LogTime())*time.Millisecond)
+		wait = min(wait, time.Duration(e.ExecuteAfter-l.LogTime())*time.Millisecond)
 	}
 	if l.nextPlacement > 0 {
-		in = min(in, time.Duration(l.nextPlacement-l.LogTime())*time.Millisecond)
+		wait = min(wait, time.Duration(l.nextPlacement-l.LogTime())*time.Millisecond)
 	}
 	if s := view.NextSchedule(); s != nil && !view.Paused() && !l.full.Load() {
-		in = min(in, time.Duration(s.Due+s.Delay()-l.LogTime())*time.Millisecond)
+		wait = min(wait, time.Duration(s.Due+s.Delay()-l.LogTime())*time.Millisecond)
 	}
-	return in <= 0, max(in, time.Millisecond)
+	return wait <= 0, max(wait, time.Millisecond)
 }
 
 // turn makes one entry from the batch. After an error, the batch is requeued, and nothing may be
 // decided until resume returns.
 func (l *leader) turn(batch []*pending) (more bool, err error) {
 	if lag := l.Time.lag(); lag > 0 {
-		l.putBack(batch)
-		return true, l.turnBack(lag)
+		l.requeue(batch)
+		return true, l.rewindLogTime(lag)
 	}
 	now := l.LogTime()
 	scratch := l.Store.Scratch()
@@ -311,7 +311,7 @@ func (l *leader) turn(batch []*pending) (more bool, err error) {
 	for i, p := range batch {
 		requests[i] = p.request
 	}
-	began := time.Now()
+	started := time.Now()
 	var out scheduler.Output
 	zones := timezones.Version()
 	err = panics.Call(l.Log, "a batch of decisions", func() {
@@ -324,7 +324,7 @@ func (l *leader) turn(batch []*pending) (more bool, err error) {
 	}
 	l.nextPlacement = out.Again
 	decided := batch[:len(out.Replies)]
-	l.putBack(batch[len(out.Replies):])
+	l.requeue(batch[len(out.Replies):])
 	if scratch.Empty() {
 		l.plannedZones = zones
 		return out.More, l.answerEmpty(decided, out)
@@ -342,16 +342,16 @@ func (l *leader) turn(batch []*pending) (more bool, err error) {
 		// The batch was, or may have been, decided on a different state, so decide it again on the
 		// committed state. The scheduler detects duplicates, so requests that were committed are
 		// answered without being executed twice.
-		l.putBack(decided)
+		l.requeue(decided)
 		return true, l.Host.Barrier(l.ctx)
 	case err != nil:
-		l.putBack(decided)
+		l.requeue(decided)
 		return false, err
 	}
 	if !out.More {
 		l.plannedZones = zones
 	}
-	traceTurn(l.Trace, decided, out, began, proposed)
+	traceTurn(l.Trace, decided, out, started, proposed)
 	l.Agents.sendEvents(out.Events)
 	for i, p := range decided {
 		out.Replies[i].Index = entry.Base + 1
@@ -363,7 +363,7 @@ func (l *leader) turn(batch []*pending) (more bool, err error) {
 // failBatch answers requests that hit a bug with an internal error.
 func failBatch(batch []*pending, err error) {
 	for _, p := range batch {
-		p.done(scheduler.Reply{Err: &scheduler.Error{Code: scheduler.CodeInternal, Message: "the scheduler could not decide this, which is a bug: " + err.Error()}}, nil)
+		p.done(scheduler.Reply{Err: &scheduler.Error{Code: scheduler.CodeInternal, Message: "the scheduler could not decide this request (this is a bug): " + err.Error()}}, nil)
 	}
 }
 
@@ -379,7 +379,7 @@ func (l *leader) answerEmpty(decided []*pending, out scheduler.Output) error {
 		err = ErrNotLeading
 	}
 	if err != nil {
-		l.putBack(decided)
+		l.requeue(decided)
 		return err
 	}
 	for i, p := range decided {
@@ -398,8 +398,8 @@ func (l *leader) answer(p *pending, r scheduler.Reply) {
 	p.done(r, nil)
 }
 
-// putBack returns requests to the head of the queue, in order.
-func (l *leader) putBack(batch []*pending) {
+// requeue returns requests to the head of the queue, in order.
+func (l *leader) requeue(batch []*pending) {
 	if len(batch) == 0 {
 		return
 	}

@@ -52,8 +52,8 @@ func (l *leader) watchSession(view *state.View, s *state.Session) {
 	// The only voter needs no leases for its own executions, because no other node can decide
 	// anything. That does not apply to the sessions of its earlier starts, with which this leader
 	// has had no contact.
-	free := heard && s.Node == l.Self && l.Host.Alone()
-	if free || silence < wire.Millis(s.Lease) {
+	leaseFree := heard && s.Node == l.Self && l.Host.Alone()
+	if leaseFree || silence < wire.Millis(s.Lease) {
 		if s.SilentSince != 0 && heard {
 			l.enqueueLazily(&scheduler.NoteContact{Session: s.ID})
 		}
@@ -70,27 +70,27 @@ func (l *leader) watchSession(view *state.View, s *state.Session) {
 			expired = append(expired, e)
 		}
 	}
-	reason := "node " + s.NodeName + " has not been heard of for " + silence.Truncate(time.Second).String()
+	reason := "node " + s.NodeName + " has been unreachable for " + silence.Truncate(time.Second).String()
 	if !anyAlive {
 		if l.Agents.beginExpiry(s.ID, wire.Millis(s.Lease), 1) {
-			l.Log.Warn("session lost: its last lease has run out", "session", s.ID, "node", s.NodeName)
-			l.giveUp(s.ID, &scheduler.LoseSession{Session: s.ID, Reason: reason})
+			l.Log.Warn("session lost: its last lease has expired", "session", s.ID, "node", s.NodeName)
+			l.submitExpiry(s.ID, &scheduler.LoseSession{Session: s.ID, Reason: reason})
 		}
 		return
 	}
 	if s.SilentSince == 0 {
-		l.Log.Warn("an agent is out of contact; what it runs is given up when its lease has run out", "session", s.ID, "node", s.NodeName)
+		l.Log.Warn("agent is unreachable; its executions will be abandoned when their leases expire", "session", s.ID, "node", s.NodeName)
 		l.enqueueLazily(&scheduler.NoteContact{Session: s.ID, Silent: silence.Milliseconds()})
 	}
 	if len(expired) > 0 && l.Agents.beginExpiry(s.ID, silence, len(expired)) {
 		for _, e := range expired {
-			l.giveUp(s.ID, &scheduler.EndLease{Session: s.ID, Execution: e.ID().String(), Reason: reason})
+			l.submitExpiry(s.ID, &scheduler.EndLease{Session: s.ID, Execution: e.ID().String(), Reason: reason})
 		}
 	}
 }
 
-// free reports whether a session is this node's own and this node is the only voter.
-func (l *leader) free(session string) bool {
+// isLeaseFree reports whether a session is this node's own and this node is the only voter.
+func (l *leader) isLeaseFree(session string) bool {
 	s := l.Store.View().Session(session)
 	return s != nil && s.Node == l.Self && l.Host.Alone()
 }
@@ -101,9 +101,9 @@ func (l *leader) enqueueLazily(r scheduler.Request) {
 	_ = l.Enqueue(r, false, func(scheduler.Reply, error) {})
 }
 
-// giveUp submits a request that ends leases of a session. The session is not renewed until that is
-// decided.
-func (l *leader) giveUp(session string, r scheduler.Request) {
+// submitExpiry submits a request that ends leases of a session. The session is not renewed until
+// that is decided.
+func (l *leader) submitExpiry(session string, r scheduler.Request) {
 	if l.Enqueue(r, false, func(scheduler.Reply, error) { l.Agents.expiryDecided(session) }) != nil {
 		l.Agents.expiryDecided(session)
 	}

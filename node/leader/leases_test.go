@@ -44,7 +44,7 @@ func silentAfter(t *testing.T, alone bool, rows ...state.Row) (*leader, func(ses
 func TestNewSessionIsNotSilent(t *testing.T) {
 	t.Parallel()
 	l, checkSession := silentAfter(t, false, &state.Workspace{ID: "W", Project: "p", Name: "w"})
-	hello := helloOf("S1")
+	hello := helloFor("S1")
 	hello.Fresh, hello.Open.Project, hello.Open.Workspace, hello.Open.Node = true, "p", "w", "M"
 	admitted := make(chan error, 1)
 	go func() { admitted <- l.admit(t.Context(), hello) }()
@@ -59,25 +59,25 @@ func TestNewSessionIsNotSilent(t *testing.T) {
 		t.Fatal(err)
 	}
 	if l.Store.View().Session("S1") == nil {
-		t.Fatal("there is no session")
+		t.Fatal("the session does not exist")
 	}
 	if names := checkSession("S1"); len(names) > 0 {
-		t.Errorf("a session that has just been opened is followed by %v", names)
+		t.Errorf("a newly opened session triggered %v", names)
 	}
 }
 
 // The only voter needs no fencing for its own executions. Those from before its restart are still
 // declared lost, even if no agent connects to open another session.
-func TestSilenceOfTheOnlyVoter(t *testing.T) {
+func TestSilentSessionsOnSoleVoter(t *testing.T) {
 	t.Parallel()
 	l, checkSession := silentAfter(t, true,
 		&state.Session{ID: "earlier", Node: "N", State: state.SessionOpen, Lease: 10_000},
 		&state.Session{ID: "present", Node: "N", State: state.SessionOpen, Lease: 10_000, SilentSince: 7})
 	l.Agents.renewed("present", time.Minute)
 	if names := checkSession("earlier"); !slices.Equal(names, []string{"lose_session"}) {
-		t.Errorf("the session of an earlier start is followed by %v", names)
+		t.Errorf("the session from before the restart triggered %v", names)
 	}
 	if names := checkSession("present"); !slices.Equal(names, []string{"note_contact"}) {
-		t.Errorf("the present session is followed by %v", names)
+		t.Errorf("the current session triggered %v", names)
 	}
 }

@@ -35,7 +35,7 @@ const (
 type poller struct {
 	l *leader
 
-	mu     sync.Mutex // guards all below, and the fields of pollState and openPoll
+	mu     sync.Mutex // guards the fields below and those of pollState and openPoll
 	states map[triggerKey]*pollState
 	queue  []triggerKey         // triggers that are due
 	open   map[string]*openPoll // by poll ID
@@ -60,7 +60,7 @@ type openPoll struct {
 	triggerKey
 	session *state.Session
 	conn    wire.Conn
-	began   time.Duration
+	started time.Duration
 	trial   chan<- wire.PollStatus // set only for a test poll
 }
 
@@ -82,7 +82,7 @@ func (k *poller) tick() {
 	defer k.mu.Unlock()
 	for id, a := range k.open {
 		if k.l.Agents.Conn(a.session.ID) != a.conn {
-			k.answeredLocked(&wire.PollResult{ID: id, Outdated: true, Error: "the polling node is out of contact"})
+			k.answeredLocked(&wire.PollResult{ID: id, Outdated: true, Error: "the polling node is unreachable"})
 		}
 	}
 	for key, w := range k.states {
@@ -103,7 +103,7 @@ func (k *poller) tick() {
 				w = &pollState{}
 				k.states[key] = w
 				if t.Resembles != "" && t.LastPoll == "" {
-					k.l.Log.Warn("a trigger looks renamed and starts without the old state: give triggers a name= to keep it", "trigger", t.Name(), "before", t.Resembles)
+					k.l.Log.Warn("trigger appears to have been renamed and starts without its old state: set name= on triggers to keep their state", "trigger", t.Name(), "before", t.Resembles)
 				}
 			}
 			w.queued, k.queue = true, append(k.queue, key)
@@ -145,13 +145,13 @@ func (k *poller) startPollLocked(view *state.View, key triggerKey) bool {
 		k.concludeLocked(t, w, &wire.PollResult{Error: cmp.Or(unknownWorkflow(view, t), scheduler.TriggerCycle(view, t)), AgainMS: idlePollTick.Milliseconds()}, "")
 		return true
 	}
-	a, why, waits := k.chooseLocked(view, t, w)
+	a, why, temporary := k.chooseLocked(view, t, w)
 	switch {
 	case a != nil:
 		w.Looking = true
 		k.sendLocked(view, t, a)
-	case waits:
-		w.Last, w.due = wire.PollResult{Waits: "waits, because " + why}, k.l.Clock()+idlePollTick
+	case temporary:
+		w.Last, w.due = wire.PollResult{Waits: "waiting because " + why}, k.l.Clock()+idlePollTick
 	case why != "":
 		k.concludeLocked(t, w, &wire.PollResult{Error: why}, "")
 	default:
@@ -165,30 +165,30 @@ func (k *poller) startPollLocked(view *state.View, key triggerKey) bool {
 func unknownWorkflow(view *state.View, t *state.Trigger) string {
 	for _, name := range t.Source.What {
 		if module, target, _ := strings.Cut(name, "/"); view.Workflow(t.Workspace, module, target) == nil {
-			return "no workflow " + name + " is registered: 'coflux workflows' lists those that are"
+			return "no workflow " + name + " is registered: run 'coflux workflows' to list the registered workflows"
 		}
 	}
 	return ""
 }
 
-// chooseLocked picks the agent for a poll. It prefers the one that polled last, which has the
-// process and the trigger's state at hand. After a failure it picks the next one, which may have
-// the directory. If there is no agent, why gives the reason and waits reports whether that is
-// temporary; why is "" if the agents merely have no capacity.
-func (k *poller) chooseLocked(view *state.View, t *state.Trigger, w *pollState) (a *openPoll, why string, waits bool) {
-	candidates, why, waits := scheduler.PollCandidates(view, t)
+// chooseLocked picks the agent for a poll. It prefers the agent that polled last, which already has
+// the process and the trigger's state. After a failure it picks the next agent, which may have the
+// directory. If there is no agent, why is the reason and temporary reports whether it is transient;
+// why is "" if the agents merely have no capacity.
+func (k *poller) chooseLocked(view *state.View, t *state.Trigger, w *pollState) (a *openPoll, why string, temporary bool) {
+	candidates, why, temporary := scheduler.PollCandidates(view, t)
 	if len(candidates) == 0 {
-		return nil, why, waits
+		return nil, why, temporary
 	}
 	candidates = slices.DeleteFunc(candidates, func(s *state.Session) bool { return k.l.Agents.Conn(s.ID) == nil })
 	if len(candidates) == 0 {
-		return nil, "the nodes that can poll are out of contact", k.l.Awake()-k.l.Agents.started < HelloTimeout
+		return nil, "the nodes that can poll are unreachable", k.l.Awake()-k.l.Agents.started < HelloTimeout
 	}
 	if !k.surveyedLocked(view, t) {
 		return nil, "", false
 	}
 	if v := k.visible[triggerKey{t.Workspace, t.Name()}]; v != nil {
-		if seeing := slices.DeleteFunc(slices.Clone(candidates), func(s *state.Session) bool { return v.of[s.ID] != scheduler.DirectoryVisible }); len(seeing) > 0 {
+		if seeing := slices.DeleteFunc(slices.Clone(candidates), func(s *state.Session) bool { return v.bySession[s.ID] != scheduler.DirectoryVisible }); len(seeing) > 0 {
 			candidates = seeing
 		}
 	}
@@ -202,20 +202,20 @@ func (k *poller) chooseLocked(view *state.View, t *state.Trigger, w *pollState) 
 	s, now, all, recent := candidates[at], k.l.Clock(), 0, 0
 	for _, other := range k.open {
 		if other.session.ID == s.ID {
-			if all++; now-other.began < slowPollThreshold {
+			if all++; now-other.started < slowPollThreshold {
 				recent++
 			}
 		}
 	}
 	if conn := k.l.Agents.Conn(s.ID); conn != nil && all < maxOpenPolls && recent < maxRecentPolls {
-		return &openPoll{triggerKey: triggerKey{t.Workspace, t.Name()}, session: s, conn: conn, began: now}, "", false
+		return &openPoll{triggerKey: triggerKey{t.Workspace, t.Name()}, session: s, conn: conn, started: now}, "", false
 	}
 	return nil, "", false
 }
 
 func (k *poller) sendLocked(view *state.View, t *state.Trigger, a *openPoll) {
 	poll := &wire.Poll{ID: rand.Text(), Module: t.Module, Target: t.Target, Code: view.CodeFor(t.Workspace, t.Module), Source: t.Source, Version: t.Version,
-		State: t.State, Now: k.l.LogTime(), Trial: a.trial != nil}
+		State: t.State, Now: k.l.LogTime(), DryRun: a.trial != nil}
 	poll.Source.SkipExisting = t.Source.SkipExisting && t.LastPoll != state.Forgotten
 	if v := k.visible[a.triggerKey]; v != nil {
 		w := k.states[a.triggerKey]
@@ -230,7 +230,7 @@ func (k *poller) sendLocked(view *state.View, t *state.Trigger, a *openPoll) {
 		poll.Secrets = append(poll.Secrets, k.l.secretOf(view, t.Workspace, name))
 	}
 	k.open[poll.ID] = a
-	a.conn.Send(&wire.Frame{Look: poll})
+	a.conn.Send(&wire.Frame{Poll: poll})
 }
 
 // answered handles an agent's poll result.
@@ -260,7 +260,7 @@ func (k *poller) answeredLocked(result *wire.PollResult) {
 	}
 	w.node = a.session.Node
 	if k.visible[a.triggerKey].annotate(result, 2); result.Warning != "" && w.Last.Warning == "" {
-		k.l.Log.Warn("a trigger needs attention", "trigger", a.name, "reason", result.Warning)
+		k.l.Log.Warn("trigger needs attention", "trigger", a.name, "reason", result.Warning)
 	}
 	k.concludeLocked(t, w, result, a.session.NodeName)
 }
@@ -284,23 +284,23 @@ func (k *poller) concludeLocked(t *state.Trigger, w *pollState, result *wire.Pol
 			lastError = "on " + node + ": " + lastError
 		}
 		if lastError != "" {
-			k.l.Log.Warn("a trigger cannot poll", "trigger", t.Name(), "reason", lastError)
+			k.l.Log.Warn("trigger poll failed", "trigger", t.Name(), "reason", lastError)
 		}
 		_ = k.l.Enqueue(&scheduler.NotePollError{Workspace: t.Workspace, Name: t.Name(), Trouble: lastError}, false, func(scheduler.Reply, error) {}) // on failure, the next poll retries
 	}
 }
 
-// Watches returns the status of the latest polls of a workspace's triggers, by name.
-func (l *leader) Watches(workspace string) map[string]wire.PollStatus {
+// PollStatuses returns the status of the latest polls of a workspace's triggers, by name.
+func (l *leader) PollStatuses(workspace string) map[string]wire.PollStatus {
 	k := l.poller
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	all := map[string]wire.PollStatus{}
 	for key, w := range k.states {
 		if key.workspace == workspace {
-			one := w.PollStatus
-			one.Next = l.LogTime() + max(w.due-l.Clock(), 0).Milliseconds()
-			all[key.name] = one
+			status := w.PollStatus
+			status.Next = l.LogTime() + max(w.due-l.Clock(), 0).Milliseconds()
+			all[key.name] = status
 		}
 	}
 	return all
@@ -342,6 +342,6 @@ func (l *leader) TestPoll(ctx context.Context, t *state.Trigger) (wire.PollStatu
 	case <-ctx.Done():
 		return wire.PollStatus{}, ctx.Err()
 	case <-l.ctx.Done():
-		return wire.PollStatus{}, &scheduler.Error{Code: scheduler.CodeUnavailable, Message: "another node has become the leader meanwhile", Hint: "try again"}
+		return wire.PollStatus{}, &scheduler.Error{Code: scheduler.CodeUnavailable, Message: "the leader changed during the request", Hint: "try again"}
 	}
 }

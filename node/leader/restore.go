@@ -26,9 +26,9 @@ func (l *leader) retryAfterRestore(run string, p *pending, err error) {
 		p.done(scheduler.Reply{}, ErrNotLeading)
 		return
 	}
-	l.Log.Error("an archived run cannot be read", "run", run, "error", err)
-	p.done(scheduler.Reply{Err: &scheduler.Error{Code: scheduler.CodeUnavailable, Message: "run " + run + " is archived and cannot be read now: " + err.Error(),
-		Hint: "it is read from the nodes that have its file: try again when they are up"}}, nil)
+	l.Log.Error("cannot read archived run", "run", run, "error", err)
+	p.done(scheduler.Reply{Err: &scheduler.Error{Code: scheduler.CodeUnavailable, Message: "run " + run + " is archived and cannot be read right now: " + err.Error(),
+		Hint: "archived runs are read from the nodes that store their files: try again when those nodes are up"}}, nil)
 }
 
 // archivedFor returns the archived run that a wait refers to, or "" if there is none.
@@ -71,7 +71,7 @@ func (a *agents) selectAfterRestore(session string, q *wire.Select, run string, 
 	for _, name := range q.Handles {
 		if state.RunOf(name) == run {
 			k.conn.Send(&wire.Frame{Outcome: &wire.Outcome{Execution: name, Result: &state.Result{Type: state.ResultError, Error: &state.Error{
-				Type: "internal", Message: "run " + run + " is archived and cannot be read now: " + err.Error()}}}})
+				Type: "internal", Message: "run " + run + " is archived and cannot be read right now: " + err.Error()}}}})
 		}
 	}
 	if q.Poll { // terminates the answer

@@ -13,13 +13,13 @@ import (
 
 // If an archived run cannot be read, a wait for it ends. So does a poll, which needs the end of the
 // response.
-func TestAWaitForWhatCannotBeReadEnds(t *testing.T) {
+func TestWaitForUnreadableRunEnds(t *testing.T) {
 	t.Parallel()
 	h, _ := agentsWith(t, clock.Boot, &state.Session{ID: "S1", State: state.SessionOpen, Slots: 1})
 	h.l.ctx = t.Context()
 	agent, s := wire.Pipe()
-	defer agent.Cut()
-	if !h.attach(helloOf("S1"), s, &wire.Welcome{}) {
+	defer agent.Close()
+	if !h.attach(helloFor("S1"), s, &wire.Welcome{}) {
 		t.Fatal("not attached")
 	}
 	q := &wire.Select{Execution: "R:1:1", Number: 7, Handles: []string{"Rother:1:1", "Rold:1:1"}, Poll: true}
@@ -41,7 +41,7 @@ func TestAWaitForWhatCannotBeReadEnds(t *testing.T) {
 			}
 		}
 	}
-	want := []string{"welcome", "Rold:1:1 run Rold is archived and cannot be read now: away", "nothing 7"}
+	want := []string{"welcome", "Rold:1:1 run Rold is archived and cannot be read right now: away", "nothing 7"}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Error(diff)
 	}

@@ -8,7 +8,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/wire"
 )
 
-// DefaultWorkspace is the workspace of requests and nodes that name none.
+// DefaultWorkspace is the workspace of requests and nodes that do not specify one.
 const DefaultWorkspace = "default"
 
 // secretsFor returns the secrets that an execution's target requests, as declared by its session.
@@ -29,9 +29,9 @@ func (c Config) secretsFor(view *state.View, e *state.Execution) (secrets []wire
 }
 
 func (c Config) secretOf(view *state.View, workspace, name string) wire.Secret {
-	where, command := "the workspace "+workspace, "coflux secrets set "+name
+	where, command := "workspace "+workspace, "coflux secrets set "+name
 	if w := view.Workspace(workspace); w != nil {
-		where = "the workspace " + w.Name
+		where = "workspace " + w.Name
 		if w.Name != DefaultWorkspace {
 			command += " --workspace " + w.Name
 		}
@@ -42,7 +42,7 @@ func (c Config) secretOf(view *state.View, workspace, name string) wire.Secret {
 	}
 	value, err := c.Vault.Open(row.Workspace, name, row.Sealed)
 	if err != nil {
-		return wire.Secret{Name: name, Missing: fmt.Sprintf("the secret %s of %s cannot be read, because %v: set it anew with '%s'", name, where, err, command)}
+		return wire.Secret{Name: name, Missing: fmt.Sprintf("secret %s in %s cannot be read because %v: set it again with '%s'", name, where, err, command)}
 	}
 	return wire.Secret{Name: name, Value: value}
 }

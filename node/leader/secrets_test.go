@@ -49,16 +49,16 @@ func TestSecretsForExecutions(t *testing.T) {
 		t.Fatal(err)
 	}
 	c := Config{Vault: ours}
-	of := func(target string) []wire.Secret {
+	secretsFor := func(target string) []wire.Secret {
 		return c.secretsFor(store.View(), &state.Execution{Workspace: "W2", Session: "S", Module: "m", Target: target, Type: state.TypeTask})
 	}
 	want := []wire.Secret{{Name: "A", Value: "base"}, {Name: "B", Value: "nearer"},
-		{Name: "C", Missing: "the secret C of the workspace staging cannot be read, because it was encrypted with the secret of another mesh: set it anew with 'coflux secrets set C --workspace staging'"},
+		{Name: "C", Missing: "secret C in the workspace staging cannot be read because it was encrypted with a different mesh's secret: set it again with 'coflux secrets set C --workspace staging'"},
 		{Name: "D", Missing: "the workspace staging has no secret D: set it with 'coflux secrets set D --workspace staging'"}}
-	if diff := cmp.Diff(want, of("pay")); diff != "" {
+	if diff := cmp.Diff(want, secretsFor("pay")); diff != "" {
 		t.Error(diff)
 	}
-	if got := of("look"); got != nil {
-		t.Errorf("a target that asks for none gets %v", got)
+	if got := secretsFor("look"); got != nil {
+		t.Errorf("a target that requests no secrets got %v", got)
 	}
 }

@@ -17,7 +17,7 @@ const HelloTimeout = 10 * time.Second
 
 // ServeConn serves one agent until its connection or the leadership ends.
 func (c *Coordinator) ServeConn(ctx context.Context, s wire.Conn) error {
-	defer s.Cut()
+	defer s.Close()
 	l := c.Leader()
 	if l == nil {
 		return ErrNotLeading
@@ -40,7 +40,7 @@ func (c *Coordinator) ServeConn(ctx context.Context, s wire.Conn) error {
 	defer l.Agents.detach(session, s)
 	for {
 		for _, f := range rest {
-			if err := panics.Call(l.Log, "a frame of session "+session, func() { l.handleFrame(ctx, session, s, f) }); err != nil {
+			if err := panics.Call(l.Log, "a frame from session "+session, func() { l.handleFrame(ctx, session, s, f) }); err != nil {
 				return err
 			}
 		}
@@ -79,7 +79,7 @@ func (l *leader) hello(ctx context.Context, s wire.Conn) (h *wire.Hello, rest []
 		return nil, nil, err
 	}
 	if !l.Agents.renewed(h.Open.Session, heard) {
-		return nil, nil, fmt.Errorf("session %s is being given up", h.Open.Session)
+		return nil, nil, fmt.Errorf("session %s is being expired", h.Open.Session)
 	}
 	view := l.Store.View()
 	welcome := &wire.Welcome{Term: l.term}
@@ -90,7 +90,7 @@ func (l *leader) hello(ctx context.Context, s wire.Conn) (h *wire.Hello, rest []
 		welcome.Workspace, welcome.LeaseMS = row.Workspace, row.Lease
 	}
 	if !l.Agents.attach(h, s, welcome) {
-		return nil, nil, fmt.Errorf("session %s, or the leadership, has ended meanwhile", h.Open.Session)
+		return nil, nil, fmt.Errorf("session %s or the leadership ended during the handshake", h.Open.Session)
 	}
 	l.kick()
 	return h, frames[1:], nil
@@ -101,7 +101,7 @@ func (l *leader) admit(ctx context.Context, h *wire.Hello) error {
 	view := l.Store.View()
 	row := view.Session(h.Open.Session)
 	if row == nil && h.Fresh {
-		l.Agents.renewed(h.Open.Session, l.Awake()) // or its silence would count from the start of the leadership
+		l.Agents.renewed(h.Open.Session, l.Awake()) // otherwise its silence would count from the start of the leadership
 		var open scheduler.Request = &h.Open
 		if h.By != nil {
 			open = &scheduler.Asked{By: *h.By, Request: open}
@@ -116,9 +116,9 @@ func (l *leader) admit(ctx context.Context, h *wire.Hello) error {
 		return &scheduler.Error{Code: scheduler.CodeFenced, Message: "session " + h.Open.Session + " was lost"}
 	}
 	if w := view.Workspace(row.Workspace); h.By != nil && w != nil {
-		by, err := h.By.Now(view, l.LogTime())
+		by, err := h.By.Current(view, l.LogTime())
 		if err == nil {
-			err = by.Enters(w)
+			err = by.CheckWorkspace(w)
 		}
 		return err
 	}
@@ -138,24 +138,24 @@ func (l *leader) handleFrame(ctx context.Context, session string, s wire.Conn, f
 		l.Agents.Wanted(session, s, f.Wanted)
 	case f.Terminated != nil:
 		l.Agents.terminated(session, f.Terminated.Executions)
-	case f.Looked != nil:
-		l.poller.answered(session, f.Looked)
+	case f.PollResult != nil:
+		l.poller.answered(session, f.PollResult)
 	case f.Probed != nil:
 		l.poller.probed(session, f.Probed)
 	case f.Renew != nil:
 		heard := l.Awake()
 		go func() {
 			if l.confirmLease(ctx) == nil && l.Agents.renewed(session, heard) {
-				s.Send(&wire.Frame{Renewed: &wire.Renew{Seq: f.Renew.Seq, Free: l.free(session)}})
+				s.Send(&wire.Frame{Renewed: &wire.Renew{Seq: f.Renew.Seq, SoleVoter: l.isLeaseFree(session)}})
 			}
 		}()
 	default:
-		l.Log.Debug("frame of a newer version ignored", "session", session)
+		l.Log.Debug("ignoring a frame from a newer version", "session", session)
 	}
 }
 
 // handleRequest queues an agent's request and sends the answer when it is decided.
-func (l *leader) handleRequest(session string, s wire.Conn, q *wire.Ask) {
+func (l *leader) handleRequest(session string, s wire.Conn, q *wire.Request) {
 	answer := func(reply scheduler.Reply, err error) {
 		if err == nil { // otherwise the leadership is ending; the agent retries with the next leader
 			s.Send(&wire.Frame{Answer: &wire.Answer{ID: q.ID, Reply: reply}})
@@ -175,6 +175,6 @@ func (l *leader) handleRequest(session string, s wire.Conn, q *wire.Ask) {
 		}
 	}
 	if err := l.Enqueue(r, false, answer); err != nil {
-		s.Cut()
+		s.Close()
 	}
 }

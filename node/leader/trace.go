@@ -8,7 +8,7 @@ import (
 )
 
 // traceTurn records the stages of one turn of the leader's loop for all calls and results in it.
-func traceTurn(t *trace.Tracer, decided []*pending, out scheduler.Output, began, proposed time.Time) {
+func traceTurn(t *trace.Tracer, decided []*pending, out scheduler.Output, started, proposed time.Time) {
 	if t == nil {
 		return
 	}
@@ -17,7 +17,7 @@ func traceTurn(t *trace.Tracer, decided []*pending, out scheduler.Output, began,
 	for _, e := range out.Events {
 		if e.Kind == scheduler.EventAssigned {
 			id := e.Execution.String()
-			t.RecordAt(id, "batch_started", began)
+			t.RecordAt(id, "batch_started", started)
 			t.RecordAt(id, "proposed", proposed)
 			t.RecordAt(id, "committed", committed)
 		}

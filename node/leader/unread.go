@@ -88,7 +88,7 @@ func (a *agents) endWriter(view *state.View, writer state.ExecutionID, session s
 	}
 	for s := range view.StreamsOf(writer.StepID()) {
 		if s.Ending == nil && s.Attempt == writer.Attempt {
-			k.conn.Send(&wire.Frame{Wanted: &wire.Wanted{Stream: s.ID().String(), Item: -1, Over: true}})
+			k.conn.Send(&wire.Frame{Wanted: &wire.Wanted{Stream: s.ID().String(), Item: -1, NoReaders: true}})
 		}
 	}
 }

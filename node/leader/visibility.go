@@ -22,7 +22,7 @@ const (
 	// directories. Its runs may be waiting for that, and a trigger does not poll while it is paused
 	// or has a backlog.
 	resurveyInterval = 30 * time.Second
-	// maxVerdictAge is for how long after a survey placement relies on it.
+	// maxVerdictAge is how long placement relies on a survey's result.
 	maxVerdictAge = 15 * time.Second
 	// probeSchema is the schema number from which agents answer probes.
 	probeSchema = 3
@@ -32,20 +32,20 @@ const (
 // is indistinguishable from an empty directory on a single node, so before each poll the leader
 // compares the first files that each node sees. poller.mu guards it.
 type visibility struct {
-	of map[string]scheduler.Visibility // by session
+	bySession map[string]scheduler.Visibility // by session
 	// failed holds the sessions that count as not seeing the directories only because of an error.
 	failed map[string]bool
 	// wanted holds the sessions for which placement is waiting.
 	wanted map[string]bool
-	survey *survey // the latest
+	survey *survey // the latest survey
 	// fresh means that a survey has ended and no poll has followed it.
 	fresh bool
 	// stale means that placement waits for the next survey, because the latest is too old.
 	stale bool
 	// empty means that no node saw a file, so the survey was inconclusive.
 	empty bool
-	// problem describes how the nodes differ, and repeats counts the surveys in a row that found
-	// one. hidden means that a node has files which the polls miss.
+	// problem describes how the nodes differ, and repeats counts the consecutive surveys that found
+	// a problem. hidden means that a node has files that the polls miss.
 	problem string
 	hidden  bool
 	repeats int
@@ -63,7 +63,7 @@ type survey struct {
 
 func (k *poller) visibilityLocked(key triggerKey) *visibility {
 	if k.visible[key] == nil {
-		k.visible[key] = &visibility{of: map[string]scheduler.Visibility{}, failed: map[string]bool{}, wanted: map[string]bool{}}
+		k.visible[key] = &visibility{bySession: map[string]scheduler.Visibility{}, failed: map[string]bool{}, wanted: map[string]bool{}}
 	}
 	return k.visible[key]
 }
@@ -76,11 +76,11 @@ func (k *poller) visibility(t *state.Trigger, session string) scheduler.Visibili
 	if s := v.survey; s != nil && s.ended && len(s.sessions) > 0 && k.l.Clock() >= s.deadline+maxVerdictAge {
 		v.stale = true
 	}
-	if v.stale || v.of[session] == scheduler.VisibilityUnknown {
+	if v.stale || v.bySession[session] == scheduler.VisibilityUnknown {
 		v.wanted[session] = true
 		return scheduler.VisibilityUnknown
 	}
-	return v.of[session]
+	return v.bySession[session]
 }
 
 // surveyedLocked reports whether a poll can follow now. If not, it makes sure that a survey runs.
@@ -108,16 +108,16 @@ func (k *poller) beginSurveyLocked(view *state.View, t *state.Trigger, v *visibi
 	}
 	for session := range v.wanted {
 		if s.pending[session] == nil { // it cannot be probed, because it has other tags or other code
-			v.of[session] = cmp.Or(v.of[session], scheduler.DirectoryVisible)
+			v.bySession[session] = cmp.Or(v.bySession[session], scheduler.DirectoryVisible)
 		}
 	}
-	maps.DeleteFunc(v.of, func(session string, _ scheduler.Visibility) bool { return view.Session(session) == nil })
+	maps.DeleteFunc(v.bySession, func(session string, _ scheduler.Visibility) bool { return view.Session(session) == nil })
 	maps.DeleteFunc(v.failed, func(session string, _ bool) bool { return view.Session(session) == nil })
 	v.survey, v.fresh = s, false
-	alone := len(s.sessions) == 1 && v.of[s.sessions[0].ID] != scheduler.DirectoryMissing
+	alone := len(s.sessions) == 1 && v.bySession[s.sessions[0].ID] != scheduler.DirectoryMissing
 	if alone || slices.ContainsFunc(s.sessions, func(s *state.Session) bool { return s.Schema < probeSchema }) {
 		for _, session := range s.sessions {
-			v.of[session.ID] = scheduler.DirectoryVisible
+			v.bySession[session.ID] = scheduler.DirectoryVisible
 		}
 		s.sessions, s.pending, v.problem = nil, nil, ""
 	}
@@ -182,30 +182,30 @@ func (v *visibility) canConclude() bool {
 			return true
 		}
 	}
-	return !slices.ContainsFunc(v.survey.sessions, func(s *state.Session) bool { return v.of[s.ID] == scheduler.VisibilityUnknown })
+	return !slices.ContainsFunc(v.survey.sessions, func(s *state.Session) bool { return v.bySession[s.ID] == scheduler.VisibilityUnknown })
 }
 
 // anyMissing reports whether a node of the latest survey does not see the directories.
 func (v *visibility) anyMissing() bool {
-	return v.survey != nil && slices.ContainsFunc(v.survey.sessions, func(s *state.Session) bool { return v.of[s.ID] == scheduler.DirectoryMissing })
+	return v.survey != nil && slices.ContainsFunc(v.survey.sessions, func(s *state.Session) bool { return v.bySession[s.ID] == scheduler.DirectoryMissing })
 }
 
 func (k *poller) endSurveyLocked(key triggerKey, v *visibility) {
-	before, pollingNode := maps.Clone(v.of), ""
+	before, pollingNode := maps.Clone(v.bySession), ""
 	if w := k.states[key]; w != nil {
 		pollingNode = w.node
 	}
-	v.judge(pollingNode)
+	v.evaluate(pollingNode)
 	v.stale = false
 	v.survey.ended, v.survey.deadline, v.fresh = true, k.l.Clock()+surveyGrace, true
-	if len(v.wanted) > 0 || !maps.Equal(before, v.of) {
+	if len(v.wanted) > 0 || !maps.Equal(before, v.bySession) {
 		k.l.kick() // placement queries again for sessions that are still unknown
 	}
 	clear(v.wanted)
 }
 
-// judge compares each answer with the one that most nodes agree with.
-func (v *visibility) judge(pollingNode string) {
+// evaluate compares each answer with the one that most nodes agree with.
+func (v *visibility) evaluate(pollingNode string) {
 	s := v.survey
 	best := s.reference(pollingNode)
 	var reference *wire.Probed
@@ -219,27 +219,27 @@ func (v *visibility) judge(pollingNode string) {
 		problem := ""
 		if v.failed[session.ID] {
 			delete(v.failed, session.ID)
-			delete(v.of, session.ID)
+			delete(v.bySession, session.ID)
 		}
 		switch a := s.answers[session.ID]; {
 		case reference == nil: // all failed; the poll will report why
-			v.of[session.ID] = scheduler.DirectoryVisible
+			v.bySession[session.ID] = scheduler.DirectoryVisible
 		case a == nil:
-			v.failed[session.ID] = v.of[session.ID] == scheduler.VisibilityUnknown
-			v.of[session.ID] = cmp.Or(v.of[session.ID], scheduler.DirectoryMissing)
+			v.failed[session.ID] = v.bySession[session.ID] == scheduler.VisibilityUnknown
+			v.bySession[session.ID] = cmp.Or(v.bySession[session.ID], scheduler.DirectoryMissing)
 		case a.Error != "":
-			problem, v.failed[session.ID] = "on "+session.NodeName+", "+a.Error, v.of[session.ID] != scheduler.DirectoryMissing
+			problem, v.failed[session.ID] = "on "+session.NodeName+", "+a.Error, v.bySession[session.ID] != scheduler.DirectoryMissing
 		case missed(a, reference) != "":
 			problem, hidden = fmt.Sprintf("%s has %s, which %s does not see", session.NodeName, missed(a, reference), best.NodeName), true
 		case missed(reference, a) != "":
 			problem = fmt.Sprintf("%s does not see %s, which %s has", session.NodeName, missed(reference, a), best.NodeName)
 		case v.empty:
-			v.of[session.ID] = cmp.Or(v.of[session.ID], scheduler.DirectoryVisible)
+			v.bySession[session.ID] = cmp.Or(v.bySession[session.ID], scheduler.DirectoryVisible)
 		default:
-			v.of[session.ID] = scheduler.DirectoryVisible
+			v.bySession[session.ID] = scheduler.DirectoryVisible
 		}
 		if problem != "" {
-			v.of[session.ID], problems = scheduler.DirectoryMissing, append(problems, problem)
+			v.bySession[session.ID], problems = scheduler.DirectoryMissing, append(problems, problem)
 		}
 	}
 	switch {
@@ -279,7 +279,8 @@ func (s *survey) reference(pollingNode string) (best *state.Session) {
 	return best
 }
 
-// missed returns a file of a from a directory of which b sees none of the same files, or "".
+// missed returns a file that a sees in a directory where b sees none of the same files, or "" if
+// there is none.
 func missed(a, b *wire.Probed) string {
 	for i, sample := range a.Samples {
 		if len(sample) > 0 && (i >= len(b.Samples) || !overlap(sample, b.Samples[i])) {
@@ -300,7 +301,7 @@ func (v *visibility) annotate(result *wire.PollResult, surveys int) {
 	if v == nil || v.problem == "" || v.repeats < surveys {
 		return
 	}
-	text := "the nodes see different folders: " + v.problem + ". Mount the share on all of them, or give node="
+	text := "the nodes see different folders: " + v.problem + ". Mount the share on all of them, or set node="
 	if v.hidden && result.Error == "" {
 		result.Error = text
 	} else {

@@ -20,7 +20,7 @@ func surveyOf(answers string) *survey {
 		switch answer {
 		case "?":
 		case "!":
-			s.answers[name] = &wire.Probed{Error: "the folder does not exist"}
+			s.answers[name] = &wire.Probed{Error: "folder does not exist"}
 		default:
 			s.answers[name] = &wire.Probed{Samples: [][]string{strings.Fields(answer)}}
 		}
@@ -28,7 +28,7 @@ func surveyOf(answers string) *survey {
 	return s
 }
 
-func TestWhichNodesSeeADirectory(t *testing.T) {
+func TestDirectoryVisibility(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		surveys              []string
@@ -40,42 +40,42 @@ func TestWhichNodesSeeADirectory(t *testing.T) {
 		{[]string{"|x|x", "|x|x"}, "bc", "a does not see x, which b has", ""},
 		{[]string{"|x|x", "|x|x", "||"}, "bc", "a does not see x, which b has", ""},
 		{[]string{"|x|x", "|x|x", "y|y|y"}, "abc", "", ""},
-		{[]string{"!||", "!||"}, "bc", "on a, the folder does not exist", ""},
+		{[]string{"!||", "!||"}, "bc", "on a, folder does not exist", ""},
 		{[]string{"!||", "!||", "||"}, "abc", "", ""},
 		{[]string{"!|!|!", "!|!|!"}, "abc", "", ""},
 		{[]string{"s t u|x|x", "s t u|x|x"}, "bc", "", "a has s, which b does not see"},
 		{[]string{"?|x|x"}, "bc", "", ""},
 		{[]string{"x|x|x", "?|x|x"}, "abc", "", ""},
 	} {
-		v, seeing := &visibility{of: map[string]scheduler.Visibility{}, failed: map[string]bool{}}, ""
+		v, seeing := &visibility{bySession: map[string]scheduler.Visibility{}, failed: map[string]bool{}}, ""
 		for _, answers := range c.surveys {
 			v.survey = surveyOf(answers)
-			v.judge("a")
+			v.evaluate("a")
 		}
 		for _, s := range v.survey.sessions {
-			if v.of[s.ID] == scheduler.DirectoryVisible {
+			if v.bySession[s.ID] == scheduler.DirectoryVisible {
 				seeing += s.ID
 			}
 		}
-		var said wire.PollResult
-		v.annotate(&said, 2)
+		var result wire.PollResult
+		v.annotate(&result, 2)
 		has := func(text, part string) bool { return (text == "") == (part == "") && strings.Contains(text, part) }
-		if seeing != c.seeing || !has(said.Warning, c.warning) || !has(said.Error, c.err) {
-			t.Errorf("%q: %q see it, warning %q, error %q", c.surveys, seeing, said.Warning, said.Error)
+		if seeing != c.seeing || !has(result.Warning, c.warning) || !has(result.Error, c.err) {
+			t.Errorf("%q: visible to %q, warning %q, error %q", c.surveys, seeing, result.Warning, result.Error)
 		}
 	}
 }
 
-func TestASurveyWaitsForSlowNodesWithoutAVerdict(t *testing.T) {
+func TestInconclusiveSurveyWaitsForSlowNodes(t *testing.T) {
 	t.Parallel()
 	for answers, want := range map[string]bool{"|?|?": false, "!|?|?": false, "|x|?": true} {
 		if got := (&visibility{survey: surveyOf(answers)}).canConclude(); got != want {
-			t.Errorf("%s: it can conclude: %t", answers, got)
+			t.Errorf("%s: canConclude() = %t", answers, got)
 		}
 	}
 }
 
-func TestANodeWithoutTheShareIsAskedAgainWithoutPolls(t *testing.T) {
+func TestNodeWithoutShareIsResurveyedWithoutPolls(t *testing.T) {
 	t.Parallel()
 	now := time.Duration(0)
 	agents, put := agentsWith(t, func() time.Duration { return now }, &state.Setting{Name: state.SettingSchema, Value: 3})
@@ -86,15 +86,15 @@ func TestANodeWithoutTheShareIsAskedAgainWithoutPolls(t *testing.T) {
 	v.survey = first
 	k.endSurveyLocked(key, v)
 	if k.tick(); v.survey != first {
-		t.Error("the next survey follows at once")
+		t.Error("the next survey started immediately")
 	}
 	now += 2 * resurveyInterval
 	if k.tick(); v.survey == first {
-		t.Error("no survey follows")
+		t.Error("no new survey was started")
 	}
 }
 
-func TestPlacementDoesNotRelyOnAnOldSurvey(t *testing.T) {
+func TestPlacementIgnoresStaleSurvey(t *testing.T) {
 	t.Parallel()
 	now := time.Duration(0)
 	agents, _ := agentsWith(t, func() time.Duration { return now })
@@ -105,6 +105,6 @@ func TestPlacementDoesNotRelyOnAnOldSurvey(t *testing.T) {
 	fresh := k.visibility(trigger, "a")
 	now += 2 * maxVerdictAge
 	if old := k.visibility(trigger, "a"); fresh != scheduler.DirectoryVisible || old != scheduler.VisibilityUnknown || !v.wanted["a"] {
-		t.Errorf("at first %v, later %v, wanted %v", fresh, old, v.wanted)
+		t.Errorf("initially %v, later %v, wanted %v", fresh, old, v.wanted)
 	}
 }

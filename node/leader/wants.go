@@ -22,7 +22,7 @@ func (a *agents) Wanted(session string, from wire.Conn, w *wire.Wanted) {
 		a.clientReads[w.Stream] = a.l.Awake()
 	}
 	view := a.l.Store.View()
-	if !w.Tell {
+	if !w.Query {
 		a.setWantLocked(view, session, w.Stream, w.Item)
 	}
 	a.demandLocked(view, w.Stream)

@@ -22,7 +22,7 @@ func Eventually(t *testing.T, limit time.Duration, what string, ok func() bool) 
 	deadline := time.Now().Add(limit)
 	for !ok() {
 		if time.Now().After(deadline) {
-			t.Fatalf("not in %s: %s", limit, what)
+			t.Fatalf("timed out after %s: %s", limit, what)
 		}
 		time.Sleep(10 * time.Millisecond)
 	}

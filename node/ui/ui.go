@@ -43,7 +43,7 @@ func Handler() http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Method != http.MethodGet && r.Method != http.MethodHead {
 			w.Header().Set("Allow", "GET, HEAD")
-			http.Error(w, "the page can only be read", http.StatusMethodNotAllowed)
+			http.Error(w, "the web UI supports only GET and HEAD requests", http.StatusMethodNotAllowed)
 			return
 		}
 		name := strings.TrimPrefix(r.URL.Path, "/")
@@ -61,7 +61,7 @@ func Handler() http.Handler {
 		}
 		f, ok := files()[name]
 		if !ok {
-			http.Error(w, "there is no such page", http.StatusNotFound)
+			http.Error(w, "page not found", http.StatusNotFound)
 			return
 		}
 		h := w.Header()

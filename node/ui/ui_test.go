@@ -17,12 +17,12 @@ import (
 
 func TestHandler(t *testing.T) {
 	t.Parallel()
-	page := Handler()
+	handler := Handler()
 	get := func(method, target, etag string) *httptest.ResponseRecorder {
 		r := httptest.NewRequest(method, target, nil)
 		r.Header.Set("If-None-Match", etag)
 		w := httptest.NewRecorder()
-		page.ServeHTTP(w, r)
+		handler.ServeHTTP(w, r)
 		return w
 	}
 	root := get("GET", "/", "")
@@ -38,7 +38,7 @@ func TestHandler(t *testing.T) {
 	r := httptest.NewRequest("GET", "/pages/runs.js", nil)
 	r.Header.Set("Accept-Encoding", "gzip, br")
 	w := httptest.NewRecorder()
-	page.ServeHTTP(w, r)
+	handler.ServeHTTP(w, r)
 	plain, err := gzip.NewReader(w.Body)
 	if err != nil {
 		t.Fatal(err)
@@ -67,7 +67,7 @@ var (
 
 // Everything that the web UI needs is embedded, and nothing in it needs a laxer policy than
 // default-src 'self'.
-func TestPageStandsAlone(t *testing.T) {
+func TestUIIsSelfContained(t *testing.T) {
 	t.Parallel()
 	files := load()
 	if len(files) < 5 {
@@ -79,11 +79,11 @@ func TestPageStandsAlone(t *testing.T) {
 		}
 		ours := path.Dir(name) != "vendor"
 		if ours && absolute.MatchString(f.body) {
-			t.Errorf("%s has %s, which is wrong where a proxy has the page below a path", name, absolute.FindString(f.body))
+			t.Errorf("%s has %s, which breaks when a proxy serves the web UI under a path prefix", name, absolute.FindString(f.body))
 		}
 		for _, page := range documented.FindAllStringSubmatch(f.body, -1) {
 			if _, err := os.Stat(filepath.Join("..", "docs", page[1]+".md")); err != nil {
-				t.Errorf("%s leads to the page %s of the documentation, which is not there", name, page[1])
+				t.Errorf("%s links to the documentation page %s, which does not exist", name, page[1])
 			}
 		}
 		needs := imports.FindAllStringSubmatch(f.body, -1)
@@ -101,9 +101,9 @@ func TestPageStandsAlone(t *testing.T) {
 		for _, m := range named.FindAllStringSubmatch(f.body, -1) {
 			for one := range strings.SplitSeq(m[1], ",") {
 				wanted, _, _ := strings.Cut(strings.TrimSpace(one), " as ")
-				there := files[path.Join(path.Dir(name), m[2])].body
-				if !strings.Contains(m[2], "vendor/") && !regexp.MustCompile(`export [^\n]*\b`+regexp.QuoteMeta(wanted)+`\b`).MatchString(there) {
-					t.Errorf("%s imports %s, which %s does not have", name, wanted, m[2])
+				exporter := files[path.Join(path.Dir(name), m[2])].body
+				if !strings.Contains(m[2], "vendor/") && !regexp.MustCompile(`export [^\n]*\b`+regexp.QuoteMeta(wanted)+`\b`).MatchString(exporter) {
+					t.Errorf("%s imports %s, which %s does not export", name, wanted, m[2])
 				}
 			}
 		}
@@ -113,7 +113,7 @@ func TestPageStandsAlone(t *testing.T) {
 			}
 		}
 		if path.Ext(name) != ".svg" && strings.Contains(f.body, "http://") {
-			t.Errorf("%s names another host", name)
+			t.Errorf("%s references another host", name)
 		}
 	}
 	if inline := regexp.MustCompile(`(?s)<script[^>]*>[^<]+</script>|<style|\son[a-z]+=`).FindString(files["index.html"].body); inline != "" {
@@ -132,7 +132,7 @@ func TestLibraries(t *testing.T) {
 	for _, row := range rows {
 		listed["vendor/"+row[1]] = true
 		if sum := sha256.Sum256([]byte(published.Replace(files["vendor/"+row[1]].body))); hex.EncodeToString(sum[:]) != row[2] {
-			t.Errorf("%s is not what was published", row[1])
+			t.Errorf("%s differs from the published release", row[1])
 		}
 	}
 	for name := range files {
@@ -147,7 +147,7 @@ func TestScripts(t *testing.T) {
 	t.Parallel()
 	node, err := exec.LookPath("node")
 	if err != nil {
-		t.Skip("there is no node (nodejs.org) on the PATH to run the page's code")
+		t.Skip("node (nodejs.org) is not on the PATH, so the web UI's code cannot be run")
 	}
 	dir := t.TempDir()
 	if err := os.CopyFS(dir, os.DirFS("static")); err != nil {

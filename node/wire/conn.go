@@ -12,8 +12,8 @@ import (
 )
 
 // Limits on the frames queued for sending on a connection. If one is exceeded, the connection is
-// cut, and the agent reconnects and reports what it holds. So one slow agent never blocks the
-// leader (node/RULES.md 8).
+// closed, and the agent reconnects and reports what it holds. A slow agent therefore never blocks
+// the leader (node/RULES.md 8).
 const (
 	MaxQueuedFrames = 8_192
 	maxQueuedBytes  = 16 << 20
@@ -22,19 +22,19 @@ const (
 // MaxMessage is the maximum size of a message between an agent and the leader, in bytes.
 const MaxMessage = 64 << 20
 
-var ErrCut = errors.New("the stream was cut")
+var ErrClosed = errors.New("the stream was closed")
 
 // Conn is a duplex connection between an agent and the leader. The node's own agent uses an
 // in-memory implementation.
 type Conn interface {
-	// Send queues a frame without blocking. After a failure, the connection is cut and Send does
+	// Send queues a frame without blocking. After a failure, the connection is closed and Send does
 	// nothing.
 	Send(*Frame)
-	// Recv returns the next frames. An error means that the connection is cut.
+	// Recv returns the next frames. An error means that the connection is closed.
 	Recv(context.Context) ([]*Frame, error)
-	// Cut closes the connection, and drops any unsent frames.
-	Cut()
-	// Done returns a channel that is closed once the connection is cut.
+	// Close closes the connection, and drops any unsent frames.
+	Close()
+	// Done returns a channel that is closed once the connection is closed.
 	Done() <-chan struct{}
 }
 
@@ -95,7 +95,7 @@ func (q *FrameQueue) Take(ctx context.Context) ([]*Frame, error) {
 		select {
 		case <-q.ready:
 		case <-q.End:
-			return nil, ErrCut
+			return nil, ErrClosed
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		}
@@ -117,7 +117,7 @@ func (p *pipeStream) Send(f *Frame) { p.out.Put(f) }
 
 func (p *pipeStream) Recv(ctx context.Context) ([]*Frame, error) { return p.in.Take(ctx) }
 
-func (p *pipeStream) Cut() { p.out.Close(); p.in.Close() }
+func (p *pipeStream) Close() { p.out.Close(); p.in.Close() }
 
 func (p *pipeStream) Done() <-chan struct{} { return p.out.End }
 
@@ -162,12 +162,12 @@ func (s *socketStream) Recv(ctx context.Context) ([]*Frame, error) {
 	_, data, err := s.conn.Read(ctx)
 	if err != nil {
 		s.out.Close()
-		return nil, fmt.Errorf("%w: %v", ErrCut, err)
+		return nil, fmt.Errorf("%w: %v", ErrClosed, err)
 	}
 	return DecodeFrames(data)
 }
 
-func (s *socketStream) Cut() {
+func (s *socketStream) Close() {
 	s.out.Close()
 	s.stop()
 	_ = s.conn.CloseNow()
@@ -191,7 +191,7 @@ func Dial(ctx context.Context, client *http.Client, url string) (Conn, error) {
 // StallTimeout is how long an agent waits for a response before it tries another connection.
 const StallTimeout = 3 * time.Second
 
-func (q *FrameQueue) Waiting() int {
+func (q *FrameQueue) Len() int {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return len(q.frames)

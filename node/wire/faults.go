@@ -11,7 +11,7 @@ import (
 // Fault is a problem with a machine or its network while the mesh still works.
 type Fault struct {
 	Kind string
-	Node string        // id of the affected node
+	Node string        // ID of the affected node
 	Name string        // name of the affected node
 	Text string        // a sentence that includes the remedy
 	For  time.Duration // time since it was first observed; a duration, because clocks may differ
@@ -21,7 +21,7 @@ type Fault struct {
 // times.
 func (f Fault) Same(other Fault) bool { return f.Kind == other.Kind && f.Node == other.Node }
 
-// MergeFaults merges the faults that several nodes observe, given by node id, and removes
+// MergeFaults merges the faults that several nodes observe, given by node ID, and removes
 // duplicates. If nodes report each other, it keeps the fault of the node that more nodes report,
 // because a machine behind a closed firewall can reach none of the others.
 func MergeFaults(seen map[string][]Fault) (all []Fault) {

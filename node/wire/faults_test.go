@@ -7,22 +7,22 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-func TestTogether(t *testing.T) {
+func TestMergeFaults(t *testing.T) {
 	t.Parallel()
-	udp := func(node string, lasts time.Duration) Fault {
-		return Fault{Kind: "UDP", Node: node, Name: node, For: lasts}
+	udp := func(node string, duration time.Duration) Fault {
+		return Fault{Kind: "UDP", Node: node, Name: node, For: duration}
 	}
 	clock := Fault{Kind: "clock", Node: "b", Name: "b"}
 	for name, tt := range map[string]struct {
 		seen map[string][]Fault
 		want []Fault
 	}{
-		"all say the same":           {map[string][]Fault{"a": {clock}, "b": {clock}, "c": {clock}}, []Fault{clock}},
-		"one hears from no other":    {map[string][]Fault{"a": {udp("c", 5)}, "b": {udp("c", 7)}, "c": {udp("a", 5), udp("b", 5)}}, []Fault{udp("c", 7)}},
-		"two accuse each other":      {map[string][]Fault{"a": {udp("b", 1)}, "b": {udp("a", 1)}}, []Fault{udp("a", 1), udp("b", 1)}},
-		"a link in one direction":    {map[string][]Fault{"a": {udp("b", 1)}, "b": nil, "c": nil}, []Fault{udp("b", 1)}},
-		"of itself, and of another":  {map[string][]Fault{"b": {clock, udp("a", 1)}}, []Fault{udp("a", 1), clock}},
-		"nothing, from nodes or not": {map[string][]Fault{"a": nil}, nil},
+		"all report the same":            {map[string][]Fault{"a": {clock}, "b": {clock}, "c": {clock}}, []Fault{clock}},
+		"one hears from no other":        {map[string][]Fault{"a": {udp("c", 5)}, "b": {udp("c", 7)}, "c": {udp("a", 5), udp("b", 5)}}, []Fault{udp("c", 7)}},
+		"two report each other":          {map[string][]Fault{"a": {udp("b", 1)}, "b": {udp("a", 1)}}, []Fault{udp("a", 1), udp("b", 1)}},
+		"a link in one direction":        {map[string][]Fault{"a": {udp("b", 1)}, "b": nil, "c": nil}, []Fault{udp("b", 1)}},
+		"about itself and about another": {map[string][]Fault{"b": {clock, udp("a", 1)}}, []Fault{udp("a", 1), clock}},
+		"no faults":                      {map[string][]Fault{"a": nil}, nil},
 	} {
 		if diff := cmp.Diff(tt.want, MergeFaults(tt.seen)); diff != "" {
 			t.Errorf("%s: %s", name, diff)

@@ -18,12 +18,12 @@ import (
 type Frame struct {
 	// Agent to leader.
 	Hello      *Hello      `codec:"h,omitempty"`  // first on every connection
-	Request    *Ask        `codec:"q,omitempty"`  // a request for the scheduler
+	Request    *Request    `codec:"q,omitempty"`  // a request for the scheduler
 	Select     *Select     `codec:"s,omitempty"`  // an execution waits, or polls
 	Unblock    *Unblock    `codec:"u,omitempty"`  // it has stopped waiting
 	Terminated *Terminated `codec:"t,omitempty"`  // processes have exited
 	Renew      *Renew      `codec:"rn,omitempty"` // renews the lease, once a second
-	Looked     *PollResult `codec:"ld,omitempty"` // answers a Poll
+	PollResult *PollResult `codec:"ld,omitempty"` // answers a Poll
 	Probed     *Probed     `codec:"pd,omitempty"` // answers Probe
 	// Wanted is sent by the agents of readers, and the leader forwards it to the agent of the
 	// writer.
@@ -41,7 +41,7 @@ type Frame struct {
 	Renewed *Renew   `codec:"rd,omitempty"` // answers Renew
 	Fenced  *Fenced  `codec:"f,omitempty"`  // the session is lost
 	Refused *Refused `codec:"x,omitempty"`  // answers Hello: the session cannot be admitted now
-	Look    *Poll    `codec:"lk,omitempty"` // poll a trigger; only for agents that declare it
+	Poll    *Poll    `codec:"lk,omitempty"` // poll a trigger; only for agents that declare it
 	Probe   *Probe   `codec:"pb,omitempty"` // list the first files of a trigger; likewise
 	// ValuesKeys carries new keys, in the format of Welcome.ValuesKeys.
 	ValuesKeys []byte `codec:"vk,omitempty"`
@@ -67,13 +67,13 @@ type Hello struct {
 	Wants map[string]int64 `codec:"w,omitempty"`
 }
 
-// Ask carries a request for the scheduler. ID increases within the session.
-type Ask struct {
+// Request carries a request for the scheduler. ID increases within the session.
+type Request struct {
 	ID   uint64 `codec:"i"`
 	Body []byte `codec:"b"`
 }
 
-// Answer is the reply to an Ask.
+// Answer is the reply to a Request.
 type Answer struct {
 	ID    uint64          `codec:"i"`
 	Reply scheduler.Reply `codec:"r"`
@@ -103,10 +103,10 @@ type Unblock struct {
 type Wanted struct {
 	Stream string `codec:"s"`
 	Item   int64  `codec:"i"`
-	// Tell asks the leader for that item, on behalf of the writer.
-	Tell bool `codec:"t,omitempty"`
-	// Over notifies a writer that is waiting for its readers that none will come.
-	Over bool `codec:"o,omitempty"`
+	// Query asks the leader for that item, on behalf of the writer.
+	Query bool `codec:"t,omitempty"`
+	// NoReaders notifies a writer that is waiting for its readers that none will come.
+	NoReaders bool `codec:"o,omitempty"`
 }
 
 // Terminated reports that the processes of executions have exited, along with their whole process
@@ -118,9 +118,9 @@ type Terminated struct {
 // Renew asks for the lease to be renewed.
 type Renew struct {
 	Seq uint64 `codec:"s"`
-	// Free indicates, in a response, that the agent's node is the only voter. No other node can
-	// abandon its executions, so its leases do not expire.
-	Free bool `codec:"f,omitempty"`
+	// SoleVoter indicates, in a response, that the agent's node is the only voter. No other node
+	// can abandon its executions, so its leases do not expire.
+	SoleVoter bool `codec:"f,omitempty"`
 }
 
 // Welcome answers Hello. It also counts as the response to a lease renewal.
@@ -199,7 +199,7 @@ type Outcome struct {
 	Execution string          `codec:"e"` // or input
 	Result    *state.Result   `codec:"r,omitempty"`
 	Unknown   bool            `codec:"u,omitempty"`
-	Response  *state.Response `codec:"p,omitempty"` // of an input
+	Response  *state.Response `codec:"p,omitempty"` // set for an input
 }
 
 // Nothing ends the answer to a polling Select.
@@ -247,8 +247,8 @@ func (f *Frame) size() int {
 		for _, v := range f.StreamPart.Items {
 			n += len(v.Data)
 		}
-	case f.Look != nil:
-		for _, m := range f.Look.State {
+	case f.Poll != nil:
+		for _, m := range f.Poll.State {
 			n += 128 + len(m.Value.Data)
 		}
 	case f.Hello != nil:
@@ -279,19 +279,19 @@ func DecodeFrames(data []byte) (frames []*Frame, err error) {
 		return nil, fmt.Errorf("decode frames: %w", err)
 	}
 	if len(frames) == 0 || slices.Contains(frames, nil) {
-		return nil, errors.New("decode frames: a message without frames, or with an empty one")
+		return nil, errors.New("decode frames: message has no frames, or contains an empty frame")
 	}
 	return frames, nil
 }
 
 // ReadStream requests items of a stream from the node to which a worker is attached. Number is the
-// sequence number of the request. Sending the same Number with Over set cancels the request.
+// sequence number of the request. Sending the same Number with Cancel set cancels the request.
 type ReadStream struct {
 	Number uint64 `codec:"n"`
 	Stream string `codec:"s,omitempty"`
 	Item   int64  `codec:"i,omitempty"`
-	Most   int    `codec:"m,omitempty"`
-	Over   bool   `codec:"o,omitempty"`
+	Limit  int    `codec:"m,omitempty"`
+	Cancel bool   `codec:"o,omitempty"`
 }
 
 // StreamPart answers ReadStream.

@@ -10,19 +10,19 @@ type Poll struct {
 	Target string `codec:"t"`
 	// Code is the deployed code that contains the module, or "" for the node's own modules.
 	Code string `codec:"c,omitempty"`
-	// Source, Version and Memory are the trigger's source, version and state.
+	// Source, Version and State are the trigger's source, version and state.
 	Source  state.Source             `codec:"s"`
 	Version int64                    `codec:"v"`
 	State   []state.TriggerStatePart `codec:"me,omitempty"`
 	Secrets []Secret                 `codec:"se,omitempty"`
 	// Now is the log time in milliseconds.
 	Now int64 `codec:"n"`
-	// Trial makes the poll a dry run: it commits nothing, and only reports what it would find.
-	Trial bool `codec:"tr,omitempty"`
+	// DryRun makes the poll commit nothing, and only report what it would find.
+	DryRun bool `codec:"tr,omitempty"`
 	// Hold prevents runs from starting for files, because the leader has not yet determined which
 	// nodes see them.
 	Hold bool `codec:"h,omitempty"`
-	// UpgradedAt is the log time at which the first node got a version after 0.1.0, 0 if it is
+	// UpgradedAt is the log time at which the first node was upgraded from version 0.1.0, or 0 if
 	// unknown.
 	UpgradedAt int64 `codec:"u,omitempty"`
 }

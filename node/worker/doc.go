@@ -1,13 +1,17 @@
-// Package worker is an agent without a node: it runs executions of the mesh, attached to the HTTP
-// port of a node.
+// Package worker implements an agent without a node: it runs the mesh's executions, and attaches to
+// the HTTP port of a node.
 //
-// Its code is that of a node's agent. Frames, blobs and log lines go through the node, which opens
-// one connection to the leader for each worker. When either connection ends, both do, and the
-// worker connects again. So the rules for agents hold for workers, too. If the node restarts and
-// takes longer than seven seconds, executions of the worker with a short lease are lost.
+// It uses the same code as a node's agent. Frames, blobs and log lines go through the node, which
+// opens one connection to the leader for each worker. When either connection ends, both are closed,
+// and the worker reconnects. The rules for agents therefore apply to workers too. If the node takes
+// longer than seven seconds to restart, the worker's executions with a short lease are lost.
 //
-//   - A worker is not a node. Its id begins with "worker-", and it may only speak for its own session and in the project of its connection.
-//   - Its supervisor announces its death to the node with a POST. It does not speak TLS, so behind TLS the leases have to run out.
-//   - It declares its targets after its workflows, so that these can be submitted when people see the worker.
-//   - It keeps nothing. Its directory is a temporary one, which is removed at the end, or by the next worker on the machine.
+//   - A worker is not a node. Its ID starts with "worker-", and it may act only for its own session
+//     and in the project of its connection.
+//   - Its supervisor reports its death to the node with a POST. The supervisor does not support
+//     TLS, so behind TLS the leases have to expire.
+//   - It declares its targets after registering its workflows, so that they can be submitted as
+//     soon as users see the worker.
+//   - It persists nothing. Its directory is temporary, and is removed on exit or by the next worker
+//     on the machine.
 package worker

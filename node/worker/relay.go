@@ -16,7 +16,7 @@ import (
 // connection ends. The agent then reconnects. The agent is not a node: it may act only for its own
 // session, in the project of its connection, and with the permissions of its token.
 func Relay(ctx context.Context, project string, by scheduler.Principal, agent wire.Conn, dial func(context.Context) (wire.Conn, error), source streams.Source) error {
-	defer agent.Cut()
+	defer agent.Close()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	short, done := context.WithTimeout(ctx, leader.HelloTimeout)
@@ -30,7 +30,7 @@ func Relay(ctx context.Context, project string, by scheduler.Principal, agent wi
 	case hello == nil:
 		return errors.New("the first frame of a stream must be hello")
 	case !strings.HasPrefix(hello.Open.Node, scheduler.WorkerPrefix):
-		return fmt.Errorf("a worker must not call itself node %q", hello.Open.Node)
+		return fmt.Errorf("a worker must not identify itself as node %q", hello.Open.Node)
 	}
 	hello.Open.Project, hello.By = project, &by
 	session := hello.Open.Session
@@ -38,7 +38,7 @@ func Relay(ctx context.Context, project string, by scheduler.Principal, agent wi
 	if err != nil {
 		return err
 	}
-	defer leader.Cut()
+	defer leader.Close()
 	go func() {
 		defer cancel()
 		for {
@@ -88,7 +88,7 @@ func Relay(ctx context.Context, project string, by scheduler.Principal, agent wi
 func authorizeFrame(f *wire.Frame, session string) (answer *wire.Frame, err error) {
 	switch {
 	case f.Hello != nil:
-		return nil, errors.New("hello was said twice on one stream")
+		return nil, errors.New("hello was sent twice on one stream")
 	case f.Request != nil:
 		r, err := scheduler.DecodeRequest(f.Request.Body)
 		if err != nil {
@@ -98,7 +98,7 @@ func authorizeFrame(f *wire.Frame, session string) (answer *wire.Frame, err erro
 			return &wire.Frame{Answer: &wire.Answer{ID: f.Request.ID, Reply: scheduler.Reply{Err: newer.Refuse("the node to which this worker is attached")}}}, nil
 		}
 		if by := scheduler.SessionOf(r); by == nil || *by != session {
-			return nil, fmt.Errorf("a worker must not ask for %s but in its own session", scheduler.Name(r))
+			return nil, fmt.Errorf("a worker may request %s only in its own session", scheduler.Name(r))
 		}
 	}
 	return nil, nil

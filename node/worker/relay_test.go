@@ -21,13 +21,13 @@ import (
 
 // startRelay starts a relay and returns the worker's end, the leader's end, and a channel for the
 // relay's result.
-func startRelay(t *testing.T, dialled error) (worker, leader wire.Conn, ended chan error) {
+func startRelay(t *testing.T, dialErr error) (worker, leader wire.Conn, ended chan error) {
 	t.Helper()
 	worker, mine := wire.Pipe()
 	theirs, leader := wire.Pipe()
 	ended = make(chan error, 1)
 	go func() {
-		ended <- Relay(t.Context(), "acme", scheduler.Unlimited("anonymous"), mine, func(context.Context) (wire.Conn, error) { return theirs, dialled }, streams.Source{})
+		ended <- Relay(t.Context(), "acme", scheduler.Unlimited("anonymous"), mine, func(context.Context) (wire.Conn, error) { return theirs, dialErr }, streams.Source{})
 	}()
 	return worker, leader, ended
 }
@@ -42,7 +42,7 @@ func requestFrame(t *testing.T, r scheduler.Request) *wire.Frame {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &wire.Frame{Request: &wire.Ask{ID: 1, Body: body}}
+	return &wire.Frame{Request: &wire.Request{ID: 1, Body: body}}
 }
 
 // The relay forwards frames in both directions, in order, within the project of the connection.
@@ -65,13 +65,13 @@ func TestRelay(t *testing.T) {
 			t.Errorf("hello became %+v", h)
 		}
 		if got[1].Request == nil || got[2].Renew == nil || got[2].Renew.Seq != 7 {
-			t.Errorf("the others became %+v, %+v", got[1], got[2])
+			t.Errorf("the other frames became %+v, %+v", got[1], got[2])
 		}
 		leader.Send(&wire.Frame{Welcome: &wire.Welcome{Term: 3}})
 		if frames, err := worker.Recv(t.Context()); err != nil || frames[0].Welcome == nil {
-			t.Errorf("down came %v, %v", frames, err)
+			t.Errorf("the worker received %v, %v", frames, err)
 		}
-		leader.Cut()
+		leader.Close()
 		if _, err := worker.Recv(t.Context()); err == nil {
 			t.Error("the worker's stream outlives the leader's")
 		}
@@ -83,16 +83,16 @@ func TestRelay(t *testing.T) {
 func TestRelayRefuses(t *testing.T) {
 	t.Parallel()
 	tests := map[string]struct {
-		frames []*wire.Frame
-		says   string
+		frames  []*wire.Frame
+		wantErr string
 	}{
-		"node":            {[]*wire.Frame{helloFrom("01M8AHCRJ8KJPWQ5P2YSJGJSAY")}, "call itself node"},
+		"node":            {[]*wire.Frame{helloFrom("01M8AHCRJ8KJPWQ5P2YSJGJSAY")}, "identify itself as node"},
 		"no hello":        {[]*wire.Frame{{Renew: &wire.Renew{Seq: 1}}}, "must be hello"},
 		"two hellos":      {[]*wire.Frame{helloFrom("worker-a"), helloFrom("worker-b")}, "twice"},
 		"other session":   {[]*wire.Frame{helloFrom("worker-a"), requestFrame(t, &scheduler.ReportResult{Session: "S2", Execution: "R1:1:1"})}, "own session"},
 		"foreign request": {[]*wire.Frame{helloFrom("worker-a"), requestFrame(t, &scheduler.PutSetting{Name: state.SettingVoters, Value: 1})}, "own session"},
 		"another session": {[]*wire.Frame{helloFrom("worker-a"), requestFrame(t, &scheduler.OpenSession{Session: "S1", Node: "n"})}, "own session"},
-		"garbage":         {[]*wire.Frame{helloFrom("worker-a"), {Request: &wire.Ask{ID: 1, Body: []byte{1, 2, 3}}}}, "decode"},
+		"garbage":         {[]*wire.Frame{helloFrom("worker-a"), {Request: &wire.Request{ID: 1, Body: []byte{1, 2, 3}}}}, "decode"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -102,11 +102,11 @@ func TestRelayRefuses(t *testing.T) {
 				for _, f := range tt.frames {
 					worker.Send(f)
 				}
-				if err := <-ended; err == nil || !strings.Contains(err.Error(), tt.says) {
+				if err := <-ended; err == nil || !strings.Contains(err.Error(), tt.wantErr) {
 					t.Errorf("ended with %v", err)
 				}
 				if _, err := worker.Recv(t.Context()); err == nil {
-					t.Error("the stream goes on")
+					t.Error("the stream is still open")
 				}
 				short, cancel := context.WithTimeout(t.Context(), time.Second)
 				defer cancel()
@@ -117,7 +117,7 @@ func TestRelayRefuses(t *testing.T) {
 					}
 					for _, f := range frames {
 						if f.Request != nil {
-							t.Errorf("the leader heard %+v", f.Request)
+							t.Errorf("the leader received %+v", f.Request)
 						}
 					}
 				}
@@ -137,12 +137,12 @@ func TestRelayAnswersNewerRequests(t *testing.T) {
 			t.Fatal(err)
 		}
 		worker.Send(helloFrom("worker-a"))
-		worker.Send(&wire.Frame{Request: &wire.Ask{ID: 5, Body: body}})
+		worker.Send(&wire.Frame{Request: &wire.Request{ID: 5, Body: body}})
 		frames, err := worker.Recv(t.Context())
 		if err != nil || frames[0].Answer == nil || frames[0].Answer.ID != 5 || frames[0].Answer.Reply.Err.Code != scheduler.CodeUpgradeNeeded {
 			t.Errorf("answered %+v, %v", frames, err)
 		}
-		leader.Cut()
+		leader.Close()
 		<-ended
 	})
 }
@@ -157,9 +157,9 @@ func TestRelayWithoutLeader(t *testing.T) {
 			t.Errorf("ended with %v", err)
 		}
 		if _, err := worker.Recv(t.Context()); err == nil {
-			t.Error("the stream goes on")
+			t.Error("the stream is still open")
 		}
-		leader.Cut()
+		leader.Close()
 	})
 }
 
@@ -168,14 +168,14 @@ func TestRelayWithoutLeader(t *testing.T) {
 func TestMessagesWithoutFrames(t *testing.T) {
 	t.Parallel()
 	for name, data := range map[string][]byte{
-		"nothing": {}, "no list": {0x01}, "an empty list": {0x90}, "a list of nothing": {0x91, 0xc0}, "nil": {0xc0}, "cut short": {0x92, 0x80},
+		"nothing": {}, "not a list": {0x01}, "an empty list": {0x90}, "a list of nil": {0x91, 0xc0}, "nil": {0xc0}, "cut short": {0x92, 0x80},
 	} {
 		if frames, err := wire.DecodeFrames(data); err == nil {
-			t.Errorf("%s gave %v", name, frames)
+			t.Errorf("%s returned %v", name, frames)
 		}
 	}
 	if frames, err := wire.DecodeFrames([]byte{0x91, 0x80}); err != nil || len(frames) != 1 {
-		t.Errorf("a frame of a newer version gave %v, %v", frames, err)
+		t.Errorf("a frame from a newer version returned %v, %v", frames, err)
 	}
 }
 
@@ -187,7 +187,7 @@ func (idleRunner) AliveUntil(int64) {}
 func (idleRunner) KillAll() {}
 
 // The node serves a worker's stream queries. All other stream messages go to the leader.
-func TestAWorkerReadsStreamsFromItsNode(t *testing.T) {
+func TestWorkerReadsStreamsFromItsNode(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		store := state.New()
@@ -245,7 +245,7 @@ func TestAWorkerReadsStreamsFromItsNode(t *testing.T) {
 			time.Sleep(time.Second)
 			put(&state.Stream{Run: "R", Step: 1, Workspace: "W", Ending: &state.Ending{Reason: "complete"}})
 		})
-		began := time.Now()
+		readStart := time.Now()
 		for _, c := range []struct {
 			stream string
 			item   int64
@@ -266,8 +266,8 @@ func TestAWorkerReadsStreamsFromItsNode(t *testing.T) {
 			if ending != nil {
 				got = append(got, ending.Reason)
 			}
-			if text := strings.Join(got, " "); text != c.want || time.Since(began) != c.after {
-				t.Errorf("item %d of %s: %q after %v, want %q after %v", c.item, c.stream, text, time.Since(began), c.want, c.after)
+			if text := strings.Join(got, " "); text != c.want || time.Since(readStart) != c.after {
+				t.Errorf("item %d of %s: %q after %v, want %q after %v", c.item, c.stream, text, time.Since(readStart), c.want, c.after)
 			}
 		}
 		writer.Wait()
@@ -275,11 +275,11 @@ func TestAWorkerReadsStreamsFromItsNode(t *testing.T) {
 		short, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		if _, _, err := a.Streams.Next(short, "", "R:2_0", 0, 1); err == nil {
-			t.Error("an item came from nowhere")
+			t.Error("got an item that was never written")
 		}
 		synctest.Wait()
 		if len(reads.Open) != 0 {
-			t.Errorf("%d questions are left at the node", len(reads.Open))
+			t.Errorf("%d reads are still open on the node", len(reads.Open))
 		}
 	})
 }

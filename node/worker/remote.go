@@ -30,7 +30,7 @@ func (w *Worker) dial(ctx context.Context) (wire.Conn, error) {
 		CompressionMode: websocket.CompressionDisabled})
 	if err == nil {
 		if base := w.cfg.Client.Base; w.cfg.Register && compat.DropsWorkerOptions(ctx, hc, base, res) {
-			w.log.Error("the node runs an old version that ignores schedules, triggers and other newer options in the code: upgrade it", "node", base)
+			w.log.Error("the node is running an old version that ignores schedules, triggers and other newer options in the code: upgrade it", "node", base)
 		}
 		return wire.NewSocketConn(conn), nil
 	}
@@ -96,7 +96,7 @@ func (r remoteBlobs) Put(ctx context.Context, _, key string, open func() (io.Rea
 	err = r.client.UploadBlob(ctx, key, body)
 	var refused *client.Error
 	if errors.As(err, &refused) && refused.Status == http.StatusInsufficientStorage {
-		err = fmt.Errorf("%w there: %w", blob.ErrFull, err)
+		err = fmt.Errorf("%w on the peer: %w", blob.ErrFull, err)
 	}
 	return err
 }
@@ -153,10 +153,10 @@ func (w *Worker) trimBlobs(ctx context.Context) {
 	for clock.Pause(ctx, trimInterval) {
 		removed, err := dropUnused(ctx, w.local, w.agent.IdleNow)
 		if err != nil {
-			w.log.Warn("copies of blobs that are not needed stay", "error", err)
+			w.log.Warn("cannot remove unused blob copies", "error", err)
 		}
 		if removed > 0 {
-			w.log.Debug("copies of blobs were removed that are not needed", "removed", removed)
+			w.log.Debug("removed unused blob copies", "removed", removed)
 		}
 	}
 }

@@ -10,7 +10,7 @@ import (
 )
 
 // A worker keeps copies for as long as an execution may read their files, and no longer.
-func TestAWorkerTrimsItsCopies(t *testing.T) {
+func TestWorkerTrimsItsCopies(t *testing.T) {
 	t.Parallel()
 	local, err := blob.Open(t.TempDir(), nil)
 	if err != nil {
@@ -43,7 +43,7 @@ func TestAWorkerTrimsItsCopies(t *testing.T) {
 	trimmed(1)
 	for key, want := range map[string]bool{old: false, used: true} {
 		if has, err := local.Has(t.Context(), key); has != want || err != nil {
-			t.Errorf("%s is there: %t, %v", key, has, err)
+			t.Errorf("%s exists: %t, %v", key, has, err)
 		}
 	}
 }

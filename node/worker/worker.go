@@ -44,13 +44,13 @@ func (c Config) withDefaults() Config {
 // Validate returns a one-sentence error if the configuration is invalid.
 func (c Config) Validate() error {
 	if c.DrainTimeout < 0 {
-		return fmt.Errorf("--drain-timeout %s is negative: give 0 for no limit, or a duration such as 30s", c.DrainTimeout)
+		return fmt.Errorf("--drain-timeout %s is negative: use 0 for no limit, or a duration such as 30s", c.DrainTimeout)
 	}
 	err := c.withDefaults().Settings.Validate()
 	if err == nil {
 		return nil
 	}
-	replacer := strings.NewReplacer("--repo ", "the module ", "--blob-threshold ", "blobs.threshold (COFLUX_BLOBS_THRESHOLD) ")
+	replacer := strings.NewReplacer("--repo ", "module ", "--blob-threshold ", "blobs.threshold (COFLUX_BLOBS_THRESHOLD) ")
 	return errors.New(replacer.Replace(err.Error())) // a worker does not have these flags
 }
 
@@ -59,7 +59,7 @@ func (c Config) Validate() error {
 type Worker struct {
 	cfg   Config
 	log   hclog.Logger
-	id    string          // serves as its node id in the mesh
+	id    string          // serves as its node ID in the mesh
 	temp  *pyexec.TempDir // all its files
 	local *blob.Local
 	pool  *pyexec.Pool
@@ -102,8 +102,8 @@ func New(cfg Config, logger hclog.Logger) (_ *Worker, err error) {
 		return nil, err
 	}
 	session.Schema = state.Introduced.Supports()
-	w.logs = logs.NewRemoteQueue(logs.GatherLines, cfg.Client.PostLogs, isRejected, logger)
-	w.metrics = logs.NewRemoteQueue(logs.GatherMetrics, cfg.Client.PostMetrics, isRejected, logger)
+	w.logs = logs.NewRemoteQueue(logs.LineBatchDelay, cfg.Client.PostLogs, isRejected, logger)
+	w.metrics = logs.NewRemoteQueue(logs.MetricBatchDelay, cfg.Client.PostMetrics, isRejected, logger)
 	blobs := workerBlobs{blob.NewMesh(blob.Config{Self: w.id, Local: w.local, Peers: remoteBlobs{cfg.Client}, Log: logger}), w.local, cfg.Client}
 	w.agent = agent.New(agent.Config{
 		Open:        session,
@@ -130,7 +130,7 @@ func (w *Worker) Start(ctx context.Context) error {
 	if err := w.pool.Start(ctx); err != nil {
 		return err
 	}
-	s := modules.Serving{Pool: w.pool, Reload: w.cfg.Reload, Changed: w.discovered, Hopeless: modules.NoTargets, Halt: w.halt}
+	s := modules.Serving{Pool: w.pool, Reload: w.cfg.Reload, Changed: w.discovered, CheckFatal: modules.NoTargets, Halt: w.halt}
 	if err := s.Start(ctx, w.runCtx, &w.wg); err != nil {
 		return err
 	}
@@ -143,7 +143,7 @@ func (w *Worker) discovered(d pyexec.Discovery) {
 	modules.Log(w.log, d)
 	var registered []scheduler.ModuleManifest
 	if w.cfg.Register {
-		registered = modules.Registering(w.log, d, &w.registered)
+		registered = modules.UpdateManifests(w.log, d, &w.registered)
 	}
 	w.agent.Declare(modules.Declared(d), registered)
 }
@@ -179,7 +179,7 @@ func (w *Worker) Stop(ctx context.Context) error {
 		kill, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
 		defer cancel()
 		if e := w.pool.Stop(kill); e != nil {
-			err = fmt.Errorf("the Python processes did not end: %w", e)
+			err = fmt.Errorf("the Python processes did not exit: %w", e)
 		}
 		w.logs.Flush(kill)
 		w.metrics.Flush(kill)

@@ -12,7 +12,7 @@ import (
 // Group is the cgroup of one process and all its descendants, even if they detach.
 type Group struct {
 	dir     string
-	bounded bool
+	limited bool
 }
 
 // The weight of a cgroup that needs one CPU, and the maximum weight that Linux accepts.
@@ -22,7 +22,7 @@ const weightPerCPU, maxWeight = 100, 10_000
 // weight; 0 means the weight of one CPU.
 func (g Groups) New(name string, memory int64, cpus float64) (Group, error) {
 	if g.Dir == "" {
-		return Group{}, errors.New("there is no control group to make others in")
+		return Group{}, errors.New("no parent cgroup is available")
 	}
 	dir := filepath.Join(g.Dir, groupPrefix+"-"+name)
 	os.Remove(dir) // left by an earlier node
@@ -86,7 +86,7 @@ func (g Group) Remove() bool {
 	if err := os.Remove(g.dir); err == nil || errors.Is(err, fs.ErrNotExist) {
 		return true
 	}
-	if g.bounded {
+	if g.limited {
 		writeGroupFile(g.dir, "cgroup.kill", "1")
 	} else if own, err := ownGroup(); err == nil {
 		for _, pid := range readFields(filepath.Join(g.dir, "cgroup.procs")) {

@@ -27,15 +27,15 @@ type Groups struct {
 	Why string // why they are unavailable
 }
 
-// moving is held while this process may change its own cgroup.
-var moving sync.Mutex
+// moveMu is held while this process may change its own cgroup.
+var moveMu sync.Mutex
 
 // OpenGroups finds a cgroup in which this process may create others. That is its own cgroup, if it
 // is the only process there. If an earlier call or a service manager created that cgroup for the
 // node (systemd: DelegateSubgroup=coflux-node), it is the parent.
 func OpenGroups() Groups {
-	moving.Lock()
-	defer moving.Unlock()
+	moveMu.Lock()
+	defer moveMu.Unlock()
 	own, err := ownGroup()
 	if err != nil {
 		return Groups{Why: err.Error()}
@@ -45,10 +45,10 @@ func OpenGroups() Groups {
 		dir = filepath.Dir(own)
 	}
 	if err := enableMemory(dir); err != nil {
-		return Groups{Why: fmt.Sprintf("the control group %s cannot be used: %v", dir, err)}
+		return Groups{Why: fmt.Sprintf("cannot use cgroup %s: %v", dir, err)}
 	}
 	if writeGroupFile(dir, "cgroup.subtree_control", "+cpu") == nil {
-		setWeight(filepath.Join(dir, nodeGroup), float64(runtime.NumCPU()+2)) // more than all executions that fit the machine
+		setWeight(filepath.Join(dir, nodeGroup), float64(runtime.NumCPU()+2)) // outweighs all executions that fit on the machine
 	}
 	return Groups{Dir: dir}
 }
@@ -57,7 +57,7 @@ func OpenGroups() Groups {
 func ownGroup() (string, error) {
 	b, err := os.ReadFile("/proc/self/cgroup")
 	if err != nil {
-		return "", errors.New("there are no control groups")
+		return "", errors.New("cgroups are not available")
 	}
 	path := ""
 	for line := range strings.Lines(string(b)) {
@@ -67,13 +67,13 @@ func ownGroup() (string, error) {
 	}
 	mount, root, err := groupMount()
 	if err != nil || path == "" {
-		return "", errors.New("there are no control groups of version 2")
+		return "", errors.New("cgroup v2 is not available")
 	}
-	below, err := filepath.Rel(root, path)
-	if err != nil || below == ".." || strings.HasPrefix(below, "../") {
-		return "", fmt.Errorf("the control group %s is not among those that are mounted", path)
+	rel, err := filepath.Rel(root, path)
+	if err != nil || rel == ".." || strings.HasPrefix(rel, "../") {
+		return "", fmt.Errorf("cgroup %s is outside the mounted hierarchy", path)
 	}
-	return filepath.Join(mount, below), nil
+	return filepath.Join(mount, rel), nil
 }
 
 // groupMount returns the mount point of cgroup v2, and the cgroup at its root.
@@ -96,20 +96,20 @@ func groupMount() (mount, root string, err error) {
 // itself, it moves to a child cgroup.
 func enableMemory(dir string) error {
 	if !slices.Contains(readFields(filepath.Join(dir, "cgroup.controllers")), "memory") {
-		return errors.New("it has no control of memory")
+		return errors.New("the memory controller is not available")
 	}
 	if _, err := os.Stat(filepath.Join(dir, "cgroup.type")); err == nil { // not the root, which may have processes
-		me := strconv.Itoa(os.Getpid())
-		switch in := readFields(filepath.Join(dir, "cgroup.procs")); {
-		case len(in) == 0:
-		case !slices.Equal(in, []string{me}):
-			return errors.New("other processes run in it; let the node be a service of its own (systemd: Delegate=memory)")
+		self := strconv.Itoa(os.Getpid())
+		switch pids := readFields(filepath.Join(dir, "cgroup.procs")); {
+		case len(pids) == 0:
+		case !slices.Equal(pids, []string{self}):
+			return errors.New("it contains other processes; run the node as a separate service (systemd: Delegate=memory)")
 		default:
 			leaf := filepath.Join(dir, nodeGroup)
 			if err := os.Mkdir(leaf, 0o755); err != nil && !errors.Is(err, fs.ErrExist) {
 				return err
 			}
-			if err := writeGroupFile(leaf, "cgroup.procs", me); err != nil {
+			if err := writeGroupFile(leaf, "cgroup.procs", self); err != nil {
 				return err
 			}
 		}
@@ -125,8 +125,8 @@ func (g Groups) Sweep() {
 	if g.Dir == "" {
 		return
 	}
-	left, _ := filepath.Glob(filepath.Join(g.Dir, groupPrefix+"*"))
-	for _, dir := range left {
+	stale, _ := filepath.Glob(filepath.Join(g.Dir, groupPrefix+"*"))
+	for _, dir := range stale {
 		os.Remove(dir)
 	}
 }

@@ -18,23 +18,23 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// needGroups skips the test if cgroups cannot be created here. COFLUX_TEST_GROUPS=must forbids
+// needCgroups skips the test if cgroups cannot be created here. COFLUX_TEST_GROUPS=must forbids
 // skipping.
-func needGroups(t *testing.T) Groups {
+func needCgroups(t *testing.T) Groups {
 	t.Helper()
 	g := OpenGroups()
 	if g.Dir == "" {
 		if os.Getenv("COFLUX_TEST_GROUPS") == "must" {
 			t.Fatal(g.Why)
 		}
-		t.Skip("no control groups can be made here: " + g.Why)
+		t.Skip("cgroups cannot be created here: " + g.Why)
 	}
 	return g
 }
 
 // Cgroups left by an earlier node are removed, unless they are in use.
-func TestLeftGroups(t *testing.T) {
-	g := needGroups(t)
+func TestLeftoverCgroupsAreRemoved(t *testing.T) {
+	g := needCgroups(t)
 	old, used := filepath.Join(g.Dir, groupPrefix+"-old-1"), filepath.Join(g.Dir, groupPrefix+"-used-1")
 	for _, dir := range []string{old, used} {
 		if err := os.Mkdir(dir, 0o755); err != nil {
@@ -44,7 +44,7 @@ func TestLeftGroups(t *testing.T) {
 	inGroup(t, used, "sleep", "1000")
 	g.Sweep()
 	if _, err := os.Stat(old); !os.IsNotExist(err) {
-		t.Errorf("the old group is still there: %v", err)
+		t.Errorf("the old cgroup still exists: %v", err)
 	}
 	if _, err := os.Stat(used); err != nil {
 		t.Error(err)
@@ -88,18 +88,18 @@ func openGroupsMain() {
 
 // A node creates cgroups in its own cgroup if it is alone there, or in the parent if a service
 // manager has put it where it would have moved itself.
-func TestWhereGroupsAreMade(t *testing.T) {
-	root := needGroups(t).Dir
+func TestCgroupLocation(t *testing.T) {
+	root := needCgroups(t).Dir
 	for name, c := range map[string]struct {
-		leaf  string // where it is started, below a group of the test's own
+		leaf  string // where it is started, below the test's own cgroup
 		other bool   // whether another process is there
-		want  string // NAME is the name of the test's own group
+		want  string // NAME is the name of the test's own cgroup
 	}{
 		"alone":       {"", false, "NAME coflux-node  <nil>"},
-		"not alone":   {"", true, ". NAME the control group DIR cannot be used: other processes run in it; let the node be a service of its own (systemd: Delegate=memory) <nil>"},
+		"not alone":   {"", true, ". NAME cannot use cgroup DIR: it contains other processes; run the node as a separate service (systemd: Delegate=memory) <nil>"},
 		"put there":   {nodeGroup, false, "NAME coflux-node  <nil>"},
-		"no control":  {"plain", false, ". plain the control group DIR/plain cannot be used: it has no control of memory <nil>"},
-		"not by name": {"leaf", false, ". leaf the control group DIR/leaf cannot be used: it has no control of memory <nil>"},
+		"no control":  {"plain", false, ". plain cannot use cgroup DIR/plain: the memory controller is not available <nil>"},
+		"not by name": {"leaf", false, ". leaf cannot use cgroup DIR/leaf: the memory controller is not available <nil>"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			own := filepath.Join(root, "coflux-test-"+strings.ReplaceAll(name, " ", "-"))
@@ -115,7 +115,7 @@ func TestWhereGroupsAreMade(t *testing.T) {
 			cmd.Wait()
 			want := strings.NewReplacer("NAME", filepath.Base(own), "DIR", own).Replace(c.want)
 			if got := strings.TrimSpace(fmt.Sprint(cmd.Stdout)); got != want {
-				t.Errorf("it says %s\nwant    %s", got, want)
+				t.Errorf("got  %s\nwant %s", got, want)
 			}
 		})
 	}

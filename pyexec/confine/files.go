@@ -62,20 +62,20 @@ func (u *User) Do(f func() error) error {
 func withFileIDs(uid, gid int, groups []int, f func() error) (err error) {
 	own, err := unix.Getgroups()
 	if err != nil {
-		return fmt.Errorf("the groups of this program cannot be read: %w", err)
+		return fmt.Errorf("cannot read the groups of this process: %w", err)
 	}
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	if err := unix.Setgroups(groups); err != nil { // nothing has changed
-		return fmt.Errorf("files cannot be used as the user %d: %w", uid, err)
+		return fmt.Errorf("cannot access files as user %d: %w", uid, err)
 	}
 	defer func() {
-		if back := errors.Join(unix.Setgroups(own), setFileIDs(os.Geteuid(), os.Getegid())); back != nil {
-			panic(back) // the thread must not continue with another user's permissions
+		if restoreErr := errors.Join(unix.Setgroups(own), setFileIDs(os.Geteuid(), os.Getegid())); restoreErr != nil {
+			panic(restoreErr) // the thread must not continue with another user's permissions
 		}
 	}()
 	if err := setFileIDs(uid, gid); err != nil {
-		return fmt.Errorf("files cannot be used as the user %d: %w", uid, err)
+		return fmt.Errorf("cannot access files as user %d: %w", uid, err)
 	}
 	return f()
 }
@@ -84,9 +84,9 @@ func setFileIDs(uid, gid int) error {
 	unix.SetfsgidRetGid(gid)
 	unix.SetfsuidRetUid(uid)
 	// These calls return only the previous IDs.
-	nowGID, _ := unix.SetfsgidRetGid(-1)
-	nowUID, _ := unix.SetfsuidRetUid(-1)
-	if nowGID != gid || nowUID != uid {
+	curGID, _ := unix.SetfsgidRetGid(-1)
+	curUID, _ := unix.SetfsuidRetUid(-1)
+	if curGID != gid || curUID != uid {
 		return unix.EPERM
 	}
 	return nil
@@ -121,7 +121,7 @@ func (u *User) CheckAccess(dir string) error {
 	return u.Do(func() error {
 		for at, rest := "/", dir; rest != ""; {
 			if _, err := os.Stat(at + "/."); err != nil {
-				return fmt.Errorf("the user %s cannot reach %s, because %s is closed to others: choose another --data-dir, or open it with 'chmod o+x %s'", u.Name, dir, at, at)
+				return fmt.Errorf("user %s cannot access %s, because %s is not accessible to other users: choose another --data-dir, or grant access with 'chmod o+x %s'", u.Name, dir, at, at)
 			}
 			var next string
 			next, rest, _ = strings.Cut(strings.TrimPrefix(rest, "/"), "/")
@@ -131,7 +131,7 @@ func (u *User) CheckAccess(dir string) error {
 	})
 }
 
-// Open opens a file that a process of the user has named.
+// Open opens a file whose path was supplied by one of the user's processes.
 func (u *User) Open(path string) (f *os.File, err error) {
 	err = u.Do(func() error {
 		f, err = os.OpenFile(path, os.O_RDONLY|unix.O_NONBLOCK, 0) // a pipe would block forever

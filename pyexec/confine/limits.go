@@ -43,10 +43,10 @@ func ParseLimits(items []string) (Limits, error) {
 		case "files":
 			l.Files, err = parseAtLeast(strings.TrimSpace(text), minFiles)
 		default:
-			err = errors.New("the limits are memory, cpu and files")
+			err = errors.New("valid limits are memory, cpu and files")
 		}
 		if err != nil {
-			return Limits{}, fmt.Errorf("%q cannot be a limit: %w; write for example memory=2G,cpu=60,files=1024", item, err)
+			return Limits{}, fmt.Errorf("invalid limit %q: %w; for example, use memory=2G,cpu=60,files=1024", item, err)
 		}
 	}
 	return l, nil
@@ -55,10 +55,10 @@ func ParseLimits(items []string) (Limits, error) {
 func parseAtLeast(text string, minValue int64) (int64, error) {
 	n, err := strconv.ParseInt(text, 10, 64)
 	if err != nil {
-		return 0, fmt.Errorf("%q is not a whole number", text)
+		return 0, fmt.Errorf("%q is not an integer", text)
 	}
 	if n < minValue {
-		return 0, fmt.Errorf("it must be at least %d", minValue)
+		return 0, fmt.Errorf("must be at least %d", minValue)
 	}
 	return n, nil
 }
@@ -67,15 +67,15 @@ func parseAtLeast(text string, minValue int64) (int64, error) {
 func parseBytes(text string) (int64, error) {
 	digits := strings.TrimRight(text, "KMGT")
 	shift := map[string]int{"": 0, "K": 10, "M": 20, "G": 30, "T": 40}
-	by, known := shift[text[len(digits):]]
+	bits, known := shift[text[len(digits):]]
 	n, err := strconv.ParseInt(digits, 10, 64)
-	if err != nil || !known || n < 0 || n > math.MaxInt64>>by {
+	if err != nil || !known || n < 0 || n > math.MaxInt64>>bits {
 		return 0, fmt.Errorf("%q is not a size such as 512M or 2G", text)
 	}
-	if n<<by < minMemory {
-		return 0, fmt.Errorf("it must be at least %dM", minMemory>>20)
+	if n<<bits < minMemory {
+		return 0, fmt.Errorf("must be at least %dM", minMemory>>20)
 	}
-	return n << by, nil
+	return n << bits, nil
 }
 
 // And returns the tighter of each limit in l and o.
@@ -94,16 +94,16 @@ func tighter(a, b int64) int64 {
 // the process is alive or a zombie, because its pid could otherwise have been reused.
 func (l Limits) Apply(pid int) {
 	for _, r := range []struct {
-		which int
-		value int64
-		more  int64
+		resource int
+		value    int64
+		grace    int64
 	}{{unix.RLIMIT_DATA, l.Memory, 0}, {unix.RLIMIT_CPU, l.CPU, cpuGrace}, {unix.RLIMIT_NOFILE, l.Files, 0}} {
-		var now unix.Rlimit
-		if r.value == 0 || unix.Prlimit(pid, r.which, nil, &now) != nil {
+		var rlim unix.Rlimit
+		if r.value == 0 || unix.Prlimit(pid, r.resource, nil, &rlim) != nil {
 			continue
 		}
-		now.Cur = min(uint64(r.value), now.Cur)
-		now.Max = min(now.Cur+uint64(r.more), now.Max)
-		unix.Prlimit(pid, r.which, &now, nil) // lowering a limit is always allowed
+		rlim.Cur = min(uint64(r.value), rlim.Cur)
+		rlim.Max = min(rlim.Cur+uint64(r.grace), rlim.Max)
+		unix.Prlimit(pid, r.resource, &rlim, nil) // lowering a limit is always allowed
 	}
 }

@@ -18,12 +18,12 @@ func TestParseLimits(t *testing.T) {
 		"memory=-1G":                 "is not a size",
 		"memory=99999999999999T":     "is not a size",
 		"memory=1M":                  "at least 32M",
-		"cpu=fast":                   `"fast" is not a whole number`,
+		"cpu=fast":                   `"fast" is not an integer`,
 		"cpu=0":                      "at least 1",
 		"files=3":                    "at least 32",
-		"disk=1":                     "the limits are memory, cpu and files",
+		"disk=1":                     "valid limits are memory, cpu and files",
 		"memory":                     `"" is not a size`,
-		"files=99999999999999999999": "is not a whole number",
+		"files=99999999999999999999": "is not an integer",
 	} {
 		_, err := ParseLimits([]string{"cpu=1", item})
 		if err == nil || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), strconv.Quote(item)) {

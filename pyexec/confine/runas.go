@@ -27,7 +27,7 @@ const exitCannotRun = 126
 // command. User code therefore never runs in a process with this program's privileges.
 type RunAs struct {
 	User   *User  `json:"user"`
-	Parent int    `json:"parent,omitempty"` // pid whose exit ends the process; 0 for none
+	Parent int    `json:"parent,omitempty"` // exits when this pid exits; 0 for none
 	Files  int    `json:"files"`            // number of descriptors it inherits
 	Nice   int    `json:"nice,omitempty"`
 	OOM    int    `json:"oom,omitempty"` // its oom_score_adj
@@ -63,7 +63,7 @@ func run(args []string) error {
 	runtime.LockOSThread() // the settings below are per thread, and only the thread that calls exec survives
 	var r RunAs
 	if len(args) < 2 || json.Unmarshal([]byte(args[0]), &r) != nil || r.User == nil {
-		return errors.New("this process is started by coflux-node itself")
+		return errors.New("this process is only meant to be started by coflux-node")
 	}
 	if r.Parent != 0 {
 		unix.Setpriority(unix.PRIO_PROCESS, 0, r.Nice)
@@ -74,18 +74,18 @@ func run(args []string) error {
 		err = r.User.become()
 	}
 	if err != nil {
-		return fmt.Errorf("a process cannot become one of the user %s: %w", r.User.Name, err)
+		return fmt.Errorf("cannot switch to user %s: %w", r.User.Name, err)
 	}
 	if r.Parent != 0 { // only now, because changing the user resets it
 		if err := unix.Prctl(unix.PR_SET_PDEATHSIG, uintptr(unix.SIGKILL), 0, 0, 0); err != nil || os.Getppid() != r.Parent {
-			return errors.New("the guard has ended")
+			return errors.New("the supervisor has exited")
 		}
 	}
 	if err := closeFrom(r.Files); err != nil {
-		return fmt.Errorf("descriptors cannot be kept from a process of the user %s: %w", r.User.Name, err)
+		return fmt.Errorf("cannot close inherited descriptors for a process of user %s: %w", r.User.Name, err)
 	}
 	r.Limits.Apply(0)
-	return fmt.Errorf("the user %s cannot run %s: %w", r.User.Name, args[1], syscall.Exec(args[1], args[1:], os.Environ()))
+	return fmt.Errorf("user %s cannot run %s: %w", r.User.Name, args[1], syscall.Exec(args[1], args[1:], os.Environ()))
 }
 
 // closeFrom marks all descriptors from first on as close-on-exec. This program may have inherited

@@ -32,39 +32,39 @@ var requiredCapabilities = []struct {
 func FindUser(name string) (*User, error) {
 	found, err := user.Lookup(name)
 	if err != nil {
-		return nil, fmt.Errorf("there is no user %q on this machine: make one with 'useradd --system --create-home %s'", name, name)
+		return nil, fmt.Errorf("user %q does not exist on this machine: create it with 'useradd --system --create-home %s'", name, name)
 	}
 	u := &User{Name: found.Username, Home: found.HomeDir}
 	groups, err := found.GroupIds()
 	if err != nil {
-		return nil, fmt.Errorf("the groups of the user %s cannot be read: %w", name, err)
+		return nil, fmt.Errorf("cannot read the groups of user %s: %w", name, err)
 	}
 	ids := make([]int, 0, len(groups))
 	for _, text := range append([]string{found.Uid, found.Gid}, groups...) {
 		id, err := strconv.Atoi(text)
 		if err != nil {
-			return nil, fmt.Errorf("the user %s has the id %q, which is no number", name, text)
+			return nil, fmt.Errorf("user %s has non-numeric ID %q", name, text)
 		}
 		ids = append(ids, id)
 	}
 	u.UID, u.GID, u.Groups = ids[0], ids[1], ids[2:]
 	if u.UID == 0 || u.UID == os.Geteuid() {
-		return nil, fmt.Errorf("the user %s can read all files of this program: name one that has nothing else to do", name)
+		return nil, fmt.Errorf("user %s can read all of this program's files: use a dedicated user", name)
 	}
 	var header = unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}
-	var has [2]unix.CapUserData
-	if err := unix.Capget(&header, &has[0]); err != nil {
-		return nil, fmt.Errorf("the capabilities of this program cannot be read: %w", err)
+	var caps [2]unix.CapUserData
+	if err := unix.Capget(&header, &caps[0]); err != nil {
+		return nil, fmt.Errorf("cannot read the capabilities of this process: %w", err)
 	}
 	for _, c := range requiredCapabilities {
-		if has[0].Effective&(1<<c.bit) == 0 {
-			return nil, fmt.Errorf("this program may not run anything as another user, because it lacks %s: start it as root, or as the service of its package", c.name)
+		if caps[0].Effective&(1<<c.bit) == 0 {
+			return nil, fmt.Errorf("this program cannot run processes as another user because it lacks %s: start it as root, or use the service installed by its package", c.name)
 		}
 	}
 	return u, nil
 }
 
-// Environment returns the variables that replace those of this program's user.
+// Environment returns the environment variables that override those of this program's user.
 func (u *User) Environment() []string {
 	if u == nil {
 		return nil
@@ -72,7 +72,7 @@ func (u *User) Environment() []string {
 	return []string{"HOME=" + u.Home, "USER=" + u.Name, "LOGNAME=" + u.Name}
 }
 
-// secrets are the variables that only this program may see.
+// secrets are the environment variables that only this program may see.
 var secrets = []string{"COFLUX_MESH_SECRET", "COFLUX_JOIN_TOKEN", "COFLUX_TOKEN", "CREDENTIALS_DIRECTORY"}
 
 // Environ returns this program's environment without its secrets.

@@ -29,12 +29,12 @@ type search struct {
 
 // candidate is a possible location of an interpreter, with the reason for trying it.
 type candidate struct {
-	why  string
-	find func() (string, error) // "" if there is none; an error if there should be one
+	reason string
+	find   func() (string, error) // "" if there is none; an error if there should be one
 }
 
 // Help lists the locations that are searched for an interpreter, for command help.
-const Help = "if not given: the active virtual environment, .venv, venv, what poetry or uv say for the current directory, the environment that this program was installed into, python3, python; an environment that uv or pipx has made for this program alone comes last"
+const Help = "if not set: the active virtual environment, .venv, venv, the poetry or uv environment of the current directory, the environment that this program was installed into, python3, python; an environment that uv or pipx created only for this program is tried last"
 
 // candidates returns the locations in search order: the environment that the user has activated,
 // one in the current directory, the one reported by the project's management tool, and the system's
@@ -46,18 +46,18 @@ func (s search) candidates() []candidate {
 			if env == "" {
 				return "", nil
 			}
-			return mustExist(Of(env))
+			return mustExist(VenvPython(env))
 		}},
 		{"the current directory has .venv", inDirectory(".venv")},
 		{"the current directory has venv", inDirectory("venv")},
 		{"poetry manages the current directory", func() (string, error) {
-			if !exists("poetry.lock") && !mentions("pyproject.toml", "[tool.poetry") {
+			if !exists("poetry.lock") && !fileContains("pyproject.toml", "[tool.poetry") {
 				return "", nil
 			}
-			return s.ask("poetry", "env", "info", "--executable")
+			return s.queryTool("poetry", "env", "info", "--executable")
 		}},
 		{"uv manages the current directory", func() (string, error) {
-			if !exists("uv.lock") && !mentions("pyproject.toml", "[tool.uv") {
+			if !exists("uv.lock") && !fileContains("pyproject.toml", "[tool.uv") {
 				return "", nil
 			}
 			// 'uv python find' ignores UV_PROJECT_ENVIRONMENT, and returns the system interpreter
@@ -66,34 +66,34 @@ func (s search) candidates() []candidate {
 			if exists("uv.lock") {
 				args = append(args, "--frozen") // do not modify the user's lock file
 			}
-			return s.ask("uv", append(args, "python", "-c", "import sys; print(sys.executable)")...)
+			return s.queryTool("uv", append(args, "python", "-c", "import sys; print(sys.executable)")...)
 		}},
-		{"it belongs to the environment that this program is installed in", ofProgram(false)},
+		{"it belongs to the environment that this program is installed in", inProgramEnv(false)},
 		{"it is python3 on PATH", onPath("python3")},
 		{"it is python on PATH", onPath("python")},
-		{"it belongs to the environment that uv or pipx has made for this program", ofProgram(true)},
+		{"it belongs to the environment that uv or pipx created for this program", inProgramEnv(true)},
 	}
 	if runtime.GOOS == "windows" { // its installers do not modify PATH
-		all = append(all, candidate{"the launcher py starts it", onPath("py")})
+		all = append(all, candidate{"the py launcher starts it", onPath("py")})
 	}
 	return all
 }
 
-// Of returns the interpreter of a virtual environment.
-func Of(env string) string {
+// VenvPython returns the interpreter of a virtual environment.
+func VenvPython(env string) string {
 	if runtime.GOOS == "windows" {
 		return filepath.Join(env, "Scripts", "python.exe")
 	}
 	return filepath.Join(env, "bin", "python")
 }
 
-// ofProgram returns a function that finds the environment that this program was installed into.
+// inProgramEnv returns a function that finds the environment that this program was installed into.
 // Environments that uv and pipx create for a single program contain nothing else, unless the user
 // has added packages, so they are tried later.
-func ofProgram(alone bool) func() (string, error) {
+func inProgramEnv(toolEnv bool) func() (string, error) {
 	return func() (string, error) {
 		program, err := os.Executable()
-		if err != nil || isToolEnv(filepath.Dir(filepath.Dir(program))) != alone {
+		if err != nil || isToolEnv(filepath.Dir(filepath.Dir(program))) != toolEnv {
 			return "", nil
 		}
 		return interpreterNextTo(program)
@@ -103,7 +103,7 @@ func ofProgram(alone bool) func() (string, error) {
 // isToolEnv reports whether an environment was created by 'uv tool install', 'uvx' or 'pipx' for a
 // single package.
 func isToolEnv(env string) bool {
-	if exists(filepath.Join(env, "..", "..", "CACHEDIR.TAG")) && mentions(filepath.Join(env, "pyvenv.cfg"), "\nuv = ") { // uvx leaves no receipt
+	if exists(filepath.Join(env, "..", "..", "CACHEDIR.TAG")) && fileContains(filepath.Join(env, "pyvenv.cfg"), "\nuv = ") { // uvx leaves no receipt
 		return len(matches(env, "lib/python3*/site-packages/*.dist-info")) == 1
 	}
 	var uv struct {
@@ -126,7 +126,7 @@ func interpreterNextTo(program string) (string, error) {
 	if !exists(filepath.Join(bin, "..", "pyvenv.cfg")) {
 		return "", nil
 	}
-	return mustExist(Of(filepath.Dir(bin)))
+	return mustExist(VenvPython(filepath.Dir(bin)))
 }
 
 func inDirectory(env string) func() (string, error) {
@@ -134,7 +134,7 @@ func inDirectory(env string) func() (string, error) {
 		if !exists(env) {
 			return "", nil
 		}
-		return mustExist(Of(env))
+		return mustExist(VenvPython(env))
 	}
 }
 
@@ -153,7 +153,7 @@ func onPath(name string) func() (string, error) {
 
 func mustExist(file string) (string, error) {
 	if _, err := exec.LookPath(file); err != nil {
-		return "", fmt.Errorf("%s cannot be run: %w", file, errors.Unwrap(err))
+		return "", fmt.Errorf("cannot run %s: %w", file, errors.Unwrap(err))
 	}
 	return file, nil
 }
@@ -163,7 +163,7 @@ func exists(file string) bool {
 	return err == nil
 }
 
-func mentions(file, word string) bool {
+func fileContains(file, word string) bool {
 	b, err := os.ReadFile(file)
 	return err == nil && bytes.Contains(b, []byte(word))
 }
@@ -171,9 +171,9 @@ func mentions(file, word string) bool {
 // toolTimeout is long because uv first creates the environment if there is none.
 const toolTimeout = 5 * time.Minute
 
-// ask runs a tool that prints the path of an interpreter on its last line. A missing tool is not a
-// user error, because the system's Python may suffice.
-func (s search) ask(tool string, args ...string) (string, error) {
+// queryTool runs a tool that prints the path of an interpreter on its last line. A missing tool is
+// not a user error, because the system's Python may suffice.
+func (s search) queryTool(tool string, args ...string) (string, error) {
 	exe, err := exec.LookPath(tool)
 	if err != nil {
 		return "", fmt.Errorf("%s is not installed", tool)
@@ -185,13 +185,13 @@ func (s search) ask(tool string, args ...string) (string, error) {
 	cmd.Stdout, cmd.Stderr, cmd.WaitDelay = &stdout, &errText, time.Second
 	if err := cmd.Run(); err != nil {
 		if why := lastLine(errText.String()); why != "" {
-			return "", fmt.Errorf("%s says: %s", tool, why)
+			return "", fmt.Errorf("%s failed: %s", tool, why)
 		}
 		return "", fmt.Errorf("%s %s: %w", tool, strings.Join(args, " "), err)
 	}
 	found := lastLine(stdout.String())
 	if found == "" {
-		return "", fmt.Errorf("%s has made no environment yet", tool)
+		return "", fmt.Errorf("%s has not created an environment yet", tool)
 	}
 	return mustExist(found)
 }
@@ -204,10 +204,10 @@ func Choose(start Start, given string, path []string) (Probe, string, error) {
 	if given != "" {
 		p, err := s.probe(given)
 		if err != nil {
-			return p, "", fmt.Errorf("the interpreter %s cannot be used: %w; give a Python 3.10 or later with --python", given, err)
+			return p, "", fmt.Errorf("cannot use interpreter %s: %w; specify Python 3.10 or later with --python", given, err)
 		}
 		if p.tooOld() {
-			return p, "", fmt.Errorf("the interpreter %s is Python %s; Python 3.10 or later is needed", given, p.Release())
+			return p, "", fmt.Errorf("interpreter %s is Python %s; Python 3.10 or later is required", given, p.Release())
 		}
 		return p, "it was asked for", nil
 	}
@@ -229,18 +229,18 @@ func Choose(start Start, given string, path []string) (Probe, string, error) {
 		case p.tooOld():
 			why = fmt.Sprintf("%s is Python %s", exe, p.Release())
 		default:
-			because := c.why
+			reason := c.reason
 			if len(skipped) > 0 {
-				because += "; passed over: " + strings.Join(skipped, "; ")
+				reason += "; passed over: " + strings.Join(skipped, "; ")
 			}
-			return p, because, nil
+			return p, reason, nil
 		}
-		skipped = append(skipped, fmt.Sprintf("%s, but %s", c.why, why))
+		skipped = append(skipped, fmt.Sprintf("%s, but %s", c.reason, why))
 	}
 	if len(skipped) > 0 {
-		return Probe{}, "", fmt.Errorf("no usable Python was found: %s; install Python 3.10 or later or name one with --python", strings.Join(skipped, "; "))
+		return Probe{}, "", fmt.Errorf("no usable Python was found: %s; install Python 3.10 or later or specify one with --python", strings.Join(skipped, "; "))
 	}
-	return Probe{}, "", errors.New("no Python was found; install Python 3.10 or later or name one with --python")
+	return Probe{}, "", errors.New("no Python was found; install Python 3.10 or later or specify one with --python")
 }
 
 func lastLine(text string) string {

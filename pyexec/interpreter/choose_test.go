@@ -42,11 +42,11 @@ func TestWrongInterpreter(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	private := filepath.Join(dir, "private")
-	program(t, private, "#!/bin/sh\necho 'the user nobody cannot run it: permission denied' >&2\nexit 126\n")
+	program(t, private, "#!/bin/sh\necho 'user nobody cannot run it: permission denied' >&2\nexit 126\n")
 	for python, want := range map[string]string{
-		private: "it does not run: the user nobody cannot run it",
-		fake(t, filepath.Join(dir, "old"), `{"executable": "/x", "version": [3, 9, 18], "coflux": null}`): "is Python 3.9.18; Python 3.10 or later is needed",
-		fake(t, filepath.Join(dir, "odd"), "hello"):                                                       "does not answer like a Python",
+		private: "it failed to run: user nobody cannot run it",
+		fake(t, filepath.Join(dir, "old"), `{"executable": "/x", "version": [3, 9, 18], "coflux": null}`): "is Python 3.9.18; Python 3.10 or later is required",
+		fake(t, filepath.Join(dir, "odd"), "hello"):                                                       "does not appear to be a Python",
 	} {
 		if _, _, err := Choose(exec.CommandContext, python, nil); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v", python, err)
@@ -73,15 +73,15 @@ func TestChoice(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		make func(dir string) (env string) // below dir: "here" is the current directory, "path" is PATH
-		want string                        // the beginning of "interpreter, because"
-		err  string                        // or of the error
+		want string                        // prefix of "interpreter, reason"
+		err  string                        // or prefix of the error
 	}{
 		{"active", func(dir string) string {
 			fake(t, dir+"/env/bin", good("env"))
 			fake(t, dir+"/here/.venv/bin", good("dotvenv"))
 			return dir + "/env"
 		}, "/env/python, VIRTUAL_ENV is set", ""},
-		{"active but gone", func(dir string) string {
+		{"active but missing", func(dir string) string {
 			fake(t, dir+"/here/.venv/bin", good("dotvenv"))
 			return dir + "/gone"
 		}, "/dotvenv/python, the current directory has .venv; passed over: VIRTUAL_ENV is set, but ", ""},
@@ -109,7 +109,7 @@ func TestChoice(t *testing.T) {
 			write(t, dir+"/here/uv.lock", "")
 			return ""
 		}, "/uv/python, uv manages the current directory; passed over: poetry manages the current directory, but poetry says: no environment", ""},
-		{"uv is not there", func(dir string) string {
+		{"uv is not installed", func(dir string) string {
 			write(t, dir+"/here/pyproject.toml", "[tool.uv]\n")
 			return ""
 		}, "/system/python, it is python on PATH; passed over: uv manages the current directory, but uv is not installed", ""},
@@ -120,7 +120,7 @@ func TestChoice(t *testing.T) {
 			}
 			return ""
 		}, "", "no Python was found; install Python 3.10"},
-		{"only an old one", func(dir string) string {
+		{"only an old version", func(dir string) string {
 			fake(t, dir+"/path", answer("system", "[3, 9, 1]"))
 			return ""
 		}, "", "no usable Python was found: it is python on PATH, but "},
@@ -149,8 +149,8 @@ func TestChoice(t *testing.T) {
 	}
 }
 
-// A node installed by pip, uv or pipx finds what was installed with it.
-func TestInterpreterBesideTheProgram(t *testing.T) {
+// A node installed by pip, uv or pipx finds the interpreter of the environment it is installed in.
+func TestInterpreterNextToExecutable(t *testing.T) {
 	t.Parallel()
 	env := t.TempDir()
 	program, python := filepath.Join(env, "bin", "coflux-node"), filepath.Join(env, "bin", "python")
@@ -170,13 +170,13 @@ func TestInterpreterBesideTheProgram(t *testing.T) {
 	}
 }
 
-// An environment that uv or pipx has made for the program alone has none of the user's packages,
+// An environment that uv or pipx created only for the program has none of the user's packages,
 // unless the user has added some.
-func TestEnvironmentsOfTools(t *testing.T) {
+func TestToolEnvironments(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		file, text string
-		alone      bool
+		toolOnly   bool
 	}{
 		{"uv-receipt.toml", "[tool]\nrequirements = [{ name = \"coflux-node\" }]", true},
 		{"uv-receipt.toml", "[tool]\nrequirements = [{ name = \"coflux-node\" }, { name = \"pandas\" }]", false},
@@ -186,42 +186,42 @@ func TestEnvironmentsOfTools(t *testing.T) {
 	} {
 		env := t.TempDir()
 		write(t, filepath.Join(env, c.file), c.text)
-		if isToolEnv(env) != c.alone {
-			t.Errorf("with %s %s: %v", c.file, c.text, !c.alone)
+		if isToolEnv(env) != c.toolOnly {
+			t.Errorf("with %s %s: %v", c.file, c.text, !c.toolOnly)
 		}
 	}
 }
 
-// uvx keeps its environments in the cache of uv, and puts them at the front of PATH.
-func TestEnvironmentsOfUvx(t *testing.T) {
+// uvx keeps its environments in uv's cache, and puts them at the front of PATH.
+func TestUvxEnvironments(t *testing.T) {
 	cache := t.TempDir()
 	env := filepath.Join(cache, "archive-v0", "x")
 	put(t, filepath.Join(env, "pyvenv.cfg"), "home = /usr/bin\nuv = 0.9.0\n")
 	put(t, filepath.Join(env, "lib/python3.12/site-packages/coflux_node-0.1.0.dist-info/RECORD"), "")
-	ofUvx, ofUser := filepath.Join(env, "bin", "python3"), filepath.Join(t.TempDir(), "python3")
-	for _, file := range []string{ofUvx, ofUser} {
+	uvxPython, userPython := filepath.Join(env, "bin", "python3"), filepath.Join(t.TempDir(), "python3")
+	for _, file := range []string{uvxPython, userPython} {
 		put(t, file, "")
 		if err := os.Chmod(file, 0o700); err != nil {
 			t.Fatal(err)
 		}
 	}
-	t.Setenv("PATH", filepath.Dir(ofUvx)+":"+filepath.Dir(ofUser))
+	t.Setenv("PATH", filepath.Dir(uvxPython)+":"+filepath.Dir(userPython))
 	expect := func(when, want string) {
 		t.Helper()
 		if got, _ := onPath("python3")(); got != want {
 			t.Errorf("%s: %s, want %s", when, got, want)
 		}
 	}
-	expect("made with 'uv venv'", ofUvx)
+	expect("created with 'uv venv'", uvxPython)
 	put(t, filepath.Join(cache, "CACHEDIR.TAG"), "")
-	expect("made by uvx", ofUser)
+	expect("created by uvx", userPython)
 	put(t, filepath.Join(env, "lib/python3.12/site-packages/pandas-3.0.dist-info/RECORD"), "")
-	expect("made by 'uvx --with pandas'", ofUvx)
+	expect("created by 'uvx --with pandas'", uvxPython)
 }
 
 // Files named like standard library modules do not prevent finding the interpreter, and are
 // reported if they may be the cause of an error.
-func TestFilesCalledLikeModulesOfPython(t *testing.T) {
+func TestFilesShadowingStdlibModules(t *testing.T) {
 	dir := t.TempDir()
 	for _, name := range []string{"json.py", "os.py", "re.py", "shop.py"} {
 		write(t, filepath.Join(dir, name), "1 / 0\n")
@@ -232,13 +232,13 @@ func TestFilesCalledLikeModulesOfPython(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if said := p.Hidden("shop", "module 'json' has no attribute 'dumps'"); !strings.Contains(said, filepath.Join(dir, "json.py")) {
-		t.Errorf("said %q of %q", said, p.Hides)
+	if hint := p.ShadowingHint("shop", "module 'json' has no attribute 'dumps'"); !strings.Contains(hint, filepath.Join(dir, "json.py")) {
+		t.Errorf("got hint %q for %q", hint, p.ShadowingFiles)
 	}
-	if hint := p.Hidden("json", "KeyError: 'json' ("+filepath.Join(dir, "json.py")+", line 3)"); hint != "" { // the file is what the user wants
-		t.Errorf("an error of the file itself: %q", hint)
+	if hint := p.ShadowingHint("json", "KeyError: 'json' ("+filepath.Join(dir, "json.py")+", line 3)"); hint != "" { // the file is what the user wants
+		t.Errorf("hint for an error in the file itself: %q", hint)
 	}
-	if hint := p.Hidden("shop", "name 'shop' is not defined"); hint != "" {
-		t.Errorf("said %q", hint)
+	if hint := p.ShadowingHint("shop", "name 'shop' is not defined"); hint != "" {
+		t.Errorf("unexpected hint %q", hint)
 	}
 }

@@ -24,7 +24,7 @@ type Installed struct {
 
 // sitesScript prints an interpreter's package directory, and whether only the system's package
 // manager may write there (PEP 668).
-const sitesScript = OnlyPython + `
+const sitesScript = ScriptPreamble + `
 import json, os, sysconfig
 managed = sys.prefix == sys.base_prefix and os.path.exists(os.path.join(sysconfig.get_path("stdlib"), "EXTERNALLY-MANAGED"))
 print(json.dumps({"site": sysconfig.get_path("purelib"), "managed": managed}))`
@@ -38,17 +38,17 @@ func Install(python string) (Installed, error) {
 	if err != nil {
 		return Installed{}, err
 	}
-	if found.Coflux != "" && found.Speaks == "" {
-		return Installed{}, fmt.Errorf("%s has a package coflux that belongs to another project, in %s; remove it first: %s",
-			found.Executable, filepath.Dir(found.Coflux), uninstall(found.Executable, filepath.Dir(filepath.Dir(found.Coflux))))
+	if found.Coflux != "" && found.ProtocolVersion == "" {
+		return Installed{}, fmt.Errorf("%s has a coflux package from another project, in %s; remove it first: %s",
+			found.Executable, filepath.Dir(found.Coflux), uninstallCommand(found.Executable, filepath.Dir(filepath.Dir(found.Coflux))))
 	}
-	about, err := sdk.Files.ReadFile("coflux/_version.py")
+	versionFile, err := sdk.Files.ReadFile("coflux/_version.py")
 	if err != nil {
 		return Installed{}, fmt.Errorf("read the embedded package: %w", err)
 	}
-	version := versionLine.FindSubmatch(about)
+	version := versionLine.FindSubmatch(versionFile)
 	if version == nil {
-		return Installed{}, errors.New("the embedded package does not say its version")
+		return Installed{}, errors.New("the embedded package does not declare its version")
 	}
 	installed := Installed{Version: string(version[1]), Python: found.Executable, Directory: filepath.Dir(found.Coflux), Already: true}
 	if found.Coflux != "" && isEmbedded(installed.Directory) {
@@ -56,30 +56,30 @@ func Install(python string) (Installed, error) {
 	}
 	out, err := exec.Command(found.Executable, "-c", sitesScript).Output()
 	if err != nil {
-		return Installed{}, fmt.Errorf("%s does not say where its packages are: %w", found.Executable, err)
+		return Installed{}, fmt.Errorf("cannot determine the package directory of %s: %w", found.Executable, err)
 	}
-	var where struct {
+	var siteInfo struct {
 		Site    string `json:"site"`
 		Managed bool   `json:"managed"`
 	}
-	if err := json.Unmarshal(out, &where); err != nil {
-		return Installed{}, fmt.Errorf("%s does not say where its packages are: %w", found.Executable, err)
+	if err := json.Unmarshal(out, &siteInfo); err != nil {
+		return Installed{}, fmt.Errorf("cannot determine the package directory of %s: %w", found.Executable, err)
 	}
-	if where.Managed {
-		return Installed{}, fmt.Errorf("the packages of %s belong to the operating system; make an environment first: %s -m venv .venv", found.Executable, found.Executable)
+	if siteInfo.Managed {
+		return Installed{}, fmt.Errorf("the packages of %s are managed by the operating system; create a virtual environment first: %s -m venv .venv", found.Executable, found.Executable)
 	}
-	if wheel := matches(where.Site, wheelDistInfo); len(wheel) > 0 {
+	if wheel := matches(siteInfo.Site, wheelDistInfo); len(wheel) > 0 {
 		err = repairWheel(wheel[0])
 	} else {
-		err = installInto(where.Site, installed.Version)
+		err = installInto(siteInfo.Site, installed.Version)
 	}
 	if errors.Is(err, errOtherWheel) {
-		return Installed{}, fmt.Errorf("%s has the package coflux of another version, which came with coflux-node: install that again, with pip install --force-reinstall", found.Executable)
+		return Installed{}, fmt.Errorf("%s has a different version of the coflux package, which was installed with coflux-node: reinstall coflux-node with pip install --force-reinstall", found.Executable)
 	}
 	if err != nil {
-		return Installed{}, fmt.Errorf("the Python package cannot be installed: %w", err)
+		return Installed{}, fmt.Errorf("cannot install the Python package: %w", err)
 	}
-	installed.Directory, installed.Already = filepath.Join(where.Site, "coflux"), false
+	installed.Directory, installed.Already = filepath.Join(siteInfo.Site, "coflux"), false
 	return installed, nil
 }
 
@@ -97,7 +97,7 @@ func isEmbedded(dir string) bool {
 }
 
 // installInto replaces an earlier installation. The package appears atomically, after the metadata
-// by which installers find it.
+// that installers use to find it.
 func installInto(site, version string) error {
 	if err := os.MkdirAll(site, 0o755); err != nil {
 		return err

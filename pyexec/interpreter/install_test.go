@@ -14,7 +14,7 @@ import (
 func TestInstall(t *testing.T) {
 	env := filepath.Join(t.TempDir(), "env")
 	if out, err := exec.Command(cmp.Or(os.Getenv("COFLUX_TEST_PYTHON"), "python3"), "-m", "venv", "--without-pip", env).CombinedOutput(); err != nil {
-		t.Skipf("no virtual environment can be made: %v: %s", err, out)
+		t.Skipf("cannot create a virtual environment: %v: %s", err, out)
 	}
 	python := filepath.Join(env, "bin", "python")
 	var got Installed
@@ -47,7 +47,7 @@ func TestInstall(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(got.Directory, "__init__.py"), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Install(python); err == nil || !strings.Contains(err.Error(), "belongs to another project") {
+	if _, err := Install(python); err == nil || !strings.Contains(err.Error(), "from another project") {
 		t.Errorf("another project's package: %v", err)
 	}
 }
@@ -62,13 +62,13 @@ func checkWheel(t *testing.T, python, dir string) {
 	if err := os.Mkdir(wheel, 0o700); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Install(python); err == nil || !strings.Contains(err.Error(), "came with coflux-node") {
-		t.Errorf("beside a wheel: %v", err)
+	if _, err := Install(python); err == nil || !strings.Contains(err.Error(), "was installed with coflux-node") {
+		t.Errorf("with a wheel installed: %v", err)
 	}
 	if err := os.Remove(wheel); err != nil {
 		t.Fatal(err)
 	}
 	if got, err := Install(python); err != nil || got.Already {
-		t.Errorf("a package that differs was not replaced: %+v, %v", got, err)
+		t.Errorf("a modified package was not replaced: %+v, %v", got, err)
 	}
 }

@@ -13,8 +13,8 @@ import (
 	"time"
 )
 
-// OnlyPython is the preamble of a script that must not import from the current directory.
-const OnlyPython = `import sys
+// ScriptPreamble is the preamble of a script that must not import from the current directory.
+const ScriptPreamble = `import sys
 sys.path[:] = [p for p in sys.path if p]`
 
 // probeScript prints the properties of an interpreter, whether a coflux package is installed in it,
@@ -22,7 +22,7 @@ sys.path[:] = [p for p in sys.path if p]`
 // another project; the marker that distinguishes ours is in _version.py. The arguments are the
 // module search path. They are not on the script's own search path, because they may contain a file
 // like json.py.
-const probeScript = OnlyPython + `
+const probeScript = ScriptPreamble + `
 import json, importlib.machinery, os
 spec = None if sys.version_info < (3,) else importlib.machinery.PathFinder.find_spec("coflux", sys.argv[1:] + sys.path)
 origin = spec.origin if spec else None
@@ -37,7 +37,7 @@ except Exception:
 platform = ""
 if sys.platform == "linux":
     machine = os.uname().machine
-    if sys.maxsize < 2**32:  # a Python of 32 bits on a kernel of 64
+    if sys.maxsize < 2**32:  # a 32-bit Python on a 64-bit kernel
         machine = {"x86_64": "i686", "aarch64": "armv7l"}.get(machine, machine)
     try:
         platform = machine + " " + os.confstr("CS_GNU_LIBC_VERSION")
@@ -56,25 +56,26 @@ print(json.dumps({"executable": sys.executable, "version": list(sys.version_info
 
 // Probe holds the properties that an interpreter reports.
 type Probe struct {
-	Executable string `json:"executable"`
-	Version    []int  `json:"version"`
-	Coflux     string `json:"coflux"`
-	Speaks     string `json:"speaks"`   // the protocol version of the coflux package, empty if it is not ours
-	Venv       string `json:"venv"`     // the virtual environment that it belongs to, if any
-	Conda      bool   `json:"conda"`    // it belongs to a conda environment
-	Platform   string `json:"platform"` // machine and C library, as "x86_64 glibc 2.36"; empty if the system is not Linux
-	// Hides lists the files on the module search path that shadow a standard library module.
-	Hides []string `json:"hides"`
+	Executable      string `json:"executable"`
+	Version         []int  `json:"version"`
+	Coflux          string `json:"coflux"`
+	ProtocolVersion string `json:"speaks"`   // the protocol version of the coflux package, empty if it is not ours
+	Venv            string `json:"venv"`     // the virtual environment that it belongs to, if any
+	Conda           bool   `json:"conda"`    // it belongs to a conda environment
+	Platform        string `json:"platform"` // machine and C library, as "x86_64 glibc 2.36"; empty if the system is not Linux
+	// ShadowingFiles lists the files on the module search path that shadow a standard library
+	// module.
+	ShadowingFiles []string `json:"hides"`
 }
 
-// Hidden returns an explanation if a module's import error may be caused by a file that shadows a
-// standard library module, or "" otherwise.
-func (p Probe) Hidden(module, text string) string {
-	for _, file := range p.Hides {
+// ShadowingHint returns an explanation if a module's import error may be caused by a file that
+// shadows a standard library module, or "" otherwise.
+func (p Probe) ShadowingHint(module, text string) string {
+	for _, file := range p.ShadowingFiles {
 		name := strings.TrimSuffix(filepath.Base(file), ".py")
 		if strings.Contains(text, "module '"+name+"'") || strings.Contains(text, "from '"+name+"'") || strings.Contains(text, "'"+name+"' is not a package") ||
 			name != module && strings.Contains(text, file) {
-			return fmt.Sprintf("; %s hides the module %s of Python: if that is needed here, give the file another name", file, name)
+			return fmt.Sprintf("; %s shadows the standard library module %s: if that module is needed here, rename the file", file, name)
 		}
 	}
 	return ""
@@ -99,18 +100,18 @@ func (s search) probe(exe string) (Probe, error) {
 	cmd := s.start(ctx, full, append([]string{"-c", probeScript}, modules...)...)
 	cmd.Env = append(cmd.Environ(), "PYTHONPATH=")
 	out, err := cmd.Output()
-	if ended := (*exec.ExitError)(nil); errors.As(err, &ended) && lastLine(string(ended.Stderr)) != "" {
-		return Probe{}, fmt.Errorf("it does not run: %s", lastLine(string(ended.Stderr)))
+	if exitErr := (*exec.ExitError)(nil); errors.As(err, &exitErr) && lastLine(string(exitErr.Stderr)) != "" {
+		return Probe{}, fmt.Errorf("it failed to run: %s", lastLine(string(exitErr.Stderr)))
 	}
 	if err != nil {
-		return Probe{}, fmt.Errorf("it does not run: %w", err)
+		return Probe{}, fmt.Errorf("it failed to run: %w", err)
 	}
 	var p Probe
 	if err := json.Unmarshal(out, &p); err != nil {
-		return Probe{}, fmt.Errorf("it does not answer like a Python: %w", err)
+		return Probe{}, fmt.Errorf("it does not appear to be a Python interpreter: %w", err)
 	}
 	if p.Executable == "" {
-		return Probe{}, errors.New("it does not know its own path")
+		return Probe{}, errors.New("it did not report its executable path")
 	}
 	return p, nil
 }

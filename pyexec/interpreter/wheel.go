@@ -46,18 +46,18 @@ func collision(bin string) string {
 		repair := filepath.Join(bin, "coflux") + " sdk install --python " + python
 		if len(matches(site, otherDistInfo)) > 0 {
 			return fmt.Sprintf("the packages coflux-node and coflux overwrite each other's files in %s, so 'import coflux' may fail. To repair it:\n  %s\n  %s",
-				filepath.Join(site, "coflux"), uninstall(python, site), repair)
+				filepath.Join(site, "coflux"), uninstallCommand(python, site), repair)
 		}
 		if !exists(filepath.Join(site, "coflux", "__init__.py")) {
-			return fmt.Sprintf("files are missing in %s, as after 'pip uninstall coflux', so 'import coflux' fails. To repair it:\n  %s", filepath.Join(site, "coflux"), repair)
+			return fmt.Sprintf("files are missing in %s, as happens after 'pip uninstall coflux', so 'import coflux' fails. To repair it:\n  %s", filepath.Join(site, "coflux"), repair)
 		}
 	}
 	return ""
 }
 
-// uninstall returns the command that removes the coflux package. Environments created by uv have no
-// pip.
-func uninstall(python, site string) string {
+// uninstallCommand returns the command that removes the coflux package. Environments created by uv
+// have no pip.
+func uninstallCommand(python, site string) string {
 	if exists(filepath.Join(site, "..", "..", "..", "pyvenv.cfg")) && !exists(filepath.Join(site, "pip")) {
 		return "uv pip uninstall --python " + python + " coflux"
 	}
@@ -79,7 +79,7 @@ func matches(dir, pattern string) []string {
 	return names
 }
 
-var errOtherWheel = errors.New("the wheel has another version of the package")
+var errOtherWheel = errors.New("the wheel contains a different version of the package")
 
 // repairWheel rewrites the files of the package, if the wheel's metadata shows that it had exactly
 // the embedded files.

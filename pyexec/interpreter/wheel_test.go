@@ -27,7 +27,7 @@ func TestCollision(t *testing.T) {
 	t.Parallel()
 	env := filepath.Join(t.TempDir(), "env[1]")
 	bin, site := filepath.Join(env, "bin"), filepath.Join(env, "lib", "python3.12", "site-packages")
-	python, notes := filepath.Join(bin, "python"), filepath.Join(site, "coflux_node-0.1.0.dist-info")
+	python, distInfo := filepath.Join(bin, "python"), filepath.Join(site, "coflux_node-0.1.0.dist-info")
 	expect := func(when, want string) {
 		t.Helper()
 		if got := collision(bin); !strings.Contains(got, want) || (got == "") != (want == "") {
@@ -37,7 +37,7 @@ func TestCollision(t *testing.T) {
 	put(t, python, "")
 	put(t, filepath.Join(env, "pyvenv.cfg"), "")
 	put(t, filepath.Join(site, "coflux-0.12.0.dist-info", "RECORD"), "")
-	expect("the other package alone", "")
+	expect("only the other package", "")
 
 	var record strings.Builder
 	for _, name := range sdk.Names() {
@@ -45,7 +45,7 @@ func TestCollision(t *testing.T) {
 		sum := sha256.Sum256(data)
 		fmt.Fprintf(&record, "%s,sha256=%s,%d\n", name, base64.RawURLEncoding.EncodeToString(sum[:]), len(data))
 	}
-	put(t, filepath.Join(notes, "RECORD"), record.String())
+	put(t, filepath.Join(distInfo, "RECORD"), record.String())
 	expect("both, without pip", "\n  uv pip uninstall --python "+python+" coflux\n")
 	put(t, filepath.Join(site, "pip", "__init__.py"), "")
 	expect("both", "\n  "+python+" -m pip uninstall coflux\n")
@@ -54,13 +54,13 @@ func TestCollision(t *testing.T) {
 		t.Fatal(err)
 	}
 	expect("the other package was removed", "To repair it:\n  "+bin+"/coflux sdk install --python "+python)
-	if err := repairWheel(notes); err != nil || !isEmbedded(filepath.Join(site, "coflux")) {
+	if err := repairWheel(distInfo); err != nil || !isEmbedded(filepath.Join(site, "coflux")) {
 		t.Errorf("the package was not repaired: %v", err)
 	}
 	expect("repaired", "")
 
-	put(t, filepath.Join(notes, "RECORD"), strings.Replace(record.String(), "sha256=", "sha256=x", 1))
-	if err := repairWheel(notes); !errors.Is(err, errOtherWheel) {
-		t.Errorf("the wheel of another build: %v", err)
+	put(t, filepath.Join(distInfo, "RECORD"), strings.Replace(record.String(), "sha256=", "sha256=x", 1))
+	if err := repairWheel(distInfo); !errors.Is(err, errOtherWheel) {
+		t.Errorf("a wheel from another build: %v", err)
 	}
 }

@@ -11,18 +11,18 @@ import (
 	"github.com/coflux-mesh/coflux/node/docs/reference"
 )
 
-var update = flag.Bool("update", false, "write the reference anew")
+var update = flag.Bool("update", false, "regenerate the reference")
 
 // TestReference compares node/docs/reference-python.md with the signatures and docstrings of the
 // package.
 func TestReference(t *testing.T) {
 	t.Parallel()
-	var problem strings.Builder
+	var stderr strings.Builder
 	cmd := exec.Command(cmp.Or(os.Getenv("COFLUX_TEST_PYTHON"), "python3"), "tests/reference.py")
-	cmd.Stderr = &problem
+	cmd.Stderr = &stderr
 	text, err := cmd.Output()
 	if err != nil {
-		t.Fatalf("%v: %s", err, problem.String())
+		t.Fatalf("%v: %s", err, stderr.String())
 	}
-	reference.Current(t, "reference-python.md", string(text), "./pyexec/sdk -run TestReference", *update)
+	reference.CheckUpToDate(t, "reference-python.md", string(text), "./pyexec/sdk -run TestReference", *update)
 }

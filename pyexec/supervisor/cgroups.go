@@ -25,7 +25,7 @@ func (s *server) enterCgroup(request message) error {
 	if m.reaped {
 		return nil
 	}
-	group, err := s.Groups.New(fmt.Sprintf("%s-%d", strings.ReplaceAll(s.Boot, "/", "-"), request.ID), request.Memory, request.Processors)
+	group, err := s.Groups.New(fmt.Sprintf("%s-%d", strings.ReplaceAll(s.Boot, "/", "-"), request.ID), request.Memory, request.CPUs)
 	if err != nil {
 		return err
 	}

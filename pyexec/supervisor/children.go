@@ -30,17 +30,17 @@ func (s *server) children() []int {
 // readChildren reads a children file from the beginning.
 func readChildren(fd int) (pids []int) {
 	buf := make([]byte, 4096)
-	n, rest := 0, 0
+	n, pid := 0, 0
 	for off := int64(0); ; off += int64(n) {
 		if n, _ = unix.Pread(fd, buf, off); n <= 0 {
 			return pids
 		}
 		for _, c := range buf[:n] {
 			if c != ' ' {
-				rest = 10*rest + int(c-'0')
+				pid = 10*pid + int(c-'0')
 				continue
 			}
-			pids, rest = append(pids, rest), 0
+			pids, pid = append(pids, pid), 0
 		}
 	}
 }
@@ -59,7 +59,7 @@ func ownChildren() []int {
 	return last
 }
 
-// childrenIn lists the children of every thread of the process with that directory in /proc.
+// childrenIn lists the children of every thread of the process whose /proc directory is dir.
 func childrenIn(dir string) []int {
 	tasks, err := os.ReadDir(dir + "task")
 	if err != nil {

@@ -18,10 +18,10 @@ import (
 
 // ErrNotForked means that the fork server failed to create a process. The process can be started in
 // another way.
-var ErrNotForked = errors.New("the fork server has not forked the process")
+var ErrNotForked = errors.New("the fork server failed to fork the process")
 
-// ErrGone means that the supervisor and all its processes have ended.
-var ErrGone = errors.New("the supervisor is gone and every execution with it")
+// ErrGone means that the supervisor and all its processes have exited.
+var ErrGone = errors.New("the supervisor has exited, terminating all executions")
 
 // Settings configure a supervisor at startup.
 type Settings struct {
@@ -42,9 +42,9 @@ type Client struct {
 	down   chan struct{}
 	gone   chan struct{}
 
-	mu    sync.Mutex
-	last  uint64
-	procs map[uint64]*Process // exit not yet reported; nil once nothing may start
+	mu     sync.Mutex
+	lastID uint64
+	procs  map[uint64]*Process // exit not yet reported; nil once nothing may start
 
 	forkServers map[uint64]func(ForkServerEvent, string)
 	fenced      bool // the supervisor has reported that everything is dead
@@ -56,7 +56,7 @@ func Start(s Settings) (*Client, error) {
 	s.Groups.Sweep()
 	settings, err := json.Marshal(s)
 	if err != nil {
-		return nil, fmt.Errorf("the settings cannot be told to the supervisor: %w", err)
+		return nil, fmt.Errorf("cannot encode the supervisor settings: %w", err)
 	}
 	mine, theirs, err := controlPair()
 	if err != nil {
@@ -72,7 +72,7 @@ func Start(s Settings) (*Client, error) {
 	log, err := os.OpenFile(filepath.Join(s.Scratch, "guard.log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
 		conn.Close()
-		return nil, fmt.Errorf("cannot open the log of the supervisor: %w", err)
+		return nil, fmt.Errorf("cannot open the supervisor log: %w", err)
 	}
 	defer log.Close()
 	cmd := &exec.Cmd{
@@ -117,7 +117,7 @@ func (c *Client) SetPeers(peers []Statement) { c.send(message{Op: "peers", Peers
 // KillAll kills every process that the supervisor has started.
 func (c *Client) KillAll() { c.send(message{Op: "killall"}, nil) }
 
-// Quit kills every process that the supervisor has started, and ends the supervisor without a
+// Quit kills every process that the supervisor has started, and stops the supervisor without a
 // statement.
 func (c *Client) Quit() { c.send(message{Op: "quit"}, nil) }
 
@@ -128,17 +128,17 @@ func (c *Client) Busy() bool {
 	return len(c.procs) > 0
 }
 
-// Spawn starts a process and returns when it has started. ended is called once, from another
+// Spawn starts a process and returns when it has started. onExit is called once, from another
 // goroutine, when the process has been reaped and none of its descendants is alive.
-func (c *Client) Spawn(spec Spec, ended func(ExitStatus)) (*Process, error) {
-	p := &Process{client: c, started: make(chan error, 1), done: make(chan message, 1), exited: make(chan struct{}), ended: ended}
+func (c *Client) Spawn(spec Spec, onExit func(ExitStatus)) (*Process, error) {
+	p := &Process{client: c, started: make(chan error, 1), done: make(chan message, 1), exited: make(chan struct{}), onExit: onExit}
 	c.mu.Lock()
 	if c.procs == nil {
 		c.mu.Unlock()
 		return nil, ErrGone
 	}
-	c.last++
-	p.id = c.last
+	c.lastID++
+	p.id = c.lastID
 	c.procs[p.id] = p
 	c.mu.Unlock()
 	m := message{Op: "spawn", ID: p.id, Argv: spec.Argv, Env: spec.Env, Dir: spec.Dir}
@@ -162,16 +162,16 @@ type ForkServerEvent string
 // Fork server events. For the last two, the accompanying string is the reason.
 const (
 	ForkServerReady   ForkServerEvent = "forkServerReady"
-	ForkServerRefused ForkServerEvent = "forkServerRefused" // what it has imported must not be forked
+	ForkServerRefused ForkServerEvent = "forkServerRefused" // its imports are not safe to fork
 	ForkServerEnded   ForkServerEvent = "forkServerEnded"   // always the last event
 )
 
 // StartForkServer starts a process of our SDK that forks others, for Spec.From. onEvent is called
-// for each event, unless the supervisor ends first. It may block the client only briefly.
+// for each event, unless the supervisor exits first. It may block the client only briefly.
 func (c *Client) StartForkServer(argv, env []string, dir string, onEvent func(ForkServerEvent, string)) (uint64, error) {
 	c.mu.Lock()
-	c.last++
-	id := forkServerIDs + c.last
+	c.lastID++
+	id := forkServerIDBase + c.lastID
 	c.forkServers[id] = onEvent
 	c.mu.Unlock()
 	err := c.send(message{Op: "forkServer", ID: id, Argv: argv, Env: env, Dir: dir}, nil)
@@ -288,7 +288,7 @@ func (c *Client) handleMessage(m message) {
 				p.live = true
 				p.started <- nil
 			}
-			p.ended(*m.Status)
+			p.onExit(*m.Status)
 		}
 	case "fenced":
 		c.mu.Lock()
@@ -298,7 +298,7 @@ func (c *Client) handleMessage(m message) {
 	}
 }
 
-// reportAllGone reports the end of all remaining processes and prevents new ones from starting.
+// reportAllGone reports the exit of all remaining processes and prevents new ones from starting.
 func (c *Client) reportAllGone() {
 	c.mu.Lock()
 	procs := c.procs
@@ -310,18 +310,18 @@ func (c *Client) reportAllGone() {
 			p.started <- ErrGone
 			continue
 		}
-		p.ended(ExitStatus{Signal: int(unix.SIGKILL), Gone: true})
+		p.onExit(ExitStatus{Signal: int(unix.SIGKILL), Gone: true})
 	}
 	close(c.down)
 }
 
-// sweep kills the processes that a killed supervisor may have left. PDEATHSIG ends only the leaders
-// of its process groups.
+// sweep kills the processes that a killed supervisor may have left. PDEATHSIG kills only the
+// leaders of its process groups.
 func (c *Client) sweep() {
 	if c.boot == "" {
 		return
 	}
-	for end := time.Now().Add(5 * time.Second); time.Now().Before(end); time.Sleep(time.Millisecond) {
+	for deadline := time.Now().Add(5 * time.Second); time.Now().Before(deadline); time.Sleep(time.Millisecond) {
 		if n, err := sweepOnce(startedBy(c.boot)); err != nil || n == 0 {
 			return
 		}

@@ -12,19 +12,19 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-func TestEndReportedBeforeTheStartDoesNotBlock(t *testing.T) {
+func TestExitReportedBeforeStartDoesNotBlock(t *testing.T) {
 	t.Parallel()
 	ends := 0
-	p := &Process{started: make(chan error, 1), exited: make(chan struct{}), ended: func(ExitStatus) { ends++ }}
+	p := &Process{started: make(chan error, 1), exited: make(chan struct{}), onExit: func(ExitStatus) { ends++ }}
 	c := &Client{procs: map[uint64]*Process{7: p}}
 	c.handleMessage(message{Op: "exited", ID: 7, Status: &ExitStatus{}})
 	c.handleMessage(message{Op: "started", ID: 7, Pid: 1})
 	select {
 	case err := <-p.started:
 		if err != nil || ends != 1 {
-			t.Errorf("started with %v, ended %d times", err, ends)
+			t.Errorf("started with %v, exited %d times", err, ends)
 		}
 	default:
-		t.Error("a caller that waits for the start would wait for ever")
+		t.Error("a caller waiting for the start would block forever")
 	}
 }

@@ -18,13 +18,13 @@ const forkTimeout = 10 * time.Second
 // outputTailSize is how many trailing bytes of a fork server's output are kept.
 const outputTailSize = 2 << 10
 
-// forkServerIDs is greater than every executor ID.
-const forkServerIDs = uint64(1) << 62
+// forkServerIDBase is greater than every executor ID.
+const forkServerIDBase = uint64(1) << 62
 
-// forkServer is a process of our SDK that has imported modules and makes executors out of itself
-// (sdk/coflux/_runtime/_fork_server.py). These become children of the supervisor, so all that holds
-// for started executors holds for forked ones, and the end of a fork server costs no execution. The
-// server's mu guards pending and dead.
+// forkServer is a process of our SDK that has imported modules and forks executors
+// (sdk/coflux/_runtime/_fork_server.py). These become children of the supervisor, so everything
+// that applies to spawned executors also applies to forked ones, and no execution is lost when a
+// fork server exits. The server's mu guards pending and dead.
 type forkServer struct {
 	id         uint64
 	conn       *net.UnixConn
@@ -73,7 +73,7 @@ func (t *forkServer) send(request []byte, fds []int) error {
 // that starts processes.
 func (s *server) startForkServer(m message) {
 	if err := s.tryForkServer(m); err != nil {
-		s.out.put(message{Op: string(ForkServerEnded), ID: m.ID, Text: fmt.Sprintf("it cannot be started: %v", err)})
+		s.out.put(message{Op: string(ForkServerEnded), ID: m.ID, Text: fmt.Sprintf("it failed to start: %v", err)})
 	}
 }
 
@@ -187,15 +187,15 @@ func (s *server) listenTo(t *forkServer) {
 	s.kill(t.id)
 	status := <-t.reaped
 	t.conn.Close()
-	why := fmt.Sprintf("it has ended (%s)", status)
-	if said := <-t.outputTail; said != "" {
-		why += ": " + said[strings.LastIndexByte(said, '\n')+1:]
+	why := fmt.Sprintf("it exited (%s)", status)
+	if output := <-t.outputTail; output != "" {
+		why += ": " + output[strings.LastIndexByte(output, '\n')+1:]
 	}
 	if !s.fencing.Load() {
 		s.out.put(message{Op: string(ForkServerEnded), ID: t.id, Text: why})
 	}
-	for id, limit := range pending {
-		s.notForked(id, limit)
+	for id, timer := range pending {
+		s.notForked(id, timer)
 	}
 }
 
@@ -204,7 +204,7 @@ func (s *server) listenTo(t *forkServer) {
 // process that the supervisor does not track.
 func (s *server) forked(t *forkServer, id uint64, pid int) {
 	s.mu.Lock()
-	limit, ok := t.pending[id]
+	timer, ok := t.pending[id]
 	delete(t.pending, id)
 	// Nothing is reaped while the lock is held, so a child that has exited was either reaped
 	// earlier or is registered by the time it is reaped.
@@ -222,16 +222,16 @@ func (s *server) forked(t *forkServer, id uint64, pid int) {
 		return
 	}
 	if !known {
-		s.notForked(id, limit)
+		s.notForked(id, timer)
 		return
 	}
-	limit.Stop()
+	timer.Stop()
 	s.out.put(message{Op: "started", ID: id, Pid: pid, Memory: t.base})
 	s.watch(pid)
 }
 
-func (s *server) notForked(id uint64, limit *time.Timer) {
-	limit.Stop()
+func (s *server) notForked(id uint64, timer *time.Timer) {
+	timer.Stop()
 	s.out.put(message{Op: "notForked", ID: id})
 }
 

@@ -22,8 +22,8 @@ type gracePeriods struct{ timers map[uint64]*time.Timer }
 func newGracePeriods() gracePeriods { return gracePeriods{timers: map[uint64]*time.Timer{}} }
 
 func (s gracePeriods) active(id uint64) bool {
-	_, lasts := s.timers[id]
-	return lasts
+	_, ok := s.timers[id]
+	return ok
 }
 
 func (s gracePeriods) remove(id uint64) {
@@ -62,7 +62,7 @@ func (s *server) end(id uint64) {
 // grantGrace starts a grace period for an executor's leftover processes if the executor exited on
 // its own. The caller must hold mu.
 func (s *server) grantGrace(id uint64, info *childInfo) bool {
-	if id >= forkServerIDs || info.killed() || s.fencing.Load() {
+	if id >= forkServerIDBase || info.killed() || s.fencing.Load() {
 		return false
 	}
 	s.grace.timers[id] = nil
@@ -80,31 +80,31 @@ func (s *server) awaitLeftovers(id uint64, pgid int) (commands []string) {
 	s.mu.Lock()
 	cancelled := s.grace.timers[id] != nil // its group was already signaled
 	s.mu.Unlock()
-	asked, named := map[int]bool{}, false
+	signaled, listed := map[int]bool{}, false
 	pause := time.Millisecond
-	for began := time.Now(); s.inGracePeriod(id) && s.remains(id, pgid); time.Sleep(pause) {
+	for start := time.Now(); s.inGracePeriod(id) && s.hasLeftovers(id, pgid); time.Sleep(pause) {
 		pause = min(2*pause, 25*time.Millisecond) // most exit soon; each poll costs system calls per process
 		s.reap()
-		if !cancelled && time.Since(began) < settleTime {
+		if !cancelled && time.Since(start) < settleTime {
 			continue
 		}
 		for _, pid := range s.signalStrays(id, 0) {
 			command := commandOf(pid)
-			if asked[pid] || command == "" {
+			if signaled[pid] || command == "" {
 				continue
 			}
-			asked[pid] = true
+			signaled[pid] = true
 			if group, err := unix.Getpgid(pid); cancelled && err == nil && group == pgid {
 				continue
 			}
 			if s.Grace > 0 {
 				unix.Kill(pid, unix.SIGTERM)
 			}
-			if !named && !slices.Contains(commands, command) {
+			if !listed && !slices.Contains(commands, command) {
 				commands = append(commands, command)
 			}
 		}
-		named = true
+		listed = true
 		s.mu.Lock()
 		if s.grace.active(id) && s.grace.timers[id] == nil {
 			s.grace.timers[id] = time.AfterFunc(s.Grace, func() { s.kill(id) })
@@ -114,11 +114,11 @@ func (s *server) awaitLeftovers(id uint64, pgid int) (commands []string) {
 	return commands[:min(len(commands), maxCommands)]
 }
 
-// maxCommands is the maximum number of commands in an ExitStatus, and maxCommand the maximum length
-// of each.
+// maxCommands is the maximum number of commands in an ExitStatus, and maxCommandLen the maximum
+// length of each.
 const (
-	maxCommands = 5
-	maxCommand  = 200
+	maxCommands   = 5
+	maxCommandLen = 200
 )
 
 func (s *server) inGracePeriod(id uint64) bool {
@@ -140,8 +140,8 @@ func commandOf(pid int) string {
 		}
 	}
 	text := strings.Join(words, " ")
-	if runes := []rune(text); len(runes) > maxCommand {
-		return string(runes[:maxCommand]) + "..."
+	if runes := []rune(text); len(runes) > maxCommandLen {
+		return string(runes[:maxCommandLen]) + "..."
 	}
 	return text
 }

@@ -5,18 +5,18 @@ import (
 )
 
 // leases maps each executor with a lease to how long after Client.AliveUntil the lease expires. The
-// value is leaseEnded for an executor that was killed because its lease expired. The server's mu
+// value is leaseExpired for an executor that was killed because its lease expired. The server's mu
 // guards it.
 type leases map[uint64]time.Duration
 
-const leaseEnded time.Duration = -1
+const leaseExpired time.Duration = -1
 
 // remove deletes the entry of a process that has exited, and reports whether it was killed because
 // its lease expired.
 func (l leases) remove(id uint64) bool {
-	was := l[id] == leaseEnded
+	expired := l[id] == leaseExpired
 	delete(l, id)
-	return was
+	return expired
 }
 
 // lease starts or updates a lease.
@@ -24,7 +24,7 @@ func (s *server) lease(id uint64, extra time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, owner := range s.procs {
-		if owner == id && s.leases[id] != leaseEnded {
+		if owner == id && s.leases[id] != leaseExpired {
 			s.leases[id] = extra
 		}
 	}
@@ -53,14 +53,14 @@ func (s *server) nextLeaseCheck() time.Time {
 	return time.Now().Add(wait)
 }
 
-// endLeases kills the executors whose leases have expired, and their leftover processes, without a
-// grace period.
-func (s *server) endLeases(now int64) {
+// expireLeases kills the executors whose leases have expired, and their leftover processes, without
+// a grace period.
+func (s *server) expireLeases(now int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for id, extra := range s.leases {
-		if extra != leaseEnded && now >= s.until+int64(extra) {
-			s.leases[id] = leaseEnded
+		if extra != leaseExpired && now >= s.until+int64(extra) {
+			s.leases[id] = leaseExpired
 			s.killGroupOf(id)
 		}
 	}

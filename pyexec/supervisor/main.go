@@ -66,7 +66,7 @@ func run(starts chan<- func()) error {
 	}
 	var settings Settings
 	if err := json.Unmarshal([]byte(os.Getenv(settingsEnv)), &settings); err != nil {
-		return fmt.Errorf("the settings are unreadable: %w", err)
+		return fmt.Errorf("cannot parse the settings: %w", err)
 	}
 	s, err := newServer(conn, settings, starts)
 	if err != nil {
@@ -82,7 +82,7 @@ func run(starts chan<- func()) error {
 	s.out.put(message{Op: "fenced"})
 	s.out.close(time.Second)
 	if !allDead {
-		return errors.New("some processes would not die within 5 s; no statement is made")
+		return errors.New("some processes did not exit within 5 s; not sending a statement")
 	}
 	if !quit {
 		makeStatement(s.peers, 10*time.Second)

@@ -20,7 +20,7 @@ import (
 // markOf returns the mark of an executor and its descendants. The marks of fork servers are above
 // 1<<62.
 func markOf(boot string, id uint64) uint64 {
-	return id&forkServerIDs | bootMark(boot)<<32 | id&(1<<32-1)
+	return id&forkServerIDBase | bootMark(boot)<<32 | id&(1<<32-1)
 }
 
 // bootMark returns the 30 bits of the mark that all processes of a supervisor share.
@@ -61,9 +61,9 @@ func setMark(pid int, mark uint64) (uint64, error) {
 	if err := unix.Prlimit(pid, unix.RLIMIT_LOCKS, nil, &locks); err != nil {
 		return 0, err
 	}
-	was := locks.Cur
+	prev := locks.Cur
 	locks.Cur = mark
-	return was, unix.Prlimit(pid, unix.RLIMIT_LOCKS, &locks, nil)
+	return prev, unix.Prlimit(pid, unix.RLIMIT_LOCKS, &locks, nil)
 }
 
 // CanFindStrays returns an error if processes cannot be marked, in which case those that leave
@@ -74,7 +74,7 @@ func CanFindStrays() error {
 		return err
 	}
 	if locks.Max < 1<<63 {
-		return errors.New("it is bounded (ulimit -Hx)")
+		return errors.New("a hard limit is set (ulimit -Hx)")
 	}
 	return unix.Prlimit(0, unix.RLIMIT_LOCKS, &locks, nil)
 }

@@ -10,7 +10,7 @@ func TestMarks(t *testing.T) {
 	}
 	seen := map[uint64]bool{}
 	for _, boot := range []string{"a/1", "a/2"} {
-		for _, id := range []uint64{1, 2, forkServerIDs + 1, forkServerIDs + 3} {
+		for _, id := range []uint64{1, 2, forkServerIDBase + 1, forkServerIDBase + 3} {
 			mark := markOf(boot, id)
 			if seen[mark] || mark >= 1<<63 || mark>>32&(1<<30-1) != bootMark(boot) {
 				t.Errorf("%s %d: %x", boot, id, mark)

@@ -39,9 +39,9 @@ func (m *meter) sample() Usage {
 	m.mu.Lock()
 	group, reaped := m.group, m.reaped
 	m.mu.Unlock()
-	began, seen := time.Now(), Usage{}
+	start, measured := time.Now(), Usage{}
 	if !reaped {
-		seen = readTree(m.pid, m.base, group == nil)
+		measured = readTree(m.pid, m.base, group == nil)
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -49,12 +49,12 @@ func (m *meter) sample() Usage {
 		return m.used
 	}
 	before := m.used.CPU
-	m.used = m.used.Merge(seen)
+	m.used = m.used.Merge(measured)
 	m.readCgroup()
 	if m.pause = min(2*m.pause+sampleInterval, maxSampleInterval); m.used.CPU > before {
 		m.pause = 0
 	}
-	m.next = began.Add(max(m.pause, samplePauseFactor*time.Since(began)))
+	m.next = start.Add(max(m.pause, samplePauseFactor*time.Since(start)))
 	return m.used
 }
 

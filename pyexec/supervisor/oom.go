@@ -11,13 +11,13 @@ import (
 // oomWatch tracks whether the kernel has OOM-killed a process in the last two seconds. The kernel
 // does not report which process.
 type oomWatch struct {
-	mu       sync.Mutex
-	old, now int64 // the kernel's counter, one to two seconds and up to one second ago
+	mu           sync.Mutex
+	older, newer int64 // the kernel's counter, one to two seconds and up to one second ago
 }
 
 func newOOMWatch() *oomWatch {
 	n := oomKills()
-	return &oomWatch{old: n, now: n}
+	return &oomWatch{older: n, newer: n}
 }
 
 // run reads the counter once a second, forever.
@@ -25,7 +25,7 @@ func (w *oomWatch) run() {
 	for range time.Tick(time.Second) {
 		n := oomKills()
 		w.mu.Lock()
-		w.old, w.now = w.now, n
+		w.older, w.newer = w.newer, n
 		w.mu.Unlock()
 	}
 }
@@ -33,7 +33,7 @@ func (w *oomWatch) run() {
 func (w *oomWatch) recent() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return oomKills() > w.old
+	return oomKills() > w.older
 }
 
 // oomKills returns the number of processes that the kernel has OOM-killed since boot.

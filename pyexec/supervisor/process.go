@@ -34,7 +34,7 @@ type Process struct {
 	done    chan message  // the reply to call
 	exited  chan struct{} // closed on exit, after used is set
 	used    Usage
-	ended   func(ExitStatus)
+	onExit  func(ExitStatus)
 }
 
 // PID returns the operating system's process ID.
@@ -50,8 +50,8 @@ func (p *Process) Alive() bool {
 // Kill sends SIGKILL to the process group.
 func (p *Process) Kill() { p.client.send(message{Op: "kill", ID: p.id}, nil) }
 
-// End sends SIGTERM to the process group, and SIGKILL after Settings.Grace.
-func (p *Process) End() { p.client.send(message{Op: "end", ID: p.id}, nil) }
+// Terminate sends SIGTERM to the process group, and SIGKILL after Settings.Grace.
+func (p *Process) Terminate() { p.client.send(message{Op: "end", ID: p.id}, nil) }
 
 // Lease starts or updates the process's lease, which expires extra after the time set by
 // Client.AliveUntil. A process without a lease is not killed at that time.
@@ -66,7 +66,7 @@ func (p *Process) Confine(memory int64, cpus float64) error {
 	if p.client.groups.Dir == "" {
 		return errors.New(p.client.groups.Why)
 	}
-	_, err := p.call(message{Op: "confine", ID: p.id, Memory: memory, Processors: cpus})
+	_, err := p.call(message{Op: "confine", ID: p.id, Memory: memory, CPUs: cpus})
 	return err
 }
 
@@ -80,9 +80,9 @@ func (p *Process) Measure() Usage {
 // own.
 func (p *Process) Base() int64 { return p.base }
 
-// EndStrays kills the process's leftover descendants in other process groups and sessions. It
+// KillStrays kills the process's leftover descendants in other process groups and sessions. It
 // returns when all of them are dead.
-func (p *Process) EndStrays() error {
+func (p *Process) KillStrays() error {
 	_, err := p.call(message{Op: "endStrays", ID: p.id})
 	return err
 }
@@ -94,11 +94,11 @@ func (p *Process) call(m message) (Usage, error) {
 		return Usage{}, err
 	}
 	select {
-	case answer := <-p.done:
-		if answer.Text != "" {
-			return Usage{}, errors.New(answer.Text)
+	case reply := <-p.done:
+		if reply.Text != "" {
+			return Usage{}, errors.New(reply.Text)
 		}
-		return answer.Used, nil
+		return reply.Used, nil
 	case <-p.exited:
 		return p.used, nil
 	}
@@ -113,14 +113,14 @@ type ExitStatus struct {
 	CPU int64 `json:"cpu,omitempty"` // CPU seconds, including children that it waited for
 	OOM bool  `json:"oom,omitempty"` // the kernel OOM-killed some process around that time
 
-	Over bool `json:"over,omitempty"` // killed by the kernel for exceeding the limit of Confine
+	OverLimit bool `json:"over,omitempty"` // killed by the kernel for exceeding the limit of Confine
 
 	Used Usage `json:"used,omitzero"`
 
-	Left []string `json:"left,omitempty"` // commands of leftover processes that were terminated
+	Leftovers []string `json:"left,omitempty"` // commands of leftover processes that were terminated
 }
 
-// Failed reports whether the process ended other than with exit status 0.
+// Failed reports whether the process ended in any way other than exit status 0.
 func (s ExitStatus) Failed() bool { return s.Code != 0 || s.Signal != 0 || s.Gone }
 
 func (s ExitStatus) String() string {
@@ -136,13 +136,13 @@ func (s ExitStatus) Explain(l confine.Limits) string {
 	killed := s.Signal == int(unix.SIGKILL)
 	switch {
 	case s.Signal == int(unix.SIGXCPU) && l.CPU == 0: // it set its own limit
-		return fmt.Sprintf("%s: it has used all of its processor time", s)
+		return fmt.Sprintf("%s: it exceeded its CPU time limit", s)
 	case s.Signal == int(unix.SIGXCPU), killed && l.CPU > 0 && s.CPU >= l.CPU:
-		return fmt.Sprintf("%s: it has used all of its processor time, the limit cpu is %d s", s, l.CPU)
-	case s.Over:
-		return fmt.Sprintf("%s: with all that it had started it has used more memory than its limit of %d MiB", s, l.Memory>>20)
+		return fmt.Sprintf("%s: it exceeded its CPU time limit (cpu) of %d s", s, l.CPU)
+	case s.OverLimit:
+		return fmt.Sprintf("%s: together with its subprocesses, it exceeded its memory limit of %d MiB", s, l.Memory>>20)
 	case killed && s.OOM:
-		return fmt.Sprintf("%s: the kernel ended a process at that time because memory was short, probably this one", s)
+		return fmt.Sprintf("%s: the kernel OOM-killed a process at that time, probably this one", s)
 	}
 	return s.String()
 }

@@ -12,12 +12,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The control socket is a SOCK_SEQPACKET pair. One packet is one message as JSON, with descriptors
-// as SCM_RIGHTS. When one side ends, the other one reads everything that was sent before, then EOF.
+// The control socket is a SOCK_SEQPACKET pair. Each packet is one JSON message, with descriptors as
+// SCM_RIGHTS. When one side exits, its peer reads everything that was already sent, then EOF.
 //
-//	node -> supervisor  spawn (+fds) | fork (+fds, from a fork server) | forkServer (start one) | kill | end (with the grace)
-//	                    lease (begins, or is changed) | confine | measure | endStrays | killall | alive | peers | quit
-//	supervisor -> node  started | failed | notForked | done (answers confine, measure and endStrays) | exited | fenced
+//	node -> supervisor  spawn (+fds) | fork (+fds, from a fork server) | forkServer (start one)
+//	                    kill | end (with a grace period) | lease (start or update) | confine
+//	                    measure | killStrays | killall | alive | peers | quit
+//	supervisor -> node  started | failed | notForked | exited | fenced
+//	                    done (reply to confine, measure and killStrays)
 //	                    forkServerReady | forkServerRefused | forkServerEnded
 //
 // Both sides are the same program, so the messages may change with each version.
@@ -40,10 +42,10 @@ type message struct {
 	Extra int64       `json:"extra,omitempty"` // nanoseconds
 	Peers []Statement `json:"peers,omitempty"`
 
-	From       uint64  `json:"from,omitempty"`   // the fork server
-	Memory     int64   `json:"memory,omitempty"` // bytes: the limit or, for started, Process.Base
-	Processors float64 `json:"processors,omitempty"`
-	Used       Usage   `json:"used,omitzero"`
+	From   uint64  `json:"from,omitempty"`   // the fork server
+	Memory int64   `json:"memory,omitempty"` // bytes: the limit or, for started, Process.Base
+	CPUs   float64 `json:"processors,omitempty"`
+	Used   Usage   `json:"used,omitzero"`
 
 	Pid    int         `json:"pid,omitempty"`
 	Status *ExitStatus `json:"status,omitempty"`
@@ -54,7 +56,7 @@ type message struct {
 func controlPair() (node, supervisor *os.File, err error) {
 	fds, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_SEQPACKET|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
-		return nil, nil, fmt.Errorf("cannot make the control socket of the supervisor: %w", err)
+		return nil, nil, fmt.Errorf("cannot create the supervisor control socket: %w", err)
 	}
 	return os.NewFile(uintptr(fds[0]), "supervisor-control"), os.NewFile(uintptr(fds[1]), "supervisor-control"), nil
 }
@@ -63,25 +65,25 @@ func controlPair() (node, supervisor *os.File, err error) {
 func controlConn(f *os.File) (*net.UnixConn, error) {
 	c, err := net.FileConn(f)
 	if err != nil {
-		return nil, fmt.Errorf("the control socket of the supervisor is unusable: %w", err)
+		return nil, fmt.Errorf("cannot use the supervisor control socket: %w", err)
 	}
 	f.Close()
 	u, ok := c.(*net.UnixConn)
 	if !ok {
-		return nil, fmt.Errorf("the control socket of the supervisor is a %T, not a unix socket", c)
+		return nil, fmt.Errorf("the supervisor control socket is a %T, not a unix socket", c)
 	}
 	u.SetWriteBuffer(1 << 20)
 	return u, nil
 }
 
-// sendMessage writes one packet. It gives up after timeout, because the other side may be stopped.
+// sendMessage writes one packet. It gives up after timeout, because the peer may be stopped.
 func sendMessage(c *net.UnixConn, m message, files []*os.File, timeout time.Duration) error {
 	b, err := json.Marshal(m)
 	if err != nil {
 		return fmt.Errorf("encode a message to the supervisor: %w", err)
 	}
 	if len(b) > maxPacket {
-		return fmt.Errorf("%w: %d KiB, at most %d are possible", errTooLong, len(b)>>10, maxPacket>>10)
+		return fmt.Errorf("%w: %d KiB, the maximum is %d", errTooLong, len(b)>>10, maxPacket>>10)
 	}
 	var oob []byte
 	if len(files) > 0 {
@@ -102,7 +104,7 @@ func sendMessage(c *net.UnixConn, m message, files []*os.File, timeout time.Dura
 		_, _, err = c.WriteMsgUnix(b, oob, nil)
 	}
 	if errors.Is(err, syscall.EMSGSIZE) {
-		return fmt.Errorf("%w: %d KiB do not fit into the socket", errTooLong, len(b)>>10)
+		return fmt.Errorf("%w: %d KiB does not fit in the socket buffer", errTooLong, len(b)>>10)
 	} else if err != nil {
 		return fmt.Errorf("write to the control socket: %w", err)
 	}

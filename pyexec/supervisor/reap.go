@@ -26,14 +26,14 @@ func (s *server) watch(pid int) {
 		f := os.NewFile(uintptr(fd), "pidfd")
 		defer f.Close()
 		if raw, err := f.SyscallConn(); err == nil {
-			raw.Read(func(fd uintptr) bool { return hasEnded(int(fd)) })
+			raw.Read(func(fd uintptr) bool { return hasExited(int(fd)) })
 		}
 		s.reap()
 	}()
 }
 
-// hasEnded reports whether the process is a zombie or has been reaped.
-func hasEnded(pidfd int) bool {
+// hasExited reports whether the process is a zombie or has been reaped.
+func hasExited(pidfd int) bool {
 	var info childInfo
 	err := info.wait(unix.P_PIDFD, pidfd)
 	return err == unix.ECHILD || err == nil && info.pid() != 0
@@ -75,13 +75,13 @@ func (s *server) reapOne() bool {
 	s.mu.Unlock()
 	s.reaping.Unlock()
 	if ours {
-		s.ended(id, pid, ws, &used)
+		s.reportExit(id, pid, ws, &used)
 	}
 	return true
 }
 
-// ended reports a process's exit to the node as soon as none of its descendants is alive.
-func (s *server) ended(id uint64, pgid int, ws syscall.WaitStatus, used *syscall.Rusage) {
+// reportExit reports a process's exit to the node as soon as none of its descendants is alive.
+func (s *server) reportExit(id uint64, pgid int, ws syscall.WaitStatus, used *syscall.Rusage) {
 	status := &ExitStatus{Code: ws.ExitStatus()}
 	if m := s.meterOf(id); m != nil {
 		status.Used = m.end(used)
@@ -89,7 +89,7 @@ func (s *server) ended(id uint64, pgid int, ws syscall.WaitStatus, used *syscall
 	if ws.Signaled() {
 		status.Signal, status.CPU = int(ws.Signal()), int64(used.Utime.Sec+used.Stime.Sec)
 		status.OOM = ws.Signal() == unix.SIGKILL && s.memory.recent()
-		status.Over = ws.Signal() == unix.SIGKILL && status.Used.Exceeded
+		status.OverLimit = ws.Signal() == unix.SIGKILL && status.Used.Exceeded
 	}
 	report := func() {
 		s.mu.Lock()
@@ -101,25 +101,25 @@ func (s *server) ended(id uint64, pgid int, ws syscall.WaitStatus, used *syscall
 			s.out.put(message{Op: "exited", ID: id, Status: status})
 		}
 	}
-	if !s.remains(id, pgid) {
+	if !s.hasLeftovers(id, pgid) {
 		report()
 		return
 	}
 	go func() {
 		defer report()
-		status.Left = s.awaitLeftovers(id, pgid)
-		for end := time.Now().Add(5 * time.Second); time.Now().Before(end); time.Sleep(time.Millisecond) {
+		status.Leftovers = s.awaitLeftovers(id, pgid)
+		for deadline := time.Now().Add(5 * time.Second); time.Now().Before(deadline); time.Sleep(time.Millisecond) {
 			s.reap() // orphans, which are not watched
-			if !s.remains(id, pgid) {
+			if !s.hasLeftovers(id, pgid) {
 				return
 			}
 		}
 	}()
 }
 
-// remains reports whether any descendant of an exited process is still alive, and kills the
+// hasLeftovers reports whether any descendant of an exited process is still alive, and kills the
 // descendants unless they are in a grace period.
-func (s *server) remains(id uint64, pgid int) bool {
+func (s *server) hasLeftovers(id uint64, pgid int) bool {
 	s.mu.Lock()
 	signal := unix.SIGKILL
 	if s.grace.active(id) {
@@ -141,10 +141,10 @@ func (s *server) signalStrays(id uint64, signal syscall.Signal) (found []int) {
 		if _, leader := s.procs[pid]; leader {
 			continue
 		}
-		switch has, err := readMark(pid); {
+		switch pidMark, err := readMark(pid); {
 		case err == unix.ESRCH: // reaped since the listing, which may lack its children
 			found = append(found, pid)
-		case err == nil && has == mark:
+		case err == nil && pidMark == mark:
 			found = append(found, pid)
 			unix.Kill(pid, signal)
 		}
@@ -187,7 +187,7 @@ const siginfoPid = (12 + unsafe.Sizeof(uintptr(0)) - 1) / unsafe.Sizeof(uintptr(
 // killEverything kills all process groups, all orphans, and every other process with this
 // supervisor's mark, until none is left. It returns false if any is still alive after the timeout.
 func (s *server) killEverything(timeout time.Duration) bool {
-	for end := time.Now().Add(timeout); time.Now().Before(end); time.Sleep(time.Millisecond) {
+	for deadline := time.Now().Add(timeout); time.Now().Before(deadline); time.Sleep(time.Millisecond) {
 		s.killGroups()
 		children := ownChildren()
 		s.mu.Lock()
@@ -212,15 +212,15 @@ func (s *server) killEverything(timeout time.Duration) bool {
 	return false
 }
 
-// endStrays kills an executor's stray descendants and leaves the executor running.
-func (s *server) endStrays(id uint64) {
+// killStrays kills an executor's stray descendants and leaves the executor running.
+func (s *server) killStrays(id uint64) {
 	if len(s.signalStrays(id, unix.SIGKILL)) == 0 {
 		s.out.put(message{Op: "done", ID: id})
 		return
 	}
 	go func() {
-		text := "processes that it has started do not end"
-		for end := time.Now().Add(5 * time.Second); time.Now().Before(end); time.Sleep(time.Millisecond) {
+		text := "its subprocesses did not exit"
+		for deadline := time.Now().Add(5 * time.Second); time.Now().Before(deadline); time.Sleep(time.Millisecond) {
 			s.reap()
 			if len(s.signalStrays(id, unix.SIGKILL)) == 0 {
 				text = ""

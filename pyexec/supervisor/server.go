@@ -26,7 +26,7 @@ const (
 type server struct {
 	Settings
 	conn *net.UnixConn
-	nice int // of executors
+	nice int // the executors' nice value
 	oom  int // their oom_score_adj
 
 	ruleset int // isolates executors of another user (confine.NewRuleset); -1 if none
@@ -98,7 +98,7 @@ func (s *server) serve() (quit bool) {
 		case errors.Is(err, os.ErrDeadlineExceeded):
 			now := Boottime()
 			if late {
-				s.endLeases(now)
+				s.expireLeases(now)
 			}
 			late = s.until > 0 && now >= s.until
 			continue
@@ -174,7 +174,7 @@ func (s *server) handle(m message, fds []int) {
 	case "measure":
 		s.measure(m.ID)
 	case "endStrays":
-		s.endStrays(m.ID)
+		s.killStrays(m.ID)
 	case "killall":
 		s.killGroups()
 	case "alive":
@@ -202,7 +202,7 @@ func (s *server) kill(id uint64) {
 }
 
 // killGroupOf sends SIGKILL to a process's group. The caller must hold mu. Descendants outside the
-// group are killed after the process exits (see remains).
+// group are killed after the process exits (see hasLeftovers).
 func (s *server) killGroupOf(id uint64) {
 	s.grace.remove(id)
 	for pid, owner := range s.procs {

@@ -23,7 +23,7 @@ func makeStatement(peers []Statement, timeout time.Duration) bool {
 	if len(peers) == 0 {
 		return false
 	}
-	for end := time.Now().Add(timeout); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
+	for deadline := time.Now().Add(timeout); time.Now().Before(deadline); time.Sleep(100 * time.Millisecond) {
 		for _, p := range peers {
 			if sendStatement(p) {
 				return true

@@ -26,7 +26,7 @@ func Sweep(prefix, keep string) (int, error) {
 		return marked(pid, func(boot string) bool { return boot != keep && strings.HasPrefix(boot, prefix) })
 	}
 	total := 0
-	for end := time.Now().Add(5 * time.Second); ; time.Sleep(2 * time.Millisecond) {
+	for deadline := time.Now().Add(5 * time.Second); ; time.Sleep(2 * time.Millisecond) {
 		n, err := sweepOnce(old)
 		if err != nil {
 			return total, err
@@ -35,8 +35,8 @@ func Sweep(prefix, keep string) (int, error) {
 			return total, nil
 		}
 		total = max(total, n)
-		if time.Now().After(end) {
-			return total, fmt.Errorf("%d processes of an earlier boot are still alive 5 s after SIGKILL; end them by hand", n)
+		if time.Now().After(deadline) {
+			return total, fmt.Errorf("%d processes from an earlier boot are still alive 5 s after SIGKILL; kill them manually", n)
 		}
 	}
 }
@@ -45,12 +45,12 @@ func Sweep(prefix, keep string) (int, error) {
 func sweepOnce(match func(pid int) bool) (int, error) {
 	dir, err := os.Open("/proc")
 	if err != nil {
-		return 0, fmt.Errorf("cannot look for leftover processes: %w", err)
+		return 0, fmt.Errorf("cannot scan for leftover processes: %w", err)
 	}
 	defer dir.Close()
 	names, err := dir.Readdirnames(-1)
 	if err != nil {
-		return 0, fmt.Errorf("cannot look for leftover processes: %w", err)
+		return 0, fmt.Errorf("cannot scan for leftover processes: %w", err)
 	}
 	found := 0
 	for _, name := range names {

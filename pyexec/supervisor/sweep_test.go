@@ -23,7 +23,7 @@ func TestSweep(t *testing.T) {
 		}
 		pids = append(pids, c.Process.Pid)
 		t.Cleanup(func() { c.Process.Kill(); c.Wait() })
-		for !marked(c.Process.Pid, func(of string) bool { return of == prefix+boot }) { // a new process has no environment for a moment
+		for !marked(c.Process.Pid, func(mark string) bool { return mark == prefix+boot }) { // a new process has no environment for a moment
 			time.Sleep(time.Millisecond)
 		}
 	}
@@ -32,15 +32,15 @@ func TestSweep(t *testing.T) {
 		t.Errorf("swept %d, %v", n, err)
 	}
 	if alive(pids[0]) || alive(pids[1]) || !alive(pids[2]) {
-		t.Error("the wrong ones were killed")
+		t.Error("the wrong processes were killed")
 	}
 }
 
-// Processes that a killed node and its supervisor have left are found even if they run as another
+// Processes left behind by a killed node and its supervisor are found even if they run as another
 // user.
 func TestSweepOtherUser(t *testing.T) {
 	if os.Geteuid() != 0 {
-		t.Skip("only root can run something as another user")
+		t.Skip("only root can run a process as another user")
 	}
 	u, err := confine.FindUser("nobody")
 	if err != nil {
@@ -52,7 +52,7 @@ func TestSweepOtherUser(t *testing.T) {
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	own := func(of string) bool { return of == boot+"1" }
+	own := func(mark string) bool { return mark == boot+"1" }
 	for name := ""; !strings.Contains(name, "sleep") || !marked(cmd.Process.Pid, own); { // wait for the exec, which changes the name first
 		text, err := os.ReadFile(fmt.Sprintf("/proc/%d/comm", cmd.Process.Pid))
 		if err != nil {
@@ -62,14 +62,14 @@ func TestSweepOtherUser(t *testing.T) {
 	}
 	if n, err := Sweep(boot, boot+"2"); n != 1 || err != nil {
 		_ = cmd.Process.Kill()
-		t.Errorf("%d processes were ended: %v", n, err)
+		t.Errorf("killed %d processes: %v", n, err)
 	}
 	if err := cmd.Wait(); err == nil || !strings.Contains(err.Error(), "killed") {
-		t.Errorf("the process has ended in another way: %v", err)
+		t.Errorf("the process was not killed: %v", err)
 	}
 }
 
-// alive reports whether a process runs; a zombie does not.
+// alive reports whether a process is running; a zombie is not.
 func alive(pid int) bool {
 	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	return err == nil && !strings.Contains(string(stat), ") Z ")

@@ -24,9 +24,9 @@ const maxTree = 4096
 // cannot be read, because it is gone or belongs to another user, counts as zero.
 func readTree(root int, base int64, sumMemory bool) (u Usage) {
 	type process struct{ dir, parentSize string }
-	open, distinct := []process{{dir: procDir(root)}}, []string{}
-	for i := 0; i < min(len(open), maxTree); i++ {
-		dir := open[i].dir
+	queue, distinct := []process{{dir: procDir(root)}}, []string{}
+	for i := 0; i < min(len(queue), maxTree); i++ {
+		dir := queue[i].dir
 		stat := statFields(dir)
 		if len(stat) < 22 {
 			continue
@@ -41,11 +41,11 @@ func readTree(root int, base int64, sumMemory bool) (u Usage) {
 		u.Sampled = max(u.Sampled, status["RssAnon"]-base)
 		u.Resident, u.Shared = max(u.Resident, status["VmHWM"]), max(u.Shared, base+status["RssFile"])
 		size := stat[20] + " " + stat[21]
-		if size != open[i].parentSize { // between vfork and exec, a child shares its parent's memory
+		if size != queue[i].parentSize { // between vfork and exec, a child shares its parent's memory
 			distinct = append(distinct, dir)
 		}
 		for _, pid := range childrenIn(dir) {
-			open = append(open, process{procDir(pid), size})
+			queue = append(queue, process{procDir(pid), size})
 		}
 	}
 	if sumMemory && len(distinct) > 1 {

@@ -21,7 +21,7 @@ type Timetable struct {
 	loc   *time.Location
 	every int64 // milliseconds; 0 if the expression applies
 	*expression
-	// fixed reports that neither the minute nor the hour begins with `*`. Such times are local
+	// fixed reports that neither the minute nor the hour starts with `*`. Such times are local
 	// times, and each is due once, even if it occurs twice or is skipped by a clock change.
 	fixed bool
 	// calendar is nil if the schedule has none. freeDay is the policy for due times on its
@@ -35,18 +35,18 @@ type Timetable struct {
 // or "" for UTC. The error is a sentence that names the problem.
 func Parse(expression string, every int64, zone string) (*Timetable, error) {
 	if strings.EqualFold(zone, "local") {
-		return nil, errors.New("the time zone has to be the same on all machines, so name it, as in Europe/Berlin")
+		return nil, errors.New("the time zone must be the same on all machines, so specify it by name, such as Europe/Berlin")
 	}
 	loc, err := timezones.Load(zone)
 	if err != nil {
-		return nil, fmt.Errorf("there is no time zone %q: name it as in Europe/Berlin", zone)
+		return nil, fmt.Errorf("unknown time zone %q: use a name such as Europe/Berlin", zone)
 	}
 	t := &Timetable{loc: loc, every: every}
 	switch {
 	case (expression == "") == (every == 0):
-		return nil, errors.New("a schedule needs either a cron expression or an interval")
+		return nil, errors.New("a schedule requires either a cron expression or an interval")
 	case every != 0 && (every < MinEvery || every > MaxEvery):
-		return nil, errors.New("the interval of a schedule is between a second and 366 days")
+		return nil, errors.New("a schedule's interval must be between 1 second and 366 days")
 	case every != 0:
 		return t, nil
 	}
@@ -58,8 +58,8 @@ func Parse(expression string, every int64, zone string) (*Timetable, error) {
 		return t, nil
 	}
 	if err := t.parse(expression); err != nil {
-		if better := advice(expression); better != "" {
-			return nil, fmt.Errorf("the cron expression %q %w; %s", expression, err, better)
+		if hint := suggestSyntax(expression); hint != "" {
+			return nil, fmt.Errorf("the cron expression %q %w; %s", expression, err, hint)
 		}
 		return nil, fmt.Errorf("the cron expression %q %w", expression, err)
 	}
@@ -76,7 +76,7 @@ func (t *Timetable) parse(text string) error {
 	}
 	t.fixed = parts[0][0] != '*' && parts[1][0] != '*'
 	if t.Next(1_700_000_000_000) == 0 {
-		return errors.New("never comes true")
+		return errors.New("never fires")
 	}
 	return nil
 }
@@ -118,9 +118,9 @@ func (t *Timetable) next(after time.Time) time.Time {
 		start, end := zoneBounds(part)
 		_, offset := part.Zone()
 		if t.fixed && !start.IsZero() { // skip the second occurrence of a repeated hour
-			_, was := start.Add(-time.Second).Zone()
-			if over := start.Add(time.Duration(was-offset) * time.Second); was > offset && after.Before(over) {
-				after = over.Add(-time.Second)
+			_, prevOffset := start.Add(-time.Second).Zone()
+			if repeatEnd := start.Add(time.Duration(prevOffset-offset) * time.Second); prevOffset > offset && after.Before(repeatEnd) {
+				after = repeatEnd.Add(-time.Second)
 			}
 		}
 		if end.IsZero() {
@@ -129,8 +129,8 @@ func (t *Timetable) next(after time.Time) time.Time {
 			end = part.Truncate(24 * time.Hour).Add(24 * time.Hour)
 		}
 		part = end.In(t.loc)
-		_, now := part.Zone()
-		skipped := time.Duration(max(now-offset, 0)) * time.Second
+		_, nextOffset := part.Zone()
+		skipped := time.Duration(max(nextOffset-offset, 0)) * time.Second
 		at, found := t.expression.next(after.In(time.FixedZone("", offset)), end.Add(skipped), t.days)
 		switch {
 		case found && at.Before(end):

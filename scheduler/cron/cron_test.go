@@ -29,7 +29,7 @@ func TestNext(t *testing.T) {
 		{"0 0 L * *", "", "2026-02-01T00:00Z", "2026-02-28T00:00Z 2026-03-31T00:00Z"},
 		{"0 0 * * 5L", "", "2026-01-01T00:00Z", "2026-01-30T00:00Z"},
 		{"0 0 * * mon#2", "", "2026-01-01T00:00Z", "2026-01-12T00:00Z"},
-		// As cron reads them: leading zeros, Sunday as 7 or last in a range, long steps.
+		// As cron parses them: leading zeros, Sunday as 7 or last in a range, long steps.
 		{"00 08 * * 01-05", "", "2026-01-02T08:00Z", "2026-01-05T08:00Z"},
 		{"0 9 * * 5-7/2", "", "2026-01-01T00:00Z", "2026-01-02T09:00Z 2026-01-04T09:00Z 2026-01-09T09:00Z"},
 		{"*/60 9 * * */7", "", "2026-01-01T00:00Z", "2026-01-04T09:00Z 2026-01-11T09:00Z"},
@@ -37,7 +37,7 @@ func TestNext(t *testing.T) {
 		// As other schedulers write them.
 		{"9/25 ? ? january sunday-1", "", "2026-01-01T00:00Z", "2026-01-04T00:09Z 2026-01-04T00:34Z 2026-01-04T00:59Z 2026-01-04T01:09Z"},
 		{"0 0 31W,LW 1,8 *", "", "2026-01-01T00:00Z", "2026-01-30T00:00Z 2026-08-31T00:00Z"},
-		// Either day field may match, but both must if one begins with `*`.
+		// Either day field may match, but both must if one starts with `*`.
 		{"0 0 13 * fri", "", "2026-01-10T00:00Z", "2026-01-13T00:00Z 2026-01-16T00:00Z"},
 		{"0 0 */2 * fri", "", "2026-01-01T00:00Z", "2026-01-09T00:00Z 2026-01-23T00:00Z"},
 		// A local time that does not exist is due at the next time that does, and one that occurs
@@ -66,7 +66,7 @@ func TestNext(t *testing.T) {
 	}
 }
 
-func TestRefuses(t *testing.T) {
+func TestParseErrors(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		expression string
@@ -77,13 +77,13 @@ func TestRefuses(t *testing.T) {
 		{"@daily", 1000, "", "either"},
 		{"* * * *", 0, "", "4 fields"},
 		{"0 0 2 * * *", 0, "", "6 fields"},
-		{"61 * * * *", 0, "", `no valid minute: "61"`},
+		{"61 * * * *", 0, "", `an invalid minute: "61"`},
 		{"-1 * * * *", 0, "", "numbers from 0 to 59"},
 		{"0 0 * 13 *", 0, "", "names from jan to dec"},
 		{"0 0 * * 1;", 0, "", `"1;"`},
 		{"30~10 * * * *", 0, "", `"30~10"`},
-		// cron reads ranges that wrap, but never runs them.
-		{"0 0 * * 5-1", 0, "", `no valid day of the week: "5-1" ends before it begins, so write 5,6,0,1`},
+		// cron accepts ranges that wrap, but never runs them.
+		{"0 0 * * 5-1", 0, "", `no valid day of the week: "5-1" ends before it starts, so write 5,6,0,1`},
 		{"0 0 1 nov-feb *", 0, "", "write 11,12,1,2"},
 		{"0 22-2/2 * * *", 0, "", "write 22,0,2"},
 		{"50-10 * * * *", 0, "", "write 50-59,0-10"},
@@ -93,9 +93,9 @@ func TestRefuses(t *testing.T) {
 		{"0,,1 * * * *", 0, "", "minute"},
 		{"0 0 30 2 *", 0, "", "never"},
 		{"* 2 31 3 */7", 0, "Europe/Berlin", "never"}, // the hour that is skipped each year
-		{"@reboot", 0, "", "none of @yearly"},
-		{"@daily", 0, "Local", "name it"},
-		{"@daily", 0, "Berlin", `no time zone "Berlin"`},
+		{"@reboot", 0, "", "not one of @yearly"},
+		{"@daily", 0, "Local", "name"},
+		{"@daily", 0, "Berlin", `unknown time zone "Berlin"`},
 		{"", 10, "", "second"},
 	} {
 		if _, err := Parse(c.expression, c.every, c.zone); err == nil || !strings.Contains(err.Error(), c.want) {
@@ -112,7 +112,7 @@ func TestEvery(t *testing.T) {
 	}
 	at := time.Date(2026, 1, 1, 10, 15, 0, 0, time.UTC).UnixMilli()
 	if got := table.Next(at) - at; got != 15*60*1000 {
-		t.Errorf("the next time comes after %d ms", got)
+		t.Errorf("the next due time is %d ms later", got)
 	}
 	if got := table.Next(at - 1); got != at {
 		t.Errorf("the next time is %d, want %d", got, at)
@@ -126,7 +126,7 @@ func TestFollowing(t *testing.T) {
 	old, changed := parse(t, "30 2 * * *", "Europe/Berlin"), parse(t, "30 2 * * *", "Europe/London")
 	at := old.Next(time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC).UnixMilli())
 	if next := changed.Following(at, old.Local(at)); next-at != 25*60*60*1000 {
-		t.Errorf("the time after it comes after %v", time.Duration(next-at)*time.Millisecond)
+		t.Errorf("the following due time is %v later", time.Duration(next-at)*time.Millisecond)
 	}
 }
 
@@ -177,13 +177,13 @@ func TestAgreesWithCronsim(t *testing.T) {
 }
 
 // A random value differs between seeds, but is stable for each seed.
-func TestSettle(t *testing.T) {
+func TestResolveRandom(t *testing.T) {
 	t.Parallel()
 	seen := map[string]bool{}
 	for _, seed := range []string{"a", "b", "c", "d", "e", "f", "g", "h", "i", "j", "k", "l", "m", "n", "o", "p"} {
 		got := ResolveRandom("5~6 0 * nov~ mon", seed)
 		if got != ResolveRandom("5~6 0 * nov~ mon", seed) {
-			t.Errorf("seed %s gives different times", seed)
+			t.Errorf("seed %s yields different times", seed)
 		}
 		seen[got] = true
 	}
@@ -191,12 +191,12 @@ func TestSettle(t *testing.T) {
 		t.Errorf("got %v", seen)
 	}
 	if a, b := parse(t, "~ ~ * * *", ""), parse(t, "~ ~ * * *", ""); a.Next(0) != b.Next(0) {
-		t.Error("a schedule moves")
+		t.Error("a random schedule is not stable")
 	}
 }
 
 // The last transition in the built-in file of this zone repeats an hour in January.
-func TestARepeatedHourAtTheLastListedTransition(t *testing.T) {
+func TestRepeatedHourAtLastListedTransition(t *testing.T) {
 	t.Parallel()
 	table := parse(t, "15 1 * * *", "America/Metlakatla")
 	first := time.Date(2019, 1, 20, 9, 15, 0, 0, time.UTC).UnixMilli()

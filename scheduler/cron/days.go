@@ -8,18 +8,18 @@ import (
 
 // month is a calendar month.
 type month struct {
-	last    int    // its last day
-	begins  int    // weekday of its first day; 0 is Sunday
-	working uint64 // its working days, if needed
+	last         int    // its last day
+	firstWeekday int    // weekday of its first day; 0 is Sunday
+	working      uint64 // its working days, if needed
 }
 
-func (m month) weekday(day int) int { return (m.begins + day - 1) % 7 }
+func (m month) weekday(day int) int { return (m.firstWeekday + day - 1) % 7 }
 
 // workingDay returns a set containing only the working day nearest to day in the same month. Ties
 // go to the earlier day.
 func (m month) workingDay(day int) uint64 {
-	for away := range m.last {
-		for _, d := range [...]int{max(day-away, 0), day + away} {
+	for distance := range m.last {
+		for _, d := range [...]int{max(day-distance, 0), day + distance} {
 			if m.working>>d&1 == 1 {
 				return 1 << d
 			}
@@ -94,7 +94,7 @@ func (d *weekDays) add(f *field, entry string) error {
 	case !last && len(nth) == 1 && '1' <= nth[0] && nth[0] <= '5':
 		d.nth[nth[0]-'1'] |= 1 << (n % 7)
 	default:
-		return fmt.Errorf("%q needs a number from 1 to 5 behind the #", entry)
+		return fmt.Errorf("%q requires a number from 1 to 5 after the #", entry)
 	}
 	return nil
 }

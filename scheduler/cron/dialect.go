@@ -14,25 +14,25 @@ var (
 	named      = regexp.MustCompile(`^(?:cron_tz|tz)=(\S+) (.+)$`)
 	wrappedIn  = regexp.MustCompile(`^cron\((.+)\)$`)
 	hashed     = regexp.MustCompile(`\bh\b(?:\((\d+)-(\d+)\))?`)
-	halfOfDay  = regexp.MustCompile(`\b(\d{1,2})(am|pm)\b`)
+	twelveHour = regexp.MustCompile(`\b(\d{1,2})(am|pm)\b`)
 	wholeYears = regexp.MustCompile(`^(\*|\?|\d{4}([-,/]\d+)*)$`)
 )
 
-// advice suggests how to write an expression from another scheduler in this syntax. It returns ""
-// if the expression is not recognised.
-func advice(text string) string {
+// suggestSyntax suggests how to write an expression from another scheduler in this syntax. It
+// returns "" if the expression is not recognized.
+func suggestSyntax(text string) string {
 	text = strings.Join(strings.Fields(strings.ToLower(text)), " ")
 	if found := interval.FindStringSubmatch(text); found != nil {
-		return fmt.Sprintf("for an interval, give every %s%s instead of an expression", found[1], found[2])
+		return fmt.Sprintf("for an interval, use every %s%s instead of an expression", found[1], found[2])
 	}
 	if text == "@reboot" {
-		return "a mesh has no start of its own, so let a service of that machine submit the workflow"
+		return "a mesh has no boot event, so submit the workflow from a service on that machine"
 	}
 	if found := named.FindStringSubmatch(text); found != nil && isValid(found[2]) {
-		return fmt.Sprintf("write %q, and give the time zone by itself", found[2])
+		return fmt.Sprintf("write %q, and specify the time zone separately", found[2])
 	}
-	if better := translate(text); better != text && isValid(better) {
-		return fmt.Sprintf("write %q", better)
+	if translated := translate(text); translated != text && isValid(translated) {
+		return fmt.Sprintf("write %q", translated)
 	}
 	return ""
 }
@@ -52,7 +52,7 @@ func translate(text string) string {
 	}
 	text = strings.ReplaceAll(text, "h/", "*/") // Jenkins chooses a number for each job
 	text = hashed.ReplaceAllString(text, "$1~$2")
-	text = halfOfDay.ReplaceAllStringFunc(text, func(hour string) string {
+	text = twelveHour.ReplaceAllStringFunc(text, func(hour string) string {
 		n, _ := strconv.Atoi(hour[:len(hour)-2])
 		if n %= 12; strings.HasSuffix(hour, "pm") {
 			n += 12

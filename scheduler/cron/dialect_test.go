@@ -6,16 +6,16 @@ import (
 )
 
 // The error for an expression in another scheduler's syntax shows how to write it here.
-func TestRefusalsOfOtherDialects(t *testing.T) {
+func TestErrorsForOtherCronDialects(t *testing.T) {
 	t.Parallel()
 	for expression, want := range map[string]string{
 		"H 2 * * *":                        `write "~ 2 * * *"`,
 		"H(0-29) 2 * * *":                  `write "0~29 2 * * *"`,
 		"H/15 * * * *":                     `write "*/15 * * * *"`,
-		"@reboot":                          "let a service of that machine submit the workflow",
-		"every 5 minutes":                  "give every 5m instead",
-		"@every 5m":                        "give every 5m instead",
-		"rate(1 day)":                      "give every 1d instead",
+		"@reboot":                          "submit the workflow",
+		"every 5 minutes":                  "use every 5m instead",
+		"@every 5m":                        "use every 5m instead",
+		"rate(1 day)":                      "use every 1d instead",
 		"daily":                            `write "@daily"`,
 		"2:30":                             `write "30 2 * * *"`,
 		"0 2pm * * *":                      `write "0 14 * * *"`,
@@ -25,7 +25,7 @@ func TestRefusalsOfOtherDialects(t *testing.T) {
 		"0 0 2 ? * MON-FRI *":              `write "0 2 ? * mon-fri"`,
 		"cron(0 2 * * ? *)":                `write "0 2 * * ?"`,
 		"0 2 * * * 2026":                   `write "0 2 * * *"`,
-		"CRON_TZ=Europe/Berlin 0 2 * * *":  `write "0 2 * * *", and give the time zone by itself`,
+		"CRON_TZ=Europe/Berlin 0 2 * * *":  `write "0 2 * * *", and specify the time zone separately`,
 		"0 2 * * 1 /usr/bin/backup --full": `write "0 2 * * 1"`,
 		"* * * *":                          "",
 		"61 * * * *":                       "",

@@ -29,7 +29,7 @@ func split(text string) ([]string, error) {
 	text = strings.ToLower(strings.TrimSpace(text))
 	if strings.HasPrefix(text, "@") {
 		if shortcuts[text] == "" {
-			return nil, errors.New("is none of @yearly, @monthly, @weekly, @daily and @hourly")
+			return nil, errors.New("is not one of @yearly, @monthly, @weekly, @daily or @hourly")
 		}
 		text = shortcuts[text]
 	}
@@ -48,7 +48,7 @@ func split(text string) ([]string, error) {
 // parseFields parses the fields of an expression.
 func parseFields(parts []string) (*expression, error) {
 	// As in cron, a day must match either day field if both are restricted, and both fields if one
-	// begins with `*`.
+	// starts with `*`.
 	e := &expression{both: parts[2][0] == '*' || parts[4][0] == '*'}
 	for i, read := range []func(f *field, entry string) error{
 		func(f *field, entry string) error { return f.add(&e.minutes, entry) },
@@ -59,10 +59,10 @@ func parseFields(parts []string) (*expression, error) {
 	} {
 		for entry := range strings.SplitSeq(parts[i], ",") {
 			if entry == "" {
-				return nil, fmt.Errorf("has no valid %s: %q has a comma too many", fields[i].name, parts[i])
+				return nil, fmt.Errorf("has an invalid %s: %q has an extra comma", fields[i].name, parts[i])
 			}
 			if err := read(&fields[i], entry); err != nil {
-				return nil, fmt.Errorf("has no valid %s: %w", fields[i].name, err)
+				return nil, fmt.Errorf("has an invalid %s: %w", fields[i].name, err)
 			}
 		}
 	}
@@ -110,7 +110,7 @@ func (e *expression) allowed(first time.Time, calendar Calendar) uint64 {
 	if e.months>>first.Month()&1 == 0 {
 		return 0
 	}
-	m := month{last: first.AddDate(0, 1, -1).Day(), begins: int(first.Weekday())}
+	m := month{last: first.AddDate(0, 1, -1).Day(), firstWeekday: int(first.Weekday())}
 	for day := 1; day <= m.last && e.monthDays.countsWorkingDays(); day++ {
 		if calendar(first.AddDate(0, 0, day-1)) {
 			m.working |= 1 << day

@@ -53,13 +53,13 @@ func (f *field) add(set *uint64, entry string) error {
 	from, to, step, ok := f.span(entry)
 	switch {
 	case strings.Contains(entry, "~"):
-		return fmt.Errorf("%q is not made of a smaller and a greater one of the %s", entry, f.valid)
+		return fmt.Errorf("%q must be a range from a lower to a higher value, using %s", entry, f.valid)
 	case !ok:
 		return f.unknown(entry)
 	case step == 0:
-		return fmt.Errorf("%q needs a step of at least 1", entry)
+		return fmt.Errorf("%q requires a step of at least 1", entry)
 	case from > to:
-		return fmt.Errorf("%q ends before it begins, so write %s", entry, f.wrapped(from, to, step))
+		return fmt.Errorf("%q ends before it starts, so write %s", entry, f.wrapped(from, to, step))
 	}
 	for n := from; n <= to; n += step {
 		*set |= 1 << n
@@ -111,5 +111,5 @@ func (f *field) wrapped(from, to, step int) string {
 
 // unknown returns an error that lists the field's valid values.
 func (f *field) unknown(entry string) error {
-	return fmt.Errorf("%q is not made of %s", entry, f.valid)
+	return fmt.Errorf("%q must consist of %s", entry, f.valid)
 }

@@ -27,7 +27,7 @@ func FuzzParse(f *testing.F) {
 		for range 5 {
 			next := table.Next(after)
 			if next <= after || next%1000 != 0 {
-				t.Fatalf("%q: after %d comes %d", expression, after, next)
+				t.Fatalf("%q: the next due time after %d is %d", expression, after, next)
 			}
 			if got := table.Latest(next, next); got != next {
 				t.Fatalf("%q: the latest due time until %d is %d", expression, next, got)

@@ -13,48 +13,48 @@ import (
 
 // phrase is a day that is counted in working days, such as "first working day after the 15th".
 type phrase struct {
-	// nth is the ordinal of the working day, or 0 for every one. step is 1 when counting forwards
-	// and -1 when counting backwards.
+	// nth is the ordinal of the working day, or 0 for every working day. step is 1 when counting
+	// forward and -1 when counting backward.
 	nth, step int
 	// months is the length of the period in which days are counted, or 0 for a week.
 	months int
-	// from is the day of the month next to which counting begins, or 0 for the edge of the period.
-	// If including is set, that day counts too.
+	// from is the day of the month next to which counting starts, or 0 for the period boundary. If
+	// inclusive is set, that day counts too.
 	from      int
-	including bool
+	inclusive bool
 }
 
 var (
-	workingDay = regexp.MustCompile(`(working|business|work)[ -]?days?`)
-	timeOfDay  = regexp.MustCompile(`,? (?:at )?(\d{1,2})(?:[:.](\d\d))? ?(am|pm)?$`)
-	phrased    = regexp.MustCompile(`^(?:on )?(?:the |every |each )?(?:(\w+)[ -](?:to[ -])?)??(last )?working day` +
+	workingDay    = regexp.MustCompile(`(working|business|work)[ -]?days?`)
+	timeOfDay     = regexp.MustCompile(`,? (?:at )?(\d{1,2})(?:[:.](\d\d))? ?(am|pm)?$`)
+	phrasePattern = regexp.MustCompile(`^(?:on )?(?:the |every |each )?(?:(\w+)[ -](?:to[ -])?)??(last )?working day` +
 		`(?: (on or )?(after|before) (?:the )?(\d{1,2})(?:st|nd|rd|th|\.)?)?(?: (?:of|in) (?:the |each |every |a )?(week|month|quarter|year))?$`)
 	numbered = regexp.MustCompile(`^(\d{1,2})(?:st|nd|rd|th)$`)
 	ordinals = []string{"first", "second", "third", "fourth", "fifth", "sixth", "seventh", "eighth", "ninth", "tenth"}
 
-	errPhrase = errors.New(`is not understood: write it like "last working day at 18:00", "3rd working day of the quarter at 6:00" or "first working day after the 15th at 9:30"`)
+	errPhrase = errors.New(`is not recognized: use a phrase such as "last working day at 18:00", "3rd working day of the quarter at 6:00" or "first working day after the 15th at 9:30"`)
 )
 
 // parsePhrase parses a lower-case phrase about working days. The time of day defaults to midnight.
 func parsePhrase(text string) (*expression, error) {
 	text = workingDay.ReplaceAllString(strings.Join(strings.Fields(text), " "), "working day")
-	e, found := &expression{minutes: 1, hours: 1}, phrased.FindStringSubmatch(text)
+	e, found := &expression{minutes: 1, hours: 1}, phrasePattern.FindStringSubmatch(text)
 	if at := timeOfDay.FindStringSubmatch(text); found == nil && at != nil {
 		hour, _ := strconv.Atoi(at[1])
 		minute, _ := strconv.Atoi(at[2])
 		if hour > 23 || minute > 59 || at[3] != "" && (hour < 1 || hour > 12) {
-			return nil, fmt.Errorf("has no valid time of the day: %q", strings.TrimLeft(at[0], ", "))
+			return nil, fmt.Errorf("has an invalid time of day: %q", strings.TrimLeft(at[0], ", "))
 		}
 		if at[3] != "" {
 			hour = hour%12 + map[string]int{"pm": 12}[at[3]]
 		}
-		e.minutes, e.hours, found = 1<<minute, 1<<hour, phrased.FindStringSubmatch(strings.TrimSuffix(text, at[0]))
+		e.minutes, e.hours, found = 1<<minute, 1<<hour, phrasePattern.FindStringSubmatch(strings.TrimSuffix(text, at[0]))
 	}
 	if found == nil {
 		return nil, errPhrase
 	}
 	count, last, side, period := found[1], found[2] != "", found[4], cmp.Or(found[6], "month")
-	p := &phrase{nth: slices.Index(ordinals, count) + 1, step: 1, months: map[string]int{"month": 1, "quarter": 3, "year": 12}[period], including: found[3] != ""}
+	p := &phrase{nth: slices.Index(ordinals, count) + 1, step: 1, months: map[string]int{"month": 1, "quarter": 3, "year": 12}[period], inclusive: found[3] != ""}
 	if n := numbered.FindStringSubmatch(count); n != nil {
 		p.nth, _ = strconv.Atoi(n[1])
 	}
@@ -90,7 +90,7 @@ func (p *phrase) days(first time.Time, calendar Calendar) (set uint64) {
 		for back := range 12 {
 			month := first.AddDate(0, -back*p.step, 0)
 			day := month.AddDate(0, 0, min(p.from, month.AddDate(0, 1, -1).Day())-1)
-			if !p.including {
+			if !p.inclusive {
 				day = day.AddDate(0, 0, p.step)
 			}
 			add(p.count(day, longestBreak, calendar))
@@ -116,8 +116,8 @@ func (p *phrase) within(start, end time.Time, calendar Calendar) (day time.Time,
 }
 
 // count finds the matching day among the given number of days, starting at day.
-func (p *phrase) count(day time.Time, among int, calendar Calendar) (_ time.Time, found bool) {
-	for left := p.nth; among > 0; day, among = day.AddDate(0, 0, p.step), among-1 {
+func (p *phrase) count(day time.Time, numDays int, calendar Calendar) (_ time.Time, found bool) {
+	for left := p.nth; numDays > 0; day, numDays = day.AddDate(0, 0, p.step), numDays-1 {
 		if calendar(day) {
 			if left--; left == 0 {
 				return day, true

@@ -24,11 +24,11 @@ type fieldEntry struct {
 
 // clock holds the local time of a time zone for each minute of five years, in order.
 type clock struct {
-	begin    int64 // minutes since 1970
-	shows    []wallTime
-	repeated []bool             // the local time has occurred before
-	skipped  map[int][]wallTime // local times skipped just before this minute, when the clock went forward
-	changes  []int
+	start     int64 // minutes since 1970
+	wallTimes []wallTime
+	repeated  []bool             // the local time has occurred before
+	skipped   map[int][]wallTime // local times skipped just before this minute, when the clock went forward
+	changes   []int
 }
 
 func newClock(t *testing.T, zone string, year int) *clock {
@@ -38,9 +38,9 @@ func newClock(t *testing.T, zone string, year int) *clock {
 		t.Fatal(err)
 	}
 	first, end := time.Date(year, 1, 1, 0, 0, 0, 0, time.UTC).Unix(), time.Date(year+5, 1, 1, 0, 0, 0, 0, time.UTC).Unix()
-	c := &clock{begin: first / 60, skipped: map[int][]wallTime{}}
+	c := &clock{start: first / 60, skipped: map[int][]wallTime{}}
 	calendar := map[int64]wallTime{}
-	show := func(local int64) wallTime {
+	wallTimeAt := func(local int64) wallTime {
 		s, known := calendar[local/86400]
 		if !known {
 			day := time.Unix(local, 0).UTC()
@@ -56,23 +56,23 @@ func newClock(t *testing.T, zone string, year int) *clock {
 	for at := first; at < end; at += 60 {
 		_, offset := time.Unix(at, 0).In(loc).Zone()
 		if offset != before {
-			c.changes = append(c.changes, len(c.shows))
+			c.changes = append(c.changes, len(c.wallTimes))
 		}
 		for ; before < offset; before += 60 {
-			c.skipped[len(c.shows)] = append(c.skipped[len(c.shows)], show(at+int64(before)))
+			c.skipped[len(c.wallTimes)] = append(c.skipped[len(c.wallTimes)], wallTimeAt(at+int64(before)))
 		}
 		local := at + int64(offset)
-		c.shows, c.repeated = append(c.shows, show(local)), append(c.repeated, local <= latest)
+		c.wallTimes, c.repeated = append(c.wallTimes, wallTimeAt(local)), append(c.repeated, local <= latest)
 		latest, before = max(latest, local), offset
 	}
 	return c
 }
 
 // due returns the minutes at which a schedule fires.
-func (c *clock) due(fits func(wallTime) bool, fixed bool) (due []int64) {
-	for i, now := range c.shows {
-		if fits(now) && !(fixed && c.repeated[i]) || fixed && slices.ContainsFunc(c.skipped[i], fits) {
-			due = append(due, c.begin+int64(i))
+func (c *clock) due(matches func(wallTime) bool, fixed bool) (due []int64) {
+	for i, now := range c.wallTimes {
+		if matches(now) && !(fixed && c.repeated[i]) || fixed && slices.ContainsFunc(c.skipped[i], matches) {
+			due = append(due, c.start+int64(i))
 		}
 	}
 	return due
@@ -130,9 +130,9 @@ func dayOfMonth(r *rand.Rand, text string, n int) fieldEntry {
 		if n > int(s.last) || s.weekday == 0 || s.weekday == 6 {
 			return false
 		}
-		away := func(day int) int { return max(day-n, n-day) }
+		distance := func(day int) int { return max(day-n, n-day) }
 		for day := 1; day <= int(s.last); day++ {
-			if weekday := (int(s.weekday) + day - int(s.day) + 35) % 7; weekday != 0 && weekday != 6 && away(day) < away(int(s.day)) {
+			if weekday := (int(s.weekday) + day - int(s.day) + 35) % 7; weekday != 0 && weekday != 6 && distance(day) < distance(int(s.day)) {
 				return false
 			}
 		}
@@ -155,7 +155,7 @@ func dayOfWeek(r *rand.Rand, text string, n int) fieldEntry {
 
 // randomExpression returns a random expression and a predicate for the times that it matches.
 func randomExpression(r *rand.Rand) (text string, fits func(wallTime) bool) {
-	local := r.IntN(2) == 0 // neither minute nor hour begins with `*`, so that a change of the clock matters
+	local := r.IntN(2) == 0 // neither minute nor hour starts with `*`, so clock changes matter
 	var texts [5]string
 	var lists [5][]fieldEntry
 	for i := range fields {
@@ -183,7 +183,7 @@ func randomExpression(r *rand.Rand) (text string, fits func(wallTime) bool) {
 
 // The due times of random expressions match those found by checking each minute of five years.
 // COFLUX_SLOW=1 tries more expressions.
-func TestAgreesWithEachMinute(t *testing.T) {
+func TestAgreesWithBruteForce(t *testing.T) {
 	t.Parallel()
 	count := 10
 	if os.Getenv("COFLUX_SLOW") == "1" {
@@ -196,20 +196,20 @@ func TestAgreesWithEachMinute(t *testing.T) {
 			text, fits := randomExpression(r)
 			table, err := Parse(text, 0, zone)
 			if err != nil {
-				if !strings.Contains(err.Error(), "never") || slices.ContainsFunc(c.shows, fits) {
+				if !strings.Contains(err.Error(), "never") || slices.ContainsFunc(c.wallTimes, fits) {
 					t.Error(err)
 				}
 				continue
 			}
 			due := c.due(fits, text[0] != '*' && strings.Fields(text)[1][0] != '*')
 			for range 300 {
-				after := c.begin + r.Int64N(int64(len(c.shows)))
+				after := c.start + r.Int64N(int64(len(c.wallTimes)))
 				if r.IntN(2) == 0 {
-					after = c.begin + int64(c.changes[r.IntN(len(c.changes))]) - 200 + r.Int64N(400)
+					after = c.start + int64(c.changes[r.IntN(len(c.changes))]) - 200 + r.Int64N(400)
 				}
 				next := sort.Search(len(due), func(i int) bool { return due[i] > after })
-				if got := table.Next(after*60_000) / 60_000; next < len(due) && got != due[next] || next == len(due) && got < c.begin+int64(len(c.shows)) {
-					t.Errorf("%q in %s, seed %d: after %s comes %s", text, zone, seed, table.Text(after*60_000), table.Text(got*60_000))
+				if got := table.Next(after*60_000) / 60_000; next < len(due) && got != due[next] || next == len(due) && got < c.start+int64(len(c.wallTimes)) {
+					t.Errorf("%q in %s, seed %d: the next due time after %s is %s", text, zone, seed, table.Text(after*60_000), table.Text(got*60_000))
 					break
 				}
 			}

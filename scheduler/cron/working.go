@@ -34,24 +34,24 @@ const (
 func (t *Timetable) Follow(calendar Calendar, freeDay string) error {
 	switch {
 	case freeDay != "" && freeDay != Skip && freeDay != Before && freeDay != After:
-		return fmt.Errorf("on a free day, a schedule can skip, or run before or after, not %q", freeDay)
+		return fmt.Errorf("on a non-working day, a schedule can skip, or run before or after, not %q", freeDay)
 	case t.every > 0 && (freeDay == Before || freeDay == After):
-		return errors.New("an interval can only skip free days: give a cron expression to run before or after them")
+		return errors.New("an interval can only skip non-working days: use a cron expression to run before or after them")
 	}
 	t.calendar, t.freeDay = calendar, freeDay
 	return nil
 }
 
-// InWords reports whether the schedule is a phrase such as "last working day".
-func (t *Timetable) InWords() bool { return t.expression != nil && t.phrase != nil }
+// IsPhrase reports whether the schedule is a phrase such as "last working day".
+func (t *Timetable) IsPhrase() bool { return t.expression != nil && t.phrase != nil }
 
 // Moves reports whether a non-working day moves due times instead of dropping them.
 func (t *Timetable) Moves() bool {
 	return t.expression != nil && (t.freeDay == Before || t.freeDay == After || t.phrase != nil && t.phrase.nth > 0 || t.monthDays.countsWorkingDays())
 }
 
-// Free reports whether a time is on a non-working day of the schedule's calendar.
-func (t *Timetable) Free(at int64) bool {
+// IsNonWorking reports whether a time is on a non-working day of the schedule's calendar.
+func (t *Timetable) IsNonWorking(at int64) bool {
 	return t.calendar != nil && !t.calendar(time.UnixMilli(at).In(t.loc))
 }
 
@@ -60,7 +60,7 @@ func (t *Timetable) nextInterval(after int64) int64 {
 	const hour = 60 * 60 * 1000
 	for end := after + workingYears*MaxEvery; after < end; {
 		at := (after/t.every + 1) * t.every
-		if !t.Free(at) {
+		if !t.IsNonWorking(at) {
 			return at
 		}
 		// Days have 23 hours or more, so this never passes the next midnight, however the clock is
@@ -87,20 +87,20 @@ func (t *Timetable) days(first time.Time) (set uint64) {
 	}
 	months := map[time.Time]uint64{}
 	allows := func(day time.Time) bool {
-		of := day.AddDate(0, 0, 1-day.Day())
-		if _, ok := months[of]; !ok {
-			months[of] = t.allowed(of, t.calendar)
+		monthStart := day.AddDate(0, 0, 1-day.Day())
+		if _, ok := months[monthStart]; !ok {
+			months[monthStart] = t.allowed(monthStart, t.calendar)
 		}
-		return months[of]>>day.Day()&1 == 1
+		return months[monthStart]>>day.Day()&1 == 1
 	}
-	towards := map[string]int{Before: 1, After: -1}[t.freeDay] // direction of the non-working days that a working day replaces
+	direction := map[string]int{Before: 1, After: -1}[t.freeDay] // direction of the non-working days that a working day replaces
 	for day := first; day.Month() == first.Month(); day = day.AddDate(0, 0, 1) {
 		due := allows(day)
-		if !due && towards == 0 || !t.calendar(day) {
+		if !due && direction == 0 || !t.calendar(day) {
 			continue
 		}
-		for n := 1; !due && n <= longestBreak && !t.calendar(day.AddDate(0, 0, n*towards)); n++ {
-			due = allows(day.AddDate(0, 0, n*towards))
+		for n := 1; !due && n <= longestBreak && !t.calendar(day.AddDate(0, 0, n*direction)); n++ {
+			due = allows(day.AddDate(0, 0, n*direction))
 		}
 		if due {
 			set |= 1 << day.Day()

@@ -61,7 +61,7 @@ func TestWorkingDays(t *testing.T) {
 	}
 }
 
-func TestAnIntervalGoesOnAtMidnight(t *testing.T) {
+func TestIntervalResumesAtMidnight(t *testing.T) {
 	t.Parallel()
 	table, _ := Parse("", 1000, "Asia/Kathmandu")
 	_ = table.Follow(bank, "")
@@ -77,7 +77,7 @@ func TestAnIntervalGoesOnAtMidnight(t *testing.T) {
 	}
 }
 
-func TestPhrasesThatAreRefused(t *testing.T) {
+func TestInvalidPhrases(t *testing.T) {
 	t.Parallel()
 	for _, text := range []string{"some working day", "0th working day", "last working day at 25:00", "last working day after the 15th", "first working day after the 32nd",
 		"working day after the 3rd", "first working day after the 3rd of the week", "last working day at 13pm"} {

@@ -1,6 +1,6 @@
 // Package holidays provides the public holidays of countries, their regions and some markets.
 //
-// generate.py generates the data from the Python package holidays, whose licence (MIT) is in
+// generate.py generates the data from the Python package holidays, whose license (MIT) is in
 // LICENSE.holidays, and describes the format.
 package holidays
 
@@ -82,7 +82,7 @@ func Find(text string) (*Place, error) {
 			list += " " + country
 		}
 	}
-	return nil, fmt.Errorf("the public holidays of %q are not known: '%s' lists the codes", text, list)
+	return nil, fmt.Errorf("no public holidays are available for %q: '%s' lists the codes", text, list)
 }
 
 // Country returns the country of a region, or nil for other places.

@@ -15,7 +15,7 @@ import (
 // simTargets are the targets that programs call. A user can start only the workflow.
 var simTargets = []state.DeclaredTarget{
 	{Module: "m", Name: "flow", Type: state.TypeWorkflow},
-	{Module: "m", Name: "a", Type: state.TypeTask, Limits: []state.DeclaredLimit{{Name: "shared", Most: 2, Rate: simRate}, simKey(2)}, Needs: simNeeds["a"]},
+	{Module: "m", Name: "a", Type: state.TypeTask, Limits: []state.DeclaredLimit{{Name: "shared", Max: 2, Rate: simRate}, simKey(2)}, Needs: simNeeds["a"]},
 	{Module: "n", Name: "b", Type: state.TypeTask, Limits: []state.DeclaredLimit{simKey(1)}, Needs: simNeeds["b"]},
 }
 
@@ -95,7 +95,7 @@ func ulidOf(at int64, rng *rand.Rand) string {
 	return id.String()
 }
 
-// program encodes an execution's behaviour: its maximum call depth and its random seed.
+// program encodes an execution's behavior: its maximum call depth and its random seed.
 func program(depth byte, seed uint64) state.Value {
 	return state.Value{Data: binary.BigEndian.AppendUint64([]byte{depth}, seed)}
 }
@@ -113,22 +113,22 @@ type simAgent struct {
 	session     string
 	slots       int
 	targets     []state.DeclaredTarget
-	// provides and accepts are the session's tags. An able agent can run everything.
+	// provides and accepts are the session's tags. An agent with universal set can run everything.
 	provides, accepts state.Tags
-	first, able       bool
+	first, universal  bool
 	resources         state.Amounts
 	// stream is the term of the leader that the agent is connected to, or 0 for none. reconciled is
 	// set once that leader has the session.
-	stream     int
-	generation int // of the stream: replies to an earlier one are lost
-	opening    bool
-	frozen     bool // its executions may outlive its lease
-	draining   bool // is stopping, and restarts once faults end
-	reconciled bool
-	away       int // turns before it tries to connect again
+	stream         int
+	generation     int // of the stream: replies to an earlier one are lost
+	opening        bool
+	frozen         bool // its executions may outlive its lease
+	draining       bool // is stopping, and restarts once faults end
+	reconciled     bool
+	reconnectDelay int // turns before it tries to connect again
 	// known holds every execution that this session has accepted.
-	known  map[string]bool
-	bodies map[string]*simExecution
+	known map[string]bool
+	procs map[string]*simExecution
 	// results holds the results that the leader has not acknowledged.
 	results map[string]state.Result
 	posted  map[string]bool // sent on the current stream
@@ -157,7 +157,7 @@ func (a *simAgent) resetSession() {
 	a.draining, a.frozen = false, false
 	a.tag()
 	a.equip()
-	a.known, a.bodies, a.results = map[string]bool{}, map[string]*simExecution{}, map[string]state.Result{}
+	a.known, a.procs, a.results = map[string]bool{}, map[string]*simExecution{}, map[string]state.Result{}
 }
 
 // restart simulates a restart of the node.
@@ -170,10 +170,10 @@ func (a *simAgent) restart() {
 func (a *simAgent) disconnect() {
 	a.stream, a.reconciled, a.opening = 0, false, false
 	a.generation++
-	a.away = a.rng.IntN(3)
+	a.reconnectDelay = a.rng.IntN(3)
 	a.posted = map[string]bool{}
-	for _, id := range slices.Sorted(maps.Keys(a.bodies)) {
-		a.bodies[id].asking = false
+	for _, id := range slices.Sorted(maps.Keys(a.procs)) {
+		a.procs[id].awaitingReply = false
 	}
 }
 
@@ -193,13 +193,13 @@ func (a *simAgent) fault() {
 		a.tracef("%s loses its lease", a.node)
 		old := a.session
 		a.disconnect()
-		a.away = 2 + a.rng.IntN(4)
+		a.reconnectDelay = 2 + a.rng.IntN(4)
 		if a.frozen = !a.chance(70); !a.frozen {
-			a.bodies = map[string]*simExecution{}
+			a.procs = map[string]*simExecution{}
 		}
 		a.send(&scheduler.LoseSession{Session: old, Reason: "lease"}, nil)
 	case 3:
-		a.tracef("%s starts again", a.node)
+		a.tracef("%s restarts", a.node)
 		for _, id := range slices.Sorted(maps.Keys(a.results)) {
 			a.sent = append(a.sent, a.report(id)) // written to the wire just before the end
 		}
@@ -211,12 +211,12 @@ func (a *simAgent) fault() {
 }
 
 func (a *simAgent) act() {
-	if a.calm && (a.draining || a.first && !a.able) { // executions may wait for work that no other agent can run: a drain ends at its timeout
+	if a.calm && (a.draining || a.first && !a.universal) { // executions may wait for work that no other agent can run: a drain ends at its timeout
 		a.restart()
 	}
 	if a.stream == 0 {
-		if a.away > 0 && !a.calm {
-			a.away--
+		if a.reconnectDelay > 0 && !a.calm {
+			a.reconnectDelay--
 			return
 		}
 		a.stream = a.term
@@ -225,15 +225,15 @@ func (a *simAgent) act() {
 		a.open()
 		return
 	}
-	for _, id := range slices.Sorted(maps.Keys(a.bodies)) {
+	for _, id := range slices.Sorted(maps.Keys(a.procs)) {
 		if a.calm || a.chance(70) {
-			a.bodies[id].run()
+			a.procs[id].run()
 		}
 	}
 	for _, id := range slices.Sorted(maps.Keys(a.results)) {
 		if !a.posted[id] {
 			a.posted[id] = true
-			a.ask(a.report(id), func(scheduler.Reply) {
+			a.sendOnStream(a.report(id), func(scheduler.Reply) {
 				delete(a.results, id)
 				a.releaseLease(id)
 			})
@@ -245,8 +245,8 @@ func (a *simAgent) report(id string) *scheduler.ReportResult {
 	return &scheduler.ReportResult{Session: a.session, Execution: id, Result: a.results[id], Used: a.used(id, a.results[id])}
 }
 
-// ask sends a request whose reply is lost if the stream disconnects.
-func (a *simAgent) ask(r scheduler.Request, done func(scheduler.Reply)) {
+// sendOnStream sends a request whose reply is lost if the stream disconnects.
+func (a *simAgent) sendOnStream(r scheduler.Request, done func(scheduler.Reply)) {
 	generation := a.generation
 	a.send(r, func(reply scheduler.Reply) {
 		if generation == a.generation {
@@ -261,7 +261,7 @@ func (a *simAgent) open() {
 		return
 	}
 	a.opening = true
-	a.ask(&scheduler.OpenSession{Session: a.session, Project: a.project, Workspace: a.name, WorkspaceID: a.workspaceID, Node: a.node,
+	a.sendOnStream(&scheduler.OpenSession{Session: a.session, Project: a.project, Workspace: a.name, WorkspaceID: a.workspaceID, Node: a.node,
 		NodeName: a.node, Boot: fmt.Sprint(a.boot), Slots: a.slots, Targets: a.targets, Provides: a.provides, Accepts: a.accepts, Resources: a.resources, Schema: state.Introduced.Supports()}, func(r scheduler.Reply) {
 		a.opening = false
 		a.refused = r.Err != nil && r.Err.Code == scheduler.CodeNotFound
@@ -281,15 +281,15 @@ func (a *simAgent) open() {
 func (a *simAgent) reconcile() {
 	a.reconciled = true
 	v := a.view()
-	for _, id := range slices.Sorted(maps.Keys(a.bodies)) {
+	for _, id := range slices.Sorted(maps.Keys(a.procs)) {
 		if e := execution(v, id); e.Result != nil || e.Session != a.session {
-			delete(a.bodies, id)
+			delete(a.procs, id)
 			a.releaseLease(id)
 		}
 	}
 	for _, e := range slices.Collect(v.Assigned(a.session)) {
 		id := e.ID().String()
-		_, running := a.bodies[id]
+		_, running := a.procs[id]
 		_, ended := a.results[id]
 		switch {
 		case !a.known[id]:
@@ -313,7 +313,7 @@ func (a *simAgent) event(e scheduler.Event) {
 	case scheduler.EventAssigned:
 		a.accept(id)
 	case scheduler.EventAbort:
-		delete(a.bodies, id)
+		delete(a.procs, id)
 		delete(a.results, id)
 		a.releaseLease(id)
 	case scheduler.EventSessionLost:
@@ -329,14 +329,14 @@ func (a *simAgent) accept(id string) {
 	a.known[id] = true
 	a.starts[id]++
 	if a.starts[id] > 1 {
-		a.failf("execution %s has a second body (on %s)", id, a.node)
+		a.failf("execution %s has a second process (on %s)", id, a.node)
 	}
 	a.checkNoOverlap(id)
-	a.bodies[id] = newSimExecution(a, id)
+	a.procs[id] = newSimExecution(a, id)
 }
 
-func (a *simAgent) quiet() bool {
-	return a.refused || a.reconciled && !a.draining && len(a.bodies) == 0 && len(a.results) == 0
+func (a *simAgent) idle() bool {
+	return a.refused || a.reconciled && !a.draining && len(a.procs) == 0 && len(a.results) == 0
 }
 
 // soft returns the leader's soft state for the connected agents.
@@ -356,7 +356,7 @@ func (s *sim) soft() scheduler.Soft {
 			ss.Serves[state.Class{Workspace: row.Workspace, Module: t.Module, Target: t.Name, Type: t.Type}] = true
 		}
 		for e := range v.Assigned(a.session) {
-			if b := a.bodies[e.ID().String()]; b == nil || !b.blocked {
+			if b := a.procs[e.ID().String()]; b == nil || !b.blocked {
 				ss.Running++
 			}
 			if e.Tier == state.TierRoot {
@@ -371,7 +371,7 @@ func (s *sim) soft() scheduler.Soft {
 // holds reports whether the agent of a session still has a process of the execution.
 func (s *sim) holds(session, id string) bool {
 	for _, a := range s.agents {
-		if a.session == session && a.bodies[id] != nil {
+		if a.session == session && a.procs[id] != nil {
 			return true
 		}
 	}

@@ -44,7 +44,7 @@ func (b *simExecution) maybeUseAssets() bool {
 		id, _ := scheduler.AssetID(assetKeys[k.rng.IntN(len(assetKeys))])
 		b.request = &scheduler.UseAsset{Session: b.session, Execution: b.id, Asset: id}
 	}
-	b.answered = func(reply scheduler.Reply) {
+	b.onReply = func(reply scheduler.Reply) {
 		if reply.Err != nil && reply.Err.Code == scheduler.CodeNotFound {
 			return
 		}
@@ -94,7 +94,7 @@ func (f *simAssetCollector) used(v *state.View) map[string]bool {
 	used := map[string]bool{}
 	for row := range v.Rows() {
 		if _, ok := row.(*state.Asset); !ok {
-			used = with(used, slices.Collect(state.BlobKeys(row)))
+			used = addKeys(used, slices.Collect(state.BlobKeys(row)))
 		}
 	}
 	for pack := range v.Packs() {
@@ -104,14 +104,14 @@ func (f *simAssetCollector) used(v *state.View) map[string]bool {
 				if err != nil {
 					f.failf("pack %s: %v", pack.ID, err)
 				}
-				used = with(used, keys)
+				used = addKeys(used, keys)
 			}
 		}
 	}
 	return used
 }
 
-func with(set map[string]bool, keys []string) map[string]bool {
+func addKeys(set map[string]bool, keys []string) map[string]bool {
 	for _, key := range keys {
 		set[key] = true
 	}
@@ -124,24 +124,24 @@ func (o *oracle) checkAssetReply(r scheduler.Request, reply scheduler.Reply) (ou
 	case *scheduler.SaveCheckpoints:
 		return true, o.saved(r, reply)
 	case *scheduler.PersistAsset:
-		return true, o.assetAnswered(r.Session, r.Execution, reply, r.BlobKey)
+		return true, o.checkAssetAnswer(r.Session, r.Execution, reply, r.BlobKey)
 	case *scheduler.UseAsset:
 		for _, key := range assetKeys {
 			if id, _ := scheduler.AssetID(key); id == r.Asset {
-				err = o.assetAnswered(r.Session, r.Execution, reply, key)
+				err = o.checkAssetAnswer(r.Session, r.Execution, reply, key)
 			}
 		}
 		return true, err
 	case *scheduler.ForgetAssets:
 		if reply.Err != nil {
-			err = fmt.Errorf("forgetting was refused")
+			err = fmt.Errorf("removing unused assets was refused")
 		}
 		return true, err
 	}
 	return false, nil
 }
 
-func (o *oracle) assetAnswered(session, execution string, reply scheduler.Reply, key string) error {
+func (o *oracle) checkAssetAnswer(session, execution string, reply scheduler.Reply, key string) error {
 	e, code := o.authorize(session, execution)
 	switch {
 	case e == nil:
@@ -153,10 +153,10 @@ func (o *oracle) assetAnswered(session, execution string, reply scheduler.Reply,
 	case reply.Err != nil && reply.Err.Code == scheduler.CodeNotFound:
 		return nil
 	case reply.Err != nil:
-		return fmt.Errorf("a session that may speak was refused")
+		return fmt.Errorf("an authorized session was refused")
 	}
 	if got := reply.Answer.Asset; got == nil || got.BlobKey != key || !o.view.HasDependency(execution, got.ID) && !isPersisted(o.view, execution, got.ID) {
-		return fmt.Errorf("the asset is %+v, and the execution has no row that says so", got)
+		return fmt.Errorf("the asset is %+v, but the execution has no row that records it", got)
 	}
 	return nil
 }
@@ -173,15 +173,15 @@ func isPersisted(v *state.View, execution, asset string) bool {
 
 // compareAssets checks that every reference to an asset resolves, with all of the asset's metadata.
 func (o *oracle) compareAssets(v *state.View) error {
-	there := map[string]*state.Asset{}
+	existing := map[string]*state.Asset{}
 	for a := range v.Assets() {
-		there[a.BlobKey] = a
+		existing[a.BlobKey] = a
 	}
 	for run := range o.runs {
 		for row := range v.RunRows(run) {
 			for key := range state.BlobKeys(row) {
-				if slices.Contains(assetKeys, key) && there[key] == nil {
-					return fmt.Errorf("a row of run %s refers to an asset that is forgotten: %+v", run, row)
+				if slices.Contains(assetKeys, key) && existing[key] == nil {
+					return fmt.Errorf("a row of run %s refers to a removed asset: %+v", run, row)
 				}
 			}
 			e, ok := row.(*state.Execution)
@@ -189,8 +189,8 @@ func (o *oracle) compareAssets(v *state.View) error {
 				continue
 			}
 			for _, ref := range e.Result.Value.References {
-				if a := there[ref.BlobKey]; ref.Kind == state.KindAsset && (a == nil || a.ID != ref.ID || a.Count != ref.Count || a.Size != ref.Size) {
-					return fmt.Errorf("%s gives an asset of which nothing is known: %+v", e.ID(), ref)
+				if a := existing[ref.BlobKey]; ref.Kind == state.KindAsset && (a == nil || a.ID != ref.ID || a.Count != ref.Count || a.Size != ref.Size) {
+					return fmt.Errorf("%s returns an asset with missing or wrong metadata: %+v", e.ID(), ref)
 				}
 			}
 		}

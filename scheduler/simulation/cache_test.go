@@ -37,9 +37,9 @@ func (e *oracleExec) withCacheKey(module, target string, c *state.Cache, argumen
 	return e
 }
 
-// isCacheHit reports whether c can be a cache hit for e at time now: surely, or only if c cannot be
-// waiting for e.
-func (o *oracle) isCacheHit(c, e *oracleExec, now int64) (surely, perhaps bool) {
+// isCacheHit reports whether c can be a cache hit for e at time now: definitely, or only if c
+// cannot be waiting for e.
+func (o *oracle) isCacheHit(c, e *oracleExec, now int64) (definitely, possibly bool) {
 	switch {
 	case e.cacheKey == "" || c.cacheKey != e.cacheKey || step(c.id) == step(e.id) || !o.inherits(e.workspace, c.workspace):
 		return false, false
@@ -61,22 +61,22 @@ func (o *oracle) useCache(e *oracleExec, now int64) error {
 	row := o.view.Execution(id)
 	newest := int64(0)
 	for _, c := range o.execs {
-		if surely, _ := o.isCacheHit(c, e, now); surely {
+		if definitely, _ := o.isCacheHit(c, e, now); definitely {
 			newest = max(newest, c.createdAt)
 		}
 	}
 	if row.Result == nil || row.Result.Type != state.ResultCached {
 		if newest > 0 {
-			return fmt.Errorf("%s is made although another could stand in for it", e.id)
+			return fmt.Errorf("%s runs although a cache hit was available", e.id)
 		}
 		return nil
 	}
 	link := o.execs[row.Result.Link]
 	if link == nil {
-		return fmt.Errorf("%s is linked to what does not exist", e.id)
+		return fmt.Errorf("%s is linked to a nonexistent execution", e.id)
 	}
-	if _, perhaps := o.isCacheHit(link, e, now); !perhaps || link.createdAt < newest {
-		return fmt.Errorf("%s is linked to %s, which cannot stand in for it (%q, newest %d)", e.id, link.id, link.result, newest)
+	if _, possibly := o.isCacheHit(link, e, now); !possibly || link.createdAt < newest {
+		return fmt.Errorf("%s is linked to %s, which is not a valid cache hit (%q, newest %d)", e.id, link.id, link.result, newest)
 	}
 	e.link, e.result = link, "cached "+link.id
 	return nil
@@ -85,11 +85,11 @@ func (o *oracle) useCache(e *oracleExec, now int64) error {
 // due checks an execution that became due in this turn, after the requests.
 func (o *oracle) due(t *turn, _ *state.View, want *oracleExec, e *state.Execution) error {
 	if e.Attempt > 1 && e.Result != nil && e.Result.Type == state.ResultCached {
-		return errors.New("a further attempt used the cache")
+		return errors.New("a later attempt used the cache")
 	}
 	if want.after == 0 || want.becameDue || !e.Due {
 		return nil
 	}
 	want.becameDue = true
-	return o.begins(want, t.now)
+	return o.activate(want, t.now)
 }

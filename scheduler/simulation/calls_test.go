@@ -19,7 +19,7 @@ func (o *oracle) submitRun(r *scheduler.SubmitRun, reply scheduler.Reply, now in
 		if known == "" && !o.live(r.Workspace) {
 			return nil
 		}
-		return errors.New("a good submission was refused")
+		return errors.New("a valid submission was refused")
 	}
 	run, key := reply.Answer.RunID, r.Workspace+" "+r.IdempotencyKey
 	if k := o.byKey[key]; known == "" && r.IdempotencyKey != "" && k.expires > now {
@@ -27,7 +27,7 @@ func (o *oracle) submitRun(r *scheduler.SubmitRun, reply scheduler.Reply, now in
 	}
 	if known != "" {
 		if run != known {
-			return fmt.Errorf("the same request made run %s before", known)
+			return fmt.Errorf("the same request already created run %s", known)
 		}
 		return nil
 	}
@@ -35,10 +35,10 @@ func (o *oracle) submitRun(r *scheduler.SubmitRun, reply scheduler.Reply, now in
 		return errors.New("an expired request was executed")
 	}
 	if !o.live(r.Workspace) {
-		return errors.New("an archived workspace took a run")
+		return errors.New("an archived workspace accepted a run")
 	}
 	if _, taken := o.runs[run]; taken {
-		return errors.New("another request made that run")
+		return errors.New("another request created that run")
 	}
 	o.runs[run] = 0
 	o.byULID[r.RequestID] = run
@@ -59,7 +59,7 @@ func (o *oracle) rerun(r *scheduler.RerunStep, reply scheduler.Reply, now int64)
 	}
 	if known := o.byULID[r.RequestID]; known != "" {
 		if reply.Err != nil || reply.Answer.ExecutionID != known {
-			return fmt.Errorf("the same request made %s before", known)
+			return fmt.Errorf("the same request already created %s", known)
 		}
 		return nil
 	}
@@ -69,10 +69,10 @@ func (o *oracle) rerun(r *scheduler.RerunStep, reply scheduler.Reply, now int64)
 		if !allowed || first.parent != nil && first.parent.underCancellation(r.Workspace) {
 			return nil
 		}
-		return errors.New("a good re-run was refused")
+		return errors.New("a valid rerun was refused")
 	}
 	if !allowed {
-		return errors.New("run again in a workspace that does not inherit from that of the step")
+		return errors.New("rerun in a workspace that does not inherit from the step's workspace")
 	}
 	attempts := 0
 	for _, id := range o.order {
@@ -91,19 +91,19 @@ func (o *oracle) rerun(r *scheduler.RerunStep, reply scheduler.Reply, now int64)
 	e := o.addAttempt(first, r.Workspace, now, now)
 	e.lap = o.execs[fmt.Sprintf("%s:%d", r.Step, attempts)].lap
 	o.collapse(e)
-	return o.begins(e, now)
+	return o.activate(e, now)
 }
 
 // addAttempt records a new attempt of a step in a workspace.
-func (o *oracle) addAttempt(of *oracleExec, workspace string, now, due int64) *oracleExec {
-	step := of.id[:strings.LastIndexByte(of.id, ':')]
+func (o *oracle) addAttempt(from *oracleExec, workspace string, now, due int64) *oracleExec {
+	step := from.id[:strings.LastIndexByte(from.id, ':')]
 	n := 1
 	for o.execs[fmt.Sprintf("%s:%d", step, n)] != nil {
 		n++
 	}
-	e := &oracleExec{id: fmt.Sprintf("%s:%d", step, n), workspace: workspace, number: of.number, parent: of.parent, due: due, retries: of.retries, needs: of.needs,
-		deferKey: o.execs[step+":1"].deferKey, cacheKey: of.cacheKey, maxAge: of.maxAge, createdAt: now, workflow: of.workflow, spawnedBy: of.spawnedBy, memo: of.memo,
-		recurrent: of.recurrent, delay: of.delay, all: of.all, durable: of.durable, once: of.once}
+	e := &oracleExec{id: fmt.Sprintf("%s:%d", step, n), workspace: workspace, number: from.number, parent: from.parent, due: due, retries: from.retries, needs: from.needs,
+		deferKey: o.execs[step+":1"].deferKey, cacheKey: from.cacheKey, maxAge: from.maxAge, createdAt: now, workflow: from.workflow, spawnedBy: from.spawnedBy, memo: from.memo,
+		recurrent: from.recurrent, delay: from.delay, all: from.all, durable: from.durable, once: from.once}
 	e.waiting = o.waits(e)
 	if e.parent != nil {
 		e.parent.children = append(e.parent.children, e)
@@ -126,7 +126,7 @@ func (o *oracle) add(e *oracleExec, run string, now int64) error {
 	if e.after != 0 {
 		return nil
 	}
-	return o.begins(e, now)
+	return o.activate(e, now)
 }
 
 func (o *oracle) submitStep(r *scheduler.SubmitStep, reply scheduler.Reply, now int64) error {
@@ -135,7 +135,7 @@ func (o *oracle) submitStep(r *scheduler.SubmitStep, reply scheduler.Reply, now 
 		for _, c := range parent.children {
 			if c.number == r.Number {
 				if reply.Err != nil || reply.Answer.ExecutionID != c.id {
-					return fmt.Errorf("the same request made %s before", c.id)
+					return fmt.Errorf("the same request already created %s", c.id)
 				}
 				return nil
 			}
@@ -143,7 +143,7 @@ func (o *oracle) submitStep(r *scheduler.SubmitStep, reply scheduler.Reply, now 
 	}
 	if parent != nil && parent.hits[r.Number] != "" {
 		if reply.Err != nil || reply.Answer.ExecutionID != parent.hits[r.Number] {
-			return fmt.Errorf("the same request found %s before", parent.hits[r.Number])
+			return fmt.Errorf("the same request already found %s", parent.hits[r.Number])
 		}
 		return nil
 	}
@@ -151,7 +151,7 @@ func (o *oracle) submitStep(r *scheduler.SubmitStep, reply scheduler.Reply, now 
 		return err
 	}
 	memo := o.memoOf(parent, r)
-	if made, err := o.hit(parent, r, memo, reply.Answer.ExecutionID); !made {
+	if created, err := o.hit(parent, r, memo, reply.Answer.ExecutionID); !created {
 		return err
 	}
 	child := &oracleExec{id: reply.Answer.ExecutionID, workspace: parent.workspace, number: r.Number, parent: parent, due: now + r.Delay, retries: r.Retries,

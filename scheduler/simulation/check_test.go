@@ -34,7 +34,7 @@ func (o *oracle) compare(t *turn, v *state.View) error {
 				continue // it follows an execution that is yet to be checked
 			}
 			if want == nil {
-				return fmt.Errorf("nobody asked for execution %s", e.ID())
+				return fmt.Errorf("unexpected execution %s", e.ID())
 			}
 			if err := check(t, v, want, e); err != nil {
 				return fmt.Errorf("execution %s: %w", e.ID(), err)
@@ -78,7 +78,7 @@ func (o *oracle) execution(t *turn, v *state.View, want *oracleExec, e *state.Ex
 	parent := ""
 	if want.spawnedBy != nil {
 		if run := v.Run(e.Run); run.Parent != want.spawnedBy.id || e.Tier != state.TierChild {
-			return fmt.Errorf("its run is %+v, want one that %s has become; tier %d", run, want.spawnedBy.id, e.Tier)
+			return fmt.Errorf("its run is %+v, want one spawned by %s; tier %d", run, want.spawnedBy.id, e.Tier)
 		}
 	} else if want.parent != nil {
 		parent = want.parent.id
@@ -94,7 +94,7 @@ func (o *oracle) execution(t *turn, v *state.View, want *oracleExec, e *state.Ex
 	}
 	if want.result == "suspended" && !want.stopped {
 		if want.stopped = hasEvent(t.out, scheduler.EventAbort, e.Session, e.ID()); !want.stopped {
-			return errors.New("is suspended and its process lives on")
+			return errors.New("is suspended but its process is not stopped")
 		}
 	}
 	want.due = max(want.due, e.ExecuteAfter)
@@ -108,23 +108,23 @@ func (o *oracle) assigned(t *turn, v *state.View, want *oracleExec, e *state.Exe
 	_, ready := t.soft.Sessions[e.Session]
 	switch {
 	case want.session != "":
-		return fmt.Errorf("given to %s, was with %s already", e.Session, want.session)
+		return fmt.Errorf("assigned to %s, but already assigned to %s", e.Session, want.session)
 	case want.doomed || want.result != "" || e.Result != nil:
-		return fmt.Errorf("given to %s although it is over", e.Session)
+		return fmt.Errorf("assigned to %s although it has finished", e.Session)
 	case o.workspaces[want.workspace].state != state.WorkspaceActive || o.sessions[e.Session].workspace != want.workspace:
-		return fmt.Errorf("given to %s although its workspace is %s", e.Session, o.workspaces[want.workspace].state)
+		return fmt.Errorf("assigned to %s although its workspace is %s", e.Session, o.workspaces[want.workspace].state)
 	case o.waits(want):
-		return fmt.Errorf("given away although it waits for %v %v", want.all, want.any)
+		return fmt.Errorf("assigned although it waits for %v %v", want.all, want.any)
 	case want.due > t.now:
-		return fmt.Errorf("given away at %d, due at %d", t.now, want.due)
+		return fmt.Errorf("assigned at %d, due at %d", t.now, want.due)
 	case !ready || o.sessions[e.Session].lost || o.sessions[e.Session].draining && !o.awaited(v, want, e):
-		return fmt.Errorf("given to session %s, which is not ready", e.Session)
+		return fmt.Errorf("assigned to session %s, which is not ready", e.Session)
 	case !o.suits(e.Session, want):
-		return fmt.Errorf("needs %v and is given to session %s, which %+v", want.needs, e.Session, o.sessions[e.Session])
+		return fmt.Errorf("needs %v but is assigned to session %s, which is %+v", want.needs, e.Session, o.sessions[e.Session])
 	case !hasEvent(t.out, scheduler.EventAssigned, e.Session, e.ID()):
-		return fmt.Errorf("given to session %s, which is not told", e.Session)
+		return fmt.Errorf("assigned to session %s, which is not notified", e.Session)
 	}
-	if before := o.mayLive(t, v, e); before != nil {
+	if before := o.liveEarlierAttempt(t, v, e); before != nil {
 		return fmt.Errorf("attempt %d may still be alive on %s", before.Attempt, before.Session)
 	}
 	for before := range v.Attempts(e.ID().StepID()) {
@@ -139,7 +139,7 @@ func (o *oracle) assigned(t *turn, v *state.View, want *oracleExec, e *state.Exe
 // awaited reports whether an execution may be assigned to a draining session: no other session
 // could run it, and its caller stays there until it has ended.
 func (o *oracle) awaited(v *state.View, want *oracleExec, e *state.Execution) bool {
-	if o.ableSession(v, want, e) != "" {
+	if o.eligibleSession(v, want, e) != "" {
 		return false
 	}
 	for want.spawnedBy != nil {
@@ -160,12 +160,12 @@ func (o *oracle) awaited(v *state.View, want *oracleExec, e *state.Execution) bo
 	return false
 }
 
-// mayLive returns an earlier attempt in the same workspace that may still be alive, or nil if there
-// is none.
-func (o *oracle) mayLive(t *turn, v *state.View, e *state.Execution) *state.Execution {
+// liveEarlierAttempt returns an earlier attempt in the same workspace that may still be alive, or
+// nil if there is none.
+func (o *oracle) liveEarlierAttempt(t *turn, v *state.View, e *state.Execution) *state.Execution {
 	for before := range v.Attempts(e.ID().StepID()) {
 		if before.Workspace != e.Workspace || before.Session == "" || before.Attempt == e.Attempt ||
-			v.Session(before.Session) == nil || o.execs[before.ID().String()].gone || before.Lease == state.LeaseOver {
+			v.Session(before.Session) == nil || o.execs[before.ID().String()].gone || before.Lease == state.LeaseEnded {
 			continue
 		}
 		if t.soft.Silence(before.Session) >= scheduler.LeaseOf(v.Session(before.Session), before) {
@@ -184,17 +184,17 @@ func (o *oracle) checkRetryNode(t *turn, v *state.View, want *oracleExec, e *sta
 	if want.before == nil || !failure(want.before.result) || want.before.node != want.node {
 		return nil
 	}
-	given := map[string]int{}
+	assigned := map[string]int{}
 	for _, ev := range t.out.Events {
 		if ev.Kind == scheduler.EventAssigned {
-			given[ev.Session]++
+			assigned[ev.Session]++
 		}
 	}
 	for id, soft := range t.soft.Sessions {
 		s := v.Session(id)
-		if s != nil && s.State == state.SessionOpen && s.Node != want.node && soft.Serves[e.Class().Untagged()] && o.suits(id, want) && hasCapacity(v, s, e) && soft.Running+given[id] < s.Slots &&
-			soft.Roots+given[id] < scheduler.RootsPerSlot*s.Slots {
-			return fmt.Errorf("given to %s, where the attempt before it failed, although %s could take it", want.node, s.Node)
+		if s != nil && s.State == state.SessionOpen && s.Node != want.node && soft.Serves[e.Class().Untagged()] && o.suits(id, want) && hasCapacity(v, s, e) && soft.Running+assigned[id] < s.Slots &&
+			soft.Roots+assigned[id] < scheduler.RootsPerSlot*s.Slots {
+			return fmt.Errorf("assigned to %s, where the previous attempt failed, although %s could take it", want.node, s.Node)
 		}
 	}
 	return nil
@@ -213,27 +213,27 @@ func (o *oracle) result(t *turn, want *oracleExec, e *state.Execution) error {
 	}
 	switch {
 	case want.result != "":
-		return fmt.Errorf("result is %s, want %s for ever", got, want.result)
+		return fmt.Errorf("result is %s, want it to remain %s", got, want.result)
 	case want.session == "" && got == "abandoned" && o.callerNodeGone(want):
 		want.result, want.wasLost = got, true
 		return o.checkSuccessor(want, e)
 	case want.doomed && got == "cancelled":
 	case want.sessionLost && !want.doomed && (got == "abandoned" || want.durable && strings.HasPrefix(got, gaveUp)):
 	default:
-		return fmt.Errorf("result is %s, which nobody reported (doomed %v, forsaken %v)", got, want.doomed, want.sessionLost)
+		return fmt.Errorf("result is %s, which was never reported (doomed %v, session lost %v)", got, want.doomed, want.sessionLost)
 	}
 	if !hasEvent(t.out, scheduler.EventFinished, "", e.ID()) {
-		return errors.New("has ended and nobody is told")
+		return errors.New("has ended without a finished event")
 	}
 	if e.Session != "" && !hasEvent(t.out, scheduler.EventAbort, e.Session, e.ID()) {
-		return errors.New("has ended and its process lives on")
+		return errors.New("has ended but its process is not stopped")
 	}
 	want.result = got
 	switch resumed := o.recordLoss(want, e.Result, t.now); {
 	case strings.HasPrefix(got, gaveUp) != strings.HasPrefix(want.result, gaveUp):
 		return fmt.Errorf("result is %s after %d losses without progress", got, want.losses)
 	case !resumed:
-		o.fails(want, e.Result, t.now)
+		o.recordFailure(want, e.Result, t.now)
 	}
 	return o.checkSuccessor(want, e)
 }
@@ -256,11 +256,11 @@ func (o *oracle) checkSuccessor(want *oracleExec, e *state.Execution) error {
 
 // placement checks which executions Step assigned, and which it did not.
 func (o *oracle) placement(t *turn, v *state.View) error {
-	given := map[string]int{}
+	assigned := map[string]int{}
 	newRuns := map[string][]*state.Execution{} // runs that started without a long wait
 	for _, ev := range t.out.Events {
 		if ev.Kind == scheduler.EventAssigned {
-			given[ev.Session]++
+			assigned[ev.Session]++
 			e := v.Execution(ev.Execution)
 			if e.Tier == state.TierRoot && v.Time() < max(e.CreatedAt, e.ExecuteAfter)+state.NewRunsWait {
 				newRuns[ev.Session] = append(newRuns[ev.Session], e)
@@ -276,10 +276,10 @@ func (o *oracle) placement(t *turn, v *state.View) error {
 			continue
 		}
 		if tally, n := v.Tally(id), o.assignedCount(id)-o.sessions[id].base; n > 0 && (tally == nil || tally.Executions != n) || n == 0 && tally != nil {
-			return fmt.Errorf("session %s was given %d executions, its tally is %+v", id, n, tally)
+			return fmt.Errorf("session %s was assigned %d executions, its tally is %+v", id, n, tally)
 		}
-		if given[id] > 0 && soft.Running+given[id] > s.Slots {
-			return fmt.Errorf("session %s has %d slots, %d running and was given %d", id, s.Slots, soft.Running, given[id])
+		if assigned[id] > 0 && soft.Running+assigned[id] > s.Slots {
+			return fmt.Errorf("session %s has %d slots, %d running and was assigned %d", id, s.Slots, soft.Running, assigned[id])
 		}
 		if t.out.More || o.workspaces[s.Workspace].state != state.WorkspaceActive {
 			continue
@@ -288,15 +288,15 @@ func (o *oracle) placement(t *turn, v *state.View) error {
 			if !e.Queued() || !soft.Serves[e.Class().Untagged()] || o.execs[e.ID().String()].doomed {
 				continue
 			}
-			if o.mayLive(t, v, e) != nil || !o.suits(id, o.execs[e.ID().String()]) || o.held(t, v, e) || !hasCapacity(v, s, e) {
+			if o.liveEarlierAttempt(t, v, e) != nil || !o.suits(id, o.execs[e.ID().String()]) || o.held(t, v, e) || !hasCapacity(v, s, e) {
 				continue
 			}
-			if soft.Running+given[id] < s.Slots {
+			if soft.Running+assigned[id] < s.Slots {
 				return fmt.Errorf("%s waits although session %s has a free slot", e.ID(), id)
 			}
 			for _, root := range newRuns[id] {
 				if e.Tier == state.TierChild && root.Priority <= e.Priority {
-					return fmt.Errorf("%s waits although session %s was given the new run %s", e.ID(), id, root.Run)
+					return fmt.Errorf("%s waits although session %s was assigned the new run %s", e.ID(), id, root.Run)
 				}
 			}
 		}
@@ -323,10 +323,10 @@ func (o *oracle) final(v *state.View) error {
 	}
 	for s := range v.Sessions() {
 		if s.State == state.SessionLost {
-			return fmt.Errorf("session %s is lost and still there", s.ID)
+			return fmt.Errorf("session %s is lost but still exists", s.ID)
 		}
 		if !o.live(s.Workspace) {
-			return fmt.Errorf("session %s lives on in an archived workspace", s.ID)
+			return fmt.Errorf("session %s still exists in an archived workspace", s.ID)
 		}
 		for e := range v.Assigned(s.ID) {
 			return fmt.Errorf("session %s still holds %s", s.ID, e.ID())

@@ -12,21 +12,21 @@ import (
 
 // maybeSaveCheckpoints occasionally writes checkpoints, and reports whether it did.
 func (b *simExecution) maybeSaveCheckpoints() bool {
-	if b.saver.IntN(10) > 0 {
+	if b.checkpointRNG.IntN(10) > 0 {
 		return false
 	}
 	r := &scheduler.SaveCheckpoints{Session: b.session, Execution: b.id}
 	for _, name := range []string{"a", "b", "c"} {
 		w := scheduler.CheckpointWrite{Name: name}
-		switch b.saver.IntN(4) {
+		switch b.checkpointRNG.IntN(4) {
 		case 0, 1:
-			w.Value = &state.Value{Data: fmt.Append(nil, b.saver.IntN(100))}
+			w.Value = &state.Value{Data: fmt.Append(nil, b.checkpointRNG.IntN(100))}
 		case 2:
 			continue
 		}
 		r.Writes = append(r.Writes, w)
 	}
-	b.request, b.answered = r, b.orDie
+	b.request, b.onReply = r, b.orDie
 	return true
 }
 
@@ -52,7 +52,7 @@ func (o *oracle) saved(r *scheduler.SaveCheckpoints, reply scheduler.Reply) erro
 	return nil
 }
 
-// initialCheckpoints returns the checkpoints with which an execution starts: those of the nearest
+// initialCheckpoints returns the checkpoints that an execution starts with, taken from the nearest
 // workspace that has any.
 func (o *oracle) initialCheckpoints(e *oracleExec) map[string]string {
 	for w := e.workspace; w != ""; w = o.workspaces[w].base {
@@ -100,7 +100,7 @@ func (o *oracle) compareCheckpoints(v *state.View) error {
 			}
 		}
 		if strings.Join(got, " ") != strings.Join(want, " ") {
-			return fmt.Errorf("%s begins with checkpoints %v, want %v", id, got, want)
+			return fmt.Errorf("%s starts with checkpoints %v, want %v", id, got, want)
 		}
 	}
 	return nil

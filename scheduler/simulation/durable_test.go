@@ -69,17 +69,17 @@ func (o *oracle) recordLoss(e *oracleExec, r *state.Result, now int64) bool {
 // progress reports whether a step that the execution called or reused produced a value during the
 // execution's lifetime.
 func (o *oracle) progress(e *oracleExec) bool {
-	came := func(id string) bool {
+	producedValue := func(id string) bool {
 		last, result := o.outcome(id)
 		return strings.HasPrefix(result, "value") && o.execs[last].ended >= e.createdAt
 	}
 	for _, c := range e.children {
-		if attempt(c.id) == 1 && came(c.id) {
+		if attempt(c.id) == 1 && producedValue(c.id) {
 			return true
 		}
 	}
 	for _, id := range e.hits {
-		if came(id) {
+		if producedValue(id) {
 			return true
 		}
 	}

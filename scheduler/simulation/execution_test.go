@@ -16,23 +16,23 @@ type simExecution struct {
 	depth byte
 	// recurrent means that the step runs again when it returns null.
 	recurrent bool
-	// durable means that it is resumed after it vanishes; placed, that its calls are identified by
-	// position.
-	durable, placed bool
-	rng             *rand.Rand
-	left            int // calls still to make
-	number          int64
-	children        []string
-	equal           map[string]int                   // number of calls made so far, by key
-	calls           map[string]*scheduler.SubmitStep // by the child ID in the reply
-	wait            string                           // the child that it waits for
-	blocked         bool
-	asking          bool
-	request         scheduler.Request
-	answered        func(scheduler.Reply)
-	asker           asker
-	assetUser       assetUser
-	saver           *rand.Rand // random source for checkpoints
+	// durable means that the execution is resumed after it vanishes; positional, that its calls are
+	// identified by position.
+	durable, positional bool
+	rng                 *rand.Rand
+	left                int // calls still to make
+	number              int64
+	children            []string
+	equal               map[string]int                   // number of calls made so far, by key
+	calls               map[string]*scheduler.SubmitStep // by the child ID in the reply
+	wait                string                           // the child that it waits for
+	blocked             bool
+	awaitingReply       bool
+	request             scheduler.Request
+	onReply             func(scheduler.Reply)
+	asker               asker
+	assetUser           assetUser
+	checkpointRNG       *rand.Rand // random source for checkpoints
 }
 
 func newSimExecution(a *simAgent, id string) *simExecution {
@@ -40,9 +40,9 @@ func newSimExecution(a *simAgent, id string) *simExecution {
 	step := a.view().Step(e.ID().StepID())
 	arguments := step.Arguments[0].Data
 	b := &simExecution{simAgent: a, id: id, calls: map[string]*scheduler.SubmitStep{}, depth: arguments[0], rng: rand.New(rand.NewPCG(binary.BigEndian.Uint64(arguments[1:]), uint64(2+e.Attempt)))}
-	b.recurrent, b.durable, b.placed = step.Recurrent, step.Durable, a.view().Run(e.Run).Durable
+	b.recurrent, b.durable, b.positional = step.Recurrent, step.Durable, a.view().Run(e.Run).Durable
 	b.assetUser = assetUser{rng: rand.New(rand.NewPCG(binary.BigEndian.Uint64(arguments[1:]), uint64(2000+e.Attempt))), left: 2}
-	b.saver = rand.New(rand.NewPCG(binary.BigEndian.Uint64(arguments[1:]), uint64(3000+e.Attempt)))
+	b.checkpointRNG = rand.New(rand.NewPCG(binary.BigEndian.Uint64(arguments[1:]), uint64(3000+e.Attempt)))
 	b.asker = asker{rng: rand.New(rand.NewPCG(binary.BigEndian.Uint64(arguments[1:]), uint64(1000+e.Attempt))), left: 2}
 	if b.depth > 0 && (e.Attempt <= 3 || b.durable && e.Attempt <= 6) { // a history must terminate
 		b.left = b.rng.IntN(3) + int(b.depth/3)
@@ -52,13 +52,13 @@ func newSimExecution(a *simAgent, id string) *simExecution {
 
 // run continues until the execution blocks or ends.
 func (b *simExecution) run() {
-	for b.bodies[b.id] == b && !b.asking {
+	for b.procs[b.id] == b && !b.awaitingReply {
 		switch {
 		case b.request != nil:
-			b.asking = true
-			b.ask(b.request, func(r scheduler.Reply) {
-				b.asking, b.request = false, nil
-				b.answered(r)
+			b.awaitingReply = true
+			b.sendOnStream(b.request, func(r scheduler.Reply) {
+				b.awaitingReply, b.request = false, nil
+				b.onReply(r)
 			})
 		case b.wait != "":
 			if !b.pollOutcome() {
@@ -93,7 +93,7 @@ func (b *simExecution) next() {
 		if b.rng.IntN(4) == 0 { // or any other execution, in any project
 			b.request = &scheduler.CancelHandles{Session: b.session, Execution: b.id, Handles: []string{b.oracle.anyExecution(b.rng)}}
 		}
-		b.answered = b.orDie
+		b.onReply = b.orDie
 	case n < 83 && attempt(b.id) < maxSimSuspensions && !b.calm:
 		b.suspend()
 	case n < 84 && !b.calm:
@@ -150,14 +150,14 @@ func (b *simExecution) call() {
 	if b.rng.IntN(3) == 0 {
 		r.Defer = randomParams(b.rng)
 	}
-	if b.placed && b.rng.IntN(2) == 0 { // one of few calls
+	if b.positional && b.rng.IntN(2) == 0 { // one of few calls
 		r.Type, r.Module, r.Target, r.Memo = state.TypeTask, "m", "a", nil
 		r.Arguments = []state.Value{program(b.depth-1, 1)}
 	}
 	r.SameNode = b.first && r.Type == state.TypeTask && r.Arguments[0].Data[1]%8 == 0 // no other agent can run everything in the end
 	b.count(r)
 	b.request = r
-	b.answered = func(reply scheduler.Reply) {
+	b.onReply = func(reply scheduler.Reply) {
 		b.orDie(reply)
 		b.children = append(b.children, reply.Answer.ExecutionID)
 		b.calls[reply.Answer.ExecutionID] = r
@@ -168,7 +168,7 @@ func (b *simExecution) call() {
 // agent kills it.
 func (b *simExecution) orDie(r scheduler.Reply) {
 	if r.Err != nil {
-		delete(b.bodies, b.id)
+		delete(b.procs, b.id)
 	}
 }
 
@@ -182,10 +182,10 @@ func (b *simExecution) pollOutcome() bool {
 	}
 	last, want := b.oracle.outcome(b.wait)
 	if got := resultText(r); got != want {
-		b.failf("%s waited for %s and saw %s, recorded is %s", b.id, b.wait, got, want)
+		b.failf("%s waited for %s and saw %s, but the oracle recorded %s", b.id, b.wait, got, want)
 	}
 	if r.Type == state.ResultValue && string(r.Value.Data) != last && string(r.Value.Data) != "null" {
-		b.failf("%s waited for %s and was given the value of %s", b.id, b.wait, r.Value.Data)
+		b.failf("%s waited for %s and got the value of %s", b.id, b.wait, r.Value.Data)
 	}
 	if r.Type.Failed() && !b.calm && b.rng.IntN(3) == 0 {
 		b.send(b.calls[b.wait], nil) // a long-delayed duplicate must not create another call
@@ -195,6 +195,6 @@ func (b *simExecution) pollOutcome() bool {
 }
 
 func (b *simExecution) end(r state.Result) {
-	delete(b.bodies, b.id)
+	delete(b.procs, b.id)
 	b.results[b.id] = r
 }

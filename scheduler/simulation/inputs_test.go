@@ -33,7 +33,7 @@ func (b *simExecution) maybeUseInputs() bool {
 	case len(a.inputs) > 0 && n < 33 && !b.calm:
 		any := slices.Sorted(maps.Keys(b.oracle.inputs)) // from any run and project
 		b.request = &scheduler.CancelHandles{Session: b.session, Execution: b.id, Handles: []string{"Rnone/i1", any[a.rng.IntN(len(any))]}}
-		b.answered = b.orDie
+		b.onReply = b.orDie
 	default:
 		return false
 	}
@@ -45,7 +45,7 @@ func (b *simExecution) question() {
 	b.number++
 	b.request = &scheduler.SubmitInput{Session: b.session, Execution: b.id, Number: b.number, Key: []string{"", "k", "k", "l"}[rng.IntN(4)],
 		Template: []string{"a", "a", "a", "b"}[rng.IntN(4)], Title: fmt.Sprint(rng.IntN(2))}
-	b.answered = func(reply scheduler.Reply) {
+	b.onReply = func(reply scheduler.Reply) {
 		if reply.Err != nil && reply.Err.Code == scheduler.CodeInputMismatch {
 			return
 		}
@@ -69,32 +69,32 @@ func (b *simExecution) pollInput() bool {
 		return false
 	}
 	if got, want := responseText(in), b.oracle.inputs[b.asker.wait].response; got != want {
-		b.failf("%s waited for %s and saw %s, recorded is %s", b.id, b.asker.wait, got, want)
+		b.failf("%s waited for %s and saw %s, but the oracle recorded %s", b.id, b.asker.wait, got, want)
 	}
 	b.asker.wait = ""
 	return true
 }
 
-// simPerson answers inputs, including those that are already answered.
-type simPerson struct {
+// simResponder answers inputs, including those that are already answered.
+type simResponder struct {
 	*sim
 	rng     *rand.Rand
 	waiting bool
 	request scheduler.Request
 }
 
-func newSimPerson(s *sim, seed uint64) *simPerson {
-	return &simPerson{sim: s, rng: rand.New(rand.NewPCG(seed, 3))}
+func newSimResponder(s *sim, seed uint64) *simResponder {
+	return &simResponder{sim: s, rng: rand.New(rand.NewPCG(seed, 3))}
 }
 
-// actors lets every actor take a turn.
-func (s *sim) actors() {
+// runActors lets every actor take a turn.
+func (s *sim) runActors() {
 	for _, u := range s.users {
 		u.act()
 	}
-	s.person.act()
+	s.responder.act()
 	s.packer.act()
-	s.forgetter.act()
+	s.assetCollector.act()
 	s.leases.act()
 	s.limiter.act()
 	for _, a := range s.agents {
@@ -102,7 +102,7 @@ func (s *sim) actors() {
 	}
 }
 
-func (s *sim) quiet() bool {
+func (s *sim) idle() bool {
 	if len(s.inbox) > 0 || s.view().NextDue() != nil {
 		return false
 	}
@@ -113,7 +113,7 @@ func (s *sim) quiet() bool {
 		return false
 	}
 	for _, a := range s.agents {
-		if !a.quiet() {
+		if !a.idle() {
 			return false
 		}
 	}
@@ -125,7 +125,7 @@ func (s *sim) quiet() bool {
 	return s.oracle.unfinished() == ""
 }
 
-func (p *simPerson) act() {
+func (p *simResponder) act() {
 	if p.waiting {
 		return
 	}
@@ -155,9 +155,9 @@ func (p *simPerson) act() {
 }
 
 // pending returns an awaited input, as users see it, or "" if there is none.
-func (p *simPerson) pending() string {
-	for _, room := range p.oracle.workspaceIDs() {
-		for in := range p.view().OpenInputs(room) {
+func (p *simResponder) pending() string {
+	for _, workspace := range p.oracle.workspaceIDs() {
+		for in := range p.view().OpenInputs(workspace) {
 			if scheduler.Awaited(p.view(), in.ID()) {
 				return in.ID().String()
 			}
@@ -190,7 +190,7 @@ func (o *oracle) submitInput(r *scheduler.SubmitInput, reply scheduler.Reply) er
 	by, code := o.authorize(r.Session, r.Execution)
 	if by != nil && by.asked[r.Number] != "" {
 		if reply.Err != nil || reply.Answer.InputID != by.asked[r.Number] {
-			return fmt.Errorf("the same request made or found %s before", by.asked[r.Number])
+			return fmt.Errorf("the same request already created or found %s", by.asked[r.Number])
 		}
 		return nil
 	}
@@ -211,7 +211,7 @@ func (o *oracle) submitInput(r *scheduler.SubmitInput, reply scheduler.Reply) er
 	case found != "" && o.inputs[found].template != r.Template:
 		return refusedAs(reply, scheduler.CodeInputMismatch)
 	case reply.Err != nil:
-		return errors.New("a good question was refused")
+		return errors.New("a valid question was refused")
 	case found == "":
 		n := 1
 		for _, in := range o.inputs {
@@ -223,7 +223,7 @@ func (o *oracle) submitInput(r *scheduler.SubmitInput, reply scheduler.Reply) er
 		o.inputs[want] = &oracleInput{run: run, workspace: by.workspace, key: r.Key, template: r.Template, awaits: map[string]bool{}}
 	}
 	if reply.Answer.InputID != want {
-		return fmt.Errorf("it is %s, want %s", reply.Answer.InputID, want)
+		return fmt.Errorf("the input is %s, want %s", reply.Answer.InputID, want)
 	}
 	if by.asked == nil {
 		by.asked = map[int64]string{}
@@ -285,7 +285,7 @@ func (o *oracle) compareInputs(t *turn, v *state.View) error {
 		}
 		if want.response != "" && !want.notified {
 			if want.notified = slices.Contains(t.out.Events, scheduler.Event{Kind: scheduler.EventResponded, Input: parsed}); !want.notified {
-				return fmt.Errorf("input %s has its response and nobody is told", id)
+				return fmt.Errorf("input %s has a response but no event was emitted", id)
 			}
 		}
 		awaited := false
@@ -297,13 +297,13 @@ func (o *oracle) compareInputs(t *turn, v *state.View) error {
 			awaited = awaited || e.result == ""
 		}
 		if got := scheduler.Awaited(v, parsed); got != awaited {
-			return fmt.Errorf("input %s counts as awaited: %v, want %v, asked for by %v", id, got, awaited, want.awaits)
+			return fmt.Errorf("input %s counts as awaited: %v, want %v, requested by %v", id, got, awaited, want.awaits)
 		}
 	}
-	for _, room := range o.workspaceIDs() {
-		for in := range v.OpenInputs(room) {
-			if want := o.inputs[in.ID().String()]; want == nil || want.response != "" || want.workspace != room {
-				return fmt.Errorf("input %s is listed as open in workspace %s, want %+v", in.ID(), room, want)
+	for _, workspace := range o.workspaceIDs() {
+		for in := range v.OpenInputs(workspace) {
+			if want := o.inputs[in.ID().String()]; want == nil || want.response != "" || want.workspace != workspace {
+				return fmt.Errorf("input %s is listed as open in workspace %s, want %+v", in.ID(), workspace, want)
 			}
 		}
 	}

@@ -35,9 +35,9 @@ func (l *simLeases) act() {
 	case n < 8:
 		l.fallSilent(a)
 	case n < 40:
-		for _, id := range slices.Sorted(maps.Keys(a.bodies)) {
+		for _, id := range slices.Sorted(maps.Keys(a.procs)) {
 			if l.rng.IntN(2) == 0 {
-				a.ask(&scheduler.ExtendLease{Session: a.session, Execution: id}, func(scheduler.Reply) {})
+				a.sendOnStream(&scheduler.ExtendLease{Session: a.session, Execution: id}, func(scheduler.Reply) {})
 			}
 		}
 	}
@@ -48,11 +48,11 @@ func (l *simLeases) act() {
 func (l *simLeases) fallSilent(a *simAgent) {
 	l.tracef("%s is silent for %d ms", a.node, scheduler.ShortLease)
 	a.disconnect()
-	a.away = 2 + l.rng.IntN(6)
+	a.reconnectDelay = 2 + l.rng.IntN(6)
 	l.silent[a.session] = scheduler.ShortLease
-	for _, id := range slices.Sorted(maps.Keys(a.bodies)) {
+	for _, id := range slices.Sorted(maps.Keys(a.procs)) {
 		if execution(l.view(), id).Lease <= 0 {
-			delete(a.bodies, id)
+			delete(a.procs, id)
 		}
 	}
 	session := a.session
@@ -98,18 +98,18 @@ func (a *simAgent) releaseLease(id string) {
 func (s *sim) checkNoOverlap(id string) {
 	e := execution(s.view(), id)
 	for _, a := range s.agents {
-		for other := range a.bodies {
+		for other := range a.procs {
 			b := execution(s.view(), other)
 			if row := s.view().Session(a.session); b != nil && row != nil && row.State != state.SessionLost && !a.frozen &&
 				b.ID().StepID() == e.ID().StepID() && b.Attempt < e.Attempt && b.Workspace == e.Workspace {
-				s.failf("%s begins while %s is alive on %s", id, other, a.node)
+				s.failf("%s starts while %s is alive on %s", id, other, a.node)
 			}
 		}
 	}
 }
 
-// abandons records the end of a lease.
-func (o *oracle) abandons(e *oracleExec, reason string, now int64) {
+// recordLeaseEnd records the end of a lease.
+func (o *oracle) recordLeaseEnd(e *oracleExec, reason string, now int64) {
 	if e.doomed {
 		e.result = "cancelled"
 		return
@@ -117,7 +117,7 @@ func (o *oracle) abandons(e *oracleExec, reason string, now int64) {
 	result := &state.Result{Type: state.ResultAbandoned, Reason: reason}
 	e.result, e.ended, e.sessionLost = resultText(result), now, true
 	if !o.recordLoss(e, result, now) {
-		o.fails(e, result, now)
+		o.recordFailure(e, result, now)
 	}
 }
 
@@ -134,14 +134,14 @@ func (o *oracle) checkLeaseReply(r scheduler.Request, reply scheduler.Reply, now
 	case *scheduler.EndLease:
 		e := o.execs[r.Execution]
 		if reply.Err != nil {
-			return true, errors.New("the end of a lease was refused")
+			return true, errors.New("ending a lease was refused")
 		}
 		if e == nil || e.session != r.Session {
 			return true, nil
 		}
 		e.gone = true
 		if e.result == "" {
-			o.abandons(e, r.Reason, now)
+			o.recordLeaseEnd(e, r.Reason, now)
 		}
 		return true, nil
 	case *scheduler.NoteContact:

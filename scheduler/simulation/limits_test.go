@@ -11,7 +11,7 @@ import (
 
 // simKey returns a limit keyed by the second argument, which has few distinct values.
 func simKey(limit int) state.DeclaredLimit {
-	return state.DeclaredLimit{Name: "key:{k}", Most: limit, Params: []state.LimitParam{{Index: 1, Default: "0"}}}
+	return state.DeclaredLimit{Name: "key:{k}", Max: limit, Params: []state.LimitParam{{Index: 1, Default: "0"}}}
 }
 
 // simLimiter changes limits while work is running.
@@ -26,7 +26,7 @@ func (l *simLimiter) act() {
 		case !l.oracle.live(id):
 		case l.calm:
 			// Calls that need a limit held by their callers would wait forever.
-			if set := l.view().Limit(id, "{any}"); len(l.inbox) == 0 && (set == nil || set.Most < 1000) {
+			if set := l.view().Limit(id, "{any}"); len(l.inbox) == 0 && (set == nil || set.Max < 1000) {
 				l.send(&scheduler.SetLimit{Workspace: id, Name: "{any}", Most: 1000}, nil)
 			} else if len(l.inbox) == 0 && (set.Rate == nil || set.Rate.Count < 1000) {
 				l.send(&scheduler.SetLimit{Workspace: id, Name: "{any}", Rate: &state.Rate{Count: 1000, Period: simPeriod}}, nil)
@@ -67,8 +67,8 @@ func limitNamesOf(v *state.View, e *state.Execution) (names []string) {
 // maxConcurrent returns how many executions that need the named limit may run at once.
 func maxConcurrent(v *state.View, workspace, name string) int {
 	for _, set := range []string{name, "{any}"} {
-		if l := v.Limit(workspace, set); l != nil && l.Most != state.MostNotSet {
-			return l.Most
+		if l := v.Limit(workspace, set); l != nil && l.Max != state.MaxNotSet {
+			return l.Max
 		}
 	}
 	limit := math.MaxInt
@@ -104,7 +104,7 @@ func (s *sim) running(v *state.View, workspace, name string) (ids map[string]boo
 		if row := v.Session(a.session); row == nil || row.State == state.SessionLost || a.frozen {
 			continue
 		}
-		for id := range a.bodies {
+		for id := range a.procs {
 			if e := execution(v, id); e != nil {
 				add(e)
 			}
@@ -123,14 +123,14 @@ func (s *sim) checkLimits(t *turn) {
 		e := v.Execution(ev.Execution)
 		for _, name := range limitNamesOf(v, e) {
 			if all, limit := s.running(v, e.Workspace, name), maxConcurrent(v, e.Workspace, name); name != "" && len(all) > limit {
-				s.failf("%s was given away, and now %v run that need %s: more than %d", ev.Execution, all, name, limit)
+				s.failf("%s was assigned, and now %v are running that need %s: more than %d", ev.Execution, all, name, limit)
 			}
 			rate := rateOf(v, e.Workspace, name)
 			if rate == nil || name == "" {
 				continue
 			}
 			if s.oracle.rates.add(e.Workspace, name, t.now); s.oracle.rates.since(e.Workspace, name, t.now-simPeriod) > rate.Count {
-				s.failf("%s was given away, and now more than %d that need %s have started within %d ms", ev.Execution, rate.Count, name, simPeriod)
+				s.failf("%s was assigned, and now more than %d executions that need %s have started within %d ms", ev.Execution, rate.Count, name, simPeriod)
 			}
 		}
 	}

@@ -35,7 +35,7 @@ func (u *simUser) register() scheduler.Request {
 // register occasionally registers the modules that the agent serves, or claims to serve.
 func (a *simAgent) register() {
 	if a.chance(40) {
-		a.ask(&scheduler.RegisterManifests{Session: a.session, Modules: drawModules(a.rng)}, func(scheduler.Reply) {})
+		a.sendOnStream(&scheduler.RegisterManifests{Session: a.session, Modules: drawModules(a.rng)}, func(scheduler.Reply) {})
 	}
 }
 
@@ -74,7 +74,7 @@ func (o *oracle) compareFlows(v *state.View, id string) error {
 		got[w.Module+"/"+w.Name] = string(w.Definition)
 	}
 	if !maps.Equal(got, o.workspaces[id].flows) {
-		return fmt.Errorf("in workspace %s is registered %v, want %v", id, got, o.workspaces[id].flows)
+		return fmt.Errorf("workspace %s has registered workflows %v, want %v", id, got, o.workspaces[id].flows)
 	}
 	return nil
 }

@@ -65,10 +65,10 @@ func (o *oracle) memoAnywhere(parent *oracleExec, r *scheduler.SubmitStep) strin
 	return strings.Join(parts, " ")
 }
 
-// memoised returns the executions one of which a call with the memo must reuse: the newest that are
-// unfinished or returned a value. There are several if they were created at the same time. A caller
-// that repeats a call (own) is also given a lost execution that may not be called again.
-func (o *oracle) memoised(memo, workspace string, own bool) (ids []string) {
+// memoCandidates returns the executions that a call with the memo must reuse one of: the newest
+// that are unfinished or returned a value. There are several if they were created at the same time.
+// A caller that repeats a call (own) is also given a lost execution that may not be called again.
+func (o *oracle) memoCandidates(memo, workspace string, own bool) (ids []string) {
 	newest := int64(0)
 	for _, id := range o.order {
 		e := o.execs[id]
@@ -76,8 +76,8 @@ func (o *oracle) memoised(memo, workspace string, own bool) (ids []string) {
 			continue
 		}
 		last, result := o.outcome(id)
-		stands := strings.HasPrefix(result, "value") || own && o.execs[last].once && o.execs[last].wasLost
-		if result != "" && !stands || result == "" && o.execs[last].doomed {
+		reusable := strings.HasPrefix(result, "value") || own && o.execs[last].once && o.execs[last].wasLost
+		if result != "" && !reusable || result == "" && o.execs[last].doomed {
 			continue
 		}
 		if e.createdAt > newest {
@@ -88,9 +88,9 @@ func (o *oracle) memoised(memo, workspace string, own bool) (ids []string) {
 	return ids
 }
 
-// standingFailures returns the failed calls with the memo that a resumed attempt must be given
+// replayedFailures returns the failed calls with the memo that a resumed attempt must be given
 // again.
-func (o *oracle) standingFailures(parent *oracleExec, memo string) (ids []string) {
+func (o *oracle) replayedFailures(parent *oracleExec, memo string) (ids []string) {
 	for by := parent.replays; by != nil; by = by.replays {
 		answers := slices.Collect(maps.Values(by.hits))
 		for _, c := range by.children {
@@ -113,16 +113,16 @@ func (o *oracle) standingFailures(parent *oracleExec, memo string) (ids []string
 	return ids
 }
 
-// hit checks a call that may have reused an existing execution. made reports whether it had to
+// hit checks a call that may have reused an existing execution. created reports whether it had to
 // create a step instead.
-func (o *oracle) hit(parent *oracleExec, r *scheduler.SubmitStep, memo, answer string) (made bool, err error) {
+func (o *oracle) hit(parent *oracleExec, r *scheduler.SubmitStep, memo, answer string) (created bool, err error) {
 	own := r.Memo == nil && o.runDurable[runOf(parent.id)]
-	found := o.memoised(memo, parent.workspace, own)
+	found := o.memoCandidates(memo, parent.workspace, own)
 	if own {
 		for i, id := range found {
 			found[i] = o.first(id)
 		}
-		if failed := o.standingFailures(parent, memo); len(failed) > 0 {
+		if failed := o.replayedFailures(parent, memo); len(failed) > 0 {
 			found = failed
 		}
 	}
@@ -145,17 +145,17 @@ func (o *oracle) hit(parent *oracleExec, r *scheduler.SubmitStep, memo, answer s
 }
 
 // raceWithUser makes a call that equals an existing one, right after a user has either cancelled
-// the caller of that unfinished call, in which case it must not be reused, or re-run it, in which
+// the caller of that unfinished call, in which case it must not be reused, or rerun it, in which
 // case the new attempt must be reused.
 func (b *simExecution) raceWithUser(r *scheduler.SubmitStep) {
-	again := b.rng.IntN(2) == 0
+	rerun := b.rng.IntN(2) == 0
 	for e := range b.view().RunExecutions(runOf(b.id), 2) {
 		step := b.view().Step(e.ID().StepID())
-		if e.Result != nil && !again || step.MemoKey == "" || step.Parent == b.id && !again || step.Arguments[0].Data[0] >= b.depth {
+		if e.Result != nil && !rerun || step.MemoKey == "" || step.Parent == b.id && !rerun || step.Arguments[0].Data[0] >= b.depth {
 			continue
 		}
 		workspace := execution(b.view(), b.id).Workspace
-		if again {
+		if rerun {
 			b.send(&scheduler.RerunStep{RequestID: ulidOf(b.now, b.rng), Workspace: workspace, Step: step.ID().String()}, nil)
 		} else {
 			b.send(&scheduler.Cancel{Workspace: workspace, Execution: step.Parent}, nil)

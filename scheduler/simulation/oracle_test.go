@@ -85,12 +85,12 @@ type oracleExec struct {
 	delay     int64
 	hits      map[int64]string // by number of the request
 	asked     map[int64]string // inputs, likewise
-	// all lists the handles that must all finish before it starts, any those of which one is
-	// enough, and refs those that its value refers to.
+	// all lists the handles that must all finish before the execution starts, any lists the handles
+	// of which one is enough, and refs lists the handles that its value refers to.
 	all, any, refs []string
 	waiting        bool // waiting for all or any
-	// durable means that it is resumed after a loss. losses counts consecutive losses without
-	// progress, and lap is the attempt with which its recurrence began.
+	// durable means that the execution is resumed after a loss. losses counts consecutive losses
+	// without progress, and lap is the attempt with which its recurrence started.
 	durable, resumed bool
 	losses, lap      int
 	once, wasLost    bool        // not called again after a loss; it was lost
@@ -129,22 +129,22 @@ func (o *oracle) check(t *turn, v *state.View) error {
 	for i, reply := range t.out.Replies {
 		r := t.batch[i].request
 		if ours, err := o.checkPackReply(t, r, reply); err != nil {
-			return fmt.Errorf("%s %+v answered %+v %v: %w", scheduler.Name(r), r, reply.Answer, reply.Err, err)
+			return fmt.Errorf("%s %+v returned %+v %v: %w", scheduler.Name(r), r, reply.Answer, reply.Err, err)
 		} else if ours {
 			continue
 		}
 		if ours, err := o.checkAssetReply(r, reply); err != nil {
-			return fmt.Errorf("%s %+v answered %+v %v: %w", scheduler.Name(r), r, reply.Answer, reply.Err, err)
+			return fmt.Errorf("%s %+v returned %+v %v: %w", scheduler.Name(r), r, reply.Answer, reply.Err, err)
 		} else if ours {
 			continue
 		}
 		if ours, err := o.checkLeaseReply(r, reply, t.now); err != nil {
-			return fmt.Errorf("%s %+v answered %+v %v: %w", scheduler.Name(r), r, reply.Answer, reply.Err, err)
+			return fmt.Errorf("%s %+v returned %+v %v: %w", scheduler.Name(r), r, reply.Answer, reply.Err, err)
 		} else if ours {
 			continue
 		}
 		if err := o.request(r, reply, t.now); err != nil {
-			return fmt.Errorf("%s %+v answered %+v %v: %w", scheduler.Name(r), r, reply.Answer, reply.Err, err)
+			return fmt.Errorf("%s %+v returned %+v %v: %w", scheduler.Name(r), r, reply.Answer, reply.Err, err)
 		}
 	}
 	if err := o.compare(t, v); err != nil {
@@ -168,7 +168,7 @@ func (o *oracle) request(r scheduler.Request, reply scheduler.Reply, now int64) 
 	case *scheduler.Cancel:
 		e := o.execs[r.Execution]
 		if known := e != nil && e.workspace == r.Workspace && o.live(r.Workspace); known != (reply.Err == nil) {
-			return errors.New("a cancel is refused if, and only if, the execution is not known in the workspace")
+			return errors.New("a cancel must be refused if and only if the execution is unknown in the workspace")
 		} else if known {
 			o.cancel(e)
 		}
@@ -187,7 +187,7 @@ func (o *oracle) request(r scheduler.Request, reply scheduler.Reply, now int64) 
 	case *scheduler.UpdateSession:
 		s := o.sessions[r.Session]
 		if (s == nil || s.lost) != (reply.Err != nil) {
-			return errors.New("an update is refused if, and only if, the session is lost")
+			return errors.New("an update must be refused if and only if the session is lost")
 		}
 		if s != nil {
 			s.draining = s.draining || r.Draining
@@ -225,7 +225,7 @@ func (o *oracle) report(r *scheduler.ReportResult, reply scheduler.Reply, now in
 		return refusedAs(reply, code)
 	}
 	if reply.Err != nil {
-		return errors.New("a session that may speak was refused")
+		return errors.New("an authorized session was refused")
 	}
 	switch {
 	case e.result != "":
@@ -237,13 +237,13 @@ func (o *oracle) report(r *scheduler.ReportResult, reply scheduler.Reply, now in
 			e.refs = referred(r.Result.Value)
 		}
 		if !o.recordLoss(e, &r.Result, now) {
-			o.fails(e, &r.Result, now)
+			o.recordFailure(e, &r.Result, now)
 		}
 		o.recurs(e, &r.Result, now)
 		if r.Result.Type == state.ResultTimeout || e.result == "cancelled" {
-			for e.doomBelow(); e.before != nil && (e.before.result == "suspended" || e.before.resumed); {
+			for e.doomDescendants(); e.before != nil && (e.before.result == "suspended" || e.before.resumed); {
 				e = e.before
-				e.doomBelow()
+				e.doomDescendants()
 			}
 		}
 	}
@@ -278,14 +278,14 @@ func (o *oracle) cancel(e *oracleExec) {
 			if earlier.lap != e.lap {
 				break
 			}
-			earlier.doomBelow()
+			earlier.doomDescendants()
 		}
 	}
 	for ; e != nil; e = e.retry { // successive attempts are one call
 		if e.result == "" {
 			e.result = "cancelled"
 		}
-		e.doomBelow()
+		e.doomDescendants()
 		if e.link != nil && e.link.spawnedBy == e {
 			o.cancel(e.link)
 			for _, c := range e.children { // every attempt of the root, however it was created
@@ -297,12 +297,12 @@ func (o *oracle) cancel(e *oracleExec) {
 	}
 }
 
-func (e *oracleExec) doomBelow() {
+func (e *oracleExec) doomDescendants() {
 	e.cancels = true
 	for _, c := range e.children {
 		if c.workspace == e.workspace {
 			c.doomed = c.doomed || c.result == ""
-			c.doomBelow()
+			c.doomDescendants()
 		}
 	}
 }

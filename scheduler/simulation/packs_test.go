@@ -24,7 +24,7 @@ type simPacker struct {
 func (s *sim) view() *state.View {
 	v := s.stores[s.lead].View()
 	if s.packer.packed != nil {
-		return v.Beside(s.packer.packed)
+		return v.WithFallback(s.packer.packed)
 	}
 	return v
 }
@@ -53,7 +53,7 @@ func (p *simPacker) file() scheduler.PackFile {
 // write makes a pack of some of the finished runs of a workspace.
 func (p *simPacker) write(v *state.View) *scheduler.PackRuns {
 	before := p.now - int64(p.rng.IntN(30))
-	room, all := "", map[string]bool{}
+	workspace, all := "", map[string]bool{}
 	for run := range p.oracle.runs {
 		all[run] = true
 	}
@@ -61,20 +61,20 @@ func (p *simPacker) write(v *state.View) *scheduler.PackRuns {
 	rows := map[string][]state.Effect{}
 	for _, id := range slices.Sorted(maps.Keys(all)) {
 		run := v.Run(id)
-		if run == nil || room != "" && run.Workspace != room || p.rng.IntN(3) == 0 || !scheduler.Packable(v, id, before, all) && p.rng.IntN(10) > 0 {
+		if run == nil || workspace != "" && run.Workspace != workspace || p.rng.IntN(3) == 0 || !scheduler.Packable(v, id, before, all) && p.rng.IntN(10) > 0 {
 			continue
 		}
 		effects, digest, err := state.EncodeRun(v, id)
 		if err != nil {
 			p.failf("encode %s: %v", id, err)
 		}
-		room, rows[id] = run.Workspace, effects
+		workspace, rows[id] = run.Workspace, effects
 		r.Runs = append(r.Runs, scheduler.PackedRun{ID: id, Digest: digest, Kept: keptOf(v, id)})
 	}
 	if len(rows) == 0 {
 		return nil
 	}
-	r.Workspace, p.blobs[r.File.BlobKey] = room, rows
+	r.Workspace, p.blobs[r.File.BlobKey] = workspace, rows
 	return r
 }
 
@@ -92,10 +92,10 @@ func keptOf(v *state.View, run string) (kept []scheduler.KeptValue) {
 // merge replaces all packs of a workspace with one.
 func (p *simPacker) merge(v *state.View) {
 	r := &scheduler.MergePacks{File: p.file()}
-	rows, room := map[string][]state.Effect{}, ""
+	rows, workspace := map[string][]state.Effect{}, ""
 	for pack := range v.Packs() {
-		if room == "" || pack.Workspace == room {
-			room = pack.Workspace
+		if workspace == "" || pack.Workspace == workspace {
+			workspace = pack.Workspace
 			from := scheduler.MergedPack{Pack: pack.ID}
 			for run := range pack.List() {
 				rows[run], from.Runs = p.blobs[pack.BlobKey][run], append(from.Runs, run)
@@ -139,7 +139,7 @@ func (p *simPacker) refreshPacked() {
 
 // unpack restores a run and the runs that it links to, possibly in parts, and then retries the
 // request.
-func (p *simPacker) unpack(run string, again pendingRequest) {
+func (p *simPacker) unpack(run string, retry pendingRequest) {
 	v, seen := p.stores[p.lead].View(), map[string]bool{}
 	var runs []scheduler.UnpackedRun
 	var add func(run string)
@@ -167,7 +167,7 @@ func (p *simPacker) unpack(run string, again pendingRequest) {
 		}
 		p.inbox = append(p.inbox, pendingRequest{&scheduler.UnpackRuns{Runs: runs}, nil})
 	}
-	p.inbox = append(p.inbox, again)
+	p.inbox = append(p.inbox, retry)
 }
 
 // unpackIfNeeded reports whether a reply asks for a packed run, and if so restores the run.

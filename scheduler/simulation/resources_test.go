@@ -18,7 +18,7 @@ var simNeeds = map[string]state.Amounts{
 // everything.
 func (a *simAgent) equip() {
 	a.resources = state.Amounts{"gpu": int64(a.opens%3) * state.One, "memory": 4 * gib * state.One}
-	if a.able {
+	if a.universal {
 		a.resources = state.Amounts{"gpu": 1000 * state.One, "memory": 10_000 * gib * state.One}
 	}
 }
@@ -31,8 +31,8 @@ func (s *sim) used(id string, result state.Result) *state.Usage {
 	if s.seed%3 != 0 {
 		return nil
 	}
-	luck := crc32.ChecksumIEEE([]byte(id))
-	return &state.Usage{Memory: []int64{1, 2, 2, 3, 3, 6000, 6000, 20_000}[luck%8] * gib, OOMKilled: result.Error != nil && luck%3 == 0}
+	hash := crc32.ChecksumIEEE([]byte(id))
+	return &state.Usage{Memory: []int64{1, 2, 2, 3, 3, 6000, 6000, 20_000}[hash%8] * gib, OOMKilled: result.Error != nil && hash%3 == 0}
 }
 
 // equipped reports whether a session has the resources that an execution needs when none are in
@@ -59,7 +59,7 @@ func hasCapacity(v *state.View, s *state.Session, e *state.Execution) bool {
 	memory, expected, gpus := int64(0), int64(0), map[int]int64{}
 	for h := range v.Holds() {
 		if h.Session == s.ID {
-			expected += h.Expects * state.One
+			expected += h.ExpectedMemory * state.One
 			memory += h.Uses["memory"]
 			for _, gpu := range h.GPUs {
 				gpus[gpu] += h.Uses["gpu"]
@@ -70,8 +70,8 @@ func hasCapacity(v *state.View, s *state.Session, e *state.Execution) bool {
 	if memory+needs["memory"] > s.Resources["memory"] {
 		return false
 	}
-	wants := cmp.Or(needs["memory"], max(e.Expects, scheduler.ExpectedMemory(v.Served(e.Workspace, e.Module, e.Target)))*state.One)
-	if guessed := expected > 0 || needs["memory"] == 0; wants > 0 && guessed && memory+expected+wants > s.Resources["memory"]/10*9 {
+	wants := cmp.Or(needs["memory"], max(e.ExpectedMemory, scheduler.ExpectedMemory(v.Served(e.Workspace, e.Module, e.Target)))*state.One)
+	if estimated := expected > 0 || needs["memory"] == 0; wants > 0 && estimated && memory+expected+wants > s.Resources["memory"]/10*9 {
 		return false // it may still start, and must if it would otherwise wait forever
 	}
 	if wants > 0 && needs["memory"] == 0 && memory+expected > 0 && overdue(v, e.Workspace) {
@@ -113,7 +113,7 @@ func (s *sim) checkResources(t *turn) {
 		}
 		for _, a := range s.agents {
 			if a.session == ev.Session {
-				for id := range a.bodies {
+				for id := range a.procs {
 					alive[id] = true
 				}
 			}
@@ -127,19 +127,19 @@ func (s *sim) checkResources(t *turn) {
 			needs := needsOf(e)
 			memory += needs["memory"]
 			if len(s.gpus[id]) != int((needs["gpu"]+state.One-1)/state.One) {
-				s.failf("%s needs %v and has the GPUs %v", id, needs, s.gpus[id])
+				s.failf("%s needs %v and has GPUs %v", id, needs, s.gpus[id])
 			}
 			for _, gpu := range s.gpus[id] {
 				gpus[gpu] += needs["gpu"]
 			}
 		}
-		has := v.Session(ev.Session).Resources
-		if memory > has["memory"] {
-			s.failf("%s was given away, and now %v use %d of memory on %s, which has %v", ev.Execution, alive, memory, ev.Session, has)
+		capacity := v.Session(ev.Session).Resources
+		if memory > capacity["memory"] {
+			s.failf("%s was assigned, and now %v use %d of memory on %s, which has %v", ev.Execution, alive, memory, ev.Session, capacity)
 		}
 		for gpu, used := range gpus {
-			if used > state.One || int64(gpu) >= has["gpu"]/state.One {
-				s.failf("%s was given away, and now %v use %d of GPU %d on %s, which has %v", ev.Execution, alive, used, gpu, ev.Session, has)
+			if used > state.One || int64(gpu) >= capacity["gpu"]/state.One {
+				s.failf("%s was assigned, and now %v use %d of GPU %d on %s, which has %v", ev.Execution, alive, used, gpu, ev.Session, capacity)
 			}
 		}
 	}

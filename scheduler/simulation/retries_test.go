@@ -21,14 +21,14 @@ func (s *sim) retries() *state.Retries {
 	return r
 }
 
-// fails records the attempt, if any, that must follow a failure at the given time. The count is
-// derived from the attempts themselves, however they were created.
-func (o *oracle) fails(e *oracleExec, r *state.Result, now int64) {
+// recordFailure records the attempt, if any, that must follow a failure at the given time. The
+// count is derived from the attempts themselves, however they were created.
+func (o *oracle) recordFailure(e *oracleExec, r *state.Result, now int64) {
 	c := e.retries
 	if c == nil || e.once && r.Lost() || !o.live(e.workspace) || !failure(e.result) || r.Error != nil && r.Error.Retryable != nil && !*r.Error.Retryable {
 		return
 	}
-	row := 0 // consecutive failures before this one
+	streak := 0 // consecutive failures before this one
 	for n := attempt(e.id) - 1; n > 0; n-- {
 		before := o.execs[fmt.Sprintf("%s:%d", step(e.id), n)]
 		if before.result == "suspended" {
@@ -38,10 +38,10 @@ func (o *oracle) fails(e *oracleExec, r *state.Result, now int64) {
 			break
 		}
 		if before.workspace == e.workspace && !before.resumed {
-			row++
+			streak++
 		}
 	}
-	if c.Limit != nil && row >= *c.Limit {
+	if c.Limit != nil && streak >= *c.Limit {
 		return
 	}
 	next := o.addAttempt(e, e.workspace, now, now+c.BackoffMin)
@@ -54,7 +54,7 @@ func (o *oracle) fails(e *oracleExec, r *state.Result, now int64) {
 	if c.Limit != nil {
 		part := big.NewRat(0, 1)
 		if *c.Limit > 1 {
-			part = big.NewRat(int64(row), int64(*c.Limit-1))
+			part = big.NewRat(int64(streak), int64(*c.Limit-1))
 		}
 		wait := part.Mul(part, big.NewRat(c.BackoffMax-c.BackoffMin, 1))
 		wait.Add(wait, big.NewRat(c.BackoffMin, 1))

@@ -18,7 +18,7 @@ func (o *oracle) opened(r *scheduler.OpenSession, reply scheduler.Reply) error {
 		if s != nil && s.lost || newer || !o.servable(r) {
 			return nil
 		}
-		return errors.New("a good session was refused")
+		return errors.New("a valid session was refused")
 	}
 	defer func() {
 		if s := o.sessions[r.Session]; s.workspace == "" {
@@ -36,7 +36,7 @@ func (o *oracle) opened(r *scheduler.OpenSession, reply scheduler.Reply) error {
 	for id, other := range o.sessions {
 		if other.node == r.Node {
 			if id != r.Session && !other.lost && other.boot > r.Boot {
-				return errors.New("an older start of the node displaced a newer one")
+				return errors.New("an older boot of the node displaced a newer one")
 			}
 			o.lose(id)
 		}

@@ -68,21 +68,21 @@ func TestSimulator(t *testing.T) {
 
 // sim is one history. It is used by one goroutine.
 type sim struct {
-	seed      uint64
-	rng       *rand.Rand
-	ids       *rand.Rand // the leader's
-	now       int64
-	stores    []*state.Store
-	lead      int // which store leads
-	term      int
-	oracle    *oracle
-	agents    []*simAgent
-	users     []*simUser
-	person    *simPerson
-	packer    *simPacker
-	forgetter *simAssetCollector
-	leases    *simLeases
-	limiter   *simLimiter
+	seed           uint64
+	rng            *rand.Rand
+	ids            *rand.Rand // the leader's
+	now            int64
+	stores         []*state.Store
+	lead           int // which store leads
+	term           int
+	oracle         *oracle
+	agents         []*simAgent
+	users          []*simUser
+	responder      *simResponder
+	packer         *simPacker
+	assetCollector *simAssetCollector
+	leases         *simLeases
+	limiter        *simLimiter
 	// inbox holds the requests queued at the current leader.
 	inbox []pendingRequest
 	// sent holds copies of requests that may be delivered again, however late.
@@ -123,12 +123,12 @@ func newSim(seed uint64, log func(string, ...any)) *sim {
 		seed: seed, rng: rand.New(rand.NewPCG(seed, 1)), ids: rand.New(rand.NewPCG(seed, 2)), now: 1_700_000_000_000, term: 1,
 		stores: []*state.Store{state.New(), state.New()}, oracle: newOracle(), starts: map[string]int{}, gpus: map[string][]int{}, log: log,
 	}
-	s.forgetter = &simAssetCollector{sim: s, rng: rand.New(rand.NewPCG(seed, 4))}
+	s.assetCollector = &simAssetCollector{sim: s, rng: rand.New(rand.NewPCG(seed, 4))}
 	s.leases = newSimLeases(s, seed)
 	s.limiter = &simLimiter{sim: s, rng: rand.New(rand.NewPCG(seed, 6))}
 	s.packer = &simPacker{sim: s, blobs: map[string]map[string][]state.Effect{}}
 	s.createInitialWorkspaces()
-	s.person = newSimPerson(s, seed)
+	s.responder = newSimResponder(s, seed)
 	for i := range 1 + s.rng.IntN(3) {
 		s.agents = append(s.agents, newSimAgent(s, i))
 	}
@@ -160,7 +160,7 @@ func (s *sim) send(r scheduler.Request, done func(scheduler.Reply)) {
 // act lets every actor take a turn, possibly injects a fault, and lets the leader decide.
 func (s *sim) act() {
 	s.now += int64(s.rng.IntN(40))
-	s.actors()
+	s.runActors()
 	if len(s.sent) > 0 && s.chance(15) {
 		s.inbox = append(s.inbox, pendingRequest{s.sent[s.rng.IntN(len(s.sent))], nil})
 	}
@@ -169,7 +169,7 @@ func (s *sim) act() {
 	}
 	switch n := s.rng.IntN(100); {
 	case n < 4:
-		s.now += int64(s.rng.IntN(700_000)) // a jump of log time, past the window of requests or not
+		s.now += int64(s.rng.IntN(700_000)) // a jump in log time, which may exceed the request window
 	case n < 8:
 		s.changeLeader()
 	case n < 10:
@@ -184,16 +184,16 @@ func (s *sim) act() {
 type fate int
 
 const (
-	fateNormal  fate = iota
-	fateThrown       // the leader dies before it proposes
-	fateRefused      // another leader's entry comes first
-	fateSilent       // committed, but no agent is notified
+	fateNormal    fate = iota
+	fateDiscarded      // the leader dies before it proposes
+	fateRefused        // another leader's entry comes first
+	fateSilent         // committed, but no agent is notified
 )
 
 func (s *sim) pickFate() fate {
 	switch n := s.rng.IntN(100); {
 	case n < 3:
-		return fateThrown
+		return fateDiscarded
 	case n < 6:
 		return fateRefused
 	case n < 10:
@@ -212,7 +212,7 @@ func (s *sim) commitTurn(f fate) {
 	s.inbox = s.inbox[n:]
 	t := s.decide(batch)
 	switch f {
-	case fateThrown:
+	case fateDiscarded:
 		s.changeLeader()
 	case fateRefused:
 		other := s.decide(nil)
@@ -226,7 +226,7 @@ func (s *sim) commitTurn(f fate) {
 		s.apply(other)
 		for i, st := range s.stores {
 			if err := st.Apply(t.entry); !errors.Is(err, state.ErrRefused) {
-				s.failf("replica %d took an entry that was made on another state: %v", i, err)
+				s.failf("replica %d accepted an entry that was based on a different state: %v", i, err)
 			}
 		}
 		s.changeLeader()
@@ -280,11 +280,11 @@ func (s *sim) overTheWire(r scheduler.Request) scheduler.Request {
 	if err != nil {
 		s.failf("encode %T: %v", r, err)
 	}
-	back, err := scheduler.DecodeRequest(data)
+	decoded, err := scheduler.DecodeRequest(data)
 	if err != nil {
 		s.failf("decode %T: %v", r, err)
 	}
-	return back
+	return decoded
 }
 
 // apply commits a turn on every replica, and checks it with the oracle.
@@ -345,11 +345,11 @@ func (s *sim) changeLeader() {
 	for _, u := range s.users {
 		u.waiting = false
 	}
-	s.person.waiting = false
+	s.responder.waiting = false
 	s.leases.leaderChanged()
 }
 
-// snapshot replaces a replica by one that was restored from another's snapshot, or adds it.
+// snapshot replaces a replica with one restored from another replica's snapshot, or adds it.
 func (s *sim) snapshot() {
 	var buf bytes.Buffer
 	if _, err := s.stores[0].Freeze().WriteTo(&buf); err != nil {
@@ -373,18 +373,18 @@ func (s *sim) settle() {
 	s.tracef("calm")
 	for range 1000 {
 		s.unblockWorkspaces()
-		s.actors()
+		s.runActors()
 		if next := s.view().NextDue(); next != nil && len(s.inbox) == 0 {
 			s.now = max(s.now, next.ExecuteAfter)
 		}
 		s.now++
 		s.commitTurn(fateNormal)
-		if s.quiet() {
+		if s.idle() {
 			if err := s.oracle.final(s.view()); err != nil {
 				s.failf("at the end: %w", err)
 			}
 			return
 		}
 	}
-	s.failf("no end in sight: %s; %v", s.oracle.unfinished(), s.waits())
+	s.failf("the history does not terminate: %s; %v", s.oracle.unfinished(), s.waits())
 }

@@ -6,8 +6,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// begins records what happens to an execution when it is created, and again when it becomes due.
-func (o *oracle) begins(e *oracleExec, now int64) error {
+// activate records what happens to an execution when it is created, and again when it becomes due.
+func (o *oracle) activate(e *oracleExec, now int64) error {
 	if err := o.useCache(e, now); err != nil {
 		return err
 	}
@@ -22,11 +22,11 @@ func (o *oracle) spawns(e *oracleExec, now int64) error {
 	id, _ := state.ParseExecutionID(e.id)
 	row := o.view.Execution(id)
 	if row.Result == nil || row.Result.Type != state.ResultSpawned {
-		return fmt.Errorf("%s has become no run", e.id)
+		return fmt.Errorf("%s did not spawn a run", e.id)
 	}
 	link, _ := state.ParseExecutionID(row.Result.Link)
 	if _, taken := o.runs[link.Run]; taken {
-		return fmt.Errorf("%s has become run %s, which was there", e.id, link.Run)
+		return fmt.Errorf("%s spawned run %s, which already existed", e.id, link.Run)
 	}
 	root := &oracleExec{id: row.Result.Link, workspace: e.workspace, parent: e, spawnedBy: e, due: now, retries: e.retries, cacheKey: e.cacheKey, maxAge: e.maxAge, needs: e.needs,
 		recurrent: e.recurrent, delay: e.delay, durable: e.durable}

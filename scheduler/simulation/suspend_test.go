@@ -30,9 +30,9 @@ func (b *simExecution) suspend() {
 		}
 	}
 	b.request = r
-	b.answered = func(reply scheduler.Reply) {
+	b.onReply = func(reply scheduler.Reply) {
 		b.orDie(reply)
-		delete(b.bodies, b.id)
+		delete(b.procs, b.id)
 	}
 }
 
@@ -80,7 +80,7 @@ func (o *oracle) suspended(r *scheduler.Suspend, reply scheduler.Reply, now int6
 		return refusedAs(reply, code)
 	}
 	if reply.Err != nil {
-		return errors.New("a session that may speak was refused")
+		return errors.New("an authorized session was refused")
 	}
 	switch {
 	case e.result != "":
@@ -222,15 +222,15 @@ func (o *oracle) woken(t *turn) error {
 		case e == nil || row == nil || e.result != "":
 			continue
 		case !e.waiting && row.Wait != state.WaitNone:
-			return fmt.Errorf("%s waits for nothing", name)
+			return fmt.Errorf("%s is waiting but has nothing to wait for", name)
 		case !e.waiting:
 			continue
 		case row.Wait == state.WaitNone && o.waits(e):
-			return fmt.Errorf("%s goes on although not all that it waits for is over: %v %v", name, e.all, e.any)
+			return fmt.Errorf("%s resumed although not everything it waits for has finished: %v %v", name, e.all, e.any)
 		case row.Wait == state.WaitNone:
 			e.waiting = false
 			if (e.after == 0 || e.becameDue) && !e.doomed {
-				if err := o.begins(e, t.now); err != nil {
+				if err := o.activate(e, t.now); err != nil {
 					return err
 				}
 			}

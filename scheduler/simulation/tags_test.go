@@ -39,12 +39,12 @@ func drawRequires(rng *rand.Rand) state.Tags {
 // tag sets the tags of a new session. Once faults have ended, the first agent, which serves all
 // targets, can run everything.
 func (a *simAgent) tag() {
-	a.provides, a.accepts, a.able = drawTags(a.rng, 50), nil, false
+	a.provides, a.accepts, a.universal = drawTags(a.rng, 50), nil, false
 	if a.chance(25) {
 		a.accepts = drawTags(a.rng, 30)
 	}
 	if a.calm && a.first {
-		a.provides, a.accepts, a.able = state.Tags{"gpu": {"a", "b"}, "region": {"eu", "us"}}, nil, true
+		a.provides, a.accepts, a.universal = state.Tags{"gpu": {"a", "b"}, "region": {"eu", "us"}}, nil, true
 	}
 }
 
@@ -115,17 +115,17 @@ func (o *oracle) reasons(v *state.View) error {
 			reason = scheduler.NoSession(v, e.Class())
 			reasonByClass[e.Class()] = reason
 		}
-		able := o.ableSession(v, o.execs[id], e)
-		if (able == "") != (reason != "") {
-			return fmt.Errorf("of %s is said %q, session %q could take it", id, reason, able)
+		eligible := o.eligibleSession(v, o.execs[id], e)
+		if (eligible == "") != (reason != "") {
+			return fmt.Errorf("the reason for %s is %q, session %q could take it", id, reason, eligible)
 		}
 	}
 	return nil
 }
 
-// ableSession returns a session that is not draining and could run an execution if it had capacity,
-// or "" if there is none.
-func (o *oracle) ableSession(v *state.View, want *oracleExec, e *state.Execution) (id string) {
+// eligibleSession returns a session that is not draining and could run an execution if it had
+// capacity, or "" if there is none.
+func (o *oracle) eligibleSession(v *state.View, want *oracleExec, e *state.Execution) (id string) {
 	for s := range v.Sessions() {
 		if s.State == state.SessionOpen && s.Serves(e.Class()) && o.suits(s.ID, want) && equipped(s, e) {
 			id = s.ID

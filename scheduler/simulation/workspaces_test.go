@@ -89,7 +89,7 @@ func (s *sim) unblockWorkspaces() {
 			s.send(&scheduler.ResumeWorkspace{Workspace: id}, nil)
 		}
 		served := r.state == state.WorkspaceArchived || slices.ContainsFunc(s.agents, func(a *simAgent) bool {
-			return a.workspaceID == id && len(a.targets) == len(simTargets) && a.able
+			return a.workspaceID == id && len(a.targets) == len(simTargets) && a.universal
 		})
 		if !served {
 			a := newSimAgent(s, len(s.agents))
@@ -123,10 +123,11 @@ func (o *oracle) named(project, name string) string {
 	return ""
 }
 
-// inherits reports whether workspace id is from, or inherits from it through its bases.
-func (o *oracle) inherits(id, from string) bool {
+// inherits reports whether workspace id is the workspace ancestor, or inherits from it through its
+// bases.
+func (o *oracle) inherits(id, ancestor string) bool {
 	for steps := 0; id != ""; steps++ {
-		if id == from {
+		if id == ancestor {
 			return true
 		}
 		if steps > len(o.workspaces) {
@@ -155,7 +156,7 @@ func (o *oracle) servable(r *scheduler.OpenSession) bool {
 // created for the session.
 func (o *oracle) serves(r *scheduler.OpenSession, got string) error {
 	if !o.servable(r) {
-		return fmt.Errorf("a session was given workspace %s although its own was archived", got)
+		return fmt.Errorf("a session was assigned workspace %s although its own was archived", got)
 	}
 	want := o.named(r.Project, r.Workspace)
 	if before := o.workspaces[r.WorkspaceID]; before != nil && before.project == r.Project && o.live(r.WorkspaceID) {
@@ -165,14 +166,14 @@ func (o *oracle) serves(r *scheduler.OpenSession, got string) error {
 		return o.recordNewWorkspace(got, &oracleWorkspace{project: r.Project, name: r.Workspace, state: state.WorkspaceActive})
 	}
 	if got != want {
-		return fmt.Errorf("a session was given workspace %s, want %s", got, want)
+		return fmt.Errorf("a session was assigned workspace %s, want %s", got, want)
 	}
 	return nil
 }
 
 func (o *oracle) recordNewWorkspace(id string, r *oracleWorkspace) error {
 	if o.workspaces[id] != nil || id == "" {
-		return fmt.Errorf("workspace %q is not a new one", id)
+		return fmt.Errorf("workspace %q is not new", id)
 	}
 	r.flows = map[string]string{}
 	o.workspaces[id] = r
@@ -195,16 +196,16 @@ func (o *oracle) checkWorkspaceReply(r scheduler.Request, reply scheduler.Reply,
 			if !o.live(r.Workspace) {
 				return "", nil
 			}
-			room := o.workspaces[r.Workspace]
-			other := o.named(room.project, r.Name)
-			if r.Name != "" && other != "" && other != r.Workspace || r.Rebase && o.badBase(room.project, r.Workspace, r.Base) {
+			ws := o.workspaces[r.Workspace]
+			other := o.named(ws.project, r.Name)
+			if r.Name != "" && other != "" && other != r.Workspace || r.Rebase && o.badBase(ws.project, r.Workspace, r.Base) {
 				return "", nil
 			}
 			if r.Name != "" {
-				room.name = r.Name
+				ws.name = r.Name
 			}
 			if r.Rebase {
-				room.base = r.Base
+				ws.base = r.Base
 			}
 			return r.Workspace, nil
 		})
@@ -225,9 +226,9 @@ func (o *oracle) checkWorkspaceReply(r scheduler.Request, reply scheduler.Reply,
 	return nil
 }
 
-// once applies a change only if the request ID is new. made returns the ID of the workspace that
+// once applies a change only if the request ID is new. apply returns the ID of the workspace that
 // the answer must name, or "" if the request must be refused.
-func (o *oracle) once(request string, reply scheduler.Reply, now int64, made func() (string, error)) error {
+func (o *oracle) once(request string, reply scheduler.Reply, now int64, apply func() (string, error)) error {
 	known := o.byULID[request]
 	if request != "" && expired(request, now) && (known == "" || reply.Err != nil) {
 		return refusedAs(reply, scheduler.CodeExpired)
@@ -235,12 +236,12 @@ func (o *oracle) once(request string, reply scheduler.Reply, now int64, made fun
 	want := known
 	if known == "" {
 		var err error
-		if want, err = made(); err != nil {
+		if want, err = apply(); err != nil {
 			return err
 		}
 	}
 	if (want == "") != (reply.Err != nil) && want != noWorkspace || want != noWorkspace && reply.Answer.WorkspaceID != want {
-		return fmt.Errorf("answered workspace %q, want %q", reply.Answer.WorkspaceID, want)
+		return fmt.Errorf("returned workspace %q, want %q", reply.Answer.WorkspaceID, want)
 	}
 	if request != "" && want != "" && want != noWorkspace && known == "" {
 		o.byULID[request] = want
@@ -252,20 +253,20 @@ func (o *oracle) once(request string, reply scheduler.Reply, now int64, made fun
 const noWorkspace = "-"
 
 func (o *oracle) created(r *scheduler.CreateWorkspace, reply scheduler.Reply) (string, error) {
-	if there := o.named(r.Project, r.Name); there != "" {
+	if existing := o.named(r.Project, r.Name); existing != "" {
 		if !r.Ensure {
 			return "", nil
 		}
-		if reply.Err != nil || reply.Answer.WorkspaceID != there {
-			return "", fmt.Errorf("workspace %s has the name", there)
+		if reply.Err != nil || reply.Answer.WorkspaceID != existing {
+			return "", fmt.Errorf("workspace %s already has that name", existing)
 		}
 		return noWorkspace, nil // nothing was created, so nothing is recorded
 	}
 	if r.Seed {
-		for _, room := range o.workspaces {
-			if room.project == r.Project && room.name == r.Name {
+		for _, ws := range o.workspaces {
+			if ws.project == r.Project && ws.name == r.Name {
 				if reply.Err != nil || reply.Answer.WorkspaceID != "" {
-					return "", fmt.Errorf("a workspace that was archived came back")
+					return "", fmt.Errorf("an archived workspace was recreated")
 				}
 				return noWorkspace, nil
 			}
@@ -275,7 +276,7 @@ func (o *oracle) created(r *scheduler.CreateWorkspace, reply scheduler.Reply) (s
 		return "", nil
 	}
 	if reply.Err != nil {
-		return "", fmt.Errorf("a good workspace was refused")
+		return "", fmt.Errorf("a valid workspace was refused")
 	}
 	id := reply.Answer.WorkspaceID
 	return id, o.recordNewWorkspace(id, &oracleWorkspace{project: r.Project, name: r.Name, base: r.Base, state: state.WorkspaceActive})
@@ -326,7 +327,7 @@ func (o *oracle) compareWorkspaces(v *state.View) error {
 			if err := o.compareFlows(v, w.ID); err != nil {
 				return err
 			}
-			if here := v.WorkspaceByName(w.Project, w.Name); o.live(w.ID) && (here == nil || here.ID != w.ID) {
+			if byName := v.WorkspaceByName(w.Project, w.Name); o.live(w.ID) && (byName == nil || byName.ID != w.ID) {
 				return fmt.Errorf("workspace %s is not found by its name %s", w.ID, w.Name)
 			}
 		}

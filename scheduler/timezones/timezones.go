@@ -64,7 +64,7 @@ func (r *rules) load(name string) (*time.Location, error) {
 	if zone := r.zones[name]; zone != nil && name != "UTC" {
 		return zone()
 	}
-	// Zones that are newer than the program, and names of the system such as posix/Europe/Berlin.
+	// Zones that are newer than the program, and system-specific names such as posix/Europe/Berlin.
 	return time.LoadLocation(name)
 }
 
@@ -96,7 +96,7 @@ func newest(dirs []fs.FS, loaded *rules) *rules {
 	}
 	r := &rules{version: version, zones: map[string]func() (*time.Location, error){}}
 	for name, fallback := range builtIn().zones {
-		r.zones[name] = fallback // Debian has old names such as US/Pacific in a package of their own
+		r.zones[name] = fallback // Debian ships old names such as US/Pacific in a separate package
 		if zone, err := read(source, name); err == nil {
 			r.zones[name] = func() (*time.Location, error) { return zone, nil }
 		}

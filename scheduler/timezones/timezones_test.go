@@ -28,7 +28,7 @@ func TestBuiltInRules(t *testing.T) {
 	}
 	// British Columbia stopped changing its clocks in 2026.
 	if got := winterOffset(t, builtIn(), "America/Vancouver"); got != -7 {
-		t.Errorf("Vancouver has the offset %d", got)
+		t.Errorf("Vancouver has offset %d", got)
 	}
 	for _, name := range []string{"Mars/Base", "Europe", "../zoneinfo/UTC"} {
 		if _, err := Load(name); err == nil {
@@ -37,7 +37,7 @@ func TestBuiltInRules(t *testing.T) {
 	}
 }
 
-func TestTheNewerRulesWin(t *testing.T) {
+func TestNewerRulesWin(t *testing.T) {
 	t.Parallel()
 	archive, err := zip.NewReader(bytes.NewReader(packed), int64(len(packed)))
 	if err != nil {
@@ -62,7 +62,7 @@ func TestTheNewerRulesWin(t *testing.T) {
 		t.Errorf("the rules of %s are wrong", r.version)
 	}
 	if newest(dirs, r) != r || newest(dirs[:1], r).version != "2098z" {
-		t.Error("the rules are not read exactly when their version changes")
+		t.Error("the rules must be reloaded if and only if their version changes")
 	}
 	if !Newer("2026za", "2026z") || Newer("2025za", "2026a") {
 		t.Error("versions after z are out of order")

@@ -32,7 +32,7 @@ var backlogs = map[string]backlogSpec{
 // affect both. Without a control mesh, it measures before and after enqueueing.
 func (b *Bench) backlog(ctx context.Context, w backlogSpec) ([]Result, error) {
 	var before, after []pair
-	if b.Beside == nil {
+	if b.Control == nil {
 		for range rounds {
 			p, err := b.pair(ctx)
 			if err != nil {
@@ -51,9 +51,9 @@ func (b *Bench) backlog(ctx context.Context, w backlogSpec) ([]Result, error) {
 	}
 	for i := range 2 * rounds {
 		at, into := b, &after
-		if b.Beside != nil && (i+i/2)%2 == 0 { // 0 1 1 0: neither side always goes first
-			at, into = b.Beside, &before
-		} else if b.Beside == nil && i >= rounds {
+		if b.Control != nil && (i+i/2)%2 == 0 { // 0 1 1 0: neither side always goes first
+			at, into = b.Control, &before
+		} else if b.Control == nil && i >= rounds {
 			break
 		}
 		p, err := at.pair(ctx)
@@ -65,7 +65,7 @@ func (b *Bench) backlog(ctx context.Context, w backlogSpec) ([]Result, error) {
 	hello, helloAfter := median(before, func(p pair) Result { return p.hello }), median(after, func(p pair) Result { return p.hello })
 	burst, burstAfter := median(before, func(p pair) Result { return p.burst }), median(after, func(p pair) Result { return p.burst })
 	what := func(before, after Result) string {
-		return fmt.Sprintf("%v instead of %v %s while %d runs wait", after.Value, before.Value, before.Unit, b.Queued)
+		return fmt.Sprintf("%v instead of %v %s while %d runs are queued", after.Value, before.Value, before.Unit, b.Queued)
 	}
 	return []Result{
 		{Name: w.title + " W1", What: what(hello, helloAfter), Unit: "x", Count: hello.Count, Value: round(helloAfter.Value / hello.Value)},
@@ -101,7 +101,7 @@ func (b *Bench) enqueue(ctx context.Context, w backlogSpec, n int) error {
 			return err
 		}
 	}
-	b.logf("W6: %d runs of %s, which do not start", n, w.target)
+	b.logf("W6: %d runs of %s that cannot start", n, w.target)
 	start := time.Now()
 	err := each(ctx, n, func(ctx context.Context, i int) error {
 		_, err := b.submit(ctx, b.client(i), w.target, i)

@@ -48,15 +48,15 @@ func MeasureBaseline(ctx context.Context, python, dir string, cpus int) (Baselin
 	}
 	out, err := exec.CommandContext(ctx, python, "-S", "-c", forkScript).Output()
 	if err != nil {
-		return base, fmt.Errorf("measure the forks of %s: %w", python, err)
+		return base, fmt.Errorf("measure the fork time of %s: %w", python, err)
 	}
 	fields := strings.SplitN(strings.TrimSpace(string(out)), " ", 3)
 	if len(fields) != 3 {
-		return base, fmt.Errorf("measure the forks of %s: it printed %q", python, out)
+		return base, fmt.Errorf("measure the fork time of %s: unexpected output %q", python, out)
 	}
 	seconds, err := strconv.ParseFloat(fields[1], 64)
 	if err != nil || seconds <= 0 {
-		return base, fmt.Errorf("measure the forks of %s: it printed %q", python, out)
+		return base, fmt.Errorf("measure the fork time of %s: unexpected output %q", python, out)
 	}
 	base.Python, base.ForkMS, base.ForkRate = fields[0], round(seconds*1000), round(1/seconds)
 	// python may be a wrapper script that locates the interpreter; nodes start the interpreter
@@ -117,7 +117,7 @@ type Memory struct {
 // MeasureMemory measures the node processes and all their descendants.
 func MeasureMemory(pids []int) (Memory, error) {
 	var m Memory
-	below := descendants(pids)
+	pidsInTree := descendants(pids)
 	for _, pid := range pids {
 		status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 		if err != nil {
@@ -129,7 +129,7 @@ func MeasureMemory(pids []int) (Memory, error) {
 		m.CPU, m.ChildCPU = m.CPU+own, m.ChildCPU+reaped
 	}
 	total := 0.0
-	for _, pid := range below {
+	for _, pid := range pidsInTree {
 		rollup, err := os.ReadFile(fmt.Sprintf("/proc/%d/smaps_rollup", pid))
 		if err != nil {
 			continue // the process just exited

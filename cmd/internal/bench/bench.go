@@ -20,7 +20,7 @@ import (
 // Module is the name of the Python module that the workloads call.
 const Module = "coflux_bench"
 
-// Source is its text.
+// Source is the source code of Module.
 //
 //go:embed coflux_bench.py
 var Source string
@@ -47,7 +47,7 @@ func Workloads(names []string) ([]string, error) {
 	}
 	for _, n := range names {
 		if !slices.Contains(all, n) {
-			return nil, fmt.Errorf("the workload %q is unknown: there are %v", n, all)
+			return nil, fmt.Errorf("unknown workload %q: valid workloads are %v", n, all)
 		}
 	}
 	var ordered []string
@@ -65,21 +65,21 @@ type Bench struct {
 	Workspace string           // ID
 	PIDs      []int            // of the nodes, if known
 	Queued    int              // number of unrunnable runs for w6
-	Beside    *Bench           // control mesh without the queued runs, or nil
+	Control   *Bench           // control mesh without the queued runs, or nil
 	Progress  func(string)
 }
 
 // Result is a measurement from one workload. Which fields are set depends on the workload.
 type Result struct {
-	Name   string  `json:"name"`
-	What   string  `json:"what"`
-	Unit   string  `json:"unit"`
-	Value  float64 `json:"value"` // the value to compare with the targets
-	P50    float64 `json:"p50,omitempty"`
-	P90    float64 `json:"p90,omitempty"`
-	P99    float64 `json:"p99,omitempty"`
-	Count  int     `json:"count"`
-	Higher bool    `json:"higherIsBetter"`
+	Name           string  `json:"name"`
+	What           string  `json:"what"`
+	Unit           string  `json:"unit"`
+	Value          float64 `json:"value"` // the value to compare with the targets
+	P50            float64 `json:"p50,omitempty"`
+	P90            float64 `json:"p90,omitempty"`
+	P99            float64 `json:"p99,omitempty"`
+	Count          int     `json:"count"`
+	HigherIsBetter bool    `json:"higherIsBetter"`
 }
 
 // Run runs one workload. For w5, see MeasureMemory.
@@ -110,7 +110,7 @@ func (b *Bench) Run(ctx context.Context, name string) ([]Result, error) {
 	case "w6", "w6-limit", "w6-keys":
 		return b.backlog(ctx, backlogs[name])
 	}
-	return nil, fmt.Errorf("the workload %q cannot be run", name)
+	return nil, fmt.Errorf("workload %q cannot be run", name)
 }
 
 func one(f Result, err error) ([]Result, error) { return []Result{f}, err }
@@ -184,7 +184,7 @@ func round(x float64) float64 {
 }
 
 // ErrNoModule indicates that the mesh does not serve Module.
-var ErrNoModule = errors.New("the mesh does not serve the module " + Module)
+var ErrNoModule = errors.New("the mesh does not serve module " + Module)
 
 // Check returns ErrNoModule if the mesh does not serve Module.
 func (b *Bench) Check(ctx context.Context) error {

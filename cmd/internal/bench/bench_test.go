@@ -22,7 +22,7 @@ func TestWorkloads(t *testing.T) {
 		t.Errorf("%v, %v", got, err)
 	}
 	if _, err := Workloads([]string{"w9"}); err == nil {
-		t.Error("an unknown workload was taken")
+		t.Error("an unknown workload was accepted")
 	}
 }
 
@@ -38,7 +38,7 @@ func TestPercentile(t *testing.T) {
 		}
 	}
 	if got := percentile(nil, 0.5); got != 0 {
-		t.Errorf("of nothing: %d", got)
+		t.Errorf("percentile of no samples: %d", got)
 	}
 }
 
@@ -82,6 +82,6 @@ func TestBaselineAndMemory(t *testing.T) {
 		t.Errorf("%+v", base)
 	}
 	if _, err := MeasureBaseline(t.Context(), "no-such-python", t.TempDir(), 2); err == nil {
-		t.Error("a missing interpreter is no error")
+		t.Error("no error for a missing interpreter")
 	}
 }

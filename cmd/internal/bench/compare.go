@@ -17,18 +17,18 @@ import (
 )
 
 const (
-	// compareRounds is how often both versions are measured, in turn, so that what else the machine
-	// does meets both.
+	// compareRounds is the number of times both versions are measured. They alternate, so that
+	// other load on the machine affects both.
 	compareRounds = 3
-	// maxSlowdown is the loss that a single round may show by chance. If each round shows more, the
-	// command fails.
+	// maxSlowdown is the slowdown that a single round may show due to noise. If every round exceeds
+	// it, the command fails.
 	maxSlowdown = 1.4
 )
 
-// compareWorkloads are those that are compared if none is named.
+// compareWorkloads lists the workloads that are compared by default.
 var compareWorkloads = []string{"w1", "w2", "w3", "w4"}
 
-// Comparison is how this version does beside another one.
+// Comparison holds the results of one workload for this version and for another.
 type Comparison struct {
 	Workload string    `json:"workload"`
 	Unit     string    `json:"unit"`
@@ -41,7 +41,7 @@ type Comparison struct {
 // runProgram runs the benchmark of a program.
 func runProgram(ctx context.Context, program string, args []string) ([]Result, error) {
 	cmd := exec.CommandContext(ctx, program, args...)
-	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) } // it stops its nodes
+	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) } // lets it stop its nodes
 	var stderr bytes.Buffer
 	cmd.Stderr = &stderr
 	out, err := cmd.Output()
@@ -50,27 +50,27 @@ func runProgram(ctx context.Context, program string, args []string) ([]Result, e
 	}
 	var report Report
 	if err := json.Unmarshal(out, &report); err != nil {
-		return nil, fmt.Errorf("its report cannot be read: %w", err)
+		return nil, fmt.Errorf("cannot read its report: %w", err)
 	}
-	return report.Figures, nil
+	return report.Results, nil
 }
 
-// addRound adds a round. What only one version can measure is left out.
-func addRound(all []Comparison, here, there []Result) []Comparison {
-	for _, f := range here {
-		i := slices.IndexFunc(there, func(g Result) bool { return g.Name == f.Name })
-		if i < 0 || f.Value <= 0 || there[i].Value <= 0 {
+// addRound adds the results of one round. Workloads that only one version measured are omitted.
+func addRound(all []Comparison, current, other []Result) []Comparison {
+	for _, f := range current {
+		i := slices.IndexFunc(other, func(g Result) bool { return g.Name == f.Name })
+		if i < 0 || f.Value <= 0 || other[i].Value <= 0 {
 			continue
 		}
 		at := slices.IndexFunc(all, func(c Comparison) bool { return c.Workload == f.Name })
 		if at < 0 {
 			all, at = append(all, Comparison{Workload: f.Name, Unit: f.Unit}), len(all)
 		}
-		c, ratio := &all[at], there[i].Value/f.Value
-		if f.Higher {
+		c, ratio := &all[at], other[i].Value/f.Value
+		if f.HigherIsBetter {
 			ratio = 1 / ratio
 		}
-		c.This, c.Other, c.Ratios = append(c.This, f.Value), append(c.Other, there[i].Value), append(c.Ratios, ratio)
+		c.This, c.Other, c.Ratios = append(c.This, f.Value), append(c.Other, other[i].Value), append(c.Ratios, ratio)
 	}
 	return all
 }
@@ -91,8 +91,8 @@ func ComparisonRows(all []Comparison) [][]string {
 	return rows
 }
 
-// CheckSlower names the workloads that this version does more slowly in each round, by more than
-// chance explains.
+// CheckSlower returns an error listing the workloads for which this version is slower in every
+// round, by more than noise can explain.
 func CheckSlower(all []Comparison) error {
 	if len(all) == 0 {
 		return errors.New("the two versions have no workload in common")
@@ -104,7 +104,7 @@ func CheckSlower(all []Comparison) error {
 		}
 	}
 	if len(names) > 0 {
-		return clierr.Failed(fmt.Errorf("this version is slower than the other one in each round, by a factor of more than %.1f: %s", maxSlowdown, strings.Join(names, ", ")))
+		return clierr.Failed(fmt.Errorf("this version is slower than the other in every round, by a factor of more than %.1f: %s", maxSlowdown, strings.Join(names, ", ")))
 	}
 	return nil
 }
@@ -117,7 +117,7 @@ func (o *Runner) Compare(ctx context.Context, dir string) ([]Comparison, error) 
 	}
 	other := filepath.Join(dir, "coflux")
 	if _, err := os.Stat(other); err != nil {
-		return nil, fmt.Errorf("--against names a directory with the programs of another version: %w", err)
+		return nil, fmt.Errorf("--against must be a directory with the binaries of another version: %w", err)
 	}
 	names := o.Workloads
 	if len(names) == 0 {
@@ -130,15 +130,15 @@ func (o *Runner) Compare(ctx context.Context, dir string) ([]Comparison, error) 
 	var all []Comparison
 	for round := range compareRounds {
 		o.Progress(fmt.Sprintf("round %d of %d", round+1, compareRounds))
-		here, err := runProgram(ctx, self, args)
+		thisResults, err := runProgram(ctx, self, args)
 		if err != nil {
 			return nil, fmt.Errorf("measure this version: %w", err)
 		}
-		there, err := runProgram(ctx, other, args)
+		otherResults, err := runProgram(ctx, other, args)
 		if err != nil {
 			return nil, fmt.Errorf("measure %s: %w", other, err)
 		}
-		all = addRound(all, here, there)
+		all = addRound(all, thisResults, otherResults)
 	}
 	return all, nil
 }

@@ -8,12 +8,12 @@ import (
 
 // A regression counts only if every round shows it, whether higher or lower values of the metric
 // are better.
-func TestComparisonOfVersions(t *testing.T) {
+func TestVersionComparison(t *testing.T) {
 	var all []Comparison
 	for _, round := range [][2]float64{{20, 100}, {15, 300}, {30, 100}} {
 		all = addRound(all,
-			[]Result{{Name: "W1", Unit: "ms", Value: round[0]}, {Name: "W3", Unit: "tasks/s", Value: round[1], Higher: true}, {Name: "W9", Value: 1}},
-			[]Result{{Name: "W1", Unit: "ms", Value: 10}, {Name: "W3", Unit: "tasks/s", Value: 300, Higher: true}})
+			[]Result{{Name: "W1", Unit: "ms", Value: round[0]}, {Name: "W3", Unit: "tasks/s", Value: round[1], HigherIsBetter: true}, {Name: "W9", Value: 1}},
+			[]Result{{Name: "W1", Unit: "ms", Value: 10}, {Name: "W3", Unit: "tasks/s", Value: 300, HigherIsBetter: true}})
 	}
 	want := [][]string{
 		{"Workload", "This version", "The other", "Unit", "Times as fast"},
@@ -23,7 +23,7 @@ func TestComparisonOfVersions(t *testing.T) {
 	if diff := cmp.Diff(want, ComparisonRows(all)); diff != "" {
 		t.Error(diff)
 	}
-	if err := CheckSlower(all); err == nil || err.Error() != "this version is slower than the other one in each round, by a factor of more than 1.4: W1" {
+	if err := CheckSlower(all); err == nil || err.Error() != "this version is slower than the other in every round, by a factor of more than 1.4: W1" {
 		t.Error(err)
 	}
 	if err := CheckSlower(all[1:]); err != nil {

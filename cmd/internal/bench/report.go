@@ -9,7 +9,7 @@ import (
 	"github.com/coflux-mesh/coflux/cmd/internal/human"
 )
 
-// Report is the JSON form.
+// Report holds the results of a benchmark, in the form of its JSON output.
 type Report struct {
 	Version  string          `json:"version"`
 	Nodes    int             `json:"nodes"`
@@ -17,14 +17,15 @@ type Report struct {
 	StartMS  float64         `json:"startMs,omitempty"` // until the first node responds
 	ReadyMS  float64         `json:"readyMs,omitempty"` // until all serve the module
 	Baseline Baseline        `json:"baseline"`
-	Figures  []Result        `json:"workloads"`
+	Results  []Result        `json:"workloads"`
 	Idle     *Memory         `json:"memoryIdle,omitempty"`
 	After    *Memory         `json:"memoryAfter,omitempty"`
 	Stages   []Stage         `json:"trace,omitempty"`
-	names    map[string]bool // of the workloads asked for
+	names    map[string]bool // requested workloads
 }
 
-// thresholds are gate and goal by a figure's name, or its beginning, for one node and for three.
+// thresholds maps a result's name, or a prefix of it, to its gate and goal, for one node and for
+// three.
 var thresholds = map[string]map[int][2]float64{
 	"W1":        {1: {10, 5}, 3: {18, 9}},
 	"W2":        {1: {4, 2}, 3: {8, 4}},
@@ -39,7 +40,7 @@ func formatNumber(x float64) string { return strconv.FormatFloat(x, 'f', -1, 64)
 
 func resultRows(r *Report) [][]string {
 	rows := [][]string{{"Workload", "Measured", "p90", "p99", "Gate", "Goal", "What"}}
-	for _, f := range r.Figures {
+	for _, f := range r.Results {
 		gate, goal := "-", "-"
 		targets := thresholds[f.Name[:2]]
 		if kind := f.Name[:min(len(f.Name), 9)]; thresholds[kind] != nil {
@@ -47,7 +48,7 @@ func resultRows(r *Report) [][]string {
 		}
 		if t, ok := targets[r.Nodes]; ok {
 			gate, goal = formatNumber(t[0]), formatNumber(t[1])
-			switch met := func(x float64) bool { return f.Higher && f.Value >= x || !f.Higher && f.Value <= x }; {
+			switch met := func(x float64) bool { return f.HigherIsBetter && f.Value >= x || !f.HigherIsBetter && f.Value <= x }; {
 			case met(t[1]):
 				goal += " (met)"
 			case met(t[0]):
@@ -71,7 +72,7 @@ func formatMemory(m *Memory) string {
 	for _, n := range m.Nodes {
 		nodes = append(nodes, formatNumber(n))
 	}
-	return fmt.Sprintf("nodes %s MiB, %d processes below %s MiB", strings.Join(nodes, " "), m.Children, formatNumber(m.PythonMB))
+	return fmt.Sprintf("nodes %s MiB, %d child processes %s MiB", strings.Join(nodes, " "), m.Children, formatNumber(m.PythonMB))
 }
 
 // Print writes the report as text to w, calling table to print each table.
@@ -81,17 +82,17 @@ func (r *Report) Print(w io.Writer, table func(rows [][]string) error) error {
 	fmt.Fprintf(w, "This machine: Python forks and exits in %s ms (%s/s), starts in %s ms; fdatasync %s ms (p99 %s ms)\n",
 		formatNumber(b.ForkMS), formatNumber(b.ForkRate), formatNumber(b.StartMS), formatNumber(b.FdatasyncMS), formatNumber(b.Fdatasync99))
 	if b.Load > float64(b.CPUs)/2 {
-		fmt.Fprintf(w, "The machine was busy before (load %s): the figures are worse than it can do\n", formatNumber(b.Load))
+		fmt.Fprintf(w, "The machine was already busy (load %s): the results understate its performance\n", formatNumber(b.Load))
 	}
 	if r.StartMS > 0 {
-		fmt.Fprintf(w, "Started: every node answers after %s ms, all serve the module after %s ms\n", formatNumber(r.StartMS), formatNumber(r.ReadyMS))
+		fmt.Fprintf(w, "Started: every node responds after %s ms, all serve the module after %s ms\n", formatNumber(r.StartMS), formatNumber(r.ReadyMS))
 	}
 	fmt.Fprintln(w)
 	if err := table(resultRows(r)); err != nil {
 		return err
 	}
 	if r.Idle != nil && r.After != nil {
-		fmt.Fprintf(w, "\nW5 memory       idle: %s; after: %s; peak of a node %s MiB\n", formatMemory(r.Idle), formatMemory(r.After), formatNumber(r.After.PeakNode))
+		fmt.Fprintf(w, "\nW5 memory       idle: %s; after: %s; peak per node %s MiB\n", formatMemory(r.Idle), formatMemory(r.After), formatNumber(r.After.PeakNode))
 	}
 	if len(r.Stages) > 0 {
 		fmt.Fprintln(w, "\nOne child call, medians:")

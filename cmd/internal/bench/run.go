@@ -66,14 +66,14 @@ func (o *Runner) MeasureRemote(ctx context.Context, c *client.Client, workspace 
 	b := &Bench{Clients: clients, Workspace: workspace, Queued: o.Queued, Progress: o.Progress}
 	if err := b.Check(ctx); err != nil {
 		if errors.Is(err, ErrNoModule) {
-			return clierr.WithHint(err, "'coflux bench --print-module > "+Module+".py' beside the modules of each node, and --repo "+Module)
+			return clierr.WithHint(err, "'coflux bench --print-module > "+Module+".py' next to the modules of each node, and --repo "+Module)
 		}
 		return err
 	}
 	return o.measure(ctx, b, names, report)
 }
 
-// MeasureLocal starts nodes, measures and stops them. W6 has a second mesh to compare with.
+// MeasureLocal starts nodes, measures them and stops them. For W6 it also starts a control mesh.
 func (o *Runner) MeasureLocal(ctx context.Context, dir string, names []string, report *Report) (err error) {
 	if err := WriteModule(dir); err != nil {
 		return err
@@ -84,12 +84,12 @@ func (o *Runner) MeasureLocal(ctx context.Context, dir string, names []string, r
 		return err
 	}
 	if slices.ContainsFunc(names, func(name string) bool { return strings.HasPrefix(name, "w6") }) {
-		beside, stop, err := o.start(ctx, dir, &Report{})
+		control, stop, err := o.start(ctx, dir, &Report{})
 		defer func() { _ = stop() }() // an error here does not affect the results
 		if err != nil {
 			return err
 		}
-		b.Beside = beside
+		b.Control = control
 	}
 	return o.measure(ctx, b, names, report)
 }
@@ -151,7 +151,7 @@ func (o *Runner) measure(ctx context.Context, b *Bench, names []string, report *
 		if err != nil {
 			return err
 		}
-		report.Figures = append(report.Figures, f...)
+		report.Results = append(report.Results, f...)
 	}
 	if report.After, err = memory(); err != nil {
 		return err

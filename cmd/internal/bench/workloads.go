@@ -13,8 +13,8 @@ const (
 	chainLength           = 100
 	chainRuns             = 3
 	burstRuns, submitters = 500, 32
-	mapped                = 200_000
-	streamed              = 50_000
+	mapItems              = 200_000
+	streamItems           = 50_000
 )
 
 // hello runs W1: sequential runs of a workflow that calls a task and uses its result, each timed
@@ -39,7 +39,7 @@ func (b *Bench) hello(ctx context.Context) (Result, error) {
 // chain runs W2: a workflow calls a task many times and awaits each call. If reused is set, all
 // calls run in one process.
 func (b *Bench) chain(ctx context.Context, reused bool) (Result, error) {
-	title, what, target := "W2 chain", "a call from one body to another, awaited", "chain"
+	title, what, target := "W2 chain", "an awaited call from one execution to another", "chain"
 	if reused {
 		title, what, target = "W2 reused", "the same with reuse_process=True", "chain_reused"
 	}
@@ -75,40 +75,40 @@ func (b *Bench) fanOut(ctx context.Context, title, target string, n int) (Result
 		what += ", with reuse_process=True"
 	}
 	return Result{Name: title, What: what, Unit: "tasks/s",
-		Count: n, Value: round(float64(n) / d.Seconds()), Higher: true}, nil
+		Count: n, Value: round(float64(n) / d.Seconds()), HigherIsBetter: true}, nil
 }
 
 // items runs W7: a workflow maps a task over many items that take almost no time.
 func (b *Bench) items(ctx context.Context) (Result, error) {
-	b.logf("W7: task.map of %d items", mapped)
+	b.logf("W7: task.map of %d items", mapItems)
 	if _, _, err := b.time(ctx, b.Clients[0], "many", 1000); err != nil {
 		return Result{}, err
 	}
-	_, d, err := b.time(ctx, b.Clients[0], "many", mapped)
+	_, d, err := b.time(ctx, b.Clients[0], "many", mapItems)
 	if err != nil {
 		return Result{}, err
 	}
-	return Result{Name: "W7 map", What: fmt.Sprintf("task.map of %d items that take next to no time", mapped), Unit: "items/s",
-		Count: mapped, Value: round(mapped / d.Seconds()), Higher: true}, nil
+	return Result{Name: "W7 map", What: fmt.Sprintf("task.map over %d items that take almost no time", mapItems), Unit: "items/s",
+		Count: mapItems, Value: round(mapItems / d.Seconds()), HigherIsBetter: true}, nil
 }
 
 // stream runs W8: one task streams small items while another reads them.
 func (b *Bench) stream(ctx context.Context) (Result, error) {
-	b.logf("W8: a stream of %d items", streamed)
+	b.logf("W8: a stream of %d items", streamItems)
 	if _, _, err := b.time(ctx, b.Clients[0], "streamed", 1000); err != nil {
 		return Result{}, err
 	}
-	_, d, err := b.time(ctx, b.Clients[0], "streamed", streamed)
+	_, d, err := b.time(ctx, b.Clients[0], "streamed", streamItems)
 	if err != nil {
 		return Result{}, err
 	}
-	return Result{Name: "W8 stream", What: fmt.Sprintf("%d small items from one task to another", streamed), Unit: "items/s",
-		Count: streamed, Value: round(streamed / d.Seconds()), Higher: true}, nil
+	return Result{Name: "W8 stream", What: fmt.Sprintf("%d small items from one task to another", streamItems), Unit: "items/s",
+		Count: streamItems, Value: round(streamItems / d.Seconds()), HigherIsBetter: true}, nil
 }
 
 // burst runs W4: it submits many runs concurrently through all nodes and waits for all of them.
 func (b *Bench) burst(ctx context.Context) (Result, error) {
-	b.logf("W4: %d runs at once", burstRuns)
+	b.logf("W4: %d concurrent runs", burstRuns)
 	runs := make([]string, burstRuns)
 	start := time.Now()
 	err := each(ctx, burstRuns, func(ctx context.Context, i int) (err error) {
@@ -124,8 +124,8 @@ func (b *Bench) burst(ctx context.Context) (Result, error) {
 	}
 	d := time.Since(start)
 	b.logf("W4: submitted after %s, done after %s", submitted.Round(time.Millisecond), d.Round(time.Millisecond))
-	return Result{Name: "W4 burst", What: fmt.Sprintf("%d runs of two executions at once, until all are done", burstRuns), Unit: "runs/s",
-		Count: burstRuns, Value: round(burstRuns / d.Seconds()), Higher: true}, nil
+	return Result{Name: "W4 burst", What: fmt.Sprintf("%d concurrent runs of two executions each, until all are done", burstRuns), Unit: "runs/s",
+		Count: burstRuns, Value: round(burstRuns / d.Seconds()), HigherIsBetter: true}, nil
 }
 
 // each calls f concurrently for 0 through n-1 and returns the first error.

@@ -17,13 +17,13 @@ func checkBodies(h *History, f *finding) {
 	}
 	for _, id := range slices.Sorted(maps.Keys(starts)) {
 		if all := starts[id]; id != "" && len(all) > 1 {
-			f.problem("%s has %d bodies: on %s (pid %d) and on %s (pid %d)", id, len(all), all[0].Node, all[0].PID, all[1].Node, all[1].PID)
+			f.problem("%s ran %d times: on %s (pid %d) and on %s (pid %d)", id, len(all), all[0].Node, all[0].PID, all[1].Node, all[1].PID)
 		}
 	}
 	allowed, bodies := map[string]int{}, map[string]int{}
 	for _, e := range h.Finals {
 		if all := starts[e.Execution]; e.Link != "" && len(all) > 0 {
-			f.problem("%s has a body on %s (pid %d), though it is %s and has the outcome of %s", e.Execution, all[0].Node, all[0].PID, e.Status, e.Link)
+			f.problem("%s ran on %s (pid %d), although it is %s and has the outcome of %s", e.Execution, all[0].Node, all[0].PID, e.Status, e.Link)
 		}
 		step := stepOf(e.Execution)
 		allowed[step] = max(allowed[step], attemptOf(e.Execution))
@@ -33,7 +33,7 @@ func checkBodies(h *History, f *finding) {
 	}
 	for _, step := range slices.Sorted(maps.Keys(bodies)) {
 		if n, known := allowed[step]; known && bodies[step] > n {
-			f.problem("step %s has %d attempts and %d bodies", step, n, bodies[step])
+			f.problem("step %s has %d attempts but ran %d times", step, n, bodies[step])
 		}
 	}
 }
@@ -83,7 +83,7 @@ func checkAttempts(h *History, f *finding) {
 		for n := 1; n <= len(attempts); n++ {
 			e, exists := attempts[n]
 			if !exists {
-				f.problem("step %s has %d attempts and none with number %d", step, len(attempts), n)
+				f.problem("step %s has %d attempts, but attempt %d is missing", step, len(attempts), n)
 				break
 			}
 			next, more := attempts[n+1]
@@ -98,11 +98,11 @@ func checkAttempts(h *History, f *finding) {
 			}
 			a, b := bodies[e.Execution], bodies[next.Execution]
 			if a.end != 0 && b.begin != 0 && b.begin < a.end+e.Backoff*1e6 && reruns[step] == 0 {
-				f.problem("%s began %d ms after the end of %s, the backoff is %d ms", next.Execution, (b.begin-a.end)/1e6, e.Execution, e.Backoff)
+				f.problem("%s started %d ms after %s ended, but the backoff is %d ms", next.Execution, (b.begin-a.end)/1e6, e.Execution, e.Backoff)
 			}
 		}
 		if unexpected > reruns[step] {
-			f.problem("step %s was tried again %d times after a value, a link or a cancellation, and run again %d times", step, unexpected, reruns[step])
+			f.problem("step %s was retried %d times after a value, a link or a cancellation, but rerun %d times", step, unexpected, reruns[step])
 		}
 	}
 }

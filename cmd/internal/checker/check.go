@@ -7,17 +7,17 @@ type Status string
 
 // Possible values of Status.
 const (
-	Kept       Status = "ok"
+	OK         Status = "ok"
 	Violated   Status = "violated"
 	NotChecked Status = "not checked"
 )
 
 // Verdict is the result of checking one invariant.
 type Verdict struct {
-	Invariant, Promise string
-	Status             Status
-	// Looked is the number of facts checked.
-	Looked int
+	Invariant, Description string
+	Status                 Status
+	// Checked is the number of facts checked.
+	Checked int
 	// Problems describes at most maxProblems of the Found violations.
 	Problems []string
 	Found    int
@@ -43,22 +43,22 @@ func (f *finding) problem(format string, args ...any) {
 
 // checks lists the invariants and the functions that check them.
 var checks = []struct {
-	invariant, promise string
-	check              func(*History, *finding)
+	invariant, description string
+	check                  func(*History, *finding)
 }{
-	{"I1", "an acknowledged submit survives", checkAcknowledged},      // submits.go
-	{"I2", "nothing without a cause", checkCauses},                    // submits.go
-	{"I3", "one run per idempotency key", checkKeys},                  // submits.go
-	{"I4", "one result, the first, for ever", checkResults},           // results.go
-	{"I5", "at most one body per execution", checkBodies},             // bodies.go
-	{"I6", "the fenced change nothing", checkFencing},                 // stream.go
-	{"I7", "everything comes to an end", checkEnds},                   // results.go
-	{"I8", "a handle yields its own child's outcome", checkHandles},   // results.go
-	{"I9", "cancellation reaches all", checkCancellation},             // stream.go
-	{"I10", "attempts as configured", checkAttempts},                  // bodies.go
-	{"I11", "a link leads to an equal call", checkLinks},              // links.go
-	{"I13", "default reads are linearizable", checkLinearizable},      // linear.go
-	{"I14", "replicas of one index are equal", checkDigestsAndFinals}, // results.go
+	{"I1", "an acknowledged submit survives", checkAcknowledged},           // submits.go
+	{"I2", "everything has a cause", checkCauses},                          // submits.go
+	{"I3", "one run per idempotency key", checkKeys},                       // submits.go
+	{"I4", "the first result is final", checkResults},                      // results.go
+	{"I5", "at most one body per execution", checkBodies},                  // bodies.go
+	{"I6", "fenced sessions change nothing", checkFencing},                 // stream.go
+	{"I7", "every execution terminates", checkEnds},                        // results.go
+	{"I8", "a handle yields its own child's outcome", checkHandles},        // results.go
+	{"I9", "cancellation reaches all descendants", checkCancellation},      // stream.go
+	{"I10", "attempts as configured", checkAttempts},                       // bodies.go
+	{"I11", "a link points to an identical call", checkLinks},              // links.go
+	{"I13", "default reads are linearizable", checkLinearizable},           // linear.go
+	{"I14", "replicas at the same index are equal", checkDigestsAndFinals}, // results.go
 }
 
 // Check checks all invariants against h.
@@ -67,7 +67,7 @@ func Check(h *History) []Verdict {
 	for _, c := range checks {
 		f := &finding{}
 		c.check(h, f)
-		v := Verdict{Invariant: c.invariant, Promise: c.promise, Status: Kept, Looked: f.checked, Problems: f.problems, Found: f.found}
+		v := Verdict{Invariant: c.invariant, Description: c.description, Status: OK, Checked: f.checked, Problems: f.problems, Found: f.found}
 		if f.checked == 0 {
 			v.Status = NotChecked
 		}

@@ -16,11 +16,11 @@ func load(t *testing.T, name string) *History {
 	return h
 }
 
-func TestACleanHistory(t *testing.T) {
+func TestCleanHistory(t *testing.T) {
 	t.Parallel()
 	for _, v := range Check(load(t, "clean")) {
-		if v.Status != Kept || v.Looked == 0 {
-			t.Errorf("%s: %s, looked at %d: %v", v.Invariant, v.Status, v.Looked, v.Problems)
+		if v.Status != OK || v.Checked == 0 {
+			t.Errorf("%s: %s, checked %d: %v", v.Invariant, v.Status, v.Checked, v.Problems)
 		}
 	}
 }
@@ -54,12 +54,12 @@ func TestViolatingHistories(t *testing.T) {
 	}
 	for _, c := range checks {
 		if !covered[c.invariant] {
-			t.Errorf("no history breaks %s", c.invariant)
+			t.Errorf("no history violates %s", c.invariant)
 		}
 	}
 }
 
-func TestAnEmptyHistoryProvesNothing(t *testing.T) {
+func TestEmptyHistoryIsNotChecked(t *testing.T) {
 	t.Parallel()
 	h, err := New(nil)
 	if err != nil {
@@ -72,7 +72,7 @@ func TestAnEmptyHistoryProvesNothing(t *testing.T) {
 	}
 }
 
-func TestAnUnansweredCancelMayTakeEffectAtAnyTime(t *testing.T) {
+func TestUnacknowledgedCancelMayTakeEffectAtAnyTime(t *testing.T) {
 	t.Parallel()
 	submit := Event{Type: TypeOp, Op: "submit", Client: "c"}
 	get := Event{Type: TypeOp, Op: "get", Run: "R1"}
@@ -96,26 +96,26 @@ func TestAnUnansweredCancelMayTakeEffectAtAnyTime(t *testing.T) {
 	f := &finding{}
 	checkLinearizable(h, f)
 	if f.checked == 0 || f.found != 0 {
-		t.Errorf("looked %d, problems %v", f.checked, f.problems)
+		t.Errorf("checked %d, problems %v", f.checked, f.problems)
 	}
 }
 
-func TestReadRefusesWhatIsNoHistory(t *testing.T) {
+func TestReadRefusesInvalidHistory(t *testing.T) {
 	t.Parallel()
 	for name, text := range map[string]string{
-		"no json":               "hello",
-		"unknown type":          `{"type":"thing"}`,
-		"answered, not asked":   `{"type":"op","id":1,"op":"get","phase":"ok"}`,
-		"asked twice":           "{\"type\":\"op\",\"id\":1,\"phase\":\"invoke\"}\n{\"type\":\"op\",\"id\":1,\"phase\":\"invoke\"}",
-		"unknown phase":         "{\"type\":\"op\",\"id\":1,\"phase\":\"invoke\"}\n{\"type\":\"op\",\"id\":1,\"phase\":\"maybe\"}",
-		"a field of wrong type": `{"type":"op","id":"one"}`,
+		"not JSON":                    "hello",
+		"unknown type":                `{"type":"thing"}`,
+		"response without invocation": `{"type":"op","id":1,"op":"get","phase":"ok"}`,
+		"invoked twice":               "{\"type\":\"op\",\"id\":1,\"phase\":\"invoke\"}\n{\"type\":\"op\",\"id\":1,\"phase\":\"invoke\"}",
+		"unknown phase":               "{\"type\":\"op\",\"id\":1,\"phase\":\"invoke\"}\n{\"type\":\"op\",\"id\":1,\"phase\":\"maybe\"}",
+		"wrong field type":            `{"type":"op","id":"one"}`,
 	} {
 		events, err := Read(strings.NewReader(text))
 		if err == nil {
 			_, err = New(events)
 		}
 		if err == nil {
-			t.Errorf("%s: taken", name)
+			t.Errorf("%s: accepted", name)
 		}
 	}
 }

@@ -1,43 +1,44 @@
-// Package checker decides from recorded histories whether the mesh kept its promises.
+// Package checker checks recorded histories for violations of the mesh's invariants.
 //
-// A history is any number of files of JSON lines, in any order; each line is one Event. Times
-// (`at`) are nanoseconds of one clock that all writers share: CLOCK_BOOTTIME of one machine.
+// A history is any number of JSON Lines files, in any order; each line is one Event. Times (`at`)
+// are in nanoseconds, from a clock that all writers share: CLOCK_BOOTTIME of one machine.
 //
-// What a client did and saw. Two lines with one `id`: first phase invoke, later ok, fail (it
-// certainly did not happen) or info (time-out, cut connection, 5xx: it may have happened or not):
+// Client operations consist of two lines with the same `id`: first phase invoke, then ok, fail (it
+// definitely did not happen) or info (timeout, lost connection, 5xx: it may have happened):
 //
 //	{"type":"op","id":7,"client":"c1","node":"n2","op":"submit","phase":"invoke","token":"t1","key":"k","at":100}
 //	{"type":"op","id":7,"client":"c1","node":"n2","op":"submit","phase":"ok","token":"t1","key":"k","run":"R1","at":200}
 //
-// Operations: submit (gives `run`), get (gives `status` unfinished or the type of the result,
-// `value` if it has one; error not_found when the run is unknown), result (waits: like get, never
-// unfinished), cancel (of `execution`, or of the root of `run`), rerun (of `step`; gives
-// `execution`). `key` is an idempotency key, `token` a word in the arguments that names the
-// submission. `"stale":true` marks a read that may be old, `index` is what it said.
+// The operations are submit (returns `run`), get (returns `status`, which is unfinished or the type
+// of the result, and `value` if there is one; error not_found if the run is unknown), result (like
+// get, but waits, so never unfinished), cancel (of `execution`, or of the root of `run`) and rerun
+// (of `step`; returns `execution`). `key` is an idempotency key, and `token` is a word in the
+// arguments that identifies the submission. `"stale":true` marks a read that may be out of date,
+// and `index` is the index that it reported.
 //
-// What executions did, written by the user's code outside the engine:
+// Effects record what executions did, and are written by user code outside the engine:
 //
 //	{"type":"effect","event":"start","execution":"R1:2:1","token":"t1","node":"n1","boot":"b","pid":9,"at":300}
 //
-// Events: start, end, read (the execution got `value` and `status` from its child `child`).
+// The events are start, end and read (the execution received `value` and `status` from `child`).
 //
-// What a node says in the end, when everything has come to rest, one line per execution and node:
+// Finals record the state of each node once the mesh is quiescent, one line per execution and node:
 //
 //	{"type":"final","node":"n1","run":"R1","execution":"R1:2:1","parent":"R1:1:1","status":"value","value":"1","token":"t1"}
 //
-// `status` "" means that it has no result; `retries` is the limit (-1 = none) and `backoff` the
-// milliseconds between attempts; `retry` is the number of the attempt that follows a failure, a
-// suspension or a recurrence; `link` is the execution whose outcome a cached, deferred or spawned
-// one has; `call` is module, target and arguments as one text. The root of a run that a workflow
-// called has that call as its `parent`.
+// An empty `status` means that the execution has no result; `retries` is the limit (-1 = none) and
+// `backoff` the milliseconds between attempts; `retry` is the number of the attempt that follows a
+// failure, a suspension or a recurrence; `link` is the execution whose outcome a cached, deferred
+// or spawned execution shares; `call` is the module, target and arguments as one string. The root
+// of a run that a workflow called has that call as its `parent`.
 //
-// The committed stream, where it was recorded: what each entry did.
+// Commits record the effect of each entry in the committed stream, if it was captured:
 //
 //	{"type":"commit","index":12,"event":"assigned","execution":"R1:2:1","session":"S1"}
 //
-// Events: created (with `parent`), assigned, result (`status`, `session` that reported it,
-// `value`), cancel (of `execution` with its descendants), session_lost.
+// The events are created (with `parent`), assigned, result (with `status`, the reporting `session`
+// and `value`), cancel (of `execution` and its descendants) and session_lost.
 //
-// Digests of replicas: {"type":"digest","node":"n1","index":1000,"digest":"a1b2"}. Lines of type
-// nemesis are for people.
+// Replica digests have the form {"type":"digest","node":"n1","index":1000,"digest":"a1b2"}. Lines
+// of type nemesis are informational only.
 package checker

@@ -104,7 +104,7 @@ func Load(paths ...string) (*History, error) {
 		}
 	}
 	if len(events) == 0 {
-		return nil, errors.New("read history: there is not a single event, so nothing can be decided")
+		return nil, errors.New("read history: no events found, so nothing can be checked")
 	}
 	return New(events)
 }
@@ -130,13 +130,13 @@ func Read(r io.Reader) ([]Event, error) {
 // New builds a history from events in any order.
 func New(events []Event) (*History, error) {
 	h := &History{}
-	begun := map[int64]Event{}
+	invoked := map[int64]Event{}
 	events = slices.Clone(events)
 	slices.SortStableFunc(events, func(a, b Event) int { return cmp.Compare(a.At, b.At) })
 	for _, e := range events {
 		switch e.Type {
 		case TypeOp:
-			if err := h.op(begun, e); err != nil {
+			if err := h.op(invoked, e); err != nil {
 				return nil, err
 			}
 		case TypeEffect:
@@ -149,32 +149,32 @@ func New(events []Event) (*History, error) {
 			h.Digests = append(h.Digests, e)
 		case TypeNemesis:
 		default:
-			return nil, fmt.Errorf("an event of unknown type %q", e.Type)
+			return nil, fmt.Errorf("unknown event type %q", e.Type)
 		}
 	}
-	for _, e := range begun { // never answered
+	for _, e := range invoked { // never completed
 		e.Phase, e.At = "info", never
-		h.Ops = append(h.Ops, Operation{Event: e, Begin: begun[e.ID].At})
+		h.Ops = append(h.Ops, Operation{Event: e, Begin: invoked[e.ID].At})
 	}
 	slices.SortFunc(h.Ops, func(a, b Operation) int { return cmp.Compare(a.ID, b.ID) })
 	slices.SortStableFunc(h.Commits, func(a, b Event) int { return cmp.Compare(a.Index, b.Index) })
 	return h, nil
 }
 
-func (h *History) op(begun map[int64]Event, e Event) error {
-	b, known := begun[e.ID]
+func (h *History) op(invoked map[int64]Event, e Event) error {
+	b, known := invoked[e.ID]
 	switch {
 	case e.Phase == "invoke" && known:
 		return fmt.Errorf("operation %d is invoked twice", e.ID)
 	case e.Phase == "invoke":
-		begun[e.ID] = e
+		invoked[e.ID] = e
 		return nil
 	case !known:
-		return fmt.Errorf("operation %d ends (%s) and was not invoked before", e.ID, e.Phase)
+		return fmt.Errorf("operation %d completes (%s) without having been invoked", e.ID, e.Phase)
 	case e.Phase != "ok" && e.Phase != "fail" && e.Phase != "info":
-		return fmt.Errorf("operation %d has the unknown phase %q", e.ID, e.Phase)
+		return fmt.Errorf("operation %d has an unknown phase %q", e.ID, e.Phase)
 	}
-	delete(begun, e.ID)
+	delete(invoked, e.ID)
 	if e.Phase == "info" {
 		e.At = never
 	}

@@ -18,8 +18,8 @@ type runState struct {
 	outcome outcome
 }
 
-// runModel models one run: submit creates it, it ends at some point by itself or by cancellation,
-// and its outcome never changes afterward.
+// runModel models one run: submit creates it, it eventually finishes or is canceled, and its
+// outcome never changes afterward.
 var runModel = porcupine.Model{
 	Init: func() any { return runState{} },
 	Step: func(s, in, _ any) (bool, any) { return stepRun(s.(runState), in.(Operation)) },
@@ -82,9 +82,9 @@ func checkLinearizable(h *History, f *finding) {
 		f.countFact()
 		switch porcupine.CheckOperationsTimeout(runModel, dropLateSubmits(runs[run]), 20*time.Second) {
 		case porcupine.Illegal:
-			f.problem("the reads of run %s fit no order of what happened", run)
+			f.problem("the reads of run %s are not linearizable", run)
 		case porcupine.Unknown:
-			f.problem("the reads of run %s could not be decided within 20 s", run)
+			f.problem("the reads of run %s could not be checked within 20 s", run)
 		}
 	}
 	h.checkMonotonicReads(f)

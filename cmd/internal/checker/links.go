@@ -25,9 +25,9 @@ func checkLinks(h *History, f *finding) {
 			case !known:
 				f.problem("%s is %s, and %s does not exist on %s", e.Execution, e.Status, e.Link, e.Node)
 			case to.Call != e.Call:
-				f.problem("%s is %s as %s, which is another call: %s instead of %s", e.Execution, e.Status, e.Link, to.Call, e.Call)
+				f.problem("%s is %s as %s, which is a different call: %s instead of %s", e.Execution, e.Status, e.Link, to.Call, e.Call)
 			case byID[resolve(e.Execution)].Link != "":
-				f.problem("%s is %s, and the links from it lead in a ring", e.Execution, e.Status)
+				f.problem("%s is %s, and its links form a cycle", e.Execution, e.Status)
 			}
 		}
 	}

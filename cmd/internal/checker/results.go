@@ -23,7 +23,7 @@ func checkResults(h *History, f *finding) {
 				f.problem("%s is assigned a second time at index %d", e.Execution, e.Index)
 			}
 			if _, ended := results[e.Execution]; ended {
-				f.problem("%s is assigned at index %d and has its result already", e.Execution, e.Index)
+				f.problem("%s is assigned at index %d but already has a result", e.Execution, e.Index)
 			}
 			assigned[e.Execution] = true
 		case "result":
@@ -32,7 +32,7 @@ func checkResults(h *History, f *finding) {
 				f.problem("%s has the result %v, and %v at index %d", e.Execution, was, e.outcome(), e.Index)
 			}
 			if !assigned[e.Execution] && !withoutBody[e.Status] {
-				f.problem("%s was never assigned and ends as %s at index %d", e.Execution, e.Status, e.Index)
+				f.problem("%s was never assigned but ends as %s at index %d", e.Execution, e.Status, e.Index)
 			}
 			results[e.Execution] = e.outcome()
 		}
@@ -40,7 +40,7 @@ func checkResults(h *History, f *finding) {
 	for _, e := range h.Finals {
 		f.countFact()
 		if was, known := results[e.Execution]; known && was != e.outcome() {
-			f.problem("%s ended as %v and is %v on %s", e.Execution, was, e.outcome(), e.Node)
+			f.problem("%s ended as %v but is %v on %s", e.Execution, was, e.outcome(), e.Node)
 		}
 		results[e.Execution] = e.outcome()
 	}
@@ -96,7 +96,7 @@ func checkHandles(h *History, f *finding) {
 		f.countFact()
 		if call, known := byID[e.Parent]; known && runOf(e.Parent) != runOf(e.Execution) &&
 			(call.Status != "spawned" || stepOf(call.Link) != stepOf(e.Execution)) {
-			f.problem("%s has a parent in another run, %s, which did not become it", e.Execution, e.Parent)
+			f.problem("%s has a parent in another run, %s, which did not spawn it", e.Execution, e.Parent)
 		}
 		if e.Parent == e.Execution || parent[e.Parent] == e.Execution {
 			f.problem("%s is its own ancestor", e.Execution)

@@ -7,14 +7,14 @@ func checkFencing(h *History, f *finding) {
 	for _, e := range h.Commits {
 		f.countFact()
 		if at, gone := lost[e.Session]; gone && e.Event != "session_lost" {
-			f.problem("session %s was lost at index %d, and at %d it has %s of %s", e.Session, at, e.Index, e.Event, e.Execution)
+			f.problem("session %s was lost at index %d, but at %d it has the event %s for %s", e.Session, at, e.Index, e.Event, e.Execution)
 		}
 		switch e.Event {
 		case "session_lost":
 			lost[e.Session] = e.Index
 		case "created":
-			if at, over := ended[e.Parent]; over {
-				f.problem("%s ended at index %d and made %s at %d", e.Parent, at, e.Execution, e.Index)
+			if at, finished := ended[e.Parent]; finished {
+				f.problem("%s ended at index %d but created %s at %d", e.Parent, at, e.Execution, e.Index)
 			}
 		case "result":
 			ended[e.Execution] = e.Index
@@ -28,13 +28,13 @@ func checkFencing(h *History, f *finding) {
 		f.countFact()
 		for before, a := range bodies {
 			if stepOf(before) == stepOf(id) && attemptOf(before) < attemptOf(id) && a.end > b.begin {
-				f.problem("the body of %s went on until %d ms after that of %s began", before, (a.end-b.begin)/1e6, id)
+				f.problem("%s kept running until %d ms after %s started", before, (a.end-b.begin)/1e6, id)
 			}
 		}
 	}
 }
 
-// Grace is how long, in nanoseconds, a descendant of a cancelled execution may still be observed
+// Grace is how long, in nanoseconds, a descendant of a canceled execution may still be observed
 // after the cancellation is acknowledged.
 const Grace = int64(5e9)
 
@@ -75,12 +75,12 @@ func (h *History) cancelledByClient(op Operation, isWithin func(id, subject stri
 	f.countFact()
 	for _, e := range h.Effects {
 		if e.At > op.At+Grace && isWithin(e.Execution, subject) {
-			f.problem("%s was cancelled, and %d ms later the body of %s is seen (%s)", subject, (e.At-op.At)/1e6, e.Execution, e.Event)
+			f.problem("%s was canceled, but %d ms later %s is still running (%s)", subject, (e.At-op.At)/1e6, e.Execution, e.Event)
 		}
 	}
 	for _, e := range h.Finals {
 		if isWithin(e.Execution, subject) && e.Status == "" {
-			f.problem("%s was cancelled, and %s has no result on %s", subject, e.Execution, e.Node)
+			f.problem("%s was canceled, but %s has no result on %s", subject, e.Execution, e.Node)
 		}
 	}
 }
@@ -100,7 +100,7 @@ func (h *History) cancelledInStream(isWithin func(id, subject string) bool, f *f
 				case e.Event == "result" && e.Status == "cancelled":
 				case e.Event == "created" && attemptOf(e.Execution) > 1: // a re-run
 				default:
-					f.problem("%s was cancelled at index %d, and at %d comes %s %s of %s", subject, at, e.Index, e.Event, e.Status, e.Execution)
+					f.problem("%s was canceled at index %d, but index %d has %s %s for %s", subject, at, e.Index, e.Event, e.Status, e.Execution)
 				}
 			}
 			ended[e.Execution] = ended[e.Execution] || e.Event == "result"

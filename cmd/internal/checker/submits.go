@@ -28,7 +28,7 @@ func checkAcknowledged(h *History, f *finding) {
 			}
 			f.countFact()
 			if !runs[op.Run] {
-				f.problem("run %s was acknowledged by %s (operation %d) and is not on %s", op.Run, op.Node, op.ID, node)
+				f.problem("run %s was acknowledged by %s (operation %d) but is missing on %s", op.Run, op.Node, op.ID, node)
 			}
 		}
 	}
@@ -67,9 +67,9 @@ func checkCauses(h *History, f *finding) {
 			if e.Parent != "" && !known[e.Parent] {
 				f.problem("%s has %s, whose parent %s does not exist", node, e.Execution, e.Parent)
 			}
-			asked := (1+e.Retries)*(1+continued[stepOf(e.Execution)]) + reruns[stepOf(e.Execution)]
-			if attemptOf(e.Execution) > asked && e.Retries >= 0 {
-				f.problem("%s has %s, which nobody asked for: %d retries, %d suspensions or recurrences, %d re-runs", node, e.Execution,
+			maxAttempts := (1+e.Retries)*(1+continued[stepOf(e.Execution)]) + reruns[stepOf(e.Execution)]
+			if attemptOf(e.Execution) > maxAttempts && e.Retries >= 0 {
+				f.problem("%s has %s, which was never requested: %d retries, %d suspensions or recurrences, %d re-runs", node, e.Execution,
 					e.Retries, continued[stepOf(e.Execution)], reruns[stepOf(e.Execution)])
 			}
 		}
@@ -101,11 +101,11 @@ func checkKeys(h *History, f *finding) {
 			continue
 		}
 		if k.run != op.Run {
-			f.problem("key %q gave run %s, and run %s to operation %d", op.Key, k.run, op.Run, op.ID)
+			f.problem("key %q returned run %s, but then run %s for operation %d", op.Key, k.run, op.Run, op.ID)
 		}
 	}
 	// A submission in doubt must not have created a second run for its key.
-	made := map[string]map[string]bool{}
+	created := map[string]map[string]bool{}
 	keyOf := map[string]string{}
 	for _, op := range h.Ops {
 		if op.Op == "submit" && op.Key != "" && op.Token != "" {
@@ -114,16 +114,16 @@ func checkKeys(h *History, f *finding) {
 	}
 	for _, e := range h.Finals {
 		if key := keyOf[e.Token]; e.Parent == "" && key != "" {
-			if made[key] == nil {
-				made[key] = map[string]bool{}
+			if created[key] == nil {
+				created[key] = map[string]bool{}
 			}
-			made[key][runOf(e.Execution)] = true
+			created[key][runOf(e.Execution)] = true
 		}
 	}
-	for key, runs := range made {
+	for key, runs := range created {
 		f.countFact()
 		if len(runs) > 1 && keys[key].at+day > 0 {
-			f.problem("key %q made %d runs: %v", key, len(runs), slices.Sorted(maps.Keys(runs)))
+			f.problem("key %q created %d runs: %v", key, len(runs), slices.Sorted(maps.Keys(runs)))
 		}
 	}
 }

@@ -1,5 +1,5 @@
-// Package clierr defines the errors that commands return: those with a hint for the user, and those
-// that report a failed operation instead of a wrong command line.
+// Package clierr defines the errors that commands return: errors with a hint for the user, and
+// errors that report a failed operation rather than an invalid command line.
 package clierr
 
 import (
@@ -12,12 +12,12 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// OutcomeError says that something was tried and did not work out.
+// OutcomeError indicates that an operation was attempted and failed.
 type OutcomeError struct{ error }
 
 func (e OutcomeError) Unwrap() error { return e.error }
 
-// HintError carries what to do about an error.
+// HintError is an error with a hint on how to resolve it.
 type HintError struct {
 	Err  error
 	Hint string
@@ -27,8 +27,8 @@ func (e *HintError) Error() string { return e.Err.Error() }
 
 func (e *HintError) Unwrap() error { return e.Err }
 
-// Message is an error for people: a refusal of a node without its code, which is for programs, and
-// a failed request without its layers.
+// Message formats err for display. It omits the machine-readable code of a node's refusal, and the
+// wrapping layers of a failed request.
 func Message(err error) string {
 	text := err.Error()
 	if refused := (*client.Error)(nil); errors.As(err, &refused) && refused.Code != "" && (refused.Message != "" || len(refused.Details) == 0) {
@@ -52,7 +52,7 @@ func WithHint(err error, hint string) error { return &HintError{err, hint} }
 // Failed marks err as the failure of an operation that was attempted, which has exit status 1.
 func Failed(err error) error { return OutcomeError{err} }
 
-// AlreadyExists reports whether a schedule was refused because it is there already.
+// AlreadyExists reports whether a schedule was refused because it already exists.
 func AlreadyExists(err error) bool {
 	var refused *client.Error
 	return errors.As(err, &refused) && strings.Contains(string(refused.Details), `"exists"`)

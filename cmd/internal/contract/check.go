@@ -19,7 +19,7 @@ const (
 	// firstFrozen is the index in .ci/baseline of 9a33083f. The commits before it already differed
 	// from their successors. From it on, behavior may change only to correct a wrong result.
 	firstFrozen = 2
-	// correction begins the comment above the differences that do so.
+	// correction is the prefix of the comment above differences that correct a wrong result.
 	correction = "# Corrects a wrong result:"
 )
 
@@ -35,7 +35,7 @@ func Baseline(repository fs.FS) ([]string, error) {
 	}
 	commits := strings.Fields(string(text))
 	if len(commits) <= firstFrozen {
-		return nil, errors.New(".ci/baseline has lost a commit: commits are only ever appended")
+		return nil, errors.New(".ci/baseline is missing a commit: commits may only be appended")
 	}
 	for i, commit := range commits {
 		commits[i] = fmt.Sprintf("%.8s", commit)
@@ -58,7 +58,7 @@ func Check(repository fs.FS, part string, current Lookup) error {
 	for _, commit := range commits {
 		recorded, err := recording(repository, commit, part)
 		if err != nil {
-			return fmt.Errorf("read the %s recording of %s (CONTRIBUTING.md explains how to make it): %w", part, commit, err)
+			return fmt.Errorf("read the %s recording of %s (CONTRIBUTING.md explains how to create it): %w", part, commit, err)
 		}
 		found, listed := differences(recorded, current), known[source{commit, part}]
 		for _, d := range found {
@@ -132,7 +132,7 @@ func knownDifferences(repository fs.FS, commits []string) (map[source][]string, 
 				case i < 0:
 					return nil, fmt.Errorf("differences.txt: %s is not in .ci/baseline", commit)
 				case i >= firstFrozen && !strings.HasPrefix(paragraph, correction):
-					return nil, fmt.Errorf("differences.txt: %q: what %s offered must keep working, unless the comment begins with %q", line, commit, correction)
+					return nil, fmt.Errorf("differences.txt: %q: what %s offered must keep working, unless the comment starts with %q", line, commit, correction)
 				}
 				s := source{commit, columns[1]}
 				known[s] = append(known[s], columns[2])

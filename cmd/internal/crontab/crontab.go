@@ -52,7 +52,7 @@ func Parse(text string, system bool) File {
 			continue
 		}
 		if !utf8.ValidString(line) {
-			f.Problems[i+1] = errors.New("it is not in UTF-8, which 'iconv -f latin1' may repair")
+			f.Problems[i+1] = errors.New("it is not valid UTF-8, which 'iconv -f latin1' may fix")
 			continue
 		}
 		if set := variable.FindStringSubmatch(line); set != nil {
@@ -79,7 +79,7 @@ func parseLine(line string, system bool) (job Job, err error) {
 	}
 	job.When, line = strings.Join(strings.Fields(when), " "), line[len(when):]
 	if job.When == "@reboot" {
-		return job, errors.New("a schedule cannot start something when a machine boots")
+		return job, errors.New("a schedule cannot run a command when a machine boots")
 	}
 	if system {
 		user := firstWord.FindString(line)
@@ -90,13 +90,13 @@ func parseLine(line string, system bool) (job Job, err error) {
 	}
 	switch {
 	case job.When == "" || line == "" || system && job.User == "":
-		return job, errors.New("this is neither a variable nor a time with a command")
+		return job, errors.New("it is neither a variable assignment nor a schedule with a command")
 	case line[0] == '*':
-		return job, errors.New("it has more than five fields before the command: cron knows no seconds")
+		return job, errors.New("it has more than five fields before the command: cron does not support seconds")
 	case strings.Contains(job.When, "?"):
-		return job, errors.New("cron knows no ?, so write * for every value, or a number")
+		return job, errors.New("cron does not support ?, so use * for every value, or a number")
 	case stepWithoutRange.MatchString(job.When):
-		return job, errors.New("cron takes steps of a range only: write */5 or 0-59/5")
+		return job, errors.New("cron supports steps only with a range: use */5 or 0-59/5")
 	}
 	job.Command, job.Stdin, job.Input = splitCommand(line)
 	return job, nil

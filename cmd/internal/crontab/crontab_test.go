@@ -84,7 +84,7 @@ func FuzzParse(f *testing.F) {
 				t.Errorf("%q became %q and %q", lines[job.Line-1], job.Command, job.Stdin)
 			}
 			if name := ShortName(job.Command); name == "" || len(name) > 40 || invalidNameChars.MatchString(name) {
-				t.Errorf("%q is called %q", job.Command, name)
+				t.Errorf("ShortName(%q) = %q", job.Command, name)
 			}
 		}
 	})
@@ -107,7 +107,7 @@ func TestShortName(t *testing.T) {
 		strings.Repeat("a", 99):                                strings.Repeat("a", 40),
 	} {
 		if got := ShortName(command); got != want {
-			t.Errorf("%s is called %s instead of %s", command, got, want)
+			t.Errorf("ShortName(%s) = %s, want %s", command, got, want)
 		}
 	}
 }

@@ -22,34 +22,34 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/timezones"
 )
 
-// ShellModule serves the workflow run, which runs a shell command.
+// ShellModule is the module whose "run" workflow runs a shell command.
 const ShellModule = "coflux.shell"
 
 // Importer turns the lines of crontabs into schedules. Call Read, then Import.
 type Importer struct {
-	Node     string // runs the commands; "" for the node that is named like this machine
+	Node     string // runs the commands; "" for the node named after this machine
 	User     string // whose lines are imported from a system crontab
-	Timezone string // of the lines that name none
+	Timezone string // for lines that specify none
 	Paused   bool
 
-	// Stdin returns the text of the file "-".
+	// Stdin returns the contents of the file "-".
 	Stdin func() (string, error)
 	// Notify prints a message for the user.
 	Notify func(format string, args ...any)
 
 	reportsUser bool            // the node can report the user that runs its commands
-	before      []ImportedLine  // schedules from earlier imports
-	onOtherNode map[string]bool // those that belong to another node of the same name
-	unbound     map[string]bool // those that belong to a name, as older versions made them, or to a removed node
+	previous    []ImportedLine  // schedules from earlier imports
+	onOtherNode map[string]bool // earlier schedules that belong to another node with the same name
+	unbound     map[string]bool // earlier schedules bound to a name (by older versions) or to a removed node
 }
 
-// Result is what became of the lines of a crontab.
+// Result is the outcome of importing the lines of a crontab.
 type Result struct {
-	Created []ImportedLine `json:"created"`
-	Known   []ImportedLine `json:"known"` // were there before
-	Left    []SkippedLine  `json:"left"`
-	Older   []ImportedLine `json:"older"`  // earlier schedules with the command of a line, but other times or variables
-	Others  []string       `json:"others"` // earlier schedules whose commands are not in the crontab
+	Created  []ImportedLine `json:"created"`
+	Existing []ImportedLine `json:"known"` // already imported
+	Skipped  []SkippedLine  `json:"left"`
+	Older    []ImportedLine `json:"older"`  // earlier schedules with the command of a line, but other times or variables
+	Others   []string       `json:"others"` // earlier schedules whose commands are not in the crontab
 }
 
 // Position is a line of a crontab.
@@ -58,7 +58,7 @@ type Position struct {
 	Line int    `json:"line"`
 }
 
-// Short is the line for a table.
+// Short returns the position in a short form, for a table.
 func (l Position) Short() string {
 	if l.File == "" {
 		return strconv.Itoa(l.Line)
@@ -73,7 +73,7 @@ func (l Position) String() string {
 	return fmt.Sprintf("line %d of %s", l.Line, l.File)
 }
 
-// SkippedLine was not imported.
+// SkippedLine is a line that was not imported.
 type SkippedLine struct {
 	Position
 	Reason string `json:"reason"`
@@ -90,18 +90,18 @@ type ImportedLine struct {
 // create creates a schedule for each of the user's lines. It returns an error if the import was
 // aborted, or if lines were refused and none was imported.
 func (o *Importer) create(ctx context.Context, c *client.Client, workspace string, at targetNode, tabs []Source) (out Result, err error) {
-	out = Result{Created: []ImportedLine{}, Known: []ImportedLine{}, Left: []SkippedLine{}, Older: []ImportedLine{}, Others: []string{}}
+	out = Result{Created: []ImportedLine{}, Existing: []ImportedLine{}, Skipped: []SkippedLine{}, Older: []ImportedLine{}, Others: []string{}}
 	others := 0
 	for _, t := range tabs {
 		for line, problem := range t.Problems {
-			out.Left = append(out.Left, SkippedLine{Position{t.Name, line}, problem.Error()})
+			out.Skipped = append(out.Skipped, SkippedLine{Position{t.Name, line}, problem.Error()})
 		}
 		for _, job := range t.Jobs {
 			line := Position{t.Name, job.Line}
 			if strings.Contains(job.User, "/") {
-				out.Left = append(out.Left, SkippedLine{line, "it names no user before the command, so leave out --user if this is the crontab of a single user"})
+				out.Skipped = append(out.Skipped, SkippedLine{line, "it has no user before the command, so omit --user if this is a single user's crontab"})
 			} else if job.User != t.User {
-				out.Left = append(out.Left, SkippedLine{line, "it runs as " + job.User})
+				out.Skipped = append(out.Skipped, SkippedLine{line, "it runs as " + job.User})
 				others++
 			} else if err = o.createLine(ctx, c, workspace, at, line, job, &out); err != nil {
 				err = fmt.Errorf("the import stopped at %s: %w", line, err)
@@ -112,8 +112,8 @@ func (o *Importer) create(ctx context.Context, c *client.Client, workspace strin
 			break
 		}
 	}
-	slices.SortStableFunc(out.Left, func(a, b SkippedLine) int { return cmp.Or(strings.Compare(a.File, b.File), a.Line-b.Line) })
-	if err == nil && len(out.Created)+len(out.Known) == 0 && len(out.Left) > others {
+	slices.SortStableFunc(out.Skipped, func(a, b SkippedLine) int { return cmp.Or(strings.Compare(a.File, b.File), a.Line-b.Line) })
+	if err == nil && len(out.Created)+len(out.Existing) == 0 && len(out.Skipped) > others {
 		err = clierr.Failed(errors.New("no line was imported"))
 	}
 	return out, err
@@ -138,10 +138,10 @@ func (o *Importer) createLine(ctx context.Context, c *client.Client, workspace s
 	if err != nil {
 		return err
 	}
-	ending := "-" + Fingerprint(job.When, zone, named["command"], named["variables"], string(input))
-	name := at.name + "." + ShortName(job.Command) + ending
-	for _, old := range o.before { // an older version may have abbreviated the command differently
-		if old.Command == job.Command && strings.HasSuffix(old.Name, ending) {
+	suffix := "-" + Fingerprint(job.When, zone, named["command"], named["variables"], string(input))
+	name := at.name + "." + ShortName(job.Command) + suffix
+	for _, old := range o.previous { // an older version may have abbreviated the command differently
+		if old.Command == job.Command && strings.HasSuffix(old.Name, suffix) {
 			name = old.Name
 		}
 	}
@@ -163,25 +163,25 @@ func (o *Importer) createLine(ctx context.Context, c *client.Client, workspace s
 	case err == nil:
 		out.Created = append(out.Created, line)
 	case clierr.AlreadyExists(err):
-		out.Known = append(out.Known, line)
+		out.Existing = append(out.Existing, line)
 		if o.unbound[name] {
 			return c.UpdateSchedule(ctx, client.ScheduleRequest{WorkspaceID: workspace, Name: name, Options: map[string]any{"requires": at.requires()}})
 		}
 	case errors.As(err, &refused) && slices.Contains([]int{http.StatusBadRequest, http.StatusRequestEntityTooLarge, http.StatusInternalServerError}, refused.Status):
-		out.Left = append(out.Left, SkippedLine{from, refused.Message})
+		out.Skipped = append(out.Skipped, SkippedLine{from, refused.Message})
 	default:
 		return err
 	}
 	return nil
 }
 
-// Fingerprint tells names apart that are made of texts.
+// Fingerprint returns a short hash of its arguments, used to make generated names distinct.
 func Fingerprint(texts ...any) string {
 	sum := sha256.Sum256(fmt.Appendln(nil, texts...))
 	return strings.ToLower(base32.StdEncoding.EncodeToString(sum[:])[:4])
 }
 
-// MachineZone is the name of the time zone of this machine.
+// MachineZone returns the name of this machine's time zone.
 func MachineZone() (string, error) {
 	zone := os.Getenv("TZ")
 	if target, err := os.Readlink("/etc/localtime"); zone == "" && err == nil {
@@ -194,7 +194,7 @@ func MachineZone() (string, error) {
 		return "UTC", nil
 	}
 	if _, err := timezones.Load(zone); err != nil || zone == "" {
-		return "", errors.New("this machine does not name its time zone: say it with --timezone, as in Europe/Berlin")
+		return "", errors.New("cannot determine this machine's time zone: specify it with --timezone, such as Europe/Berlin")
 	}
 	return zone, nil
 }
@@ -205,13 +205,13 @@ func (o *Importer) Import(ctx context.Context, c *client.Client, workspace, work
 	if err != nil {
 		return nil, err
 	}
-	if o.before, err = o.previousImports(ctx, c, workspace, at); err != nil {
+	if o.previous, err = o.previousImports(ctx, c, workspace, at); err != nil {
 		return nil, err
 	}
 	o.reportUser(ctx, c, workspace, at, tabs)
 	out, err := o.create(ctx, c, workspace, at, tabs)
 	if err == nil {
-		out.compare(o.before)
+		out.compare(o.previous)
 	}
 	return &out, err
 }

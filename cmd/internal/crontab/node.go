@@ -33,7 +33,7 @@ func (o *Importer) findNode(ctx context.Context, c *client.Client, workspace, wo
 	if name == "" {
 		var err error
 		if name, err = os.Hostname(); err != nil {
-			return targetNode{}, fmt.Errorf("say with --node where the commands run: %w", err)
+			return targetNode{}, fmt.Errorf("use --node to specify where the commands run: %w", err)
 		}
 	}
 	found, serving, err := shellSessions(ctx, c, workspace, name)
@@ -48,13 +48,13 @@ func (o *Importer) findNode(ctx context.Context, c *client.Client, workspace, wo
 		o.reportsUser = slices.Contains(s.Targets[ShellModule], "whoami")
 		return targetNode{s.Provides["node"][0], cmp.Or(s.NodeID, s.Provides["node"][0])}, nil
 	}
-	hint := "start the node of this machine with --repo " + ShellModule
+	hint := "start this machine's node with --repo " + ShellModule
 	if other := otherWorkspace(ctx, c, workspaceName, name); other != "" {
-		hint = fmt.Sprintf("it serves the workspace %s: add --workspace %[1]s", other)
+		hint = fmt.Sprintf("it serves workspace %s: add --workspace %[1]s", other)
 	}
 	if len(serving) > 0 {
 		slices.Sort(serving)
-		hint += ", or say with --node where the commands run: " + strings.Join(serving, ", ")
+		hint += ", or use --node to specify where the commands run: " + strings.Join(serving, ", ")
 	}
 	return targetNode{}, clierr.WithHint(fmt.Errorf("no node named %s serves %s", name, ShellModule), hint)
 }
@@ -63,7 +63,7 @@ func (o *Importer) findNode(ctx context.Context, c *client.Client, workspace, wo
 // all nodes that do. It waits for a node that has no modules yet, since it may still be importing
 // them.
 func shellSessions(ctx context.Context, c *client.Client, workspace, name string) (found []client.Session, serving []string, err error) {
-	patient, cancel := context.WithTimeout(ctx, nodeTimeout)
+	waitCtx, cancel := context.WithTimeout(ctx, nodeTimeout)
 	defer cancel()
 	for {
 		doc, err := c.Sessions(ctx, workspace)
@@ -90,7 +90,7 @@ func shellSessions(ctx context.Context, c *client.Client, workspace, name string
 		starting := func(n client.Node) bool {
 			return (n.Name == name || n.ID == name) && n.State == "alive" && n.Python != "" && !slices.ContainsFunc(n.Modules, func(m client.NodeModule) bool { return m.Name != ShellModule || m.Error != nil })
 		}
-		if !slices.ContainsFunc(nodes.Value.Nodes, starting) || wait.Sleep(patient, wait.ImportPollInterval) != nil {
+		if !slices.ContainsFunc(nodes.Value.Nodes, starting) || wait.Sleep(waitCtx, wait.ImportPollInterval) != nil {
 			return nil, serving, ctx.Err()
 		}
 	}
@@ -123,12 +123,12 @@ func (o *Importer) onThisMachine(ctx context.Context, c *client.Client, found []
 		ids = append(ids, s.NodeID)
 	}
 	slices.Sort(ids)
-	return nil, clierr.WithHint(fmt.Errorf("%d nodes are named %s", len(found), found[0].Node), "say with --node which one is meant, by its id: "+strings.Join(ids, ", "))
+	return nil, clierr.WithHint(fmt.Errorf("%d nodes are named %s", len(found), found[0].Node), "use --node to select one by its ID: "+strings.Join(ids, ", "))
 }
 
-// isLocal reports whether a URL leads to this machine.
-func isLocal(ctx context.Context, address string) bool {
-	at, err := url.Parse(address)
+// isLocal reports whether a URL points to this machine.
+func isLocal(ctx context.Context, rawURL string) bool {
+	at, err := url.Parse(rawURL)
 	if err != nil {
 		return false
 	}

@@ -12,8 +12,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// previousImports lists the schedules that earlier imports have made for a node, by name. Their
-// names begin with that of the node.
+// previousImports returns the schedules that earlier imports created for a node, sorted by name.
+// Their names start with the node's name.
 func (o *Importer) previousImports(ctx context.Context, c *client.Client, workspace string, at targetNode) ([]ImportedLine, error) {
 	doc, err := c.Schedules(ctx, workspace)
 	if err != nil {
@@ -43,7 +43,7 @@ func (o *Importer) previousImports(ctx context.Context, c *client.Client, worksp
 			err = json.Unmarshal([]byte(text), &line.Command)
 		}
 		if err != nil {
-			return nil, fmt.Errorf("the command of schedule %s cannot be read: %w", name, err)
+			return nil, fmt.Errorf("cannot read the command of schedule %s: %w", name, err)
 		}
 		out = append(out, line)
 	}
@@ -54,7 +54,7 @@ func (o *Importer) previousImports(ctx context.Context, c *client.Client, worksp
 // the same command as a line is probably an older version of that line. The others are not errors:
 // their lines were removed so that cron does not run them as well, or are in another crontab.
 func (out *Result) compare(before []ImportedLine) {
-	lines := slices.Concat(out.Created, out.Known)
+	lines := slices.Concat(out.Created, out.Existing)
 	for _, old := range before {
 		if slices.ContainsFunc(lines, func(l ImportedLine) bool { return l.Name == old.Name }) {
 			continue

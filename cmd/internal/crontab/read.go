@@ -15,7 +15,7 @@ type Source struct {
 	File
 	Name  string // file name, if there are several files
 	User  string // the user whose lines to import; "" if the lines name no users
-	owner string // if its place tells that
+	owner string // if known from the file's location
 }
 
 // cronFile matches the file names that cron reads in a directory.
@@ -35,7 +35,7 @@ func (o *Importer) Read(names []string) (tabs []Source, err error) {
 			case cronFile.MatchString(e.Name()):
 				files = append(files, filepath.Join(name, e.Name()))
 			default:
-				o.Notify("left out %s: cron does not read files of such names either; name the file itself to import it", filepath.Join(name, e.Name()))
+				o.Notify("skipped %s: cron also ignores files with such names; pass the file explicitly to import it", filepath.Join(name, e.Name()))
 			}
 		}
 	}
@@ -60,7 +60,7 @@ func (o *Importer) readFile(file string) (t Source, err error) {
 		text, err = decode.File(file)
 	}
 	if err != nil {
-		return t, fmt.Errorf("the crontab was not read: %w", err)
+		return t, fmt.Errorf("failed to read the crontab: %w", err)
 	}
 	absPath, err := filepath.Abs(file)
 	if err != nil {
@@ -72,18 +72,18 @@ func (o *Importer) readFile(file string) (t Source, err error) {
 	system := absPath == "/etc/crontab" || filepath.Dir(absPath) == "/etc/cron.d" || o.User != ""
 	t.File = Parse(text, system)
 	if !system {
-		if system, err = namesUsers(t.Jobs); err != nil {
+		if system, err = hasUserField(t.Jobs); err != nil {
 			return t, err
 		}
 		if system {
-			o.Notify("Each line names its user, as in /etc/cron.d.")
+			o.Notify("Each line specifies a user, as in /etc/cron.d.")
 			t.File = Parse(text, true)
 		}
 	}
 	if t.User = o.User; system && t.User == "" {
 		current, err := user.Current()
 		if err != nil {
-			return t, fmt.Errorf("say with --user whose lines to import: %w", err)
+			return t, fmt.Errorf("use --user to specify whose lines to import: %w", err)
 		}
 		t.User = current.Username
 	}

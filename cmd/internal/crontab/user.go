@@ -17,7 +17,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// userTimeout is how long the import waits for a node to say as which user it runs commands.
+// userTimeout is how long the import waits for a node to report which user runs its commands.
 const userTimeout = 15 * time.Second
 
 // runsAs returns the user that runs the node's commands, or "" if the node does not report it in
@@ -48,7 +48,8 @@ func (o *Importer) runsAs(ctx context.Context, c *client.Client, workspace strin
 	return name
 }
 
-// reportUser says as which user the commands run, and what to do if a crontab is for another one.
+// reportUser tells the user which account runs the commands, and what to do if a crontab belongs to
+// a different account.
 func (o *Importer) reportUser(ctx context.Context, c *client.Client, workspace string, at targetNode, tabs []Source) {
 	var wanted []string
 	for _, t := range tabs {
@@ -77,7 +78,7 @@ func (o *Importer) reportUser(ctx context.Context, c *client.Client, workspace s
 func userText(name, wanted, tag string) string {
 	switch name {
 	case "":
-		return fmt.Sprintf("The commands run as the user that tasks run as on %s, even if the crontab is for another one.", tag)
+		return fmt.Sprintf("The commands run as the user that runs tasks on %s, even if the crontab belongs to a different user.", tag)
 	case wanted:
 		return fmt.Sprintf("The commands run as %s.", name)
 	}
@@ -85,9 +86,9 @@ func userText(name, wanted, tag string) string {
 		"'coflux worker --run-as %[2]s --name %[3]s-%[2]s coflux.shell' as root on that machine, and import the crontab with --node %[3]s-%[2]s.", name, wanted, tag)
 }
 
-// namesUsers reports whether every command begins with the name of a local user, as in system
+// hasUserField reports whether every command starts with the name of a local user, as in system
 // crontabs. It returns an error if only some do.
-func namesUsers(jobs []Job) (bool, error) {
+func hasUserField(jobs []Job) (bool, error) {
 	var found []string
 	for _, job := range jobs {
 		words := strings.Fields(job.Command)
@@ -101,12 +102,13 @@ func namesUsers(jobs []Job) (bool, error) {
 	if len(found) == len(jobs) || len(found) == 0 {
 		return len(found) > 0, nil
 	}
-	return false, clierr.WithHint(errors.New("nothing was imported, because commands begin with the names of users: "+strings.Join(found, ", ")),
-		"if each line names its user, as in /etc/cron.d, say with --user whose lines to import; if such a name is a command, write its whole path in the crontab")
+	return false, clierr.WithHint(errors.New("nothing was imported, because some commands start with user names: "+strings.Join(found, ", ")),
+		"if each line specifies a user, as in /etc/cron.d, use --user to select whose lines to import; if such a name is a command, use its full path in the crontab")
 }
 
-// LikelyUser is the first word of a command if it is nothing that this machine knows, and what
-// follows looks like a command: the user of a line that comes from another machine.
+// LikelyUser returns the first word of a job's command if it is not a command on this machine and
+// the next word looks like one, and "" otherwise. Such a word is probably the user field of a line
+// from another machine.
 func LikelyUser(job Job) string {
 	words, path := strings.Fields(job.Command), job.Env["PATH"]
 	if len(words) < 2 || !userName.MatchString(words[0]) || isCommand(words[0], path) || !strings.HasPrefix(words[1], "/") && !isCommand(words[1], path) {

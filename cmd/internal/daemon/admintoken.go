@@ -16,8 +16,9 @@ import (
 
 const adminTokenHelp = `%s [--data-dir DIRECTORY]
 
-Makes a token that allows everything, for when the other ones are lost. Run it on a machine with a node of the mesh, as a user who can read
-the node's data directory. It asks no node, and the token ends by itself; make a lasting one with it:
+Creates a token with full access, in case the other admin tokens are lost. Run the command on a
+machine with a node of the mesh, as a user who can read the node's data directory. It does not
+contact any node. The token expires automatically; use it to create a permanent one:
 
   coflux login https://HOST:7777
   coflux tokens create --role admin
@@ -44,7 +45,7 @@ func newAdminTokenOptions(env func(string) (string, bool)) *adminTokenOptions {
 	f.StringVar(&o.dir, "data-dir", dir, "the data `DIRECTORY` of a node")
 	f.DurationVar(&o.ttl, "ttl", time.Hour, "the token is valid for this `DURATION`")
 	f.BoolVar(&o.json, "json", false, "print one JSON document")
-	f.BoolVarP(&o.help, "help", "h", false, "print this text")
+	f.BoolVarP(&o.help, "help", "h", false, "print this help")
 	return o
 }
 
@@ -58,9 +59,9 @@ func adminTokenMain(program string, args []string, env func(string) (string, boo
 		flaghelp.Print(stdout, fmt.Sprintf(adminTokenHelp, program), o.flags)
 		return 0
 	case o.flags.NArg() > 0:
-		err = fmt.Errorf("the argument %q is not expected; --help explains the command", o.flags.Arg(0))
+		err = fmt.Errorf("unexpected argument %q; --help explains the command", o.flags.Arg(0))
 	case o.ttl < time.Second || o.ttl > 30*24*time.Hour:
-		err = errors.New("--ttl is not possible: give 1s to 720h")
+		err = errors.New("--ttl is out of range: use 1s to 720h")
 	}
 	if err != nil {
 		fmt.Fprintln(stderr, err)
@@ -76,6 +77,6 @@ func adminTokenMain(program string, args []string, env func(string) (string, boo
 		return 0
 	}
 	fmt.Fprintln(stdout, token)
-	fmt.Fprintf(stderr, "It allows everything for %s. Log in with it: coflux login https://HOST:7777\n", o.ttl)
+	fmt.Fprintf(stderr, "The token grants full access for %s. Log in with it: coflux login https://HOST:7777\n", o.ttl)
 	return 0
 }

@@ -9,12 +9,14 @@ import (
 	"github.com/coflux-mesh/coflux/node/mesh/keys"
 )
 
-const checkUpgradeHelp = `%s [the flags of the node]
+const checkUpgradeHelp = `%s [node flags]
 
-Says what will happen when this version of the program opens the data of a node: whether old and new nodes can work side by side, what will be converted,
-and what you have to do first. Use the new program with the flags, variables and file of the old node, which may be running. Nothing is changed.
+Reports what will happen when this version opens a node's data: whether old and new nodes can run
+side by side, what will be converted, and what you must do first. Run the new binary with the flags,
+environment variables and configuration file of the old node, which may still be running. Nothing is
+changed.
 
-The exit status is 0 if the upgrade needs nothing more, and 1 if you have to do something first.
+The exit status is 0 if you can upgrade as is, and 1 if you must do something first.
 
 `
 
@@ -32,7 +34,7 @@ func checkUpgradeMain(program string, args []string, env func(string) (string, b
 		fmt.Fprintln(stderr, err)
 		return exitUsage
 	}
-	s.cfg.Secret, _ = env(keys.SecretVariable)
+	s.cfg.Secret, _ = env(keys.SecretEnvVar)
 	u, err := node.CheckUpgrade(s.cfg)
 	if err != nil {
 		fmt.Fprintln(stderr, err)
@@ -46,8 +48,8 @@ func checkUpgradeMain(program string, args []string, env func(string) (string, b
 }
 
 func printUpgrade(out io.Writer, s *settings, u node.Upgrade) {
-	format, how := "a build of December 2026 or later", "Old and new nodes work side by side: upgrade one machine after the other."
-	if u.Former {
+	format, how := "a build of December 2026 or later", "Old and new nodes can run side by side: upgrade one machine at a time."
+	if u.LegacyFormat {
 		format, how = "a build of November 2026", "Old and new nodes cannot talk to each other: stop all nodes, upgrade them, and start them again."
 	}
 	if u.Nodes < 2 {
@@ -55,12 +57,12 @@ func printUpgrade(out io.Writer, s *settings, u node.Upgrade) {
 	}
 	fmt.Fprintf(out, "%s was written by %s. Version %s can open it.\n%s\n", s.cfg.DataDir, format, version.String(), how)
 	if u.Converts {
-		fmt.Fprintln(out, "The start converts the options of workflows. Runs, results, files and logs stay as they are.")
+		fmt.Fprintln(out, "Workflow options are converted at startup. Runs, results, files and logs are unchanged.")
 	}
-	for _, notice := range s.deprecations {
-		fmt.Fprintln(out, notice)
+	for _, warning := range s.deprecations {
+		fmt.Fprintln(out, warning)
 	}
 	if u.Needs != nil {
-		fmt.Fprintf(out, "To do first: %v\n", u.Needs)
+		fmt.Fprintf(out, "Before upgrading: %v\n", u.Needs)
 	}
 }

@@ -39,39 +39,43 @@ const (
 
 const helpHead = `coflux-node - one node of a mesh that runs Python tasks and workflows
 
-Started alone it is a complete engine; more machines join it with --join. Every node answers clients.
+On its own, a node is a complete engine; add more machines with --join. Every node serves clients.
 
   coflux-node --repo example1.repo
   coflux-node --repo example1.repo --bind 10.0.0.1 --new-mesh          # prints how other machines join
   coflux-node --repo example1.repo --join 127.0.0.1:7946 --name second --data-dir second-data \
       --gossip-port 8946 --peer-port 8947 --http-port 8777
 
-Security: the nodes encrypt all that they tell each other. On loopback, every program of this machine can run any
-command as the user of the node, without a password. Beyond loopback, clients speak HTTPS and need a token.
+Security: all traffic between nodes is encrypted. On loopback, any program on this machine can run
+any command as the node's user, without a password. Beyond loopback, clients use HTTPS and need a
+token.
 `
 
 const helpTail = `
-For machines that are set up without a person, 'coflux-node init --help' explains how to make the secret of a mesh ahead of time.
-If all admin tokens are lost, 'coflux-node admin-token' makes another one.
-Before an upgrade, 'coflux-node check-upgrade' of the new version says what will happen.
-If a majority of the voting nodes is lost for good, 'coflux-node recover --help' explains how one of the others goes on.
+For unattended installations, 'coflux-node init --help' explains how to create the mesh secret in
+advance. If all admin tokens are lost, 'coflux-node admin-token' creates a new one. Before an
+upgrade, run 'coflux-node check-upgrade' with the new version to see what will happen. If a majority
+of the voting nodes is permanently lost, 'coflux-node recover --help' explains how to recover from
+one of the remaining nodes.
 
-Every flag can also be set by a variable (--data-dir is COFLUX_NODE_DATA_DIR; lists with commas) or in the
-file named by --config. A flag wins over a variable, a variable over the file.
+Every flag can also be set with an environment variable (--data-dir is COFLUX_NODE_DATA_DIR; lists
+are comma-separated) or in the file specified by --config. Flags take precedence over environment
+variables, and environment variables over the file.
 
-SIGTERM or Ctrl-C: the node takes no new work. Durable workflows that only wait, for example for an answer, go on
-on other nodes. The node waits for everything else (--drain-timeout) and logs what that is, hands the leadership
-over and stops. A second signal ends it at once, with its Python processes.
+On SIGTERM or Ctrl-C, the node stops accepting work. Durable workflows that are only waiting, for
+example for an answer, resume on other nodes. The node waits for all other work (--drain-timeout)
+and logs what it is waiting for, transfers leadership and stops. A second signal stops the node and
+its Python processes immediately.
 
 Exit status:
    0  stopped on request
-   1  failed: the last line on stderr says why
-   2  crashed: this is a bug, and the node can be started again
-  30  the data directory is damaged and the node could not come back by itself: the message names the
-      file and what to do
-  31  removed from its mesh, or its mesh has a successor: the message says how it can join again
-  64  wrong flags, variables or configuration file
-Whatever starts the node again after a failure should not do so after 30, 31 and 64: a person has to act.
+   1  failed: the last line on stderr gives the reason
+   2  crashed: this is a bug, and the node can be restarted
+  30  the data directory is damaged and the node could not recover automatically: the message names
+      the file and explains what to do
+  31  removed from its mesh, or its mesh has a successor: the message explains how to rejoin
+  64  invalid flags, environment variables or configuration file
+A service manager should not restart the node after 30, 31 or 64: these need operator intervention.
 `
 
 // commands maps subcommand names to their entry points.
@@ -102,25 +106,25 @@ func Main(program string, args []string, environment func(string) (string, bool)
 	default:
 		err = s.check()
 	}
-	for _, notice := range s.deprecations {
-		fmt.Fprintln(stderr, notice)
+	for _, warning := range s.deprecations {
+		fmt.Fprintln(stderr, warning)
 	}
 	if err != nil {
 		fmt.Fprintln(stderr, err)
 		return exitUsage
 	}
 	s.cfg.Version = version.String()
-	s.cfg.Secret, _ = env(keys.SecretVariable)
-	s.cfg.JoinToken, _ = env(keys.JoinVariable)
-	os.Unsetenv(keys.SecretVariable) // task processes do not need them
-	os.Unsetenv(keys.JoinVariable)
+	s.cfg.Secret, _ = env(keys.SecretEnvVar)
+	s.cfg.JoinToken, _ = env(keys.JoinEnvVar)
+	os.Unsetenv(keys.SecretEnvVar) // task processes do not need them
+	os.Unsetenv(keys.JoinEnvVar)
 	s.cfg.Secured = func(url, token string) {
-		fmt.Fprintf(stdout, "Clients of %s need a token.\n  The first admin token:  %s\n", url, token)
+		fmt.Fprintf(stdout, "Clients of %s need a token.\n  The initial admin token:  %s\n", url, token)
 	}
 	s.cfg.Created = func(i node.Invitation) { printInvitation(stdout, s.cfg, i) }
 	if !s.cfg.LogJSON { // JSON output is read by a program
 		s.cfg.Started = func(url string) {
-			fmt.Fprintf(stdout, "This node is running. Its page is at %s/ and the documentation at %s/docs/\n", url, url)
+			fmt.Fprintf(stdout, "This node is running. The web UI is at %s/ and the documentation at %s/docs/\n", url, url)
 		}
 	}
 	tuneGC(env)
@@ -128,7 +132,7 @@ func Main(program string, args []string, environment func(string) (string, bool)
 		Name: "coflux", Level: hclog.LevelFromString(s.cfg.LogLevel), Output: stderr, JSONFormat: s.cfg.LogJSON,
 	})
 	for _, name := range s.unknownEnvVars(os.Environ()) {
-		logger.Warn("a variable is ignored, as no setting has this name: --help lists them", "variable", name)
+		logger.Warn("ignoring an environment variable that matches no setting: --help lists the settings", "variable", name)
 	}
 	if collision := interpreter.Collision(); collision != "" {
 		logger.Warn(collision)
@@ -141,7 +145,7 @@ func Main(program string, args []string, environment func(string) (string, bool)
 	if status == exitRemoved && os.Getpid() == 1 {
 		// This is a container, and its runtime would restart the node regardless of the exit
 		// status.
-		awaitStop(func() { fmt.Fprintln(stderr, "This container does nothing more until it is stopped.") })
+		awaitStop(func() { fmt.Fprintln(stderr, "This container will stay idle until it is stopped.") })
 	}
 	return status
 }
@@ -175,11 +179,11 @@ func awaitStop(ready func()) {
 // check validates the settings. Its error is a single sentence.
 func (s *settings) check() error {
 	if hclog.LevelFromString(s.cfg.LogLevel) == hclog.NoLevel {
-		return fmt.Errorf("--log-level %q is unknown: use trace, debug, info, warn or error", s.cfg.LogLevel)
+		return fmt.Errorf("unknown --log-level %q: use trace, debug, info, warn or error", s.cfg.LogLevel)
 	}
 	if s.cfg.BootstrapExpect == 1 {
 		s.cfg.BootstrapExpect, s.cfg.NewMesh = 0, true
-		s.deprecations = append(s.deprecations, "--bootstrap-expect 1 still works, and is called --new-mesh now")
+		s.deprecations = append(s.deprecations, "--bootstrap-expect 1 still works, but is now called --new-mesh")
 	}
 	return s.cfg.Validate()
 }
@@ -309,13 +313,13 @@ func stop(n *node.Node, signals <-chan os.Signal, logger hclog.Logger) error {
 	case err := <-done:
 		return err
 	case <-signals:
-		logger.Warn("second signal: ending at once")
+		logger.Warn("second signal: stopping immediately")
 		cancel()
 	}
 	select {
 	case err := <-done:
 		return err
 	case <-time.After(hardStopTimeout):
-		return errors.New("ended by a second signal while stopping")
+		return errors.New("terminated by a second signal while stopping")
 	}
 }

@@ -18,18 +18,22 @@ import (
 const initHelp = `%[1]s --out DIRECTORY [--data-dir DIRECTORY]
 %[1]s --data-dir DIRECTORY --secret-file FILE
 
-Writes what the machines of a mesh need ahead of time, for automated installations and networks without people:
+Writes the files that the machines of a mesh need in advance, for automated and unattended
+installations:
 
-  mesh-secret   for each node: --secret-file. Whoever has it can do everything, so keep it as a password of root
-  admin-token   for the first person: coflux login, or the variable COFLUX_TOKEN. It may do everything; make others with 'coflux tokens create'
-  ca.pem        for clients that check certificates by themselves, such as curl --cacert and browsers
+  mesh-secret   for each node: --secret-file. It grants full access, so protect it like a root
+                password
+  admin-token   for the first user: coflux login, or COFLUX_TOKEN. It grants full access; create
+                other tokens with 'coflux tokens create'
+  ca.pem        for clients that verify certificates themselves, such as curl --cacert and browsers
 
 One node creates the mesh with --new-mesh, and the others join it with --join:
 
   coflux-node --secret-file mesh-secret --bind 10.0.0.1 --new-mesh
   coflux-node --secret-file mesh-secret --join 10.0.0.1:7946
 
-The second form gives a stopped node another secret. The nodes of a mesh find each other again when all of them have got it.
+The second form replaces the secret of a stopped node. The nodes of a mesh reconnect once all of
+them have the new secret.
 
 `
 
@@ -46,11 +50,11 @@ func newInitOptions() *initOptions {
 	f.SortFlags = false
 	f.SetOutput(io.Discard)
 	f.Usage = func() {}
-	f.StringVar(&o.out, "out", "", "write the files into this `DIRECTORY`, which must not have them yet")
-	f.StringVar(&o.dir, "data-dir", "", "write those of the mesh that the node with this `DIRECTORY` belongs to, instead of a new one's")
-	f.StringVar(&o.secret, "secret-file", "", "write nothing, and give the stopped node with --data-dir the secret of a mesh in this `FILE`")
+	f.StringVar(&o.out, "out", "", "write the files to this `DIRECTORY`, which must not already contain them")
+	f.StringVar(&o.dir, "data-dir", "", "write the files for the existing mesh of the node with this data `DIRECTORY`, instead of for a new mesh")
+	f.StringVar(&o.secret, "secret-file", "", "instead of writing files, install the mesh secret from this `FILE` in the stopped node specified by --data-dir")
 	f.BoolVar(&o.json, "json", false, "print one JSON document")
-	f.BoolVarP(&o.help, "help", "h", false, "print this text")
+	f.BoolVarP(&o.help, "help", "h", false, "print this help")
 	return o
 }
 
@@ -64,11 +68,11 @@ func initMain(program string, args []string, _ func(string) (string, bool), stdo
 		flaghelp.Print(stdout, fmt.Sprintf(initHelp, program), o.flags)
 		return 0
 	case o.flags.NArg() > 0:
-		err = fmt.Errorf("the argument %q is not expected; --help explains the command", o.flags.Arg(0))
+		err = fmt.Errorf("unexpected argument %q; --help explains the command", o.flags.Arg(0))
 	case o.secret != "" && (o.out != "" || o.dir == ""):
-		err = errors.New("--secret-file needs --data-dir, the directory of the node that gets the secret, and no --out")
+		err = errors.New("--secret-file requires --data-dir, the directory of the node that gets the secret, and cannot be used with --out")
 	case o.out == "" && o.secret == "":
-		err = errors.New("--out is missing: name the directory for the files")
+		err = errors.New("--out is missing: specify the directory for the files")
 	}
 	if err != nil {
 		fmt.Fprintln(stderr, err)
@@ -86,7 +90,7 @@ func initMain(program string, args []string, _ func(string) (string, bool), stdo
 		_ = json.NewEncoder(stdout).Encode(map[string][]string{"files": files}) // fails only if the reader is gone
 		return 0
 	}
-	fmt.Fprintf(stdout, "Wrote %s.\nGive each node the first one: coflux-node --secret-file %s ...\n", strings.Join(files, ", "), filepath.Base(files[0]))
+	fmt.Fprintf(stdout, "Wrote %s.\nPass the first file to each node: coflux-node --secret-file %s ...\n", strings.Join(files, ", "), filepath.Base(files[0]))
 	return 0
 }
 
@@ -99,7 +103,7 @@ func adopt(o *initOptions, stdout, stderr io.Writer) int {
 		_ = json.NewEncoder(stdout).Encode(map[string][]string{"files": {filepath.Join(o.dir, keys.SecretFile)}}) // fails only if the reader is gone
 		return 0
 	}
-	fmt.Fprintf(stdout, "The node in %s has the secret in %s. Do the same on all machines of its mesh, then start them.\n", o.dir, o.secret)
+	fmt.Fprintf(stdout, "The node in %s now has the secret from %s. Do the same on all machines of its mesh, then start them.\n", o.dir, o.secret)
 	return 0
 }
 
@@ -119,9 +123,9 @@ func printInvitation(out io.Writer, cfg node.Config, i node.Invitation) {
 	if i.AdminToken != "" {
 		admin = "    admin token: " + i.AdminToken
 	}
-	fmt.Fprintf(out, `Created a new mesh. The nodes encrypt what they tell each other.
+	fmt.Fprintf(out, `Created a new mesh. Traffic between the nodes is encrypted.
   Add a machine:  COFLUX_JOIN_TOKEN=%s coflux-node --join %s%s
-                  (for %s and up to %d machines; 'coflux join-token' makes more)
-  Open the page:  %s%s
+                  (valid for %s and up to %d machines; 'coflux join-token' creates more)
+  Web UI:         %s%s
 `, i.JoinToken, i.JoinAddress, modules, strings.TrimSuffix(i.For.String(), "0m0s"), i.Uses, i.URL, admin)
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/docs/reference"
 )
 
-var update = flag.Bool("update", false, "write the reference anew")
+var update = flag.Bool("update", false, "regenerate the reference")
 
 const referenceHead = `# Configuration
 
@@ -66,7 +66,7 @@ func TestReference(t *testing.T) {
 	out.WriteString("\n## coflux-node init\n\n" + reference.Prose(fmt.Sprintf(initHelp, "  coflux-node init")) + "\n" + reference.Flags(flaghelp.Visible(newInitOptions().flags)))
 	out.WriteString("\n## coflux-node check-upgrade\n\n" + strings.TrimRight(reference.Prose(fmt.Sprintf(checkUpgradeHelp, "  coflux-node check-upgrade")), "\n") + "\n")
 	text := strings.ReplaceAll(out.String(), "`"+s.cfg.Name+"`", "the name of the host")
-	reference.Current(t, "configuration.md", text, "./cmd/internal/daemon -run TestReference", *update)
+	reference.CheckUpToDate(t, "configuration.md", text, "./cmd/internal/daemon -run TestReference", *update)
 }
 
 // setting formats a flag and the other ways to set it.

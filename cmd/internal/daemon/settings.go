@@ -43,62 +43,62 @@ func newSettings() *settings {
 	c := &s.cfg
 
 	f := s.group("Python")
-	f.StringSliceVar(&c.Repos, "repo", c.Repos, "serve the tasks and workflows of this `MODULE` (repeatable); MODULE@ENV runs it with an interpreter, or the directory of a virtual environment, of its own; what is deployed needs none")
-	f.StringSliceVar(&c.Path, "path", c.Path, "look for modules in this `DIRECTORY` (repeatable); the current directory if not given")
+	f.StringSliceVar(&c.Repos, "repo", c.Repos, "serve the tasks and workflows of this `MODULE` (repeatable); MODULE@ENV runs it with its own interpreter or virtual environment directory; not needed for deployed code")
+	f.StringSliceVar(&c.Path, "path", c.Path, "look for modules in this `DIRECTORY` (repeatable); defaults to the current directory")
 	f.StringVar(&c.Python, "python", c.Python, "run this `INTERPRETER`; "+interpreter.Help)
-	f.StringSliceVar(&c.Adapter, "adapter", c.Adapter, "run this `COMMAND` (words separated by commas) that speaks the adapter protocol, instead of Python")
-	f.StringVar(&c.Executor, "executor", c.Executor, "how to start the process of an execution, `WAY`: fork, from a process that has imported its module, or spawn, a new interpreter; if not given: fork, or spawn with an --adapter")
-	f.StringVar(&c.RunAs, "run-as", c.RunAs, "run Python as this `USER`, who can read neither the data directory nor what other executions are given; the node has to be root, or a service with the capabilities CAP_SETUID, CAP_SETGID and CAP_KILL. If not given: as the user of the node")
-	f.StringSliceVar(&c.Limits, "limit", c.Limits, "bound what each process of an execution may use, `NAME=VALUE`: memory=2G, cpu=60 (seconds of processor time), files=1024 (repeatable, or with commas). A task can set tighter limits")
-	f.IntVar(&c.BlobThreshold, "blob-threshold", c.BlobThreshold, "keep values of up to so many `BYTES` in the replicated state, and larger ones as blobs; 0 means 4096, or 100 with an --adapter")
-	f.DurationVar(&c.KillGrace, "kill-grace", c.KillGrace, "ask an execution that is cancelled or out of time to end, and programs that a function has left running, with SIGTERM, and kill them after this `DURATION`; 0s means to kill them at once. What a node has to kill because it lost the mesh is always killed at once")
-	f.DurationVar(&c.Linger, "linger", c.Linger, "let threads and exit handlers of an execution go on for this `DURATION` after it has returned a value, at most until its timeout; the execution keeps its slot meanwhile")
-	f.IntVar(&c.Concurrency, "concurrency", c.Concurrency, "run at most `N` executions at once. Those that wait for others do not count")
-	f.StringSliceVar(&c.Provides, "provides", c.Provides, "offer this tag, `NAME:VALUE` (NAME alone is NAME:true; repeatable, or with commas), to tasks and workflows that require it")
-	f.StringSliceVar(&c.Accepts, "accepts", c.Accepts, "offer this tag, `NAME:VALUE`, and run only what requires it; several values of a name are alternatives")
-	f.StringSliceVar(&c.Resources, "resource", c.Resources, "have so much of a resource for tasks that need it, `NAME=AMOUNT`: memory=64G, gpu=2, licence=1 (repeatable, or with commas); if not given: all memory, processors (cpu) and NVIDIA GPUs (gpu) of the machine")
-	f.BoolVar(&c.PauseSchedules, "pause-schedules", false, "let new schedules and triggers in the code start nothing until they are resumed; 'coflux dev' sets this")
+	f.StringSliceVar(&c.Adapter, "adapter", c.Adapter, "run this `COMMAND` (comma-separated words), which speaks the adapter protocol, instead of Python")
+	f.StringVar(&c.Executor, "executor", c.Executor, "the `WAY` to start an execution's process: fork, from a process that has imported its module, or spawn, a new interpreter; defaults to fork, or spawn with --adapter")
+	f.StringVar(&c.RunAs, "run-as", c.RunAs, "run Python as this `USER`, who can read neither the data directory nor the inputs of other executions; the node must be root, or a service with the capabilities CAP_SETUID, CAP_SETGID and CAP_KILL. Defaults to the node's user")
+	f.StringSliceVar(&c.Limits, "limit", c.Limits, "limit what each process of an execution may use, `NAME=VALUE`: memory=2G, cpu=60 (seconds of CPU time), files=1024 (repeatable or comma-separated). A task can set tighter limits")
+	f.IntVar(&c.BlobThreshold, "blob-threshold", c.BlobThreshold, "store values of up to this many `BYTES` in the replicated state, and larger values as blobs; 0 means 4096, or 100 with --adapter")
+	f.DurationVar(&c.KillGrace, "kill-grace", c.KillGrace, "send SIGTERM to an execution that is canceled or timed out, and to programs that a function has left running, and kill them after this `DURATION`; 0s kills them immediately. Processes that a node must kill because it lost contact with the mesh are always killed immediately")
+	f.DurationVar(&c.Linger, "linger", c.Linger, "let an execution's threads and exit handlers keep running for this `DURATION` after it has returned a value, at most until its timeout; the execution keeps its slot in the meantime")
+	f.IntVar(&c.Concurrency, "concurrency", c.Concurrency, "run at most `N` executions concurrently. Executions that are waiting for others do not count")
+	f.StringSliceVar(&c.Provides, "provides", c.Provides, "offer this tag, `NAME:VALUE` (NAME alone is NAME:true; repeatable or comma-separated), to tasks and workflows that require it")
+	f.StringSliceVar(&c.Accepts, "accepts", c.Accepts, "offer this tag, `NAME:VALUE`, and run only work that requires it; multiple values for a name are alternatives")
+	f.StringSliceVar(&c.Resources, "resource", c.Resources, "offer this amount of a resource to tasks that need it, `NAME=AMOUNT`: memory=64G, gpu=2, licence=1 (repeatable or comma-separated); defaults to all of the machine's memory, CPUs (cpu) and NVIDIA GPUs (gpu)")
+	f.BoolVar(&c.PauseSchedules, "pause-schedules", false, "keep new schedules and triggers declared in code paused until they are resumed; 'coflux dev' sets this")
 	f.BoolVar(&c.Register, "register", c.Register, "register the workflows when the node starts or reloads them, so that they can be submitted even while no node serves them. With --register=false, use 'coflux manifests register'")
-	f.BoolVar(&c.Reload, "reload", c.Reload, "watch the modules' files: new executions use the new code, broken code leaves the last good one serving")
+	f.BoolVar(&c.Reload, "reload", c.Reload, "watch the modules' files: new executions use the new code; if it is broken, the last good code keeps serving")
 
 	f = s.group("Mesh")
 	f.StringSliceVar(&c.Join, "join", c.Join, "join the mesh of the node with this gossip address, `HOST:PORT` (repeatable; names are resolved at every dial)")
-	f.BoolVar(&c.NewMesh, "new-mesh", c.NewMesh, "create a mesh, unless this node belongs to one already. On loopback, a node without --join does so by itself")
-	f.StringVar(&c.JoinTokenFile, "join-token-file", c.JoinTokenFile, "read the token that lets this machine join from this `FILE`, if the variable COFLUX_JOIN_TOKEN does not have it; 'coflux join-token' makes one. It is needed once, and not on loopback")
-	f.StringVar(&c.SecretFile, "secret-file", c.SecretFile, "read the secret of the mesh from this `FILE` instead of using a join token; 'coflux-node init' makes it. The variable COFLUX_MESH_SECRET can hold the secret itself")
-	f.StringVar(&c.Name, "name", c.Name, "`NAME` of this node, for people")
-	f.IntVar(&c.BootstrapExpect, "bootstrap-expect", c.BootstrapExpect, "create the mesh together, as soon as `N` nodes with one secret and without state have found each other")
+	f.BoolVar(&c.NewMesh, "new-mesh", c.NewMesh, "create a mesh, unless this node already belongs to one. On loopback, a node without --join does this automatically")
+	f.StringVar(&c.JoinTokenFile, "join-token-file", c.JoinTokenFile, "read the join token for this machine from this `FILE`, unless COFLUX_JOIN_TOKEN is set; 'coflux join-token' creates one. It is needed only once, and not on loopback")
+	f.StringVar(&c.SecretFile, "secret-file", c.SecretFile, "read the mesh secret from this `FILE` instead of using a join token; 'coflux-node init' creates it. Alternatively, set COFLUX_MESH_SECRET to the secret itself")
+	f.StringVar(&c.Name, "name", c.Name, "display `NAME` of this node")
+	f.IntVar(&c.BootstrapExpect, "bootstrap-expect", c.BootstrapExpect, "create the mesh as soon as `N` nodes with the same secret and no state have found each other")
 	f.DurationVar(&c.ArchiveAfter, "archive-after", c.ArchiveAfter, "archive finished runs after `TIME`. Only the node that creates the mesh uses this; 'coflux history set' changes it later")
 	flaghint.Alias(f, "pack-after", "archive-after")
 	f.IntVar(&c.Voters, "voters", c.Voters, "let `N` nodes of the mesh vote. Only the node that creates the mesh uses this")
 	f.StringVar(&c.Workspace, "workspace", c.Workspace, "serve this `WORKSPACE`")
-	f.StringVar(&c.Project, "project", c.Project, "use the project `ID` for requests that name none")
+	f.StringVar(&c.Project, "project", c.Project, "use the project `ID` for requests that do not specify one")
 
 	f = s.group("Network")
-	f.StringVar(&c.Bind, "bind", c.Bind, "listen on this `ADDRESS`; if not given: the one from which the nodes of --join, or the known members of the mesh, can be reached, or else loopback")
-	f.StringVar(&c.Advertise, "advertise", c.Advertise, "tell others to reach this node at this `ADDRESS`; if not given: that of --bind, or one that is chosen if --bind is 0.0.0.0 or ::")
-	f.IntVar(&c.GossipPort, "gossip-port", c.GossipPort, "`PORT` (UDP and TCP) on which the nodes know each other; 0 = any free one")
-	f.IntVar(&c.PeerPort, "peer-port", c.PeerPort, "`PORT` for replication and calls between nodes; 0 = any free one")
-	f.IntVar(&c.HTTPPort, "http-port", c.HTTPPort, "`PORT` for clients; 0 means any free one")
-	f.StringSliceVar(&c.AllowHosts, "allow-host", c.AllowHosts, "answer clients that call this node by this `NAME`, beside its addresses and its own name (repeatable)")
-	f.StringSliceVar(&c.AllowOrigins, "allow-origin", c.AllowOrigins, "let web pages of this `ORIGIN` use this node, for example https://flows.example.com; one * may stand in it (repeatable)")
-	f.StringVar(&c.SuperTokenHash, "super-token-hash", c.SuperTokenHash, "`HASH` (SHA-256 in hex) of the token that allows administrative requests: /api/rotate_epoch and /api/rotate_logs, kept for scripts that call them, which have nothing to do here")
-	f.StringVar(&c.TLSCert, "tls-cert", c.TLSCert, "show clients the certificate in this `FILE` (PEM, with the chain), instead of that of the mesh, which browsers do not know; it is read again when it changes")
-	f.StringVar(&c.TLSKey, "tls-key", c.TLSKey, "the key of --tls-cert, in this `FILE` (PEM)")
-	f.StringSliceVar(&c.BehindProxy, "behind-proxy", c.BehindProxy, "clients come through a proxy that speaks HTTPS with them and plain HTTP with this node, from this `ADDRESS` (repeatable); they need tokens, on loopback too")
-	f.BoolVar(&c.Insecure, "insecure", c.Insecure, "let clients beyond loopback speak plain HTTP without tokens: every machine that reaches the HTTP port can run any command as the user of this node")
+	f.StringVar(&c.Bind, "bind", c.Bind, "listen on this `ADDRESS`; defaults to the address from which the --join nodes, or the known members of the mesh, can be reached, or else loopback")
+	f.StringVar(&c.Advertise, "advertise", c.Advertise, "advertise this `ADDRESS` for reaching this node; defaults to the --bind address, or is chosen automatically if --bind is 0.0.0.0 or ::")
+	f.IntVar(&c.GossipPort, "gossip-port", c.GossipPort, "`PORT` (UDP and TCP) for gossip between nodes; 0 = any free port")
+	f.IntVar(&c.PeerPort, "peer-port", c.PeerPort, "`PORT` for replication and calls between nodes; 0 = any free port")
+	f.IntVar(&c.HTTPPort, "http-port", c.HTTPPort, "`PORT` for clients; 0 = any free port")
+	f.StringSliceVar(&c.AllowHosts, "allow-host", c.AllowHosts, "accept requests for this host `NAME`, in addition to the node's addresses and its own name (repeatable)")
+	f.StringSliceVar(&c.AllowOrigins, "allow-origin", c.AllowOrigins, "allow web pages from this `ORIGIN` to use this node, for example https://flows.example.com; it may contain one * (repeatable)")
+	f.StringVar(&c.SuperTokenHash, "super-token-hash", c.SuperTokenHash, "`HASH` (SHA-256 in hex) of the token that allows the administrative requests /api/rotate_epoch and /api/rotate_logs, which are no-ops kept for scripts that call them")
+	f.StringVar(&c.TLSCert, "tls-cert", c.TLSCert, "serve the certificate in this `FILE` (PEM, with the chain) to clients, instead of the mesh's certificate, which browsers do not trust; it is reloaded when it changes")
+	f.StringVar(&c.TLSKey, "tls-key", c.TLSKey, "read the key for --tls-cert from this `FILE` (PEM)")
+	f.StringSliceVar(&c.BehindProxy, "behind-proxy", c.BehindProxy, "clients connect through a proxy at this `ADDRESS` (repeatable), which terminates HTTPS and speaks plain HTTP to this node; they need tokens, even on loopback")
+	f.BoolVar(&c.Insecure, "insecure", c.Insecure, "allow non-loopback clients to use plain HTTP without tokens: any machine that can reach the HTTP port can run any command as this node's user")
 
 	f = s.group("Process")
 	f.StringVar(&c.DataDir, "data-dir", c.DataDir, "keep the state in this `DIRECTORY`")
-	f.StringSliceVar(&c.BlobStores, "blob-store", c.BlobStores, "keep values, files and archived runs in this bucket, `s3://BUCKET[/PREFIX]`, and on nodes only what was written or read within two hours; the variables of AWS say how it is reached. Repeated: the first is written, all are read in order. All nodes need the same first one")
-	f.StringVar(&c.BlobArchive, "blob-archive", c.BlobArchive, "keep a copy of every value, file and archived run in this bucket too, `s3://BUCKET[/PREFIX]`, and read from there what no node has; the variables of AWS say how it is reached. All nodes should have the same")
-	f.StringVar(&c.DiskReserve, "disk-reserve", c.DiskReserve, "keep `SIZE` of the disk free for the state: values, files, archived runs and log lines that would leave less are refused, and so are new runs when a majority of the voters has less")
-	f.DurationVar(&c.DrainTimeout, "drain-timeout", c.DrainTimeout, "when the node stops, wait for running work, at most for this `DURATION`; 0s means for ever")
+	f.StringSliceVar(&c.BlobStores, "blob-store", c.BlobStores, "store values, files and archived runs in this bucket, `s3://BUCKET[/PREFIX]`, and keep on nodes only what was written or read in the last two hours; access is configured by the AWS environment variables. If repeated, the first is written to and all are read in order. All nodes need the same first bucket")
+	f.StringVar(&c.BlobArchive, "blob-archive", c.BlobArchive, "also keep a copy of every value, file and archived run in this bucket, `s3://BUCKET[/PREFIX]`, and read from it anything that no node has; access is configured by the AWS environment variables. All nodes should use the same bucket")
+	f.StringVar(&c.DiskReserve, "disk-reserve", c.DiskReserve, "keep `SIZE` of disk space free for the state: values, files, archived runs and log lines that would leave less are refused, as are new runs when a majority of the voters have less")
+	f.DurationVar(&c.DrainTimeout, "drain-timeout", c.DrainTimeout, "when the node stops, wait up to this `DURATION` for running work; 0s means forever")
 	f.StringVar(&c.LogLevel, "log-level", c.LogLevel, "`LEVEL` of the log on stderr: trace, debug, info, warn, error")
 	f.BoolVar(&c.LogJSON, "log-json", c.LogJSON, "log JSON lines")
-	f.BoolVar(&c.Profile, "pprof", c.Profile, "serve Go's profiles of this node at /debug/pprof/ of the HTTP port")
-	f.StringVarP(&s.config, "config", "c", "", "read settings from this TOML `FILE`; its keys are the flags' names without --")
-	f.BoolVarP(&s.help, "help", "h", false, "print this text")
+	f.BoolVar(&c.Profile, "pprof", c.Profile, "serve this node's Go profiles at /debug/pprof/ on the HTTP port")
+	f.StringVarP(&s.config, "config", "c", "", "read settings from this TOML `FILE`; its keys are the flag names without --")
+	f.BoolVarP(&s.help, "help", "h", false, "print this help")
 	f.BoolVar(&s.version, "version", false, "print the version")
 	return s
 }
@@ -119,20 +119,20 @@ func (s *settings) parse(args []string, env func(string) (string, bool)) error {
 	for _, g := range s.groups {
 		all.AddFlagSet(g.flags)
 	}
-	if slices.ContainsFunc(args, trust.InText) {
-		return fmt.Errorf("do not write a token on the command line, where every user of this machine can read it: put it into the variable %s, or into a file for --join-token-file", keys.JoinVariable)
+	if slices.ContainsFunc(args, trust.ContainsToken) {
+		return fmt.Errorf("do not pass a token on the command line, where every user of this machine can read it: put it in the environment variable %s, or in a file for --join-token-file", keys.JoinEnvVar)
 	}
 	if err := all.Parse(args); err != nil {
 		return fmt.Errorf("%w; --help explains the flags", flaghint.Explain(all, err))
 	}
 	if all.NArg() > 0 {
-		return fmt.Errorf("the argument %q is not expected: modules are given with --repo", all.Arg(0))
+		return fmt.Errorf("unexpected argument %q: specify modules with --repo", all.Arg(0))
 	}
 	if s.help || s.version {
 		return nil
 	}
 	given := map[string]bool{}
-	all.Visit(func(f *pflag.Flag) { s.given(f, given) })
+	all.Visit(func(f *pflag.Flag) { s.markSet(f, given) })
 	var bad error
 	all.VisitAll(func(f *pflag.Flag) {
 		name := envName(f.Name)
@@ -140,9 +140,9 @@ func (s *settings) parse(args []string, env func(string) (string, bool)) error {
 		if given[flaghint.Name(f)] || !ok || v == "" || !configurable(f.Name) && f.Name != "config" || bad != nil {
 			return
 		}
-		s.given(f, given)
+		s.markSet(f, given)
 		if err := f.Value.Set(v); err != nil {
-			bad = fmt.Errorf("%s=%q does not fit --%s: %w", name, v, f.Name, err)
+			bad = fmt.Errorf("%s=%q is not valid for --%s: %w", name, v, f.Name, err)
 		}
 	})
 	if bad != nil || s.config == "" {
@@ -151,11 +151,11 @@ func (s *settings) parse(args []string, env func(string) (string, bool)) error {
 	return s.readFile(all, given)
 }
 
-// given records that a setting was given, and adds a warning if its name is deprecated.
-func (s *settings) given(f *pflag.Flag, given map[string]bool) {
+// markSet records that a setting was provided, and adds a warning if its name is deprecated.
+func (s *settings) markSet(f *pflag.Flag, given map[string]bool) {
 	given[flaghint.Name(f)] = true
-	if notice := flaghint.DeprecationWarning(f); notice != "" {
-		s.deprecations = append(s.deprecations, notice)
+	if warning := flaghint.DeprecationWarning(f); warning != "" {
+		s.deprecations = append(s.deprecations, warning)
 	}
 }
 
@@ -189,7 +189,7 @@ func (s *settings) readFile(all *pflag.FlagSet, given map[string]bool) error {
 		if errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("the configuration file %s does not exist: check --config and %sCONFIG", s.config, envPrefix)
 		}
-		return fmt.Errorf("the configuration file %s cannot be read: %w", s.config, err)
+		return fmt.Errorf("cannot read the configuration file %s: %w", s.config, err)
 	}
 	keys := make([]string, 0, len(file))
 	for k := range file {
@@ -199,14 +199,14 @@ func (s *settings) readFile(all *pflag.FlagSet, given map[string]bool) error {
 	for _, key := range keys {
 		f := all.Lookup(strings.ReplaceAll(key, "_", "-"))
 		if f == nil || !configurable(f.Name) {
-			return fmt.Errorf("the key %q in %s is unknown%s: the keys are the names of the flags, see --help", key, s.config, flaghint.Key(all, strings.ReplaceAll(key, "_", "-")))
+			return fmt.Errorf("unknown key %q in %s%s: the keys are the flag names, see --help", key, s.config, flaghint.Key(all, strings.ReplaceAll(key, "_", "-")))
 		}
 		if given[flaghint.Name(f)] {
 			continue
 		}
-		s.given(f, given)
+		s.markSet(f, given)
 		if err := setFromTOML(f, file[key]); err != nil {
-			return fmt.Errorf("the key %q in %s does not fit --%s: %w", key, s.config, f.Name, err)
+			return fmt.Errorf("the value of key %q in %s is not valid for --%s: %w", key, s.config, f.Name, err)
 		}
 	}
 	return nil
@@ -227,11 +227,11 @@ func setFromTOML(f *pflag.Flag, v any) error {
 		}
 		return slice.Replace(items)
 	case isList:
-		return errors.New("a list is not possible here")
+		return errors.New("a list is not allowed here")
 	}
 	switch v := v.(type) {
 	case string, int64, bool:
 		return f.Value.Set(fmt.Sprint(v))
 	}
-	return fmt.Errorf("%v is neither text nor number nor true or false", v)
+	return fmt.Errorf("%v is not a string, a number or a boolean", v)
 }

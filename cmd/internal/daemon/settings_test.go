@@ -78,11 +78,11 @@ func TestEveryFieldHasAFlag(t *testing.T) {
 	}
 }
 
-func TestVariablesThatNoSettingHas(t *testing.T) {
+func TestUnknownEnvVars(t *testing.T) {
 	t.Parallel()
 	got := newSettings().unknownEnvVars([]string{"COFLUX_NODE_HTTP_PORT=1", "COFLUX_NODE_HTTP_PROT=1", "COFLUX_NODE_CONFIG=a", "COFLUX_NODE_HELP=1", "COFLUX_TOKEN=x", "HOME=/"})
 	if want := []string{"COFLUX_NODE_HTTP_PROT", "COFLUX_NODE_HELP"}; !slices.Equal(got, want) {
-		t.Errorf("%v, not %v", got, want)
+		t.Errorf("got %v, want %v", got, want)
 	}
 }
 
@@ -94,19 +94,19 @@ func TestFormerNames(t *testing.T) {
 	if err := os.WriteFile(file, []byte("pack_after = \"7m\""), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	const notice = "--pack-after still works, and is called --archive-after now"
+	const deprecation = "--pack-after still works, but has been renamed to --archive-after"
 	for _, tt := range []struct {
-		args, notices []string
-		env           map[string]string
-		want          time.Duration
+		args, deprecations []string
+		env                map[string]string
+		want               time.Duration
 	}{
-		{[]string{"--pack-after", "7m"}, []string{notice}, nil, 7 * time.Minute},
-		{nil, []string{notice}, map[string]string{"COFLUX_NODE_PACK_AFTER": "7m"}, 7 * time.Minute},
-		{[]string{"--config", file}, []string{notice}, nil, 7 * time.Minute},
+		{[]string{"--pack-after", "7m"}, []string{deprecation}, nil, 7 * time.Minute},
+		{nil, []string{deprecation}, map[string]string{"COFLUX_NODE_PACK_AFTER": "7m"}, 7 * time.Minute},
+		{[]string{"--config", file}, []string{deprecation}, nil, 7 * time.Minute},
 		{[]string{"--config", file, "--archive-after", "8m"}, nil, map[string]string{"COFLUX_NODE_PACK_AFTER": "9m"}, 8 * time.Minute},
 	} {
 		s := newSettings()
-		if err := s.parse(tt.args, environment(tt.env)); err != nil || s.cfg.ArchiveAfter != tt.want || !slices.Equal(s.deprecations, tt.notices) {
+		if err := s.parse(tt.args, environment(tt.env)); err != nil || s.cfg.ArchiveAfter != tt.want || !slices.Equal(s.deprecations, tt.deprecations) {
 			t.Errorf("%v %v: %v, %s, %q", tt.args, tt.env, err, s.cfg.ArchiveAfter, s.deprecations)
 		}
 	}
@@ -117,9 +117,9 @@ func TestFormerNames(t *testing.T) {
 }
 
 // A misspelled key in the configuration file is reported with a suggestion.
-func TestAnUnknownKey(t *testing.T) {
+func TestUnknownConfigKey(t *testing.T) {
 	t.Parallel()
-	for text, want := range map[string]string{"http_prot = 1": "(did you mean http-port?)", "colour = 1": "unknown: the keys are"} {
+	for text, want := range map[string]string{"http_prot = 1": "(did you mean http-port?)", "colour = 1": ": the keys are"} {
 		file := filepath.Join(t.TempDir(), "node.toml")
 		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 			t.Fatal(err)

@@ -11,7 +11,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// StoreBlob sends a blob that the mesh does not have.
+// StoreBlob uploads a blob, unless the mesh already has it.
 func StoreBlob(ctx context.Context, c *client.Client, key string, content []byte) error {
 	ctx, cancel := context.WithTimeout(ctx, max(wait.RequestTimeout, time.Duration(len(content)/100_000)*time.Second))
 	defer cancel()
@@ -25,12 +25,12 @@ func StoreBlob(ctx context.Context, c *client.Client, key string, content []byte
 	return nil
 }
 
-// holdTimeout is how long a node may look for a blob. One that has just ended may have it, and
-// would be waited for.
+// holdTimeout is how long a node may search for a blob. Without it, the search would wait for a
+// node that has just stopped and may have the blob.
 const holdTimeout = 3 * time.Second
 
-// holdBlob reports whether the mesh has a blob, and keeps it until the deployment names it. If that
-// is not known in time, the blob is sent again.
+// holdBlob reports whether the mesh has a blob, and keeps the blob until the deployment refers to
+// it. If the check times out, holdBlob returns false, so that the blob is uploaded again.
 func holdBlob(ctx context.Context, c *client.Client, key string) (bool, error) {
 	short, cancel := context.WithTimeout(ctx, holdTimeout)
 	defer cancel()

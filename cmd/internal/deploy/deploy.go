@@ -18,10 +18,10 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// pollInterval is how often the command looks which nodes have the new version.
+// pollInterval is how often the command checks which nodes have the new version.
 const pollInterval = 200 * time.Millisecond
 
-// Result is what the command prints with -o json.
+// Result is the outcome of a deployment, as printed with -o json.
 type Result struct {
 	client.Deployed
 	Bundle      string            `json:"bundle"`
@@ -35,11 +35,11 @@ type Result struct {
 	Triggers    *TriggerChanges   `json:"triggers,omitempty"`
 }
 
-// ErrOvertaken ends --watch, which would otherwise take back what another user has deployed.
-var ErrOvertaken = errors.New("somebody else has deployed meanwhile")
+// ErrSuperseded stops --watch, which would otherwise revert another user's deployment.
+var ErrSuperseded = errors.New("someone else has deployed in the meantime")
 
-// conflictingDeployment returns the deployment if a version of it was refused because another one
-// has become the current one meanwhile. Two jobs may deploy the same commit.
+// conflictingDeployment returns the deployment if a new version was refused because another version
+// became current in the meantime. Two jobs may deploy the same commit.
 func conflictingDeployment(ctx context.Context, c *client.Client, workspace, name string, refusal error) (now client.Deployment) {
 	if client.IsCode(refusal, client.CodeDeployedMeanwhile) {
 		if doc, err := c.Deployments(ctx, workspace); err == nil {
@@ -49,23 +49,23 @@ func conflictingDeployment(ctx context.Context, c *client.Client, workspace, nam
 	return now
 }
 
-// explainError says what to do about a refusal.
+// explainError adds a hint on how to resolve a refusal.
 func explainError(err error, name string) error {
 	var refused *client.Error
 	if errors.As(err, new(*client.LostError)) {
 		return clierr.WithHint(fmt.Errorf("failed to deploy %s: %w", name, err),
-			"No other node was asked to import the code, as it may be why that one ended. Look at the log of that node. 'coflux deployments' shows what is deployed")
+			"No other node was asked to import the code, because the import may be why that node stopped. Check that node's log. 'coflux deployments' shows what is deployed")
 	}
 	if !errors.As(err, &refused) {
 		return fmt.Errorf("failed to deploy %s: %w", name, err)
 	}
 	var details struct{ Traceback string }
-	_ = json.Unmarshal(refused.Details, &details) // what has none stays without
+	_ = json.Unmarshal(refused.Details, &details) // not every refusal has a traceback
 	switch refused.Code {
 	case client.CodeDeployedMeanwhile:
-		return clierr.WithHint(errors.New(refused.Message), "'coflux deployments' shows the versions. Take over what changed, and repeat the command to deploy yours after it")
+		return clierr.WithHint(errors.New(refused.Message), "'coflux deployments' shows the versions. Merge the changes, and repeat the command to deploy your version")
 	case client.CodeModuleServed:
-		return clierr.WithHint(errors.New(refused.Message), "rename yours, or put it into a package. If yours is to take its place for new runs, add --replace")
+		return clierr.WithHint(errors.New(refused.Message), "rename your module, or move it into a package. To replace the existing module for new runs, add --replace")
 	case client.CodeImportFailed:
 		if details.Traceback != "" {
 			return clierr.WithHint(fmt.Errorf("%s\n%s\nNothing was changed", strings.TrimRight(details.Traceback, "\n"), refused.Message), refused.Hint)
@@ -75,7 +75,7 @@ func explainError(err error, name string) error {
 	return fmt.Errorf("failed to deploy %s: %w", name, err)
 }
 
-// failedPrefix begins what a node says that will not get a version.
+// failedPrefix is the prefix of the status of a node that will not be able to serve a version.
 const failedPrefix = "cannot "
 
 // awaitNodes waits until every node serves version or has reported why it cannot.
@@ -83,11 +83,11 @@ func awaitNodes(ctx context.Context, c *client.Client, workspace string, version
 	for {
 		doc, err := c.Deployments(ctx, workspace)
 		if err != nil {
-			return now, fmt.Errorf("%s %d is deployed, but the nodes cannot be asked for it: %w", version.Name, version.Version, err)
+			return now, fmt.Errorf("%s %d is deployed, but its status on the nodes cannot be read: %w", version.Name, version.Version, err)
 		}
 		now = doc.Value[version.Name]
 		if now.Version > version.Version {
-			return now, clierr.Failed(fmt.Errorf("%s %d was deployed, and replaced by version %d before all nodes had it", version.Name, version.Version, now.Version))
+			return now, clierr.Failed(fmt.Errorf("%s %d was deployed, but was replaced by version %d before all nodes had it", version.Name, version.Version, now.Version))
 		}
 		var busy []string
 		for _, node := range slices.Sorted(maps.Keys(now.Nodes)) {
@@ -122,8 +122,8 @@ type Deployer struct {
 	LoadSeen func() SeenVersions
 	// CheckRepairs is called before the current version is replaced. An error stops the deployment.
 	CheckRepairs func(current client.Deployment) error
-	// Introduce calls send to activate the new version, and returns its effect on triggers.
-	Introduce func(send func(client.Renames) error) (*TriggerChanges, error)
+	// Activate calls send to activate the new version, and returns its effect on triggers.
+	Activate func(send func(client.Renames) error) (*TriggerChanges, error)
 }
 
 // Deploy makes the project the current version, unless it already is, and waits for the nodes.
@@ -136,7 +136,7 @@ func (o *Deployer) Deploy(ctx context.Context, p *Project) (*Result, error) {
 	}
 	current := before.Value[p.Name]
 	if o.Last > 0 && current.Version != o.Last {
-		return nil, clierr.WithHint(fmt.Errorf("%w: version %d of %s is not yours", ErrOvertaken, current.Version, p.Name), "'coflux deployments' shows the versions. Repeat the command to go on with yours")
+		return nil, clierr.WithHint(fmt.Errorf("%w: version %d of %s is not yours", ErrSuperseded, current.Version, p.Name), "'coflux deployments' shows the versions. Repeat the command to continue with your version")
 	}
 	if err := p.checkDisplaced(current); err != nil && !o.Replace {
 		return nil, err
@@ -151,7 +151,7 @@ func (o *Deployer) Deploy(ctx context.Context, p *Project) (*Result, error) {
 	}
 	seen := o.LoadSeen()
 	if !p.isCurrent(current, spec) || current.Script && !o.Script {
-		if err := seen.checkOvertaken(workspace, p.Name, current, o.Now()); err != nil {
+		if err := seen.checkSuperseded(workspace, p.Name, current, o.Now()); err != nil {
 			return nil, err
 		}
 		show("")
@@ -163,8 +163,8 @@ func (o *Deployer) Deploy(ctx context.Context, p *Project) (*Result, error) {
 			return nil, err
 		}
 		d.Changed = true
-		d.Triggers, err = o.Introduce(func(renames client.Renames) (err error) {
-			show("a node is importing " + strings.Join(p.Modules, ", ") + ", and gives up after 10 minutes")
+		d.Triggers, err = o.Activate(func(renames client.Renames) (err error) {
+			show("a node is importing " + strings.Join(p.Modules, ", ") + ", and times out after 10 minutes")
 			defer show("")
 			d.Deployed, err = c.Deploy(ctx, workspace, client.Deploy{Name: p.Name, Bundle: p.Bundle.Key, Modules: p.Modules, Environment: spec,
 				Expects: current.Version, Replace: o.Replace, Script: o.Script, Repair: o.Repair, Renames: renames})
@@ -175,7 +175,7 @@ func (o *Deployer) Deploy(ctx context.Context, p *Project) (*Result, error) {
 		}
 		if err != nil {
 			if o.Script && client.IsCode(err, client.CodeModuleServed) {
-				return nil, clierr.WithHint(errors.New(clierr.Message(err)), "rename the file, or deploy the project that has it. With --replace, the file takes its place for new runs, and the schedules in its code stop")
+				return nil, clierr.WithHint(errors.New(clierr.Message(err)), "rename the file, or deploy the project that contains it. With --replace, the file replaces the existing module for new runs, and the schedules in that module's code stop")
 			}
 			return nil, explainError(err, p.Name)
 		}
@@ -189,7 +189,7 @@ func (o *Deployer) Deploy(ctx context.Context, p *Project) (*Result, error) {
 	return d, err
 }
 
-// TriggerChanges are what a deployment has done to the triggers of its workspace, by name.
+// TriggerChanges lists, by name, the triggers of a workspace that a deployment has changed.
 type TriggerChanges struct {
 	Added   []string          `json:"added"`
 	Removed []string          `json:"removed"`
@@ -197,7 +197,7 @@ type TriggerChanges struct {
 	Renamed map[string]string `json:"renamed"` // new name to old name
 }
 
-// FindVersion returns a version of a deployment, which is empty if it is not kept.
+// FindVersion returns a version of a deployment, or the zero value if that version is not retained.
 func FindVersion(d client.Deployment, number int) client.DeploymentVersion {
 	for _, v := range d.Versions {
 		if v.Version == number {

@@ -17,17 +17,17 @@ import (
 	"github.com/coflux-mesh/coflux/node/code/environment"
 )
 
-// Packages is the environment of a project, for its deployment and for people.
+// Packages describes the environment of a project, both for its deployment and for display.
 type Packages struct {
 	spec     json.RawMessage // nil: the nodes use their own Python
 	From     string          `json:"from"`
 	Packages int             `json:"packages"`
-	New      int             `json:"new"` // that the mesh did not have
+	New      int             `json:"new"` // packages that the mesh did not have
 }
 
 func (p *Packages) String() string {
 	if p == nil {
-		return "with the Python of each node"
+		return "with each node's own Python"
 	}
 	return fmt.Sprintf("environment from %s (%s, %d new)", p.From, human.Count(p.Packages, "package"), p.New)
 }
@@ -46,7 +46,7 @@ func (p *Project) prepare(ctx context.Context, c *client.Client, workspace strin
 	}
 	all := installTargets(nodes.Value.Nodes, workspace)
 	if len(all) == 0 {
-		return nil, clierr.WithHint(fmt.Errorf("no node with Python serves the workspace %s, so nothing can run the code", workspace),
+		return nil, clierr.WithHint(fmt.Errorf("no node with Python serves workspace %s, so nothing can run the code", workspace),
 			fmt.Sprintf("start one on a machine that has Python: coflux-node --join HOST:7946 --workspace %s", human.ShellQuote(workspace)))
 	}
 	for _, v := range current.Versions {
@@ -55,7 +55,7 @@ func (p *Project) prepare(ctx context.Context, c *client.Client, workspace strin
 			return &Packages{spec: v.Environment, From: source.From, Packages: spec.Packages()}, nil
 		}
 	}
-	show("choosing packages from " + source.From)
+	show("resolving packages from " + source.From)
 	spec, wheels, err := source.Resolve(ctx, environment.Kinds(all))
 	if err != nil {
 		return nil, err
@@ -95,7 +95,7 @@ func sendWheels(ctx context.Context, c *client.Client, wheels []environment.Whee
 			if err != nil {
 				return err
 			}
-			defer func() { _ = errors.Join(file.Close(), os.Remove(file.Name())) }() // it is only on its way
+			defer func() { _ = errors.Join(file.Close(), os.Remove(file.Name())) }() // only needed for the upload
 			if err := w.Download(ctx, file); err != nil {
 				return err
 			}
@@ -108,7 +108,7 @@ func sendWheels(ctx context.Context, c *client.Client, wheels []environment.Whee
 			return nil
 		})
 	}
-	show(fmt.Sprintf("sending new ones of %d packages", len(wheels)))
+	show(fmt.Sprintf("uploading any of the %d packages that are new", len(wheels)))
 	err := group.Wait()
 	return int(sent.Load()), err
 }

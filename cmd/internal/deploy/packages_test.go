@@ -10,13 +10,13 @@ import (
 
 // Packages are selected for the nodes that will install them, and no other node of the mesh can
 // block a deployment.
-func TestWhichNodesNeedPackages(t *testing.T) {
+func TestInstallTargets(t *testing.T) {
 	t.Parallel()
 	got := installTargets([]client.Node{
 		{Python: "3.12.1", Platform: "x86_64 musl", Workspace: "default", State: "alive"}, {Python: "3.8.1", Workspace: "old", State: "alive"},
 		{Python: "3.9.1", State: "alive"}, {Workspace: "default", State: "alive"}, {Python: "3.10.1", Workspace: "default", State: "gone"},
 	}, "default")
 	if want := []environment.Target{{Python: "3.12.1", Platform: "x86_64 musl"}}; !reflect.DeepEqual(got, want) {
-		t.Errorf("packages are chosen for %v, want %v", got, want)
+		t.Errorf("install targets are %v, want %v", got, want)
 	}
 }

@@ -18,36 +18,36 @@ import (
 	"github.com/coflux-mesh/coflux/node/code/environment"
 )
 
-// isCurrent reports whether the project, with an environment, is the current version of a
-// deployment, and no other one has taken a module of it over.
+// isCurrent reports whether the project, with the given environment, is the current version of a
+// deployment, and no other deployment has taken over any of its modules.
 func (p *Project) isCurrent(d client.Deployment, spec json.RawMessage) bool {
 	i := slices.IndexFunc(d.Versions, func(v client.DeploymentVersion) bool { return v.Version == d.Version })
 	return i >= 0 && !d.TakenOver && d.Versions[i].Bundle == p.Bundle.Key && sameJSON(d.Versions[i].Environment, spec) && slices.Equal(slices.Sorted(slices.Values(d.Versions[i].Modules)), slices.Sorted(slices.Values(p.Modules)))
 }
 
-// Project is what 'coflux deploy' sends.
+// Project holds the code and packages that 'coflux deploy' sends.
 type Project struct {
 	Dir, Name string
 	Modules   []string
 	Misnamed  []bundle.Misnamed
 	Bundle    *bundle.Bundle
-	packages  *environment.Source // nil: it needs none
-	single    bool                // a file, and not a project
+	packages  *environment.Source // nil if the project needs no packages
+	single    bool                // a single file rather than a project
 }
 
-// Settings are what pyproject.toml says of a project.
+// Settings holds a project's settings from pyproject.toml.
 type Settings struct {
 	Project struct{ Name string }
 	Tool    struct {
 		Coflux struct {
 			Name             string
 			Modules, Include stringList
-			Packages         *bool // false: the nodes have them
+			Packages         *bool // false if the nodes already have the packages
 		}
 	}
 }
 
-// stringList are a list of texts, or one text alone.
+// stringList is a list of strings, which may also be written as a single string.
 type stringList []string
 
 func (w *stringList) UnmarshalTOML(value any) error {
@@ -58,7 +58,7 @@ func (w *stringList) UnmarshalTOML(value any) error {
 	for _, each := range all {
 		text, isString := each.(string)
 		if !isString {
-			return fmt.Errorf("%v is no text: write [\"a\", \"b\"]", each)
+			return fmt.Errorf("%v is not a string: use [\"a\", \"b\"]", each)
 		}
 		*w = append(*w, text)
 	}
@@ -82,13 +82,13 @@ func ReadSettings(dir string) (s Settings, err error) {
 	}
 	for _, key := range meta.Undecoded() {
 		if len(key) == 3 && key[0] == "tool" && key[1] == "coflux" {
-			return s, fmt.Errorf("%s has the unknown setting %s in [tool.coflux]: name, modules, include and packages are known", file, key[2])
+			return s, fmt.Errorf("%s has an unknown setting %s in [tool.coflux]: valid settings are name, modules, include and packages", file, key[2])
 		}
 	}
 	return s, nil
 }
 
-// Stamp changes whenever a file of the project does.
+// Stamp returns a value that changes whenever a file of the project changes.
 func Stamp(dir string) (string, error) {
 	s, err := ReadSettings(dir)
 	if err != nil {
@@ -97,8 +97,8 @@ func Stamp(dir string) (string, error) {
 	return bundle.Stamp(dir, bundle.Options{Include: s.Tool.Coflux.Include})
 }
 
-// ReadProject packs the project in a directory. An empty name is replaced by that of the project,
-// or of the directory.
+// ReadProject packs the project in a directory. An empty name defaults to the project's name, or
+// else the directory's name.
 func ReadProject(dir, name string, maxSize int64) (*Project, error) {
 	dir, err := filepath.Abs(dir)
 	if err != nil {
@@ -115,20 +115,20 @@ func ReadProject(dir, name string, maxSize int64) (*Project, error) {
 		}
 	}
 	if !deploymentName.MatchString(p.Name) {
-		return nil, clierr.WithHint(fmt.Errorf("%q cannot name a deployment: it takes letters, digits, dots, _ and -, at most 63, and begins with a letter or a digit", p.Name),
-			"give another name with --name, or in pyproject.toml: [tool.coflux] name = \"shop\"")
+		return nil, clierr.WithHint(fmt.Errorf("%q is not a valid deployment name: it must have at most 63 letters, digits, dots, _ and -, and start with a letter or a digit", p.Name),
+			"set another name with --name, or in pyproject.toml: [tool.coflux] name = \"shop\"")
 	}
 	if p.Bundle, err = bundle.Pack(dir, bundle.Options{Include: s.Tool.Coflux.Include, MaxSize: maxSize}); err != nil {
 		var large *bundle.TooLargeError
 		if errors.As(err, &large) {
-			err = clierr.WithHint(err, "leave files out with .gitignore, or allow more with --max-size")
+			err = clierr.WithHint(err, "exclude files with .gitignore, or raise the limit with --max-size")
 		}
 		return nil, err
 	}
 	if p.packages, err = environment.Find(dir); err != nil {
 		var unread *environment.UnreadError
 		if errors.As(err, &unread) {
-			err = clierr.WithHint(err, "run '"+unread.Command+"' in the project. If the nodes have the packages already, say so in pyproject.toml: [tool.coflux] packages = false")
+			err = clierr.WithHint(err, "run '"+unread.Command+"' in the project. If the nodes already have the packages, declare that in pyproject.toml: [tool.coflux] packages = false")
 		}
 		return nil, err
 	}
@@ -140,11 +140,11 @@ func ReadProject(dir, name string, maxSize int64) (*Project, error) {
 	}
 	if len(p.Modules) == 0 && len(p.Misnamed) > 0 {
 		first := p.Misnamed[0]
-		return nil, clierr.WithHint(fmt.Errorf("no module can be deployed: %s imports coflux, but its name cannot be the name of a Python module", first.File), "rename it "+first.Better)
+		return nil, clierr.WithHint(fmt.Errorf("no module can be deployed: %s imports coflux, but its name is not a valid Python module name", first.File), "rename it to "+first.Suggested)
 	}
 	if len(p.Modules) == 0 {
 		return nil, clierr.WithHint(fmt.Errorf("no module in %s imports coflux, so there is nothing to run", dir), strings.TrimSpace(`
-name the directory of your project: coflux deploy DIR. Or name the modules in its pyproject.toml: [tool.coflux] modules = ["shop.flows"]`))
+specify the directory of your project: coflux deploy DIR. Or list the modules in its pyproject.toml: [tool.coflux] modules = ["shop.flows"]`))
 	}
 	return p, nil
 }

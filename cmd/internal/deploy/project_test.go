@@ -25,8 +25,8 @@ func FuzzProject(f *testing.F) {
 		}
 		p, err := ReadProject(dir, "", 1<<20)
 		if err != nil {
-			names := func(what string) bool { return strings.Contains(err.Error(), what) }
-			if !slices.ContainsFunc([]string{dir, "include", "cannot name a deployment"}, names) {
+			mentions := func(what string) bool { return strings.Contains(err.Error(), what) }
+			if !slices.ContainsFunc([]string{dir, "include", "is not a valid deployment name"}, mentions) {
 				t.Errorf("%q: %v", text, err)
 			}
 			return

@@ -17,7 +17,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/code/bundle"
 )
 
-// UndoneFiles returns the files of a project that lack a change of the latest repairs.
+// UndoneFiles returns the files of a project that are missing a change made by the latest repairs.
 func UndoneFiles(ctx context.Context, c *client.Client, p *Project, d client.Deployment) ([]string, error) {
 	versions := slices.SortedFunc(slices.Values(d.Versions), func(a, b client.DeploymentVersion) int { return cmp.Compare(b.Version, a.Version) })
 	base := slices.IndexFunc(versions, func(v client.DeploymentVersion) bool { return !v.Repair })

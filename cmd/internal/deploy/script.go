@@ -27,11 +27,11 @@ func ReadScript(file string) (*Project, error) {
 	}
 	dir, base := filepath.Split(file)
 	if parts := withWorkflow.FindStringSubmatch(file); parts != nil {
-		return nil, fmt.Errorf("%s is no file: name the workflow after it, as in '%s %s'", parts[0], parts[1], parts[2])
+		return nil, fmt.Errorf("%s is not a file: specify the workflow after the file name, as in '%s %s'", parts[0], parts[1], parts[2])
 	}
 	name, isPython := strings.CutSuffix(base, ".py")
 	if !isPython || !moduleName.MatchString(name) {
-		return nil, fmt.Errorf("%s cannot be imported: call the file like a name in Python, for example report.py", base)
+		return nil, fmt.Errorf("%s cannot be imported: name the file like a Python identifier, for example report.py", base)
 	}
 	p := &Project{Dir: dir, Name: name, Modules: []string{name}, single: true}
 	if p.packages, err = environment.FindInScript(dir, base); err != nil {
@@ -43,28 +43,27 @@ func ReadScript(file string) (*Project, error) {
 
 var noModule = regexp.MustCompile(`No module named '(\w+)`)
 
-// ExplainMissingModule says how to send a module that lies beside a single file, if the file cannot
-// be imported without it.
+// ExplainMissingModule adds a hint on how to deploy a module that is in the same directory as a
+// single file, if the file cannot be imported without that module.
 func (p *Project) ExplainMissingModule(err error) error {
 	found := noModule.FindStringSubmatch(err.Error())
 	if found == nil {
 		return err
 	}
 	for _, sibling := range []string{found[1] + ".py", found[1]} {
-		if _, no := os.Stat(filepath.Join(p.Dir, sibling)); no == nil {
-			return clierr.WithHint(err, fmt.Sprintf("'coflux run' sends one file alone. %s lies beside it: send both with 'coflux deploy %s', and start the workflow with 'coflux submit %s/WORKFLOW'", sibling, human.ShortPath(p.Dir), p.Name))
+		if _, statErr := os.Stat(filepath.Join(p.Dir, sibling)); statErr == nil {
+			return clierr.WithHint(err, fmt.Sprintf("'coflux run' sends only one file. %s is in the same directory: send both with 'coflux deploy %s', and start the workflow with 'coflux submit %s/WORKFLOW'", sibling, human.ShortPath(p.Dir), p.Name))
 		}
 	}
 	return err
 }
 
-// checkDisplaced reports whether a single file would take the place of a project that is called
-// like it.
+// checkDisplaced returns an error if a single file would replace a project with the same name.
 func (p *Project) checkDisplaced(d client.Deployment) error {
 	for _, module := range d.Modules {
 		if p.single && module != p.Name {
-			return clierr.WithHint(fmt.Errorf("the deployment %s has other modules, such as %s, which %s.py would take the place of", p.Name, module, p.Name),
-				"give the file another name. --replace has new runs do without those modules")
+			return clierr.WithHint(fmt.Errorf("deployment %s has other modules, such as %s, which %s.py would replace", p.Name, module, p.Name),
+				"rename the file. With --replace, those modules are no longer available to new runs")
 		}
 	}
 	return nil

@@ -13,15 +13,15 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// SeenVersions are the newest versions of deployments that this user has deployed or was told of,
-// by workspace and name. Another user's version that came after it may have changes that the user's
-// files lack.
+// SeenVersions holds the newest version of each deployment that this user has deployed or been
+// warned about, keyed by workspace and name. A later version by another user may have changes that
+// this user's files lack.
 type SeenVersions struct {
 	file     string // "" if the environment defines no location, which disables the warning
 	Versions map[string]int
 }
 
-// Record remembers a version. Without a place to write to, only the warning is missing.
+// Record saves a version. If it cannot be written, the only effect is a missing warning.
 func (s SeenVersions) Record(workspace, name string, version int) {
 	if key := workspace + "/" + name; s.file != "" && s.Versions[key] != version {
 		s.Versions[key] = version
@@ -29,9 +29,9 @@ func (s SeenVersions) Record(workspace, name string, version int) {
 	}
 }
 
-// checkOvertaken is an error if the current version of a deployment is by another user, and newer
-// than the one that this user has seen last.
-func (s SeenVersions) checkOvertaken(workspace, name string, d client.Deployment, now time.Time) error {
+// checkSuperseded returns an error if the current version of a deployment was deployed by another
+// user, and is newer than the last version that this user has seen.
+func (s SeenVersions) checkSuperseded(workspace, name string, d client.Deployment, now time.Time) error {
 	seen := s.Versions[workspace+"/"+name]
 	row := func(number int) *client.DeploymentVersion {
 		if i := slices.IndexFunc(d.Versions, func(v client.DeploymentVersion) bool { return v.Version == number }); i >= 0 {
@@ -45,8 +45,8 @@ func (s SeenVersions) checkOvertaken(workspace, name string, d client.Deployment
 	}
 	s.Record(workspace, name, d.Version)
 	ago := human.FormatElapsed(now.Sub(time.UnixMilli(current.CreatedAt)))
-	return clierr.WithHint(fmt.Errorf("%s deployed version %d of %s %s ago, after version %d, the last one that you have seen. Nothing was changed", *current.CreatedBy, d.Version, name, ago, seen),
-		"take over what has changed, and repeat the command to deploy yours")
+	return clierr.WithHint(fmt.Errorf("%s deployed version %d of %s %s ago, after version %d, the last one that you saw. Nothing was changed", *current.CreatedBy, d.Version, name, ago, seen),
+		"merge the changes, and repeat the command to deploy your version")
 }
 
 // LoadSeen reads the seen versions from a file. If file is "", nothing is remembered.

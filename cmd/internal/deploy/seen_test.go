@@ -9,8 +9,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// A user who deploys over another user's version is told once.
-func TestSomebodyElseHasDeployedMeanwhile(t *testing.T) {
+// A user who deploys over another user's version is warned once.
+func TestInterveningDeploymentWarning(t *testing.T) {
 	t.Parallel()
 	ann, joe := "ann", "joe"
 	by := func(creators ...*string) (d client.Deployment) { // versions start at 3
@@ -27,20 +27,20 @@ func TestSomebodyElseHasDeployedMeanwhile(t *testing.T) {
 	}{
 		"nothing deployed yet":   {0, client.Deployment{}, false},
 		"never deployed it":      {0, by(&ann, &joe), false},
-		"nobody came after":      {4, by(&ann, &joe), false},
-		"ann came after joe":     {3, by(&joe, &ann), true},
+		"no later deployment":    {4, by(&ann, &joe), false},
+		"ann deployed after joe": {3, by(&joe, &ann), true},
 		"joe on another machine": {3, by(&joe, &joe), false},
-		"many came after":        {1, by(&joe, &ann), true},
+		"many later deployments": {1, by(&joe, &ann), true},
 		"without names":          {3, by(nil, nil), false},
 		"an older mesh":          {9, by(&joe, &ann), false},
 	} {
 		file := filepath.Join(t.TempDir(), "deployed.json")
 		LoadSeen(file).Record("W", "shop", c.seen)
-		err := LoadSeen(file).checkOvertaken("W", "shop", c.d, time.UnixMilli(180_000))
+		err := LoadSeen(file).checkSuperseded("W", "shop", c.d, time.UnixMilli(180_000))
 		if got := err != nil; got != c.warned || got && !strings.HasPrefix(err.Error(), "ann deployed version 4 of shop 2m00s ago") {
 			t.Errorf("%s: %v", name, err)
 		}
-		if err := LoadSeen(file).checkOvertaken("W", "shop", c.d, time.Now()); err != nil {
+		if err := LoadSeen(file).checkSuperseded("W", "shop", c.d, time.Now()); err != nil {
 			t.Errorf("%s: warned again: %v", name, err)
 		}
 	}

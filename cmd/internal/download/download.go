@@ -1,4 +1,4 @@
-// Package download writes blobs to files below a directory, and verifies their checksums.
+// Package download writes blobs to files under a directory, and verifies their checksums.
 package download
 
 import (
@@ -18,7 +18,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// CheckOverwrite says why a file cannot be written at a path; nil when it can.
+// CheckOverwrite returns an error if a file may not be written at path.
 func CheckOverwrite(info fs.FileInfo, path string, force bool) error {
 	switch {
 	case info == nil:
@@ -31,18 +31,18 @@ func CheckOverwrite(info fs.FileInfo, path string, force bool) error {
 	return nil
 }
 
-// VerifyChecksum says when what came is not what the key names.
+// VerifyChecksum returns an error if sum does not match the blob's key.
 func VerifyChecksum(key string, sum []byte) error {
 	if hex.EncodeToString(sum) != key {
-		return clierr.Failed(fmt.Errorf("what came of blob %s is not its content: try again, or ask another node with --host", key))
+		return clierr.Failed(fmt.Errorf("checksum mismatch for blob %s: try again, or use another node with --host", key))
 	}
 	return nil
 }
 
-// maxParallel is how many files are fetched at once.
+// maxParallel is the maximum number of files that are fetched concurrently.
 const maxParallel = 8
 
-// Dir writes files of an asset below a directory, and nowhere else.
+// Dir writes the files of an asset under a directory, and never outside it.
 type Dir struct {
 	root  *os.Root
 	force bool
@@ -52,11 +52,11 @@ type Dir struct {
 // Open creates dir if necessary. With force, existing files may be overwritten.
 func Open(dir string, force bool, from *client.Client) (*Dir, error) {
 	if err := os.MkdirAll(dir, 0o777); err != nil {
-		return nil, fmt.Errorf("cannot make the directory: %w", err)
+		return nil, fmt.Errorf("cannot create the directory: %w", err)
 	}
 	root, err := os.OpenRoot(dir)
 	if err != nil {
-		return nil, fmt.Errorf("cannot write there: %w", err)
+		return nil, fmt.Errorf("cannot write to the directory: %w", err)
 	}
 	return &Dir{root, force, from}, nil
 }
@@ -64,15 +64,15 @@ func Open(dir string, force bool, from *client.Client) (*Dir, error) {
 // Close releases the directory.
 func (d *Dir) Close() { _ = d.root.Close() }
 
-// Check finds what is in the way before anything is written.
+// Check verifies that all paths can be written, before anything is written.
 func (d *Dir) Check(paths []string) error {
 	for _, path := range paths {
 		if !filepath.IsLocal(path) {
-			return fmt.Errorf("the asset has the path %q, which would lead out of the directory: nothing was written", path)
+			return fmt.Errorf("the asset contains the path %q, which would escape the directory: nothing was written", path)
 		}
 		info, err := d.root.Lstat(path)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("cannot write there: %w", err)
+			return fmt.Errorf("cannot write to the directory: %w", err)
 		}
 		if err := CheckOverwrite(info, path, d.force); err != nil {
 			return err
@@ -81,24 +81,24 @@ func (d *Dir) Check(paths []string) error {
 	return nil
 }
 
-// Fetch fetches the files, some at once; done is called for each in the order of the paths. It ends
+// Fetch downloads the files concurrently, and calls done for each in the order of paths. It stops
 // at the first failure.
 func (d *Dir) Fetch(ctx context.Context, paths []string, entries map[string]client.AssetFile, done func(path string)) error {
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	defer cancel()
-	turn := make(chan struct{}, maxParallel)
+	sem := make(chan struct{}, maxParallel)
 	results := make([]chan error, len(paths))
 	for i := range paths {
 		results[i] = make(chan error, 1)
 	}
 	wg.Go(func() {
 		for i, path := range paths {
-			turn <- struct{}{}
+			sem <- struct{}{}
 			wg.Go(func() {
 				results[i] <- d.fetchFile(ctx, path, entries[path].BlobKey)
-				<-turn
+				<-sem
 			})
 		}
 	})
@@ -111,7 +111,7 @@ func (d *Dir) Fetch(ctx context.Context, paths []string, entries map[string]clie
 	return nil
 }
 
-// fetchFile fetches a file. It is there only once it is whole.
+// fetchFile downloads a file, which appears only once it is complete.
 func (d *Dir) fetchFile(ctx context.Context, path, key string) error {
 	if ctx.Err() != nil {
 		return ctx.Err()

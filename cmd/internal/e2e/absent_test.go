@@ -2,9 +2,9 @@ package e2e
 
 import "testing"
 
-// TestPageSaysWhatIsNotThere checks that the web UI reports what it cannot show and which actions
+// TestWebUIReportsMissingData checks that the web UI reports what it cannot show and which actions
 // failed, even if the user has since navigated away.
-func TestPageSaysWhatIsNotThere(t *testing.T) {
+func TestWebUIReportsMissingData(t *testing.T) {
 	slow(t)
 	t.Parallel()
 	chromium(t)
@@ -49,6 +49,6 @@ func TestPageSaysWhatIsNotThere(t *testing.T) {
 	page.eval(`[...document.querySelectorAll(".toasts button")].find((b) => b.textContent === "Close").click()`)
 	page.awaitEval("null", `String(document.querySelector(".toasts"))`)
 	if len(page.scriptErrors) > 0 {
-		t.Errorf("scripts have failed: %s", page.scriptErrors)
+		t.Errorf("script errors: %s", page.scriptErrors)
 	}
 }

@@ -23,11 +23,11 @@ func accessibilityScript(t *testing.T) string {
 	pack := exec.Command("npm", "pack", "--silent", checkerPackage)
 	pack.Dir = dir
 	if out, err := pack.CombinedOutput(); err != nil {
-		t.Fatalf("%s cannot be downloaded from the npm registry: %v %s", checkerPackage, err, out)
+		t.Fatalf("cannot download %s from the npm registry: %v %s", checkerPackage, err, out)
 	}
 	packed, err := filepath.Glob(filepath.Join(dir, "*.tgz"))
 	if err != nil || len(packed) != 1 {
-		t.Fatalf("npm has written %v, %v", packed, err)
+		t.Fatalf("npm wrote %v, %v", packed, err)
 	}
 	file, err := os.Open(packed[0])
 	if err != nil {
@@ -54,9 +54,9 @@ func accessibilityScript(t *testing.T) string {
 	}
 }
 
-// TestEverybodyCanUseThePage checks the accessibility of all pages of a busy mesh: contrast, screen
+// TestWebUIAccessibility checks the accessibility of all pages of a busy mesh: contrast, screen
 // reader labels, heading order and so on.
-func TestEverybodyCanUseThePage(t *testing.T) {
+func TestWebUIAccessibility(t *testing.T) {
 	slow(t)
 	t.Parallel()
 	chromium(t)
@@ -75,18 +75,18 @@ func TestEverybodyCanUseThePage(t *testing.T) {
 	page.eval(script + "; 0")
 	for view, text := range map[string]string{"runs": "export_table", "workflows": "close_month", "days": "close_month", "costs": "close_month", "settings": "There are no limits", "workflows/sales/import_orders": "import_orders", "schedules": "Europe/Berlin", "triggers": "No workflow has a trigger", "questions": "EUR back for order", "nodes": "lisbon",
 		"run/" + failed: "HTTPError", "run/" + failed + "?tab=graph": "read_page", "run/" + trained + "?tab=metrics": "fit_model · training", "log/" + failed: "read_page", "compare/" + trained: "fit_model · training"} {
-		for _, colours := range []string{"light", "dark"} {
-			page.emulate(1440, 900, colours)
+		for _, scheme := range []string{"light", "dark"} {
+			page.emulate(1440, 900, scheme)
 			page.eval(`location.hash = "#/` + view + `"`)
 			page.shows(text)
 			found := page.eval(`axe.run(document, { runOnly: ["wcag2a", "wcag2aa", "wcag21a", "wcag21aa", "best-practice"] })
 				.then(({ violations }) => JSON.stringify(violations.map((v) => v.help + ": " + v.nodes.slice(0, 3).map((n) => n.html.slice(0, 200) + " " + n.failureSummary).join("\n"))))`)
-			var mistakes []string
-			if err := json.Unmarshal([]byte(found), &mistakes); err != nil {
+			var violations []string
+			if err := json.Unmarshal([]byte(found), &violations); err != nil {
 				t.Fatalf("%v: %s", err, found)
 			}
-			for _, mistake := range mistakes {
-				t.Errorf("%s in %s colours: %s", view, colours, mistake)
+			for _, violation := range violations {
+				t.Errorf("%s in %s mode: %s", view, scheme, violation)
 			}
 		}
 	}

@@ -2,9 +2,9 @@ package e2e
 
 import "testing"
 
-// TestPlanningOnThePage creates a schedule in the web UI, finds it in the next 24 hours, and pauses
+// TestSchedulingInWebUI creates a schedule in the web UI, finds it in the next 24 hours, and pauses
 // everything for maintenance.
-func TestPlanningOnThePage(t *testing.T) {
+func TestSchedulingInWebUI(t *testing.T) {
 	slow(t)
 	t.Parallel()
 	chromium(t)
@@ -40,11 +40,11 @@ func TestPlanningOnThePage(t *testing.T) {
 	page.shows("every 6 h")
 	n.expectCLI("(?s)every 6h", "schedules", "inspect", "greetings")
 	press("Pause all")
-	page.shows("The workspace default is paused")
+	page.shows("Workspace default is paused")
 	press("Delete")
 	press("Now")
 	page.shows("Nothing is scheduled")
 	if len(page.scriptErrors) > 0 {
-		t.Errorf("scripts have failed: %s", page.scriptErrors)
+		t.Errorf("script errors: %s", page.scriptErrors)
 	}
 }

@@ -66,8 +66,8 @@ def smuggle(key):
     return _context.current().ask("persist_asset", {"paths": [], "entries": {"x": [key, 1, {}]}})
 `
 
-// assetsMade returns the assets that a run's executions created, by name.
-func assetsMade(run *client.Run) map[string]string {
+// createdAssets returns the assets that a run's executions created, by name.
+func createdAssets(run *client.Run) map[string]string {
 	made := map[string]string{}
 	for _, s := range run.Steps {
 		for _, x := range s.Executions {
@@ -102,9 +102,9 @@ func TestAssets(t *testing.T) {
 	run := decode[client.Run](t, o.stdout)
 	id := strings.Split(slices.Sorted(maps.Keys(run.Steps))[0], ":")[0]
 	if o := n.cli("runs", "result", id); !strings.Contains(o.stdout, "first 59") || strings.Count(o.stdout, "all/d") != files {
-		t.Errorf("not all files came through: %s", o)
+		t.Errorf("some files are missing: %s", o)
 	}
-	made := assetsMade(&run)
+	made := createdAssets(&run)
 	doc := document[client.Asset](m.nodes[1], "assets", "inspect", made["again"])
 	if len(doc.Entries) != files+2 || doc.Entries["one.txt"].BlobKey != doc.Entries["all/d0/f0.txt"].BlobKey ||
 		doc.Entries["two.txt"].BlobKey != doc.Entries["all/d1/f1.txt"].BlobKey || doc.Entries["one.txt"].Metadata["type"] != "text/plain" {
@@ -177,8 +177,8 @@ func (m *mesh) checkAssetDownload(n *node, id, name string, files int) {
 		t.Fatal(err)
 	}
 	o := n.cli("assets", "download", id, "--to", dir, "--match", "d0/*", "--force", "-o", "json")
-	var said struct{ Files []string }
-	if err := json.Unmarshal([]byte(o.stdout), &said); err != nil || o.status != 0 || len(said.Files) != (files+6)/7 {
+	var reply struct{ Files []string }
+	if err := json.Unmarshal([]byte(o.stdout), &reply); err != nil || o.status != 0 || len(reply.Files) != (files+6)/7 {
 		t.Errorf("%v\n%s", err, o)
 	}
 	if text, err := os.ReadFile(filepath.Join(dir, "d0/f0.txt")); err != nil || string(text) != name+" 0\n" {

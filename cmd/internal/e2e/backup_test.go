@@ -64,40 +64,40 @@ func TestBackup(t *testing.T) {
 		n.hardKill()
 	}
 
-	again := newMesh(t)
-	again.write("keeping.py", keepingModule)
-	dir := filepath.Join(again.dir, "n1")
-	if o := n.cli("backup", "restore", two, "--data-dir", dir); o.status == 0 || !strings.Contains(o.stderr, "which was called one.backup: name it too") {
+	restored := newMesh(t)
+	restored.write("keeping.py", keepingModule)
+	dir := filepath.Join(restored.dir, "n1")
+	if o := n.cli("backup", "restore", two, "--data-dir", dir); o.status == 0 || !strings.Contains(o.stderr, "which was named one.backup: specify that backup too") {
 		t.Error(o)
 	}
 	if _, err := os.Stat(dir); err == nil {
-		t.Error("what could not be restored left a directory")
+		t.Error("the failed restore left a directory behind")
 	}
 	n.expectCLI(`^Restored into `, "backup", "restore", one, two, "--data-dir", dir) // the state comes from the newer one
 	if o := n.cli("backup", "restore", two, one, "--data-dir", dir); o.status == 0 || !strings.Contains(o.stderr, "is not empty") {
 		t.Error(o)
 	}
-	again.openGate("held")
+	restored.openGate("held")
 	for range 3 {
-		again.add("--repo", "flows", "--repo", "keeping", "--archive-after", "1s")
+		restored.add("--repo", "flows", "--repo", "keeping", "--archive-after", "1s")
 	}
-	again.ready()
-	again.nodes[1].expectCLI("^Resumed", "resume") // interrupted work is retried only now
-	for _, n := range again.nodes {
+	restored.ready()
+	restored.nodes[1].expectCLI("^Resumed", "resume") // interrupted work is retried only now
+	for _, n := range restored.nodes {
 		for run, value := range want {
-			if got := compact(again.value(n, run)); got != value {
-				t.Errorf("%s says of run %s: %s, want %s", n.name, run, got, value)
+			if got := compact(restored.value(n, run)); got != value {
+				t.Errorf("%s: result of run %s is %s, want %s", n.name, run, got, value)
 			}
 		}
-		again.checkAssetDownload(n, assetsMade(again.document(n, made))["first"], "first", 40)
-		if got := compact(again.value(n, held)); got != `"held"` {
-			t.Errorf("what ran gave %s", got)
+		restored.checkAssetDownload(n, createdAssets(restored.document(n, made))["first"], "first", 40)
+		if got := compact(restored.value(n, held)); got != `"held"` {
+			t.Errorf("the interrupted run returned %s", got)
 		}
 	}
-	if run, err := again.submitWithKey(t.Context(), again.nodes, "the key", "single", "keyed", ""); err != nil || run != keyed {
-		t.Errorf("the key gives run %s, want %s: %v", run, keyed, err)
+	if run, err := restored.submitWithKey(t.Context(), restored.nodes, "the key", "single", "keyed", ""); err != nil || run != keyed {
+		t.Errorf("the idempotency key maps to run %s, want %s: %v", run, keyed, err)
 	}
-	if got := compact(again.value(again.nodes[2], again.submit(again.nodes[1], "parent", "after", ""))); got != `["after","after.1"]` {
+	if got := compact(restored.value(restored.nodes[2], restored.submit(restored.nodes[1], "parent", "after", ""))); got != `["after","after.1"]` {
 		t.Errorf("%s", got)
 	}
 }
@@ -110,9 +110,9 @@ func checkBackupFiles(t *testing.T, n *node, one, two string) {
 		t.Errorf("%+v", doc)
 	}
 	if doc := document[struct{ Blobs, Stored int }](n, "backup", "inspect", two); doc.Blobs < 40 || doc.Stored > doc.Blobs/2 {
-		t.Errorf("the second backup holds too much: %+v", doc)
+		t.Errorf("the second backup stores too much: %+v", doc)
 	}
-	if o := n.cli("backup", "save", one); o.status == 0 || !strings.Contains(o.stderr, "is there already (use --force") {
+	if o := n.cli("backup", "save", one); o.status == 0 || !strings.Contains(o.stderr, "already exists (use --force") {
 		t.Error(o)
 	}
 	whole, err := os.ReadFile(one)
@@ -125,11 +125,11 @@ func checkBackupFiles(t *testing.T, n *node, one, two string) {
 			t.Fatal(err)
 		}
 		for _, args := range [][]string{{"inspect", bad}, {"restore", bad, "--data-dir", bad + ".dir"}} {
-			if o := n.cli(append([]string{"backup"}, args...)...); o.status == 0 || !strings.Contains(o.stderr, "the backup is damaged") || strings.Contains(o.stderr, "goroutine") {
+			if o := n.cli(append([]string{"backup"}, args...)...); o.status == 0 || !strings.Contains(o.stderr, "the backup is corrupt") || strings.Contains(o.stderr, "goroutine") {
 				t.Errorf("%s: %s", name, o)
 			}
 		}
-		if o := n.cli("backup", "save", bad+".new", "--base", bad); o.status == 0 || !strings.Contains(o.stderr, "the backup is damaged") {
+		if o := n.cli("backup", "save", bad+".new", "--base", bad); o.status == 0 || !strings.Contains(o.stderr, "the backup is corrupt") {
 			t.Errorf("%s: %s", name, o)
 		}
 	}

@@ -16,13 +16,13 @@ import (
 	"github.com/coflux-mesh/coflux/cmd/internal/contract"
 )
 
-var record = flag.Bool("record", false, "let TestRecordBaseline write the recordings and missing data of the commits in .ci/baseline")
+var record = flag.Bool("record", false, "make TestRecordBaseline write the recordings and missing data of the commits in .ci/baseline")
 
 // TestRecordBaseline builds each commit in .ci/baseline and rewrites its recordings. It writes the
 // commit's stored data only if that is missing.
 func TestRecordBaseline(t *testing.T) {
 	if !*record {
-		t.Skip("writes testdata: runs with -record")
+		t.Skip("writes testdata; run with -record")
 	}
 	for i, commit := range baseline(t) {
 		t.Run(commit, func(t *testing.T) {

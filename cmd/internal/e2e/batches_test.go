@@ -19,9 +19,9 @@ def inverses():
     return inverse.map(range(10), chunksize=2)
 `
 
-// TestItemsThatFailInBatches checks that failed items are counted in the list of steps, and get
-// steps of their own.
-func TestItemsThatFailInBatches(t *testing.T) {
+// TestFailedItemsInBatches checks that failed items are counted in the list of steps, and get steps
+// of their own.
+func TestFailedItemsInBatches(t *testing.T) {
 	slow(t)
 	t.Parallel()
 	chromium(t)
@@ -54,8 +54,8 @@ def inverses():
     return sum(inverse.map([1, 0, 2, 3, 4, 6], chunksize=2))
 `
 
-// TestRepairOfAnItemInTheWebUI retries a failed item, and then gives it a result.
-func TestRepairOfAnItemInTheWebUI(t *testing.T) {
+// TestItemRepairInWebUI retries a failed item, and then provides a result for it.
+func TestItemRepairInWebUI(t *testing.T) {
 	slow(t)
 	t.Parallel()
 	chromium(t)

@@ -10,9 +10,9 @@ import (
 	"testing"
 )
 
-// TestPageBelowAPath checks that the web UI, its logins, its live streams and the CLI work behind a
-// proxy that serves the mesh under a path prefix.
-func TestPageBelowAPath(t *testing.T) {
+// TestWebUIUnderPathPrefix checks that the web UI, its logins, its live streams and the CLI work
+// behind a proxy that serves the mesh under a path prefix.
+func TestWebUIUnderPathPrefix(t *testing.T) {
 	slow(t)
 	t.Parallel()
 	chromium(t)
@@ -44,7 +44,7 @@ func TestPageBelowAPath(t *testing.T) {
 	page.eval(`[...document.querySelectorAll("a")].find((a) => a.innerText === "Finding runs").click()`)
 	page.shows("Labels")
 	if path := page.eval("location.pathname"); !strings.Contains(path, "/flows/docs/runs") {
-		t.Errorf("the documentation leads to %s", path)
+		t.Errorf("the documentation link leads to %s", path)
 	}
 	page.eval(`document.querySelector("[type=search]").value = "docker"; document.querySelector("[role=search]").requestSubmit()`)
 	page.shows("Programs and containers › Containers")

@@ -69,13 +69,13 @@ func TestBlobFaults(t *testing.T) {
 	}
 	for _, n := range m.others(n1) {
 		if info, err := os.Stat(n.blobFile(key)); err == nil && info.Size() != 151<<20 {
-			t.Errorf("%s has %d bytes of it", n.name, info.Size())
+			t.Errorf("%s has %d bytes of the blob", n.name, info.Size())
 		}
 	}
 	n1.start()
 	m.ready()
 	if left, _ := filepath.Glob(filepath.Join(n1.dir, "blobs", "tmp", "*")); len(left) > 0 {
-		t.Errorf("what was half written stays: %v", left)
+		t.Errorf("partially written files remain: %v", left)
 	}
 	n1.expectCLI("^"+key, "blobs", "put", file)
 
@@ -86,14 +86,14 @@ func TestBlobFaults(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		rotten := bytes.Clone(whole)
-		rotten[len(rotten)/2] ^= 1
-		if err := errors.Join(os.Chmod(path, 0o600), os.WriteFile(path, rotten, 0o600)); err != nil {
+		corrupted := bytes.Clone(whole)
+		corrupted[len(corrupted)/2] ^= 1
+		if err := errors.Join(os.Chmod(path, 0o600), os.WriteFile(path, corrupted, 0o600)); err != nil {
 			t.Fatal(err)
 		}
 		n.checkBlob(key, file)
 		if again, err := os.ReadFile(path); err != nil || !bytes.Equal(again, whole) {
-			t.Errorf("%s was not mended: %v", n.name, err)
+			t.Errorf("%s was not repaired: %v", n.name, err)
 		}
 	}
 }
@@ -108,7 +108,7 @@ func (n *node) awaitBlobWrite() {
 				return ""
 			}
 		}
-		return n.name + " is not written to"
+		return n.name + " has not started writing"
 	})
 }
 
@@ -123,7 +123,7 @@ func (n *node) checkBlob(key, file string) {
 	a, errA := os.ReadFile(got)
 	b, errB := os.ReadFile(file)
 	if errA != nil || errB != nil || !bytes.Equal(a, b) {
-		n.m.t.Errorf("%s gives other bytes: %v %v", n.name, errA, errB)
+		n.m.t.Errorf("%s serves different bytes: %v %v", n.name, errA, errB)
 	}
 }
 
@@ -138,7 +138,7 @@ func (n *node) startCLI(args ...string) func() output {
 		case o := <-done:
 			return o
 		case <-time.After(waitTimeout):
-			n.m.t.Errorf("coflux %v does not end", args)
+			n.m.t.Errorf("coflux %v did not exit", args)
 			return output{}
 		}
 	}

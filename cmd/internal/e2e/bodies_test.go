@@ -271,7 +271,7 @@ func (m *mesh) awaitStart(token string) (line effect) {
 				return ""
 			}
 		}
-		return "the body of " + token + " has not begun"
+		return "the body of " + token + " has not started"
 	})
 	return line
 }

@@ -160,7 +160,7 @@ func (b *tab) shows(texts ...string) {
 	})
 }
 
-func TestPageInABrowser(t *testing.T) {
+func TestWebUIInBrowser(t *testing.T) {
 	slow(t)
 	t.Parallel()
 	chromium(t)
@@ -185,7 +185,7 @@ func TestPageInABrowser(t *testing.T) {
 	page.awaitEval("name required", `document.getElementById("argument-0")?.labels[0].innerText`)
 	page.eval(`document.getElementById("argument-0").value = '"Eve"'; document.querySelector("form button").click()`)
 	page.shows("Hello, Eve!")
-	page.checkRunAgainForm(n)
+	page.checkRerunForm(n)
 	page.checkPrompts(n)
 	page.checkAssetList(n)
 }
@@ -198,8 +198,8 @@ def query(sql: str, limit: int | None = 100, note: str = "none"):
     return f"{sql!r} {limit} {note!r}"
 `
 
-// checkRunAgainForm runs a workflow again through the form, which preserves unedited arguments.
-func (b *tab) checkRunAgainForm(n *node) {
+// checkRerunForm reruns a workflow through the form, which preserves unedited arguments.
+func (b *tab) checkRerunForm(n *node) {
 	b.t.Helper()
 	run := n.expectCLI("^R", "submit", "query/query", "--arg", "sql=select 1\nfrom t", "--arg", "limit=null", "--arg", "note=")
 	b.eval(`location.hash = "#/workflows/query/query?like=` + run + `"`)
@@ -240,7 +240,7 @@ func (b *tab) checkAssetList(n *node) {
 	b.shows(`<asset "again" (5 files, `, `"<i>n</i>" (3 files, `)
 	await(b.t, waitTimeout, func() string {
 		if b.eval(`document.querySelectorAll(".answers [data-asset] button").forEach((x) => x.click()); document.querySelectorAll(".answers [data-asset]").length`) != "2" {
-			return "the assets are not there"
+			return "the assets are not shown"
 		}
 		return ""
 	})
@@ -248,7 +248,7 @@ func (b *tab) checkAssetList(n *node) {
 	b.eval(`fetch(document.querySelector("[data-asset] li a").href).then((r) => r.text()).then((text) => { document.title = text; })`)
 	await(b.t, waitTimeout, func() string {
 		if title := b.eval("document.title"); !strings.Contains(title, "<i>n</i> 0") {
-			return "the link leads to " + title
+			return "the link points to " + title
 		}
 		return ""
 	})
@@ -276,7 +276,7 @@ func (b *tab) checkPrompts(n *node) {
 	second := ask()
 	await(b.t, waitTimeout, func() string {
 		if b.eval(`document.querySelector("form[data-input='`+second+`/i1'] .dismiss")?.click() ?? document.querySelectorAll("form").length`) != "1" {
-			return "the question is not there"
+			return "the question is not shown"
 		}
 		return ""
 	})

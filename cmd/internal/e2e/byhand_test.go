@@ -23,7 +23,7 @@ func (n *node) expectCLI(want string, args ...string) string {
 	n.m.t.Helper()
 	o := n.cli(args...)
 	if o.status != 0 || !regexp.MustCompile(want).MatchString(o.stdout) {
-		n.m.t.Errorf("coflux %s: no match of %s\n%s", strings.Join(args, " "), want, o)
+		n.m.t.Errorf("coflux %s: output does not match %s\n%s", strings.Join(args, " "), want, o)
 	}
 	return strings.TrimSpace(o.stdout)
 }
@@ -38,8 +38,8 @@ func document[T any](n *node, args ...string) (doc T) {
 	return doc
 }
 
-// TestByHand follows the README on one node.
-func TestByHand(t *testing.T) {
+// TestReadmeWalkthrough follows the README on one node.
+func TestReadmeWalkthrough(t *testing.T) {
 	t.Parallel()
 	examples, err := filepath.Abs("../../../examples")
 	if err != nil {
@@ -72,26 +72,26 @@ func TestByHand(t *testing.T) {
 	if len(doc.Steps) != 2 {
 		t.Errorf("submit -o json: %+v", doc)
 	}
-	m.byHandWatched(n)
-	m.byHandJSON(n, run)
-	m.byHandFailures(n)
+	m.checkFollowAndCancel(n)
+	m.checkJSONOutput(n, run)
+	m.checkCLIFailures(n)
 	n.gracefulStop()
 }
 
-// byHandWatched follows a run in progress, and cancels another one.
-func (m *mesh) byHandWatched(n *node) {
+// checkFollowAndCancel follows a run in progress, and cancels another one.
+func (m *mesh) checkFollowAndCancel(n *node) {
 	t := m.t
 	t.Helper()
 	run := document[struct{ RunID, StepID, ExecutionID string }](n, "submit", "--no-wait", "flows/talk", `"a"`, `"talk"`).RunID
 	follow := launch(t, filepath.Join(m.dir, "follow"), m.dir, []string{bin + "/coflux", "--host", n.host(), "logs", "-f", run})
 	await(t, waitTimeout, func() string {
 		if text, _ := os.ReadFile(filepath.Join(m.dir, "follow")); !strings.Contains(string(text), "begin a") {
-			return "logs -f does not show the line of a run that goes on"
+			return "logs -f does not show the line of a run in progress"
 		}
 		return ""
 	})
 	if o := n.cli("runs", "result", run); o.status != 1 || !strings.HasPrefix(o.stderr, "no result yet\n") {
-		t.Errorf("the result of a run that goes on: %s", o)
+		t.Errorf("result of a run in progress: %s", o)
 	}
 	m.openGate("talk")
 	await(t, waitTimeout, func() string {
@@ -106,8 +106,8 @@ func (m *mesh) byHandWatched(n *node) {
 		t.Errorf("runs result -o json: %+v", got)
 	}
 
-	said := n.expectCLI(`^Workflow submitted \(run: R\w+\)\.\n$`, "submit", "--no-wait", "flows/parent", `"c"`, `"never"`)
-	run = regexp.MustCompile(`R\w+`).FindString(said)
+	out := n.expectCLI(`^Workflow submitted \(run: R\w+\)\.\n$`, "submit", "--no-wait", "flows/parent", `"c"`, `"never"`)
+	run = regexp.MustCompile(`R\w+`).FindString(out)
 	child := m.awaitStart("c.1")
 	n.expectCLI(`^Execution cancelled\.\n$`, "runs", "cancel", run)
 	await(t, 5*time.Second, func() string {
@@ -122,8 +122,8 @@ func (m *mesh) byHandWatched(n *node) {
 	n.expectCLI(`(?m)^`+run+` .* cancelled +2 +cancelled on request$`, "runs", "list")
 }
 
-// byHandJSON checks the JSON output of the views.
-func (m *mesh) byHandJSON(n *node, run string) {
+// checkJSONOutput checks the JSON output of the views.
+func (m *mesh) checkJSONOutput(n *node, run string) {
 	t := m.t
 	t.Helper()
 	runs := document[struct {
@@ -162,8 +162,8 @@ func (m *mesh) byHandJSON(n *node, run string) {
 	}
 }
 
-// byHandFailures checks the error messages and exit statuses of failing commands.
-func (m *mesh) byHandFailures(n *node) {
+// checkCLIFailures checks the error messages and exit statuses of failing commands.
+func (m *mesh) checkCLIFailures(n *node) {
 	m.t.Helper()
 	o := n.cli("submit", "flows/fails", `"word"`)
 	want := `(?s)^Traceback \(most recent call last\):\n.*flows\.py", line \d+, in fails\n    deeper\(\)\n.*line \d+, in deeper\n    raise ValueError\("bad " \+ word\)\nValueError: bad word\n$`
@@ -187,9 +187,9 @@ func (m *mesh) byHandFailures(n *node) {
 	}
 }
 
-// TestTriggerThroughEach submits runs through each of three nodes, which agree on what they can
+// TestSubmitThroughEachNode submits runs through each of three nodes, which agree on what they can
 // run.
-func TestTriggerThroughEach(t *testing.T) {
+func TestSubmitThroughEachNode(t *testing.T) {
 	slow(t)
 	t.Parallel()
 	m := startMesh(t, 3)
@@ -198,25 +198,25 @@ func TestTriggerThroughEach(t *testing.T) {
 		run := n.expectCLI(`^R\w+\n$`, "workflow.run", "flows", "parent", `"`+n.name+`"`, `""`)
 		for _, other := range m.nodes {
 			if got := compact(m.value(other, run)); got != `["`+n.name+`","`+n.name+`.1"]` {
-				t.Errorf("%s says of the run that was triggered through %s: %s", other.name, n.name, got)
+				t.Errorf("%s: result of the run submitted through %s is %s", other.name, n.name, got)
 			}
 		}
 		got := document[map[string]map[string]any](n, "manifests", "inspect")
 		if len(got["flows"]) == 0 {
-			t.Errorf("%s knows no workflows: %v", n.name, got)
+			t.Errorf("%s lists no workflows: %v", n.name, got)
 		}
 		if i == 0 {
 			manifests = got
 		}
 		if diff := cmp.Diff(manifests, got); diff != "" {
-			t.Errorf("%s and %s know other workflows:\n%s", m.nodes[0].name, n.name, diff)
+			t.Errorf("%s and %s list different workflows:\n%s", m.nodes[0].name, n.name, diff)
 		}
 		n.expectCLI(`(?m)^n`+n.name[1:]+` \* `, "nodes")
 	}
 	started, ended := m.counts()
 	for token, k := range started {
 		if k != 1 || ended[token] != 1 {
-			t.Errorf("the body of %s began %d times and ended %d times", token, k, ended[token])
+			t.Errorf("the body of %s started %d times and finished %d times", token, k, ended[token])
 		}
 	}
 	if len(started) != 2*len(m.nodes) {

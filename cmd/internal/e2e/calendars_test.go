@@ -9,7 +9,7 @@ import (
 
 // A schedule that is due every second starts no runs while its calendar has no working days, and
 // starts them once it has some.
-func TestAScheduleFollowsItsCalendar(t *testing.T) {
+func TestScheduleFollowsCalendar(t *testing.T) {
 	t.Parallel()
 	slow(t)
 	m := startMesh(t, 1)

@@ -46,10 +46,10 @@ func executorPIDsOfBoot(boot string) []int {
 }
 
 // withEnv returns the marked processes that have an environment entry with the given prefix.
-func withEnv(id, begin string) (pids []int) {
+func withEnv(id, prefix string) (pids []int) {
 	for _, pid := range markedPIDs(id) {
 		env, err := os.ReadFile(fmt.Sprintf("/proc/%d/environ", pid))
-		if err == nil && strings.Contains("\x00"+string(env)+"\x00", "\x00"+begin) {
+		if err == nil && strings.Contains("\x00"+string(env)+"\x00", "\x00"+prefix) {
 			pids = append(pids, pid)
 		}
 	}
@@ -92,7 +92,7 @@ func (m *mesh) cleanUpProcesses() {
 		return ""
 	})
 	if left != "" {
-		m.t.Errorf("after the end of all nodes %s", left)
+		m.t.Errorf("after all nodes stopped, %s", left)
 	}
 	for _, pid := range markedPIDs(ids...) {
 		_ = syscall.Kill(pid, syscall.SIGKILL)

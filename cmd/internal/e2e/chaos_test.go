@@ -52,14 +52,14 @@ func TestChaos(t *testing.T) {
 	}
 	t.Logf("COFLUX_SEED=%d", c.seed)
 	var stop context.CancelFunc
-	long := chaosTime
+	duration := chaosTime
 	if text := os.Getenv("COFLUX_CHAOS_TIME"); text != "" {
 		var err error
-		if long, err = time.ParseDuration(text); err != nil {
+		if duration, err = time.ParseDuration(text); err != nil {
 			t.Fatal(err)
 		}
 	}
-	c.ctx, stop = context.WithTimeout(t.Context(), long)
+	c.ctx, stop = context.WithTimeout(t.Context(), duration)
 	defer stop()
 	var wg sync.WaitGroup
 	for i := range 6 {
@@ -68,7 +68,7 @@ func TestChaos(t *testing.T) {
 	c.nemesis(rand.New(rand.NewPCG(c.seed, 1000)))
 	wg.Wait()
 	c.healAndSettle()
-	t.Logf("%d operations of clients, %d faults", c.ops.Load(), c.faults.Load())
+	t.Logf("%d client operations, %d faults", c.ops.Load(), c.faults.Load())
 }
 
 // healAndSettle undoes all faults and waits for the mesh to settle.
@@ -85,7 +85,7 @@ func (c *chaos) healAndSettle() {
 	healed := time.Now()
 	m.settle(chaosSettleTimeout + waitTimeout)
 	if took := time.Since(healed); took > chaosSettleTimeout {
-		t.Errorf("everything came to rest only %s after the last fault (I7)", took)
+		t.Errorf("the mesh did not settle until %s after the last fault (I7)", took)
 	}
 	for _, e := range m.unfinishedBodies() {
 		if slices.Contains(executorPIDsOfBoot(e.Boot), e.PID) {
@@ -154,7 +154,7 @@ func (c *chaos) nemesis(r *rand.Rand) {
 			c.m.hist.nemesis("terminate", n)
 			n.signal(t, syscall.SIGTERM)
 			if status := n.wait(t, 30*time.Second); status > 0 { // -1: just started, with no signal handler yet
-				t.Errorf("%s ended with status %d after SIGTERM:\n%s", n.name, status, n.crashLog())
+				t.Errorf("%s exited with status %d after SIGTERM:\n%s", n.name, status, n.crashLog())
 			}
 			c.wait(randomDuration(r, 0, time.Second))
 			n.start()
@@ -167,25 +167,25 @@ func (c *chaos) nemesis(r *rand.Rand) {
 func (c *chaos) rollBack(n *node, r *rand.Rand) {
 	t := c.m.t
 	n.hardKill()
-	back, life := n.copyDataDir(), n.lastSeenBoot(n)
+	restore, boot := n.copyDataDir(), n.lastSeenBoot(n)
 	n.start()
 	for _, other := range c.m.others(n) {
-		await(t, waitTimeout, func() string { return other.checkSawBoot(n, life) })
+		await(t, waitTimeout, func() string { return other.checkSawBoot(n, boot) })
 	}
 	c.wait(randomDuration(r, 0, 2*time.Second))
 	n.hardKill()
 	c.m.hist.nemesis("put back", n)
-	back()
-	said := func() int {
+	restore()
+	countWarnings := func() int {
 		log, _ := os.ReadFile(n.log)
-		return strings.Count(string(log), "it lacks what this node once had")
+		return strings.Count(string(log), "it is missing data that this node once had")
 	}
-	before, old := said(), n.id
+	before, old := countWarnings(), n.id
 	n.id = ""
 	n.start()
 	c.m.ready()
-	if said() == before {
-		t.Errorf("%s takes part with an older copy of its data", n.name)
+	if countWarnings() == before {
+		t.Errorf("%s participates with an outdated copy of its data", n.name)
 	}
 	c.m.awaitRemoval(old) // until it votes again, the mesh cannot survive another fault
 }

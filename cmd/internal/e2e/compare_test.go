@@ -61,6 +61,6 @@ func TestComparingRuns(t *testing.T) {
 	page.eval(`location.hash = "#/workflows/compared/train"`) // navigate as search does; that run's arguments are not carried over
 	page.awaitEval("", `document.getElementById("argument-0")?.value`)
 	if len(page.scriptErrors) > 0 {
-		t.Errorf("scripts have failed: %s", page.scriptErrors)
+		t.Errorf("script errors: %s", page.scriptErrors)
 	}
 }

@@ -26,8 +26,8 @@ import (
 	"github.com/coflux-mesh/coflux/cmd/internal/contract"
 )
 
-// scenario runs steps against one build and collects their outcomes. In a step, {name} stands for
-// an id that was given that name, and the transcript has the name in place of the id.
+// scenario runs steps against one build and collects their outcomes. In a step, {name} is a
+// placeholder for the ID with that name, and the transcript shows the name instead of the ID.
 type scenario struct {
 	*mesh
 	programs programs
@@ -43,7 +43,7 @@ type step struct {
 	status         int // exit status or HTTP status
 	stdout, stderr string
 	header         http.Header
-	facts          contract.Facts // beyond the status and the JSON document
+	facts          contract.Facts // in addition to the status and the JSON document
 	exact          bool           // every value of the document is stable
 }
 
@@ -70,7 +70,7 @@ func (s *scenario) must(err error) {
 	}
 }
 
-// expand replaces the names in text by their ids.
+// expand replaces the names in text with their IDs.
 func (s *scenario) expand(text string) string {
 	for name, id := range s.ids {
 		text = strings.ReplaceAll(text, "{"+name+"}", id)
@@ -78,7 +78,7 @@ func (s *scenario) expand(text string) string {
 	return text
 }
 
-// record adds a step to the transcript. A name that occurs again gets a number.
+// record adds a step to the transcript. Duplicate names are numbered.
 func (s *scenario) record(name string, st *step) *step {
 	st.name = name
 	for n, i := 2, 0; i < len(s.steps); i++ {
@@ -131,7 +131,7 @@ func (s *scenario) run(lines ...string) (last *step) {
 }
 
 // prints records the exit status and the exact stdout of each command. It is for output that
-// scripts read, not for messages to people, which may be reworded.
+// scripts parse, not for human-readable messages, which may be reworded.
 func (s *scenario) prints(lines ...string) {
 	s.t.Helper()
 	for _, line := range lines {
@@ -155,7 +155,7 @@ func (s *scenario) values(line string) {
 }
 
 // send makes a request such as "GET /api/nodes" without recording it. The status is 0 if the node
-// does not answer.
+// does not respond.
 func (s *scenario) send(line, body string, header ...string) *step {
 	s.t.Helper()
 	method, target, _ := strings.Cut(s.expand(line), " ")
@@ -203,7 +203,7 @@ func (s *scenario) until(line, pattern string) (match string) {
 		r := s.send(line, "")
 		m := want.FindStringSubmatch(compact(r.stdout))
 		if r.status != http.StatusOK || m == nil {
-			return fmt.Sprintf("%s answers %d %s%s, want %s", line, r.status, r.stdout, r.stderr, want)
+			return fmt.Sprintf("%s returned %d %s%s, want %s", line, r.status, r.stdout, r.stderr, want)
 		}
 		match = m[len(m)-1]
 		return ""
@@ -211,7 +211,7 @@ func (s *scenario) until(line, pattern string) (match string) {
 	return match
 }
 
-// name gives a name to the string in a field of a step's JSON output.
+// name assigns a name to the string in a field of a step's JSON output.
 func (s *scenario) name(name, field string, st *step) {
 	s.t.Helper()
 	m := regexp.MustCompile(`"` + field + `":\s*"([^"]+)"`).FindStringSubmatch(st.stdout)
@@ -221,7 +221,7 @@ func (s *scenario) name(name, field string, st *step) {
 	s.ids[name] = m[1]
 }
 
-// nameLatest gives a name to the newest run.
+// nameLatest assigns a name to the newest run.
 func (s *scenario) nameLatest(name string) {
 	s.t.Helper()
 	s.name(name, "runId", s.send("GET /api/runs?workspaceId={workspace}&limit=1", ""))
@@ -233,15 +233,16 @@ func (s *scenario) finished(name string) {
 	s.until("GET /api/await_run?workspaceId={workspace}&runId={"+name+"}", `"done":true`)
 }
 
-// pollsOfAWait is the number of polls after which a program counts as waiting for a run.
-const pollsOfAWait = 3
+// minWaitPolls is the number of polls after which a program counts as waiting for a run.
+const minWaitPolls = 3
 
-// blocks records whether a program waits for a run of shop/gated, which cannot end while its gate
-// is closed. The program either submits that run with the argument {gate}, or gets its id as
+// blocks records whether a program waits for a run of shop/gated, which cannot finish while its
+// gate is closed. The program either submits that run with the argument {gate}, or gets its ID as
 // {running}.
 //
-// No timer decides. A proxy lets the program's long polls return at once, and opens the gate when
-// the program keeps polling. So a program that ends while the gate is closed has not waited.
+// The outcome does not depend on a timer. A proxy makes the program's long polls return
+// immediately, and opens the gate if the program keeps polling. So a program that exits while the
+// gate is closed has not waited.
 func (s *scenario) blocks(line string) {
 	s.t.Helper()
 	s.gates++
@@ -274,7 +275,7 @@ func (s *scenario) blocks(line string) {
 		if !strings.HasPrefix(r.In.URL.Path, "/api/await_run") {
 			return
 		}
-		if polls.Add(1) >= pollsOfAWait {
+		if polls.Add(1) >= minWaitPolls {
 			open()
 			return
 		}
@@ -338,7 +339,7 @@ var (
 	// racyField matches the fields whose content depends on timing: measurements that may not have
 	// arrived yet, and the calls that an execution happened to wait for.
 	racyField = regexp.MustCompile(`^(used|machine|dependencies)$`)
-	// namedID matches a value that begins with the name of an id.
+	// namedID matches a value that starts with the name of an ID.
 	namedID = regexp.MustCompile(`^\{\w+\}[\w:/]*$`)
 )
 

@@ -94,8 +94,8 @@ type openAPISchema struct {
 	Properties map[string]openAPISchema
 }
 
-// routeSurface lists the routes that the node answers, with the query parameters and request fields
-// that its OpenAPI document gives them.
+// routeSurface lists the routes that the node serves, with the query parameters and request fields
+// from its OpenAPI document.
 func (s *scenario) routeSurface() (surface contract.Transcript) {
 	s.t.Helper()
 	var served, current openAPI
@@ -108,7 +108,7 @@ func (s *scenario) routeSurface() (surface contract.Transcript) {
 	maps.Copy(current.Paths, served.Paths)
 	parameter := regexp.MustCompile(`\{\w+\}`)
 	for _, route := range slices.Sorted(maps.Keys(current.Paths)) {
-		// No route takes PATCH, and the refusal names the methods that it does take.
+		// No route accepts PATCH, and the refusal lists the allowed methods.
 		r := s.send("PATCH "+parameter.ReplaceAllString(route, "x"), "")
 		if r.status != http.StatusMethodNotAllowed || !json.Valid([]byte(r.stdout)) {
 			continue

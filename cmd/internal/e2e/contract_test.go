@@ -30,7 +30,7 @@ func TestContract(t *testing.T) {
 }
 
 // play runs the steps that a commit of the given format supports. The steps of later formats come
-// after those of earlier ones, so they cannot change what those observe.
+// last, so they cannot affect what the earlier steps observe.
 func (s *scenario) play(format int) contract.Transcript {
 	s.results()
 	s.listings()
@@ -155,7 +155,7 @@ func (s *scenario) requests() {
 	)
 }
 
-// waiting covers which commands wait for the end of a run.
+// waiting covers which commands wait for a run to finish.
 func (s *scenario) waiting() {
 	s.blocks(`coflux submit shop/gated "{gate}"`)
 	s.blocks(`coflux submit shop/gated "{gate}" -o json`)
@@ -183,7 +183,7 @@ func (s *scenario) invalidCommands() {
 	)
 }
 
-// secondFormat covers what came with 4ed3e10.
+// secondFormat covers the features added in 4ed3e10.
 func (s *scenario) secondFormat() {
 	s.must(os.WriteFile(filepath.Join(s.dir, "secret"), []byte("postgres://db"), 0o600))
 	s.run("coflux secrets set DB_URL --file secret", "coflux secrets list -o json", "coflux deploy second --name extras")
@@ -209,7 +209,7 @@ func (s *scenario) secondFormat() {
 	s.request(`POST /api/await_runs {"workspaceId":"{workspace}","runIds":["{good}","{failed}"],"timeoutMs":0}`)
 }
 
-// thirdFormat covers what came with 9a33083f.
+// thirdFormat covers the features added in 9a33083f.
 func (s *scenario) thirdFormat() {
 	s.must(os.WriteFile(filepath.Join(s.dir, "sales.csv"), []byte("region,amount\nnorth,2\n"), 0o600))
 	s.run("coflux deploy third --name office")

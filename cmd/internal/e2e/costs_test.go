@@ -42,7 +42,7 @@ def outer(folder):
     return loads(folder, "ab")
 `
 
-const asksForCosts = `
+const costsScript = `
 import sys
 import coflux
 
@@ -66,7 +66,7 @@ func TestCosts(t *testing.T) {
 	}
 	n.expectCLI("", "schedules", "create", "nightly", "costly/outer", folder, "--cron", "0 3 * * *")
 	n.expectCLI("", "schedules", "run", "nightly")
-	awaits := func(text string, args ...string) {
+	awaitOutput := func(text string, args ...string) {
 		await(t, waitTimeout, func() string {
 			if out := n.expectCLI("", args...); !strings.Contains(out, text) {
 				return out
@@ -74,18 +74,18 @@ func TestCosts(t *testing.T) {
 			return ""
 		})
 	}
-	awaits("costly/outer", "runs", "list", "--status", "completed")
+	awaitOutput("costly/outer", "runs", "list", "--status", "completed")
 
 	if err := os.WriteFile(hold, nil, 0o644); err != nil {
 		t.Fatal(err)
 	}
 	run := submitNoWait(n, "costly/loads", folder, `["a", "b", "c", "d", "e"]`)
-	awaits("of memory before. Others are expected to use", "why", run)
+	awaitOutput("of memory before. Other executions are expected to use", "why", run)
 	if err := os.Remove(hold); err != nil {
 		t.Fatal(err)
 	}
 	if got := m.value(n, run); got != "1" && got != "2" {
-		t.Errorf("%s were there at once, on a node that fits two", got)
+		t.Errorf("%s tasks ran concurrently on a node that fits two", got)
 	}
 	n.expectCLI(`× 5 .*used (at least )?[12]\d\d\.\dMiB of 500\.0MiB in the largest, \S+ of processor`, "runs", "inspect", run)
 
@@ -108,7 +108,7 @@ func TestCosts(t *testing.T) {
 		}
 		text, _ := io.ReadAll(reply.Body)
 		if reply.Body.Close(); !strings.Contains(string(text), want) {
-			t.Errorf("%s has no %q", path, want)
+			t.Errorf("%s does not contain %q", path, want)
 		}
 	}
 
@@ -123,7 +123,7 @@ func TestCosts(t *testing.T) {
 	if len(rows) != 2 || rows[0].Attempts+rows[1].Attempts != 10 || rows[0].Name+rows[1].Name != "schedule nightly" || rows[0].Runs+rows[1].Runs != 3 {
 		t.Errorf("by person, from the archive: %+v", rows)
 	}
-	program := exec.Command("python3", "-c", asksForCosts, n.host(), run)
+	program := exec.Command("python3", "-c", costsScript, n.host(), run)
 	program.Env = append(os.Environ(), "PYTHONPATH=../../../pyexec/sdk", "PYTHONDONTWRITEBYTECODE=1")
 	if out, err := program.CombinedOutput(); err != nil || !strings.HasPrefix(string(out), "[('costly/load', 5)] ") {
 		t.Errorf("Python: %s %v", out, err)

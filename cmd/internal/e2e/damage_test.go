@@ -38,7 +38,7 @@ func flipAll(t *testing.T, file, text string) {
 		places = append(places, at)
 	}
 	if len(places) == 0 {
-		t.Fatalf("%s does not hold %q", file, text)
+		t.Fatalf("%s does not contain %q", file, text)
 	}
 	for _, at := range places {
 		if _, err := f.WriteAt([]byte{raw[at] ^ 1}, int64(at)); err != nil {
@@ -47,16 +47,16 @@ func flipAll(t *testing.T, file, text string) {
 	}
 }
 
-func cutLog(t *testing.T, n *node) {
+func truncateLog(t *testing.T, n *node) {
 	t.Helper()
 	if err := os.Truncate(filepath.Join(n.dir, "raft", "log.db"), 3*int64(os.Getpagesize())); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// TestDamagedNodeComesBack flips a bit in the log of the node that created the mesh and is its
+// TestDamagedNodeRejoins flips a bit in the log of the node that created the mesh and is its
 // leader.
-func TestDamagedNodeComesBack(t *testing.T) {
+func TestDamagedNodeRejoins(t *testing.T) {
 	slow(t)
 	t.Parallel()
 	m := startMesh(t, 3)
@@ -65,9 +65,9 @@ func TestDamagedNodeComesBack(t *testing.T) {
 	m.checkRejoinsAfterDamage(victim, func() { flipAll(t, filepath.Join(victim.dir, "raft", "log.db"), "flip-me") })
 }
 
-// TestRolledBackNodeComesBack restores a copy of a data directory that was taken before the node's
+// TestRolledBackNodeRejoins restores a copy of a data directory that was taken before the node's
 // last start.
-func TestRolledBackNodeComesBack(t *testing.T) {
+func TestRolledBackNodeRejoins(t *testing.T) {
 	t.Parallel()
 	slow(t)
 	m := startMesh(t, 3)
@@ -76,19 +76,19 @@ func TestRolledBackNodeComesBack(t *testing.T) {
 	m.value(victim, m.submit(victim, "single", "copied", ""))
 	m.settle(waitTimeout)
 	victim.hardKill()
-	back, life := victim.copyDataDir(), victim.lastSeenBoot(victim)
+	restore, boot := victim.copyDataDir(), victim.lastSeenBoot(victim)
 	victim.start()
 	m.ready()
-	await(t, waitTimeout, func() string { return other.checkSawBoot(victim, life) })
-	m.checkRejoinsAfterDamage(victim, back)
-	if log, _ := os.ReadFile(victim.log); !bytes.Contains(log, []byte("the node has been started since, and this log does not know of it")) {
-		t.Errorf("the log of %s does not say why:\n%s", victim.name, victim.tail(20))
+	await(t, waitTimeout, func() string { return other.checkSawBoot(victim, boot) })
+	m.checkRejoinsAfterDamage(victim, restore)
+	if log, _ := os.ReadFile(victim.log); !bytes.Contains(log, []byte("the node has been restarted since, and this log has no record of it")) {
+		t.Errorf("the log of %s does not contain the reason:\n%s", victim.name, victim.tail(20))
 	}
 }
 
 // copyDataDir copies the data directory of a stopped node, and returns a function that restores the
 // copy.
-func (n *node) copyDataDir() (back func()) {
+func (n *node) copyDataDir() (restore func()) {
 	n.m.t.Helper()
 	to := n.dir + ".copy"
 	if err := os.CopyFS(to, os.DirFS(n.dir)); err != nil {
@@ -110,8 +110,8 @@ type lineage struct {
 
 func (n *node) lineage() (l lineage) {
 	n.m.t.Helper()
-	was, err := os.ReadFile(filepath.Join(n.dir, "lineage"))
-	if err := errors.Join(err, json.NewDecoder(bytes.NewReader(was)).Decode(&l)); err != nil {
+	data, err := os.ReadFile(filepath.Join(n.dir, "lineage"))
+	if err := errors.Join(err, json.NewDecoder(bytes.NewReader(data)).Decode(&l)); err != nil {
 		n.m.t.Fatal(err)
 	}
 	return l
@@ -126,7 +126,7 @@ func (n *node) awaitPeers() {
 	n.m.t.Helper()
 	await(n.m.t, waitTimeout, func() string {
 		if len(n.lineage().Peers) < len(n.m.nodes)-1 {
-			return "the node has not written down where the others are"
+			return "the node has not recorded the addresses of its peers"
 		}
 		return ""
 	})
@@ -135,7 +135,7 @@ func (n *node) awaitPeers() {
 // checkSawBoot returns "" if n has recorded that other took part in a boot after the given one.
 func (n *node) checkSawBoot(other *node, after string) string {
 	if n.lastSeenBoot(other) <= after {
-		return fmt.Sprintf("%s has not written down that %s was started again", n.name, other.name)
+		return fmt.Sprintf("%s has not recorded that %s restarted", n.name, other.name)
 	}
 	return ""
 }
@@ -165,7 +165,7 @@ func TestRunningLeaderFindsDamage(t *testing.T) {
 	m.awaitRemoval(old)
 	m.ready()
 	if victim.id == old || victim.pid() != pid || !victim.running() {
-		t.Fatalf("%s has the id %s, before %s", victim.name, victim.id, old)
+		t.Fatalf("%s has ID %s, previously %s", victim.name, victim.id, old)
 	}
 	for _, n := range m.nodes {
 		m.value(n, want)
@@ -187,7 +187,7 @@ func (m *mesh) makeLeader(n *node) {
 		l.start()
 		m.ready()
 	}
-	m.t.Fatalf("%s never leads", n.name)
+	m.t.Fatalf("%s never becomes the leader", n.name)
 }
 
 // checkRejoinsAfterDamage kills a node and damages its data. The node must rejoin under a new ID
@@ -201,34 +201,34 @@ func (m *mesh) checkRejoinsAfterDamage(victim *node, damage func()) {
 		token := fmt.Sprintf("flip-me-%d.%d", victim.starts.Load(), i)
 		before[m.submit(n, "parent", token, "")] = fmt.Sprintf(`["%s","%s.1"]`, token, token)
 	}
-	said := m.runTalkOn(victim, "talk"+old)
-	rest[0].expectCLI(`(?s)begin talk.*end talk`, "logs", said) // lines once shown persist; unread ones may lag by half a second
+	talkRun := m.runTalkOn(victim, "talk"+old)
+	rest[0].expectCLI(`(?s)begin talk.*end talk`, "logs", talkRun) // lines once shown persist; unread ones may lag by half a second
 	big := m.submit(victim, "single", fmt.Sprintf("big%d-%s", victim.starts.Load(), strings.Repeat("v", 20000)), "")
 	m.settle(waitTimeout)
 	victim.awaitPeers()
 	victim.hardKill()
 	damage()
-	began := time.Now()
+	start := time.Now()
 	victim.id = ""
 	victim.start()
 	m.ready()
-	t.Logf("%s is a voter again %s after its start", victim.name, time.Since(began).Round(time.Millisecond))
+	t.Logf("%s is a voter again %s after its start", victim.name, time.Since(start).Round(time.Millisecond))
 	if victim.id == old {
-		t.Fatalf("%s has its old id", victim.name)
+		t.Fatalf("%s still has its old ID", victim.name)
 	}
 	m.awaitRemoval(old)
 	for _, n := range m.nodes {
 		for run, want := range before {
 			if got := compact(m.value(n, run)); got != want {
-				t.Errorf("%s says of run %s: %s, want %s", n.name, run, got, want)
+				t.Errorf("%s: result of run %s is %s, want %s", n.name, run, got, want)
 			}
 		}
 	}
-	rest[0].expectCLI(`(?s)begin talk.*end talk`, "logs", said)
+	rest[0].expectCLI(`(?s)begin talk.*end talk`, "logs", talkRun)
 	victim.expectCLI(strings.Repeat("v", 1000), "runs", "result", big)
 	log, _ := os.ReadFile(victim.log)
-	if !strings.Contains(string(log), "the damaged log was moved aside") || strings.Contains(string(log), "\ngoroutine ") {
-		t.Errorf("the log of %s does not say what happened, or has a stack trace:\n%s", victim.name, victim.tail(20))
+	if !strings.Contains(string(log), "the damaged log aside") || strings.Contains(string(log), "\ngoroutine ") {
+		t.Errorf("the log of %s does not explain what happened, or has a stack trace:\n%s", victim.name, victim.tail(20))
 	}
 	m.value(rest[0], m.submit(victim, "parent", fmt.Sprintf("through%d", victim.starts.Load()), ""))
 	m.runTalkOn(victim, "again"+old)
@@ -263,7 +263,7 @@ func (m *mesh) awaitRemoval(id string) {
 			}
 			for _, o := range doc.Value.Nodes {
 				if o.ID == id {
-					return fmt.Sprintf("%s lists the id that was given up as %s, %s", n.name, o.Role, o.State)
+					return fmt.Sprintf("%s still lists the retired ID as %s, %s", n.name, o.Role, o.State)
 				}
 			}
 		}
@@ -283,20 +283,20 @@ func TestTwoDamagedNodesStayDown(t *testing.T) {
 	down := m.nodes[:2]
 	for _, n := range down {
 		n.hardKill()
-		cutLog(t, n)
+		truncateLog(t, n)
 	}
 	for _, n := range down {
 		n.start()
 	}
 	for _, n := range down {
 		if status := n.wait(t, 2*time.Minute); status != 30 {
-			t.Errorf("%s ended with status %d, want 30", n.name, status)
+			t.Errorf("%s exited with status %d, want 30", n.name, status)
 		}
 		file := filepath.Join(n.dir, "raft", "log.db")
 		last := n.tail(1)
-		for _, part := range []string{file + " is damaged", "this node did not do so by itself", "none of them leads"} {
+		for _, part := range []string{file + " is damaged", "this node could not do so automatically", "none of them is the leader"} {
 			if !strings.Contains(last, part) {
-				t.Errorf("the last words of %s lack %q: %s", n.name, part, last)
+				t.Errorf("the last log line of %s lacks %q: %s", n.name, part, last)
 			}
 		}
 		if _, err := os.Stat(file); err != nil {
@@ -312,23 +312,23 @@ func TestTwoDamagedNodesStayDown(t *testing.T) {
 	}
 }
 
-// TestLoneDamagedNodeStaysDown checks that a damaged single node exits at once, because no other
-// node has its history.
+// TestLoneDamagedNodeStaysDown checks that a damaged single node exits immediately, because no
+// other node has its history.
 func TestLoneDamagedNodeStaysDown(t *testing.T) {
 	t.Parallel()
 	m := startMesh(t, 1)
 	n := m.nodes[0]
 	m.value(n, m.submit(n, "single", "before", ""))
 	n.hardKill()
-	cutLog(t, n)
+	truncateLog(t, n)
 	n.start()
 	if status := n.wait(t, 20*time.Second); status != 30 {
 		t.Errorf("status %d, want 30", status)
 	}
-	if last := n.tail(1); !strings.Contains(last, "it knows no other node of its cluster") {
-		t.Errorf("its last words: %s", last)
+	if last := n.tail(1); !strings.Contains(last, "it has no address for any other node in its cluster") {
+		t.Errorf("last log line: %s", last)
 	}
 	if _, err := os.Stat(filepath.Join(n.dir, "raft", "log.db")); errors.Is(err, os.ErrNotExist) {
-		t.Error("its log was moved aside")
+		t.Error("the node's log was moved aside")
 	}
 }

@@ -28,7 +28,7 @@ func TestDeferAndCache(t *testing.T) {
 	}
 	for i, run := range runs {
 		if got := m.value(n, run); got != `"d"` {
-			t.Errorf("run %d gave %s", i, got)
+			t.Errorf("run %d returned %s", i, got)
 		}
 		_, root := m.document(n, run).Steps[run+":1"].Latest()
 		if want := map[int]string{2: client.ResultValue}[i]; want == "" && (root.Result.Type != client.ResultDeferred || !root.Result.OK()) ||
@@ -39,16 +39,16 @@ func TestDeferAndCache(t *testing.T) {
 	for i, want := range []string{client.ResultValue, client.ResultCached} {
 		run := submit("c", map[string]json.RawMessage{"cache": json.RawMessage(`{"params":[0],"maxAge":600000}`)})
 		if got := m.value(n, run); got != `"c"` {
-			t.Errorf("cached run %d gave %s", i, got)
+			t.Errorf("cached run %d returned %s", i, got)
 		}
 		if _, root := m.document(n, run).Steps[run+":1"].Latest(); root.Result.Type != want {
 			t.Errorf("cached run %d ended with %s", i, root.Result.Raw)
 		}
 	}
 	if got := m.value(n, m.submit(n, "twice", "t")); got != `["t","t"]` {
-		t.Errorf("the cached calls gave %s", got)
+		t.Errorf("the cached calls returned %s", got)
 	}
 	if started, _ := m.counts(); started["d"] != 1 || started["c"] != 1 || started["t"] != 1 {
-		t.Errorf("bodies began: %v", started)
+		t.Errorf("bodies started: %v", started)
 	}
 }

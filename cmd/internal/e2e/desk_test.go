@@ -125,16 +125,16 @@ func (b *tab) reload() {
 func (b *tab) checkAccessibility(axe, view string) {
 	b.t.Helper()
 	b.eval(axe + "; 0")
-	for colours, width := range map[string]int{"light": 1200, "dark": 360} {
-		b.emulate(width, 1200, colours)
+	for scheme, width := range map[string]int{"light": 1200, "dark": 360} {
+		b.emulate(width, 1200, scheme)
 		b.awaitEval("true", `document.documentElement.scrollWidth <= innerWidth`)
 		if found := b.eval(`axe.run({ runOnly: ["wcag2a", "wcag2aa", "wcag21a", "wcag21aa", "best-practice"] })
 			.then(({ violations }) => violations.map((v) => v.help + ": " + v.nodes[0].html + v.nodes[0].failureSummary).join("\n"))`); found != "" {
-			b.t.Errorf("%s in %s colours: %s", view, colours, found)
+			b.t.Errorf("%s in %s mode: %s", view, scheme, found)
 		}
 	}
 	if word := regexp.MustCompile(`(?i)\b(node|mesh|workspace|execution|asset|token|JSON|traceback)`).FindString(b.eval("document.body.innerText")); word != "" {
-		b.t.Errorf("%s speaks of %q", view, word)
+		b.t.Errorf("%s mentions %q", view, word)
 	}
 }
 
@@ -190,7 +190,7 @@ func TestDesk(t *testing.T) {
 	page.checkAccessibility(axe, "form")
 	page.chooseFiles("sales", empty)
 	page.fillAndClick("Start", "field-month", "2026-12-01", "field-copies", "9")
-	page.shows("This has to be a whole number (at least 1, at most 5), not 9.")
+	page.shows("This must be a whole number (at least 1, at most 5), not 9.")
 	page.fillAndClick("Start", "field-copies", "2", "field-discount", "1,10")
 	page.shows("It did not work", "empty.csv is empty.")
 	page.fillAndClick("Change something and try again")
@@ -207,7 +207,7 @@ func TestDesk(t *testing.T) {
 	var mail string
 	await(t, waitTimeout, func() string {
 		if len(mails) == 0 {
-			return "no mail has come"
+			return "no mail has arrived"
 		}
 		mail = <-mails
 		return ""

@@ -61,8 +61,8 @@ func TestDeskInput(t *testing.T) {
 	page.fillAndClick("Start", "field-fee", "1.200", "field-days", "01/02/2026")
 	page.shows("The file name is too long", "Write 1200 or 1.2.", "2026-02-01 for 1 February")
 
-	offline := func(is bool) {
-		page.call("Network.emulateNetworkConditions", map[string]any{"offline": is, "latency": 0, "downloadThroughput": -1, "uploadThroughput": -1})
+	offline := func(enabled bool) {
+		page.call("Network.emulateNetworkConditions", map[string]any{"offline": enabled, "latency": 0, "downloadThroughput": -1, "uploadThroughput": -1})
 	}
 	page.call("Network.enable", nil)
 	offline(true)

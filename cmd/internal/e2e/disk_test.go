@@ -16,14 +16,14 @@ import (
 func (m *mesh) smallDisk(name string, mib int) {
 	m.t.Helper()
 	if os.Geteuid() != 0 {
-		m.t.Skip("a disk of its own needs root")
+		m.t.Skip("mounting a separate disk requires root")
 	}
 	dir := filepath.Join(m.dir, name)
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		m.t.Fatal(err)
 	}
 	if out, err := exec.Command("mount", "-t", "tmpfs", "-o", fmt.Sprintf("size=%dm", mib), "tmpfs", dir).CombinedOutput(); err != nil {
-		m.t.Skipf("a disk in memory cannot be mounted here: %s", out)
+		m.t.Skipf("cannot mount an in-memory disk here: %s", out)
 	}
 	m.t.Cleanup(func() { _ = exec.Command("umount", "-l", dir).Run() })
 }
@@ -87,7 +87,7 @@ func TestFullDisks(t *testing.T) {
 	first.fillDisk(reserve - 5<<20)
 	await(t, waitTimeout, func() string {
 		if m.leader() == first {
-			return "a node without room leads"
+			return "a node without free space is the leader"
 		}
 		return ""
 	})
@@ -115,7 +115,7 @@ func TestFullDisks(t *testing.T) {
 	for _, n := range m.nodes {
 		await(t, waitTimeout, func() string {
 			_, err := m.try(t.Context(), n, "single", fmt.Sprintf("refused%s.%d", n.name, time.Now().UnixNano()), "")
-			if err == nil || !strings.Contains(err.Error(), "too few voting nodes have room on their disks") {
+			if err == nil || !strings.Contains(err.Error(), "too few voting nodes have free disk space") {
 				return fmt.Sprintf("not refused: %v", err)
 			}
 			return ""
@@ -137,7 +137,7 @@ func TestFullDisks(t *testing.T) {
 			return ""
 		})
 	}
-	t.Logf("new runs were accepted by all nodes %s after there was room again", time.Since(freed).Round(time.Millisecond))
+	t.Logf("new runs were accepted by all nodes %s after space was freed", time.Since(freed).Round(time.Millisecond))
 
 	// Fill the disks completely, one node at a time: no node dies, and nothing that was
 	// acknowledged is lost.
@@ -155,7 +155,7 @@ func TestFullDisks(t *testing.T) {
 		// The node reports that it is behind and why, and clients are unaffected.
 		await(t, waitTimeout, func() string {
 			if err := n.client.Readyz(t.Context()); err == nil || !strings.Contains(err.Error(), "the disk is full") {
-				return fmt.Sprintf("%s is ready, or says something else: %v", n.name, err)
+				return fmt.Sprintf("%s is ready, or reports a different error: %v", n.name, err)
 			}
 			return ""
 		})

@@ -106,7 +106,7 @@ func TestDivergenceAndSleep(t *testing.T) {
 		run = submitNoWait(n, "divergent/"+name)
 		await(t, waitTimeout, func() string {
 			if text = n.cli("runs", "inspect", run).stdout; !strings.Contains(text, want) {
-				return name + " shows no " + want + ":\n" + text
+				return name + " does not show " + want + ":\n" + text
 			}
 			return ""
 		})
@@ -155,8 +155,8 @@ def order():
         raise
 `
 
-// TestTheWebUIAsksBeforeItForgetsAFailure retries a workflow that has compensated for a failure.
-func TestTheWebUIAsksBeforeItForgetsAFailure(t *testing.T) {
+// TestWebUIConfirmsRetryOfCaughtFailure retries a workflow that has compensated for a failure.
+func TestWebUIConfirmsRetryOfCaughtFailure(t *testing.T) {
 	slow(t)
 	t.Parallel()
 	chromium(t)

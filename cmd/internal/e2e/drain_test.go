@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// curiousModule has two workflows with the same prompt.
-const curiousModule = `
+// promptModule has two workflows with the same prompt.
+const promptModule = `
 import flows
 from coflux import Prompt, workflow
 
@@ -25,14 +25,14 @@ def stays(token):
     return moves.fn(token)
 `
 
-// TestAStoppingNodeWithAQuestion stops nodes that may wait forever for their executions. A durable
-// run that waits for user input resumes on another node. For any other run, the node reports what
-// it is waiting for until a second signal stops it.
-func TestAStoppingNodeWithAQuestion(t *testing.T) {
+// TestDrainWithPendingInput stops nodes that may wait forever for their executions. A durable run
+// that waits for user input resumes on another node. For any other run, the node reports what it is
+// waiting for until a second signal stops it.
+func TestDrainWithPendingInput(t *testing.T) {
 	t.Parallel()
 	slow(t)
 	m := newMesh(t)
-	m.write("curious.py", curiousModule)
+	m.write("curious.py", promptModule)
 	for range 3 {
 		m.add("--repo", "curious", "--drain-timeout", "0s")
 	}
@@ -44,7 +44,7 @@ func TestAStoppingNodeWithAQuestion(t *testing.T) {
 	other := m.others(at)[0]
 	other.expectCLI(``, "inputs", "respond", question, `"yes"`)
 	if got := m.value(other, run); got != `"yes"` {
-		t.Errorf("the durable run gave %s", got)
+		t.Errorf("the durable run returned %s", got)
 	}
 	at.start()
 	m.ready()
@@ -54,10 +54,10 @@ func TestAStoppingNodeWithAQuestion(t *testing.T) {
 	question = other.awaitPrompt(run)
 	at.signal(t, syscall.SIGTERM)
 	await(t, waitTimeout, func() string {
-		if text, _ := os.ReadFile(at.log); strings.Contains(string(text), "waits for an answer to input "+question) {
+		if text, _ := os.ReadFile(at.log); strings.Contains(string(text), "is waiting for an answer to input "+question) {
 			return ""
 		}
-		return "the stopping node does not say what it waits for"
+		return "the stopping node does not report what it is waiting for"
 	})
 	at.signal(t, syscall.SIGTERM)
 	at.wait(t, 30*time.Second)

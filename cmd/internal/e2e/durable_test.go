@@ -43,7 +43,7 @@ func TestDurable(t *testing.T) {
 	}
 	sum := strconv.Itoa(durableSteps * (durableSteps - 1) / 2)
 	if got := m.value(m.nodes[1], run); got != sum {
-		t.Errorf("the workflow gave %s, want %s", got, sum)
+		t.Errorf("the workflow returned %s, want %s", got, sum)
 	}
 	started, ended := m.counts()
 	for k := range durableSteps {
@@ -53,7 +53,7 @@ func TestDurable(t *testing.T) {
 		}
 	}
 	if started["deep"] != durableSteps+1 {
-		t.Errorf("the workflow began %d times, want %d", started["deep"], durableSteps+1)
+		t.Errorf("the workflow started %d times, want %d", started["deep"], durableSteps+1)
 	}
 	doc := m.document(m.nodes[2], run)
 	if len(doc.Steps) != durableSteps+1 {
@@ -77,7 +77,7 @@ func TestDurableGivesUp(t *testing.T) {
 					return ""
 				}
 			}
-			return fmt.Sprintf("attempt %d has not come to the gate", attempt)
+			return fmt.Sprintf("attempt %d has not reached the gate", attempt)
 		})
 		if err := syscall.Kill(body.PID, syscall.SIGKILL); err != nil {
 			t.Fatal(err)
@@ -113,10 +113,10 @@ def errand(token):
         return [got, "abandoned"]
 `
 
-// TestDurableSurvivesTheNodeOfItsTask kills the node that runs a task of a durable workflow, while
-// the workflow waits on another node. The run is submitted with only its name and arguments. The
-// task is restarted, unless it has restart=False.
-func TestDurableSurvivesTheNodeOfItsTask(t *testing.T) {
+// TestDurableSurvivesTaskNodeLoss kills the node that runs a task of a durable workflow, while the
+// workflow waits on another node. The run is submitted with only its name and arguments. The task
+// is restarted, unless it has restart=False.
+func TestDurableSurvivesTaskNodeLoss(t *testing.T) {
 	t.Parallel()
 	slow(t)
 	m := newMesh(t)
@@ -156,11 +156,11 @@ func TestDurableSurvivesTheNodeOfItsTask(t *testing.T) {
 	m.ready()
 	once.hardKill()
 	if got := compact(m.value(m.others(once)[0], run)); got != fmt.Sprintf(`["%s.again","abandoned"]`, token) {
-		t.Errorf("the workflow gave %s", got)
+		t.Errorf("the workflow returned %s", got)
 	}
 	started, ended := m.counts()
 	if started[token+".again"] != 2 || ended[token+".again"] != 1 || started[token+".once"] != 1 {
-		t.Errorf("bodies that began: %v, that ended: %v", started, ended)
+		t.Errorf("bodies started: %v, finished: %v", started, ended)
 	}
 }
 
@@ -187,6 +187,6 @@ func (m *mesh) awaitStepResult(token string, k int) (line effect) {
 // workflow's options with it.
 func (m *mesh) submitTunnel(n *node, token string, steps int) (run string) {
 	m.t.Helper()
-	said := n.expectCLI(`^Workflow submitted \(run: R\w+\)\.\n$`, "submit", "--no-wait", "flows/tunnel", `"`+token+`"`, strconv.Itoa(steps))
-	return strings.TrimSuffix(strings.Fields(said)[3], ").")
+	out := n.expectCLI(`^Workflow submitted \(run: R\w+\)\.\n$`, "submit", "--no-wait", "flows/tunnel", `"`+token+`"`, strconv.Itoa(steps))
+	return strings.TrimSuffix(strings.Fields(out)[3], ").")
 }

@@ -34,10 +34,10 @@ func TestLeaderDiesWhileChildRuns(t *testing.T) {
 		m.value(leader, run)
 	}
 	leader.hardKill()
-	began := time.Now()
+	start := time.Now()
 	through := m.others(leader)[0]
 	other := m.submit(through, "single", "after", "")
-	t.Logf("a submission was taken %s after the death of the leader", time.Since(began).Round(time.Millisecond))
+	t.Logf("a submission was accepted %s after the leader died", time.Since(start).Round(time.Millisecond))
 	m.openGate(token)
 	want := fmt.Sprintf(`["%s","%s.1"]`, token, token)
 	for _, n := range m.running() {
@@ -73,10 +73,10 @@ func TestFailoverTimes(t *testing.T) {
 			leader := m.leader()
 			survivors := m.others(leader)
 			tt.end(leader)
-			began := time.Now()
+			start := time.Now()
 			noticed := make(chan time.Duration)
-			go func() { noticed <- m.awaitFailureDetected(began, leader, survivors) }()
-			gaps = append(gaps, m.firstAccepted(began, survivors, fmt.Sprintf("%s%d", tt.name, i)))
+			go func() { noticed <- m.awaitFailureDetected(start, leader, survivors) }()
+			gaps = append(gaps, m.firstAccepted(start, survivors, fmt.Sprintf("%s%d", tt.name, i)))
 			known = append(known, <-noticed)
 			switch {
 			case tt.name == "F2 stop":
@@ -87,7 +87,7 @@ func TestFailoverTimes(t *testing.T) {
 			}
 			m.ready()
 		}
-		t.Logf("%s: gap %s (target %s); known by all %s (F5: p50 1.0 s, p99 1.6 s)", tt.name, formatPercentiles(gaps), tt.target, formatPercentiles(known))
+		t.Logf("%s: gap %s (target %s); detected by all %s (F5: p50 1.0 s, p99 1.6 s)", tt.name, formatPercentiles(gaps), tt.target, formatPercentiles(known))
 		if p50 := gaps[len(gaps)/2]; p50 > tt.bound {
 			t.Errorf("%s: the median is %s, more than %s", tt.name, p50, tt.bound)
 		}
@@ -104,7 +104,7 @@ func formatPercentiles(d []time.Duration) string {
 }
 
 // awaitFailureDetected waits until all nodes in by have detected that gone is unhealthy.
-func (m *mesh) awaitFailureDetected(began time.Time, gone *node, by []*node) time.Duration {
+func (m *mesh) awaitFailureDetected(start time.Time, gone *node, by []*node) time.Duration {
 	poll(waitTimeout, func() string {
 		for _, n := range by {
 			ctx, cancel := context.WithTimeout(m.t.Context(), time.Second)
@@ -121,12 +121,12 @@ func (m *mesh) awaitFailureDetected(began time.Time, gone *node, by []*node) tim
 		}
 		return ""
 	})
-	return time.Since(began)
+	return time.Since(start)
 }
 
 // firstAccepted submits to all survivors every 3 ms, and returns when the first one accepts a
 // submission.
-func (m *mesh) firstAccepted(began time.Time, survivors []*node, trial string) time.Duration {
+func (m *mesh) firstAccepted(start time.Time, survivors []*node, trial string) time.Duration {
 	m.t.Helper()
 	ctx, cancel := context.WithTimeout(m.t.Context(), waitTimeout)
 	defer cancel()
@@ -142,7 +142,7 @@ func (m *mesh) firstAccepted(began time.Time, survivors []*node, trial string) t
 				end()
 				if err == nil {
 					select {
-					case accepted <- time.Since(began):
+					case accepted <- time.Since(start):
 					default:
 					}
 					return
@@ -163,7 +163,7 @@ func (m *mesh) firstAccepted(began time.Time, survivors []*node, trial string) t
 		wg.Wait()
 		return gap
 	case <-ctx.Done():
-		m.t.Fatal("no submission was taken")
+		m.t.Fatal("no submission was accepted")
 		return 0
 	}
 }

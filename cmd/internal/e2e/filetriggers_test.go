@@ -149,7 +149,7 @@ def nas(file: File):
 	m.awaitSeenLines("read", "nas/a.csv") // the origin is not part of the cache key
 }
 
-func TestRenamingATrigger(t *testing.T) {
+func TestTriggerRename(t *testing.T) {
 	t.Parallel()
 	slow(t)
 	m := newMesh(t)
@@ -157,7 +157,7 @@ func TestRenamingATrigger(t *testing.T) {
 	n := m.add()
 	m.ready()
 	project := t.TempDir()
-	says := func(out output, texts ...string) {
+	expectStderr := func(out output, texts ...string) {
 		t.Helper()
 		for _, text := range texts {
 			if out.status != 0 || !strings.Contains(out.stderr, text) {
@@ -180,27 +180,27 @@ def after():
 	}
 	const csv = `DROP + "/*.csv"`
 	m.drop("1.csv", "")
-	says(deploy("a", csv), "trigger added: books/a watches "+drop+"/*.csv")
+	expectStderr(deploy("a", csv), "trigger added: books/a watches "+drop+"/*.csv")
 	m.findWorkspace()
 	m.awaitSeenLines("booked", "a 1.csv")
 
-	says(deploy("b", csv, "--carry-over"), "trigger renamed: books/a to books/b", "books/after follows books/a, which does not exist")
+	expectStderr(deploy("b", csv, "--carry-over"), "trigger renamed: books/a to books/b", "books/after follows books/a, which does not exist")
 	m.drop("2.csv", "")
 	m.awaitSeenLines("booked", "a 1.csv", "b 2.csv")
-	says(n.cli("rollback", "books"), "trigger renamed: books/b to books/a")
+	expectStderr(n.cli("rollback", "books"), "trigger renamed: books/b to books/a")
 	m.drop("3.CSV", "")
-	says(deploy("a", csv+`, DROP + "/*.CSV", name="books", expect="0 8 * * *"`), "trigger changed: books/a", "also old ones", "no alert on 'missed'")
+	expectStderr(deploy("a", csv+`, DROP + "/*.CSV", name="books", expect="0 8 * * *"`), "trigger changed: books/a", "including old ones", "no alert on 'missed'")
 	m.awaitSeenLines("booked", "a 1.csv", "b 2.csv", "a 3.CSV")
 
 	n.cli("triggers", "pause", "books") // its name=
-	says(deploy("c", csv+`, name="books"`), "trigger renamed: books/a to books/c, with its state (paused)")
-	says(deploy("d", `DROP + "/1.csv", DROP + "/0*"`), "warning: the trigger books/d looks like books/c", "no longer paused", "trigger removed: books/c")
+	expectStderr(deploy("c", csv+`, name="books"`), "trigger renamed: books/a to books/c, with its state (paused)")
+	expectStderr(deploy("d", `DROP + "/1.csv", DROP + "/0*"`), "warning: trigger books/d appears to be books/c", "no longer paused", "trigger removed: books/c")
 	m.awaitSeenLines("booked", "a 1.csv", "b 2.csv", "a 3.CSV", "d 1.csv")
 }
 
 // Each node in turn has an empty mount point in place of the share, so that one of them is the node
 // that would poll.
-func TestAnUnmountedShare(t *testing.T) {
+func TestUnmountedShare(t *testing.T) {
 	t.Parallel()
 	slow(t)
 	if exec.Command("unshare", "--mount", "true").Run() != nil {
@@ -235,28 +235,28 @@ def load_copy(file: File):
 	}
 	m.ready()
 	files := 0
-	for i, blind := range m.nodes {
+	for i, unmounted := range m.nodes {
 		inside := func(args ...string) {
 			t.Helper()
-			if out, err := exec.Command("nsenter", append([]string{"--mount", "--target", strconv.Itoa(blind.cmd.Process.Pid)}, args...)...).CombinedOutput(); err != nil {
+			if out, err := exec.Command("nsenter", append([]string{"--mount", "--target", strconv.Itoa(unmounted.cmd.Process.Pid)}, args...)...).CombinedOutput(); err != nil {
 				t.Fatalf("%v: %s", err, out)
 			}
 		}
 		inside("mount", "-t", "tmpfs", "none", drop)
 		if i == 0 {
-			blind.cli("triggers", "resume", "load", "load_copy")
+			unmounted.cli("triggers", "resume", "load", "load_copy")
 		}
-		blind.awaitTriggerInspect("load", "the nodes see different folders: "+blind.name+" does not see")
+		unmounted.awaitTriggerInspect("load", "the nodes see different folders: "+unmounted.name+" does not see")
 		for _, dir := range []string{"", "below/", "", "below/"} {
 			files++
 			m.drop(dir+strconv.Itoa(files), "")
 		}
 		await(t, waitTimeout, func() string {
-			list, err := blind.client.Runs(t.Context(), m.workspace, client.RunQuery{Limit: 100})
+			list, err := unmounted.client.Runs(t.Context(), m.workspace, client.RunQuery{Limit: 100})
 			completed := 0
 			for _, run := range list.Value.Runs {
 				if run.Status == "failed" {
-					t.Fatalf("the run for %s has failed: %s", run.Arguments, run.Error)
+					t.Fatalf("the run for %s failed: %s", run.Arguments, run.Error)
 				} else if run.Status == "completed" {
 					completed++
 				}

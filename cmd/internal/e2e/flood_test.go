@@ -93,14 +93,14 @@ func TestFloodOfOutput(t *testing.T) {
 	run := submitNoWait(n, "floods/all_ways", seconds)
 	others := 0
 	await(t, waitTimeout, func() string {
-		asked := time.Now()
+		start := time.Now()
 		o := n.cli("submit", "flows/hello", `"Joe"`, "-o", "json")
-		if o.status != 0 || !strings.Contains(o.stdout, "Hello, Joe!") || time.Since(asked) > 10*time.Second {
-			t.Fatalf("another run during the flood, after %s: %s", time.Since(asked), o)
+		if o.status != 0 || !strings.Contains(o.stdout, "Hello, Joe!") || time.Since(start) > 10*time.Second {
+			t.Fatalf("another run during the flood, after %s: %s", time.Since(start), o)
 		}
 		others++
 		if o := n.cli("runs", "result", run); o.status != 0 {
-			return "the flooding run does not end: " + o.String()
+			return "the flooding run has not finished: " + o.String()
 		} else if o.stdout != "\"flooded\"\n" {
 			t.Fatalf("the flooding run: %s", o)
 		}
@@ -120,7 +120,7 @@ func TestFloodOfOutput(t *testing.T) {
 	n.expectCLI(``, "runs", "cancel", run)
 	await(t, waitTimeout, func() string {
 		if alive(line.PID) {
-			return "the cancelled flood goes on"
+			return "the cancelled flooding run is still running"
 		}
 		return ""
 	})
@@ -129,6 +129,6 @@ func TestFloodOfOutput(t *testing.T) {
 // submitNoWait starts a run without waiting for it.
 func submitNoWait(n *node, args ...string) string {
 	n.m.t.Helper()
-	said := n.expectCLI(`\(run: R\w+\)`, append([]string{"submit", "--no-wait"}, args...)...)
-	return strings.TrimSuffix(said[strings.LastIndex(said, " ")+1:], ").")
+	out := n.expectCLI(`\(run: R\w+\)`, append([]string{"submit", "--no-wait"}, args...)...)
+	return strings.TrimSuffix(out[strings.LastIndex(out, " ")+1:], ").")
 }

@@ -44,8 +44,8 @@ func (f *format) answer(prompt, value string) {
 func (f *format) replay() {
 	f.t.Helper()
 	// The result has the comment of the old call, which is not part of the key.
-	f.expectResult(submitNoWait(f.asked, "replay/cached", "after", "1"), `[[],"before","1 chair in CHF",2,"in a file"]`)
-	f.expectResult(submitNoWait(f.asked, "replay/cached", "after", "2"), `[[],"before","1 chair in CHF",3,"in a file"]`)
+	f.expectResult(submitNoWait(f.queried, "replay/cached", "after", "1"), `[[],"before","1 chair in CHF",2,"in a file"]`)
+	f.expectResult(submitNoWait(f.queried, "replay/cached", "after", "2"), `[[],"before","1 chair in CHF",3,"in a file"]`)
 	f.expectOutput(`^3\s*$`, "submit", "--result", "replay/cached_workflow", `{"b": 1, "a": 2}`)
 
 	// A repeated first prompt, or a second one with a new key, would leave this run waiting.
@@ -75,12 +75,12 @@ func (f *format) replay() {
 	}
 	for _, effect := range slices.Sorted(maps.Keys(effects)) {
 		if effects[effect] > 1 {
-			f.t.Errorf("%q has happened %d times", effect, effects[effect])
+			f.t.Errorf("%q occurred %d times", effect, effects[effect])
 		}
 	}
 	for _, effect := range []string{"cached code 2", "ticket 4", "scale 8", "page 4", "divide unrepaired 3"} {
 		if effects[effect] == 0 {
-			f.t.Errorf("%q has not happened after the upgrade", effect)
+			f.t.Errorf("%q did not occur after the upgrade", effect)
 		}
 	}
 }

@@ -57,7 +57,7 @@ func (f *format) results(workflow string) (all []string) {
 	f.t.Helper()
 	for _, run := range document[struct {
 		Runs []struct{ RunID, Status string }
-	}](f.asked, "runs", "list", "--workflow", workflow).Runs {
+	}](f.queried, "runs", "list", "--workflow", workflow).Runs {
 		if run.Status != "completed" {
 			f.coflux("runs", "inspect", "--wait", run.RunID)
 		}
@@ -67,7 +67,7 @@ func (f *format) results(workflow string) (all []string) {
 	return all
 }
 
-// calendars checks that schedules still skip or move the days that their calendar makes free.
+// calendars checks that schedules still skip or move the non-working days of their calendar.
 func (f *format) calendars() {
 	f.t.Helper()
 	working := func(day time.Time) bool {
@@ -75,7 +75,7 @@ func (f *format) calendars() {
 		return !closed && day.Weekday() != time.Friday && day.Weekday() != time.Saturday
 	}
 	next := func(schedule, count string) []time.Time {
-		times := document[struct{ Times []time.Time }](f.asked, "schedules", "next", schedule, count).Times
+		times := document[struct{ Times []time.Time }](f.queried, "schedules", "next", schedule, count).Times
 		if fmt.Sprint(len(times)) != count {
 			f.t.Fatalf("%s has %d due times, want %s", schedule, len(times), count)
 		}
@@ -104,22 +104,22 @@ func (f *format) calendars() {
 	f.expectOutput("DE-HE", "calendars", "list")
 }
 
-// retained reports whether something that was stored with the webhook delivery, and is kept for the
-// given time, is certainly still there.
-func (f *format) retained(kept time.Duration) bool {
+// retained reports whether data that was stored with the webhook delivery is guaranteed to still be
+// within the given retention period.
+func (f *format) retained(retention time.Duration) bool {
 	f.t.Helper()
 	written, err := time.Parse(time.RFC3339, f.runs["delivered at"])
 	if err != nil {
 		f.t.Fatal(err)
 	}
-	return time.Since(written) < kept-time.Hour
+	return time.Since(written) < retention-time.Hour
 }
 
 // expectReply sends a request, and checks the status and a substring of the compact reply.
 func (f *format) expectReply(status int, part, method, target, body string, header ...string) {
 	f.t.Helper()
-	if r := roundTrip(f.asked, method, target, body, header...); r.status != status || !strings.Contains(compact(r.stdout), part) {
-		f.t.Errorf("%s %s answers %d %s%s, want %d and %s", method, target, r.status, r.stdout, r.stderr, status, part)
+	if r := roundTrip(f.queried, method, target, body, header...); r.status != status || !strings.Contains(compact(r.stdout), part) {
+		f.t.Errorf("%s %s returned %d %s%s, want %d and %s", method, target, r.status, r.stdout, r.stderr, status, part)
 	}
 }
 
@@ -149,7 +149,7 @@ func (f *format) desk() {
 	run, ann := f.runs["desk"], []string{"Authorization", "Bearer " + f.runs["desk token"]}
 	f.expectResult(run, `"sales.csv has north in December"`)
 	var desk struct{ Workflows []struct{ Target string } }
-	r := roundTrip(f.asked, http.MethodGet, "/api/desk", "", ann...)
+	r := roundTrip(f.queried, http.MethodGet, "/api/desk", "", ann...)
 	if err := json.Unmarshal([]byte(r.stdout), &desk); err != nil || len(desk.Workflows) != 1 || desk.Workflows[0].Target != "summary" {
 		f.t.Errorf("the desk offers %s, want only summary", r.stdout)
 	}

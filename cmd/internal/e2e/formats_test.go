@@ -37,7 +37,7 @@ func TestFormatsWithFreshData(t *testing.T) {
 	openFormat(t, len(commits), archive).checkAll()
 }
 
-// checkAll checks everything that the data of the format has.
+// checkAll runs all checks that apply to the format.
 func (f *format) checkAll() {
 	f.t.Helper()
 	f.checkFinishedRuns()
@@ -64,17 +64,17 @@ func TestFormatsOfThreeNodes(t *testing.T) {
 		t.Run(strconv.Itoa(i+1), func(t *testing.T) {
 			t.Parallel()
 			f := openFormat(t, i+1, formatArchive(i+1))
-			more := append([]string{"--secret-file", filepath.Join(f.asked.dir, "mesh-secret")}, f.flags...)
+			more := append([]string{"--secret-file", filepath.Join(f.queried.dir, "mesh-secret")}, f.flags...)
 			f.add(more...)
 			f.add(append([]string{"--workspace", "quiet"}, more...)...)
 			f.workspace = "default"
 			f.ready()
-			if said := f.coflux("-w", "quiet", "runs", "list"); !strings.Contains(said, "queued") {
-				t.Errorf("a paused workspace has started something: %s", said)
+			if out := f.coflux("-w", "quiet", "runs", "list"); !strings.Contains(out, "queued") {
+				t.Errorf("a paused workspace started a run: %s", out)
 			}
 			f.coflux("-w", "quiet", "workspaces", "resume")
 			f.until("-w quiet runs result "+f.runs["quiet"], "at the second try")
-			f.asked = f.nodes[1]
+			f.queried = f.nodes[1]
 			f.checkFinishedRuns()
 			f.checkWaitingRuns()
 			if f.number >= 3 {
@@ -88,11 +88,11 @@ func TestFormatsOfThreeNodes(t *testing.T) {
 // format is a mesh that was started on old data.
 type format struct {
 	*mesh
-	number int
-	asked  *node
-	notes  string
-	runs   map[string]string // from written.json: the ids of runs by purpose, and a few secrets
-	flags  []string
+	number  int
+	queried *node
+	notes   string
+	runs    map[string]string // from written.json: the ids of runs by purpose, and a few secrets
+	flags   []string
 }
 
 func openFormat(t *testing.T, number int, archive string) *format {
@@ -126,7 +126,7 @@ func openFormat(t *testing.T, number int, archive string) *format {
 		f.flags = append(f.flags, "--repo", "replay", "--repo", "sources", "--concurrency", "16")
 	}
 	f.checkUpgradeNeeds()
-	f.asked = f.add(f.flags...)
+	f.queried = f.add(f.flags...)
 	f.until("manifests inspect", "promise")
 	return f
 }
@@ -156,7 +156,7 @@ func (f *format) checkUpgradeNeeds() {
 		others string
 	}{
 		{[]string{"--data-dir", "n1"}, "(?s)November 2026.*no other nodes.*converts the options", 0, "(?s)December 2026.*no other nodes"},
-		{[]string{"--data-dir", "second", "--bind", "0.0.0.0", "--insecure"}, "(?s)stop all nodes.*To do first: the 2 nodes of this mesh need a common secret.*coflux-node init", 1, "one machine after the other"},
+		{[]string{"--data-dir", "second", "--bind", "0.0.0.0", "--insecure"}, "(?s)stop all nodes.*Before upgrading: the 2 nodes of this mesh need a shared secret.*coflux-node init", 1, "one machine at a time"},
 	} {
 		want, status := tt.others, 0
 		if f.number == 1 {
@@ -172,7 +172,7 @@ func (f *format) checkUpgradeNeeds() {
 // coflux returns the output of a command, even if it fails.
 func (f *format) coflux(words ...string) string {
 	f.t.Helper()
-	o := exe(f.t, f.dir, nil, waitTimeout, "coflux", append([]string{"--host", f.asked.host()}, words...)...)
+	o := exe(f.t, f.dir, nil, waitTimeout, "coflux", append([]string{"--host", f.queried.host()}, words...)...)
 	return o.stdout + o.stderr
 }
 
@@ -180,8 +180,8 @@ func (f *format) coflux(words ...string) string {
 func (f *format) until(command, want string) {
 	f.t.Helper()
 	await(f.t, waitTimeout, func() string {
-		if said := f.coflux(strings.Fields(command)...); !regexp.MustCompile(want).MatchString(said) {
-			return command + " says " + said + ", want " + want
+		if out := f.coflux(strings.Fields(command)...); !regexp.MustCompile(want).MatchString(out) {
+			return command + " says " + out + ", want " + want
 		}
 		return ""
 	})
@@ -189,8 +189,8 @@ func (f *format) until(command, want string) {
 
 func (f *format) expectOutput(want string, words ...string) {
 	f.t.Helper()
-	if said := f.coflux(words...); !regexp.MustCompile(`(?s)` + want).MatchString(said) {
-		f.t.Errorf("%s says %s, want %s", strings.Join(words, " "), said, want)
+	if out := f.coflux(words...); !regexp.MustCompile(`(?s)` + want).MatchString(out) {
+		f.t.Errorf("%s printed %s, want %s", strings.Join(words, " "), out, want)
 	}
 }
 
@@ -214,7 +214,7 @@ func (f *format) checkFinishedRuns() {
 		to := filepath.Join(f.t.TempDir(), "files")
 		f.coflux("assets", "download", file.Asset, "--to", to)
 		if text, err := os.ReadFile(filepath.Join(to, "report.txt")); string(text) != "four pages" {
-			f.t.Errorf("the file has %q, %v", text, err)
+			f.t.Errorf("the file contains %q, %v", text, err)
 		}
 	}
 }
@@ -226,8 +226,8 @@ func (f *format) checkWaitingRuns() {
 	f.until("runs result "+f.runs["tagged"], "printed")
 	f.coflux("inputs", "respond", f.runs["asks"]+"/i1", `"yes"`)
 	f.until("runs result "+f.runs["asks"], `(?s)8,\s+"yes"`)
-	if said := f.coflux("inputs", "list"); strings.Contains(said, f.runs["asks"]) {
-		f.t.Errorf("the prompt was asked again: %s", said)
+	if out := f.coflux("inputs", "list"); strings.Contains(out, f.runs["asks"]) {
+		f.t.Errorf("the prompt was asked again: %s", out)
 	}
 	if err := os.WriteFile(filepath.Join(f.notes, "open"), nil, 0o600); err != nil {
 		f.t.Fatal(err)
@@ -236,7 +236,7 @@ func (f *format) checkWaitingRuns() {
 	f.expectOutput(f.runs["distant"]+` +promise/distant .* queued`, "runs", "list", "--workflow", "distant")
 	f.expectOutput(f.runs["cancelled"]+` +promise/tagged .* cancelled`, "runs", "list", "--workflow", "tagged")
 	if n := f.timesRun("add"); n != 3 {
-		f.t.Errorf("the steps before a question have run %d times together, want 3", n)
+		f.t.Errorf("the steps before a question ran %d times in total, want 3", n)
 	}
 }
 
@@ -249,7 +249,7 @@ func (f *format) options() {
 	f.expectOutput(`(promise/distant .* queued.*){2}`, "runs", "list", "--workflow", "distant")
 	f.expectOutput(`"square": 16`, "submit", "--result", "promise/finished", "4")
 	if n := f.timesRun("remembered"); n != 1 {
-		f.t.Errorf("a cached task has run %d times", n)
+		f.t.Errorf("a cached task ran %d times", n)
 	}
 }
 

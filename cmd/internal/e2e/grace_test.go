@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// politeModule is a module whose task body cleans up when it is asked to terminate.
-const politeModule = `
+// gracefulModule is a module whose task body cleans up when it is asked to terminate.
+const gracefulModule = `
 import os, signal, time
 from coflux import workflow
 import flows
@@ -28,10 +28,10 @@ def clean(token):
 func TestKillGrace(t *testing.T) {
 	t.Parallel()
 	m := newMesh(t)
-	m.write("polite.py", politeModule)
+	m.write("polite.py", gracefulModule)
 	n := m.add("--repo", "polite", "--kill-grace", "10m")
 	m.ready()
-	asked := func(token string) bool {
+	gotSIGTERM := func(token string) bool {
 		for _, e := range m.effects() {
 			if e.Event == "asked" && e.Token == token {
 				return true
@@ -43,8 +43,8 @@ func TestKillGrace(t *testing.T) {
 	body := m.awaitStart("cancelled")
 	n.expectCLI(``, "runs", "cancel", run)
 	await(t, waitTimeout, func() string {
-		if !asked("cancelled") || alive(body.PID) {
-			return "the cancelled body did not clean up and end"
+		if !gotSIGTERM("cancelled") || alive(body.PID) {
+			return "the cancelled body did not clean up and exit"
 		}
 		return ""
 	})
@@ -52,15 +52,15 @@ func TestKillGrace(t *testing.T) {
 	submitNoWait(n, "polite/clean", `"fenced"`)
 	body = m.awaitStart("fenced")
 	n.hardKill() // its guard kills its executions
-	began := time.Now()
+	start := time.Now()
 	await(t, waitTimeout, func() string {
 		if alive(body.PID) {
-			return "the body of a dead node lives on"
+			return "the body of a dead node is still alive"
 		}
 		return ""
 	})
-	t.Logf("the body of the dead node ended %s after the node", time.Since(began).Round(time.Millisecond))
-	if asked("fenced") {
-		t.Error("the guard asked instead of killing")
+	t.Logf("the body of the dead node exited %s after the node", time.Since(start).Round(time.Millisecond))
+	if gotSIGTERM("fenced") {
+		t.Error("the guard sent SIGTERM instead of killing")
 	}
 }

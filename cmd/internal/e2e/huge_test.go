@@ -42,7 +42,7 @@ def look(execution):
 // TestHugeValue passes a value between tasks on two nodes, which must use little memory for it, and
 // reads it after the node that created it is killed. COFLUX_HUGE_MIB sets its size.
 func TestHugeValue(t *testing.T) {
-	slow(t) // not parallel: beside other meshes, Python gets too little time for this much memory
+	slow(t) // not parallel: with other meshes running, Python gets too little time for this much memory
 	mib, err := strconv.Atoi(cmp.Or(os.Getenv("COFLUX_HUGE_MIB"), "200"))
 	if err != nil {
 		t.Fatal(err)
@@ -65,22 +65,22 @@ func TestHugeValue(t *testing.T) {
 		before[n] = resident(t, n.pid(), "VmRSS") >> 20
 	}
 	n := m.nodes[2]
-	began := time.Now()
+	start := time.Now()
 	run := n.expectCLI("^R", "submit", "huge/give", fmt.Sprint(mib))
 	n.expectCLI(fmt.Sprintf(`"format": "bytes",\s+"bytes": %d\s*\}`, mib<<20), "runs", "result", run)
-	t.Logf("%d MiB were made and stored on three nodes in %s", mib, time.Since(began).Round(time.Millisecond))
+	t.Logf("%d MiB were created and stored on three nodes in %s", mib, time.Since(start).Round(time.Millisecond))
 	m.nodes[0].hardKill()
-	began = time.Now()
-	look := n.expectCLI("^R", "submit", "huge/look", fmt.Sprintf("%q", run+":1:1"))
-	if o := n.cli("runs", "result", look); !strings.Contains(o.stdout, want) {
+	start = time.Now()
+	digestRun := n.expectCLI("^R", "submit", "huge/look", fmt.Sprintf("%q", run+":1:1"))
+	if o := n.cli("runs", "result", digestRun); !strings.Contains(o.stdout, want) {
 		t.Errorf("%s, want %s", o, want)
 	}
-	t.Logf("they were read on another node in %s", time.Since(began).Round(time.Millisecond))
+	t.Logf("the value was read on another node in %s", time.Since(start).Round(time.Millisecond))
 	for _, n := range m.nodes[1:] {
 		if grown := resident(t, n.pid(), "VmHWM")>>20 - before[n]; grown > 100 {
-			t.Errorf("%s took %d MiB more", n.name, grown)
+			t.Errorf("%s used %d MiB more", n.name, grown)
 		} else {
-			t.Logf("%s took %d MiB more", n.name, grown)
+			t.Logf("%s used %d MiB more", n.name, grown)
 		}
 	}
 }

@@ -139,7 +139,7 @@ func (n *node) awaitPrompt(run string) (id string) {
 			id = key
 			return ""
 		}
-		return "run " + run + " asks nothing"
+		return "run " + run + " has no open prompt"
 	})
 	return id
 }
@@ -181,7 +181,7 @@ func TestInputs(t *testing.T) {
 	leader.hardKill()
 	there, here := m.others(leader)[0], m.others(leader)[1]
 	if again := here.awaitPrompt(run); again != input {
-		t.Errorf("after the death of the leader %s is listed, want %s", again, input)
+		t.Errorf("after the leader died, %s is listed, want %s", again, input)
 	}
 	here.expectCLI(`(?s)^Input: R\w+/i1\nTitle: When\?\nKey: \w{16}\n.*Requires: team:eu\nPrompt: Ship \*\*\["t\d+"\]\*\* when\?\n.*Status: pending\n$`, "inputs", "inspect", input)
 	here.expectRefusal("validation_failed", "inputs", "respond", input, `"tomorrow"`)
@@ -192,7 +192,7 @@ func TestInputs(t *testing.T) {
 	there.expectRefusal("already_responded", "inputs", "dismiss", input)
 	for _, n := range m.running() {
 		if got := compact(m.value(n, run)); got != `["2026-11-30","2026-11-30",true]` {
-			t.Errorf("%s: the run gave %s", n.name, got)
+			t.Errorf("%s: the run returned %s", n.name, got)
 		}
 		n.expectCLI(`(?s)Status: value\n.*Value: "2026-11-30"\n$`, "inputs", "inspect", input)
 		n.expectCLI(`^No pending inputs\.\n$`, "inputs", "list", "--run", run)
@@ -207,27 +207,27 @@ func TestInputsEnd(t *testing.T) {
 	m.write("questions.py", questions)
 	n := m.add("--repo", "flows", "--repo", "questions")
 	m.ready()
-	begin := func(target string, args ...string) string {
+	submit := func(target string, args ...string) string {
 		return document[struct{ RunID string }](n, append([]string{"submit", "questions/" + target, "--no-wait"}, args...)...).RunID
 	}
-	gives := func(run, want string) {
+	expectValue := func(run, want string) {
 		t.Helper()
 		if got := compact(m.value(n, run)); got != want {
-			t.Errorf("run %s gave %s, want %s", run, got, want)
+			t.Errorf("run %s returned %s, want %s", run, got, want)
 		}
 	}
-	ordered := begin("order", `"Joe"`)
+	ordered := submit("order", `"Joe"`)
 	question := n.awaitPrompt(ordered)
 	n.expectRefusal("validation_failed", "inputs", "respond", question, `{"a":"x"}`)
 	n.expectRefusal("wrong_call", "inputs", "respond", question, `{"a"`)
 	n.expectCLI(`^\{\n  "responded": true\n\}\n$`, "inputs", "respond", question, `{"a": 2, "more": {"type": "dict"}}`, "-o", "json")
-	gives(ordered, `{"type":"dict","items":["a",2,"more",{"type":"dict","items":["type","dict"]}]}`)
+	expectValue(ordered, `{"type":"dict","items":["a",2,"more",{"type":"dict","items":["type","dict"]}]}`)
 
 	for target, want := range map[string]string{"declined": `"input was dismissed"`, "dismissed": ""} {
-		run := begin(target)
+		run := submit(target)
 		n.expectCLI(`dismissed\.\n$`, "inputs", "dismiss", n.awaitPrompt(run))
 		if want != "" {
-			gives(run, want)
+			expectValue(run, want)
 			continue
 		}
 		await(t, waitTimeout, func() string {
@@ -238,31 +238,31 @@ func TestInputsEnd(t *testing.T) {
 		})
 	}
 	n.checkNestedPrompt()
-	no := begin("declined")
+	no := submit("declined")
 	n.expectCLI(`responded\.\n$`, "inputs", "respond", n.awaitPrompt(no), "false")
-	gives(no, "false")
+	expectValue(no, "false")
 	for i, end := range [][]string{{"respond", "", `{"a":0}`}, {"dismiss", ""}} { // suspended meanwhile
 		token := fmt.Sprint("p", i)
-		run := begin("patient", `"`+token+`"`)
+		run := submit("patient", `"`+token+`"`)
 		end[1] = n.awaitPrompt(run)
 		await(t, waitTimeout, func() string {
 			if m.document(n, run).Steps[run+":1"].Executions["1"].Result == nil {
-				return "it is not suspended"
+				return "the run is not suspended"
 			}
 			return ""
 		})
 		if again := n.awaitPrompt(run); again != end[1] {
-			t.Errorf("while it is suspended %s is listed, want %s", again, end[1])
+			t.Errorf("while the run is suspended, %s is listed, want %s", again, end[1])
 		}
 		n.expectCLI(`ed\.\n$`, append([]string{"inputs"}, end...)...)
-		gives(run, []string{`{"type":"dict","items":["a",0]}`, `"dismissed"`}[i])
+		expectValue(run, []string{`{"type":"dict","items":["a",0]}`, `"dismissed"`}[i])
 		if started, _ := m.counts(); started[token] != 2 {
-			t.Errorf("it began %d times, want 2", started[token])
+			t.Errorf("the workflow started %d times, want 2", started[token])
 		}
 	}
-	gives(begin("withdrawn"), `["open","execution was cancelled"]`)
-	gives(begin("races"), `["given",true,"open"]`)
-	gives(begin("wrong"), `[["input_error","server error","invalid_schema"],["input_error","server error","invalid_schema"],`+
+	expectValue(submit("withdrawn"), `["open","execution was cancelled"]`)
+	expectValue(submit("races"), `["given",true,"open"]`)
+	expectValue(submit("wrong"), `[["input_error","server error","invalid_schema"],["input_error","server error","invalid_schema"],`+
 		`["input_error","server error","invalid_initial"],["input_error","server error","invalid_initial"],`+
 		`["input_error","server error","input_mismatch"],["select_error","input_not_found"],["select_error","input_not_found"]]`)
 }
@@ -273,20 +273,20 @@ func (n *node) checkNestedPrompt() {
 	t := n.m.t
 	t.Helper()
 	log := filepath.Join(n.m.dir, "asked")
-	waits := launch(t, log, n.m.dir, []string{bin + "/coflux", "--host", n.host(), "submit", "questions/calls"})
+	waiter := launch(t, log, n.m.dir, []string{bin + "/coflux", "--host", n.host(), "submit", "questions/calls"})
 	answer := regexp.MustCompile(`(?s)^(R\w+)\n.*calling\n.*waiting for an answer: Go on\?\n  answer it with: coflux --host \S+ (inputs respond R\w+/i1 true)\n`)
-	var said []string
+	var match []string
 	await(t, waitTimeout, func() string {
 		text, _ := os.ReadFile(log)
-		if said = answer.FindStringSubmatch(string(text)); said == nil {
-			return "submit does not say what is asked: " + string(text)
+		if match = answer.FindStringSubmatch(string(text)); match == nil {
+			return "submit does not print the prompt: " + string(text)
 		}
 		return ""
 	})
-	n.expectCLI(`responded\.\n$`, strings.Fields(said[2])...)
-	if status := waits.wait(t, waitTimeout); status != 0 {
-		t.Errorf("the command that waited ended with status %d", status)
+	n.expectCLI(`responded\.\n$`, strings.Fields(match[2])...)
+	if status := waiter.wait(t, waitTimeout); status != 0 {
+		t.Errorf("the waiting command exited with status %d", status)
 	}
-	n.expectCLI(`^true\n$`, "runs", "result", said[1])
-	n.expectCLI(`STDOUT `+said[1]+` questions/calls 1:1 │ calling\n.* STDOUT R\w+ questions/told 1:1 │ asking\n$`, "logs", "--recursive", said[1])
+	n.expectCLI(`^true\n$`, "runs", "result", match[1])
+	n.expectCLI(`STDOUT `+match[1]+` questions/calls 1:1 │ calling\n.* STDOUT R\w+ questions/told 1:1 │ asking\n$`, "logs", "--recursive", match[1])
 }

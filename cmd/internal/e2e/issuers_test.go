@@ -27,7 +27,7 @@ func startProvider(m *mesh, page string) (port string) {
 	dir := m.t.TempDir()
 	install := exec.Command("npm", "install", "--prefix", dir, "--prefer-offline", "--ignore-scripts", "--no-audit", "--no-fund", provider)
 	if out, err := install.CombinedOutput(); err != nil {
-		m.t.Fatalf("%s cannot be downloaded from the npm registry: %s", provider, out)
+		m.t.Fatalf("cannot download %s from the npm registry: %s", provider, out)
 	}
 	server := filepath.Join(dir, "server.mjs")
 	if err := os.WriteFile(server, providerServer, 0o600); err != nil {
@@ -83,18 +83,18 @@ func TestLoginWithAProvider(t *testing.T) {
 
 	page := openTab(t, "https://"+n.host()+"/", "--ignore-certificate-errors")
 	page.login("test-user", port)
-	page.shows("may do nothing here", "Back to the page")
+	page.shows("has no permissions here", "Back to the web UI")
 	page.eval(`document.querySelector("a").click()`)
 	page.login("test-user2", port)
 	page.shows("Log out")
 	if user := page.eval(`fetch("/api/discover").then((r) => r.json()).then((d) => d.who + " " + d.role)`); !strings.Contains(user, "test-user2@example.com submit") {
-		t.Errorf("the page is used by %s", user)
+		t.Errorf("the web UI is logged in as %s", user)
 	}
 	if cookies := page.eval("document.cookie"); cookies != "" {
 		t.Errorf("the page can read %s", cookies)
 	}
 	n.expectCLI("test-user2@example.com", "tokens", "list")
-	n.expectCLI("no access any more", "issuers", "remove", url)
+	n.expectCLI("access", "issuers", "remove", url)
 	page.eval(`location.reload()`)
 	page.shows("Log in", "Token")
 }

@@ -92,21 +92,21 @@ func TestResumedRunRecognizesArgumentsAndAnswers(t *testing.T) {
 	}
 	m.ready()
 	n := m.nodes[0]
-	begin := func(target, argument string) string {
+	submit := func(target, argument string) string {
 		return document[struct{ RunID string }](n, "submit", "keys/"+target, argument, "--no-wait").RunID
 	}
-	gives := func(run, want string) {
+	expectValue := func(run, want string) {
 		t.Helper()
 		if got := compact(m.value(n, run)); got != want {
-			t.Errorf("run %s gave %s, want %s", run, got, want)
+			t.Errorf("run %s returned %s, want %s", run, got, want)
 		}
 	}
-	gives(begin("seeds", "3"), "1")
-	gives(begin("arguments", strconv.Quote(m.dir+"/arguments")), `"set order path path path path turn file turn file turn file turn file"`)
+	expectValue(submit("seeds", "3"), "1")
+	expectValue(submit("arguments", strconv.Quote(m.dir+"/arguments")), `"set order path path path path turn file turn file turn file turn file"`)
 
-	run := begin("answers", strconv.Quote(m.dir+"/answers"))
+	run := submit("answers", strconv.Quote(m.dir+"/answers"))
 	n.expectCLI("responded", "inputs", "respond", n.awaitPrompt(run), "true")
 	n.expectCLI("dismissed", "inputs", "dismiss", n.awaitPrompt(run))
 	n.expectCLI("responded", "inputs", "respond", n.awaitPrompt(run), "false")
-	gives(run, `["[True, 'dismissed', False, 'late']"]`)
+	expectValue(run, `["[True, 'dismissed', False, 'late']"]`)
 }

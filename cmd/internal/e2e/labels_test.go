@@ -44,10 +44,10 @@ func TestLabels(t *testing.T) {
 		t.Errorf("--label finds %s", out)
 	}
 	if out := list("label:draft"); strings.Contains(out, run) {
-		t.Errorf("the label that was taken away finds %s", out)
+		t.Errorf("the removed label still matches %s", out)
 	}
 	if out := list("label:team=sales"); !strings.Contains(out, "713") {
-		t.Errorf("the run of the schedule is not found: %s", out)
+		t.Errorf("the scheduled run was not found: %s", out)
 	}
 
 	page := openTab(t, "http://"+n.host()+"/")
@@ -68,6 +68,6 @@ func TestLabels(t *testing.T) {
 	page.eval(`document.querySelector(".row a").click()`)
 	page.shows("region=Süd West")
 	if len(page.scriptErrors) > 0 {
-		t.Errorf("scripts have failed: %s", strings.Join(page.scriptErrors, "\n"))
+		t.Errorf("script errors: %s", strings.Join(page.scriptErrors, "\n"))
 	}
 }

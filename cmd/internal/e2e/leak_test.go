@@ -20,7 +20,7 @@ type resourceCounts struct {
 }
 
 // workDir matches an execution's working directory, but not its contents. As many are kept for
-// reuse as were in use at once.
+// reuse as were in use concurrently.
 var workDir = regexp.MustCompile(`/scratch/x[0-9]+$`)
 
 func (n *node) countResources() (h resourceCounts) {
@@ -98,10 +98,10 @@ func TestNothingLeaks(t *testing.T) {
 		m.transport.CloseIdleConnections()
 		var before resourceCounts
 		await(t, waitTimeout, func() string { // until the warm processes have started
-			was := before
+			previous := before
 			before = n.countResources()
-			if was != before {
-				return "what the node holds changes"
+			if previous != before {
+				return "the node's resource counts are still changing"
 			}
 			return ""
 		})
@@ -115,7 +115,7 @@ func TestNothingLeaks(t *testing.T) {
 		var now resourceCounts
 		left := poll(30*time.Second, func() string {
 			if now = n.countResources(); now.processes > before.processes || now.descriptors > before.descriptors || now.files > before.files {
-				return "more is held than before"
+				return "the node holds more resources than before"
 			}
 			return ""
 		})
@@ -158,14 +158,14 @@ func TestNothingSurvivesItsNode(t *testing.T) {
 			return "the body has no child process"
 		})
 		end.how(n)
-		began := time.Now()
+		start := time.Now()
 		await(t, 2*time.Second, func() string {
 			if pids := executorPIDs(n.id); len(pids) > 0 || alive(child) {
 				return fmt.Sprintf("after %s of %s processes %v are alive, its child process: %v", end.name, n.name, pids, alive(child))
 			}
 			return ""
 		})
-		t.Logf("%s: nothing is alive %s later", end.name, time.Since(began).Round(time.Millisecond))
+		t.Logf("%s: nothing is alive %s later", end.name, time.Since(start).Round(time.Millisecond))
 		n.start()
 		m.ready()
 	}

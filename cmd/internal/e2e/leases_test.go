@@ -7,9 +7,10 @@ import (
 	"time"
 )
 
-// TestLongJobOutlivesASilence suspends a node's process for twenty seconds while it runs a job that
-// is never retried. The job continues, is shown as out of contact, and its result is accepted.
-func TestLongJobOutlivesASilence(t *testing.T) {
+// TestLongJobSurvivesUnresponsiveNode suspends a node's process for twenty seconds while it runs a
+// job that is never retried. The job continues, is shown as out of contact, and its result is
+// accepted.
+func TestLongJobSurvivesUnresponsiveNode(t *testing.T) {
 	slow(t)
 	t.Parallel()
 	m := startMesh(t, 3)
@@ -21,12 +22,12 @@ func TestLongJobOutlivesASilence(t *testing.T) {
 	other := m.leader()
 	await(t, abandonAfter+abandonSlack, func() string {
 		if o := other.cli("nodes"); !strings.Contains(o.stdout, on.name) || !strings.Contains(o.stdout, "out of contact since") {
-			return "nobody sees that the node is out of contact: " + o.stdout
+			return "the node is not shown as out of contact: " + o.stdout
 		}
 		return ""
 	})
 	if o := other.cli("runs", "inspect", "--no-wait", "-o", "json", run); !strings.Contains(o.stdout, "ilentSince") {
-		t.Errorf("the run does not show it: %s", o)
+		t.Errorf("the run does not show that the node is out of contact: %s", o)
 	}
 	time.Sleep(20*time.Second - time.Since(stopped))
 	if !alive(body.PID) {
@@ -42,7 +43,7 @@ func TestLongJobOutlivesASilence(t *testing.T) {
 		}
 	}
 	if started, ended := m.counts(); started[body.Token] != 1 || ended[body.Token] != 1 {
-		t.Errorf("it began %d times and ended %d times", started[body.Token], ended[body.Token])
+		t.Errorf("the job started %d times and finished %d times", started[body.Token], ended[body.Token])
 	}
 	m.settle(waitTimeout)
 	m.verify(true)

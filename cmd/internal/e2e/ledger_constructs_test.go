@@ -3,14 +3,14 @@ package e2e
 import "fmt"
 
 // construct is a kind of statement in generated programs. Its function writes the Python source and
-// tells the oracle what to expect.
+// registers the expected effects with the oracle.
 type construct struct {
 	name  string
 	needs property
 	write func(scope)
 }
 
-// constructs returns all of them. A variable would be an initialization cycle.
+// constructs returns all constructs. A variable would cause an initialization cycle.
 func constructs() []construct {
 	return []construct{
 		{"equal calls", 0, scope.equalCalls},
@@ -226,7 +226,7 @@ func (s scope) mapWithFailure() {
 	s.point()
 }
 
-// ask asks the same question twice. The test notes an effect for each question that it answers.
+// ask asks the same question twice. The test records an effect for each question that it answers.
 func (s scope) ask(option string, questions int) {
 	s.emit(`$_ask = Prompt(f"{ledger} $.asked", bool%s)`, option)
 	s.branch(s.result("$_ask.submit()"))
@@ -238,8 +238,8 @@ func (s scope) ask(option string, questions int) {
 func (s scope) sharedPrompt()   { s.ask("", 1) }
 func (s scope) repeatedPrompt() { s.ask(", reuse_answer=False", 2) }
 
-// checkpointed writes a loop with equal calls before, inside and after it. The functions add to
-// each turn, before and after it sets the checkpoint.
+// checkpointed writes a loop with equal calls before, inside and after it. The before and after
+// functions add code to each iteration, before and after it sets the checkpoint.
 func (s scope) checkpointed(header, next string, before, after func(scope)) {
 	turns := 2 + s.rand.IntN(2)
 	s.emit(`$_done = Checkpoint("$", default=0)`)
@@ -265,7 +265,7 @@ func (s scope) checkpointedFor() {
 	s.checkpointed("for $_i in range($_done.get(), %d):", "$_i + 1", scope.maybeBody, scope.point)
 }
 
-// suspendingLoop has a task of its own that observes nothing, because suspend() forgets
+// suspendingLoop uses a separate task that observes nothing, because suspend() discards
 // observations.
 func (s scope) suspendingLoop() {
 	f := s.function("$_task", "@task", s.chance(3))

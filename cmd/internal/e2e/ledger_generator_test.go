@@ -7,11 +7,11 @@ import (
 	"strings"
 )
 
-// generated is a random durable workflow, and what the oracle knows about it.
+// generated is a random durable workflow and the oracle's expectations for it.
 type generated struct {
 	seed      int
 	strict    bool
-	catches   bool // it continues after a step that has failed
+	catches   bool // continues after a failed step
 	want      block
 	sites     map[string]site
 	functions []*strings.Builder
@@ -23,9 +23,9 @@ type generated struct {
 // site is a place at which a fault can be injected: a point between two statements, or the start
 // of the task effect.
 type site struct {
-	visits  int  // in an uninterrupted run, at most
-	call    bool // it is in the task effect
-	nested  bool // it is not in the process of the outermost workflow
+	visits  int  // max in an uninterrupted run
+	call    bool // inside the task named effect
+	nested  bool // outside the outermost workflow's process
 	batched bool // its process may hold finished items of a map, which a loss may repeat
 	busy    bool // other tasks may be finishing, which the loss of their node may repeat
 }
@@ -76,23 +76,24 @@ func (g *generated) chance(n int) bool { return g.rand.IntN(n) == 0 }
 
 func (g *generated) oneOf(choices ...string) string { return choices[g.rand.IntN(len(choices))] }
 
-// property is something that holds at a place of a program.
+// property is a condition that holds at a position in a program.
 type property int
 
 const (
 	inAsync    property = 1 << iota // in an async function
-	onlyOnce                        // a run gets here at most once
-	sequential                      // the function gets here at most once, and runs no other coroutine
+	onlyOnce                        // a run reaches this point at most once
+	sequential                      // reached at most once per function, with no other coroutine
 	nestable                        // not at the max depth
 	current                         // the build under test is newer than 9a33083f
 )
 
-// scope is the place at which the generator writes. Methods return changed copies for inner blocks.
+// scope is the position at which the generator writes. Methods return modified copies for inner
+// blocks.
 type scope struct {
 	*generated
 	out    *strings.Builder
 	indent string
-	id     string // of the statement; it replaces $ in source and names
+	id     string // statement ID; replaces $ in source and names
 	want   *block
 	times  int // passes through this place for each pass through want
 	visits int // passes through this place in a run
@@ -127,7 +128,7 @@ func (s scope) open(format string, args ...any) scope {
 	return s
 }
 
-// loop is open for a block that runs several times.
+// loop is like open, for a block that runs several times.
 func (s scope) loop(turns int, format string, args ...any) scope {
 	s.times, s.visits, s.interleaved = s.times*turns, s.visits*turns, true
 	return s.open(format, args...)
@@ -160,7 +161,7 @@ func (s scope) call(target string, args ...string) string {
 	return target + list
 }
 
-// expect tells the oracle that each pass has the effect at least and at most so often.
+// expect registers with the oracle that each pass has the effect between atLeast and atMost times.
 func (s scope) expect(name string, atLeast, atMost int) {
 	s.want.effects = append(s.want.effects, expectedEffect{s.expand(name), atLeast * s.times, atMost * s.times})
 }
@@ -172,7 +173,7 @@ func (s scope) addSite(name string, at site) {
 	s.sites[name] = at
 }
 
-// point writes a place for faults.
+// point writes a fault injection site.
 func (s scope) point() {
 	name := fmt.Sprintf("p%d", len(s.sites))
 	s.addSite(name, site{})

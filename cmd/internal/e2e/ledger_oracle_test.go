@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// ledger is the path of the file in which a generated program notes what it does. See
+// ledger is the path of the file in which a generated program records what it does. See
 // testdata/ledger/world.py.
 type ledger string
 
@@ -38,7 +38,7 @@ func (l ledger) find(kind string) (lines [][]string) {
 	return lines
 }
 
-// count returns how many lines of a kind each name has.
+// count returns the number of lines of a kind for each name.
 func (l ledger) count(kind string) map[string]int {
 	counts := map[string]int{}
 	for _, line := range l.find(kind) {
@@ -58,10 +58,10 @@ type expectedEffect struct {
 	min, max int
 }
 
-// decision is a place at which a program takes exactly one branch, each time that it gets there.
+// decision is a point at which a program takes exactly one branch each time it is reached.
 type decision struct {
 	times    int
-	branches map[string]*block // by the effect with which the branch starts
+	branches map[string]*block // keyed by the branch's first effect
 }
 
 // violations returns the reasons why no uninterrupted run of b can have these effects.

@@ -22,7 +22,7 @@ import (
 
 // These tests check that an interrupted durable workflow has the effects of some uninterrupted run.
 // They generate programs, interrupt each of them at each step, and compare the ledger in which the
-// tasks note their effects with what the program allows.
+// tasks record their effects with what the program allows.
 //
 //	COFLUX_LEDGER_SEEDS=100-199  runs the programs of other seeds, with all their faults
 //	COFLUX_LEDGER_BASELINE=DIR   runs coflux and coflux-node from DIR, and only what 9a33083f offers
@@ -48,7 +48,7 @@ func ledgerSeeds(t *testing.T) (seeds []int) {
 	return seeds
 }
 
-// fault is what happens to a run when it gets to a site for the nth time.
+// fault is what happens to a run when it reaches a site for the nth time.
 type fault struct {
 	kind, site string
 	visit      int
@@ -88,7 +88,7 @@ func (g *generated) crashes(at site) []string {
 }
 
 // recoveries returns the ways to continue a run after an uncaught failure. With "-kill", a process
-// is killed as soon as the run has got further.
+// is killed as soon as the run has made progress.
 func (g *generated) recoveries(at site) []string {
 	switch {
 	case !at.call, g.catches && againstBaseline():
@@ -96,7 +96,7 @@ func (g *generated) recoveries(at site) []string {
 	case !g.catches || g.strict:
 		return []string{"rerun", "rerun-kill", "repair", "repair-kill", "fix", "retry"}
 	}
-	return []string{"keep-failures", "keep-failures-kill"} // the others run caught failures again, as documented
+	return []string{"keep-failures", "keep-failures-kill"} // the others rerun caught failures, as documented
 }
 
 // TestLedger kills processes and injects failures on one node.
@@ -179,7 +179,7 @@ func (m *mesh) interruptNode(t *testing.T, kind string, trials []*trial) {
 			if lines := r.ledger.find("parked"); len(lines) > 0 {
 				parked[lines[0][3]]++
 			} else if got, _ := m.nodes[0].client.AwaitRun(t.Context(), m.workspace, r.run, time.Millisecond); !got.Done {
-				return r.report("it has neither parked nor finished")
+				return r.report("the run has neither parked nor finished")
 			}
 			return ""
 		})
@@ -191,7 +191,7 @@ func (m *mesh) interruptNode(t *testing.T, kind string, trials []*trial) {
 	} else {
 		victim.hardKill()
 	}
-	await(t, waitTimeout, func() string { // they end a moment after their node, and must not continue
+	await(t, waitTimeout, func() string { // they exit shortly after their node, and must not continue
 		if pids := executorPIDs(victim.id); len(pids) > 0 {
 			return fmt.Sprintf("the processes %v have outlived their node", pids)
 		}
@@ -213,17 +213,17 @@ func startLedgerMesh(t *testing.T, nodes int, all ...*generated) *mesh {
 	}
 	m.write("world.py", world)
 	args := []string{"--concurrency", "200"} // racers and parked tasks keep their slots
-	asks := false
+	hasPrompts := false
 	for _, g := range all {
 		m.write(g.module()+".py", g.source())
 		args = append(args, "--repo", g.module())
-		asks = asks || strings.Contains(g.source(), "Prompt(")
+		hasPrompts = hasPrompts || strings.Contains(g.source(), "Prompt(")
 	}
 	for range nodes {
 		m.add(args...)
 	}
 	m.ready()
-	if asks {
+	if hasPrompts {
 		done := make(chan struct{})
 		t.Cleanup(func() { <-done })
 		go func() {
@@ -234,8 +234,8 @@ func startLedgerMesh(t *testing.T, nodes int, all ...*generated) *mesh {
 	return m
 }
 
-// answerPrompts says yes before the interruption of a run, and no after it. A question is the path
-// of the ledger and the name of an effect. Requests that fail are repeated by the next poll.
+// answerPrompts answers yes before a run is interrupted, and no afterwards. A question consists of
+// the ledger path and the name of an effect. Failed requests are retried by the next poll.
 func answerPrompts(ctx context.Context, c *client.Client, workspace string) {
 	noted := map[string]bool{}
 	for ; ctx.Err() == nil; time.Sleep(20 * time.Millisecond) {
@@ -261,7 +261,7 @@ type trial struct {
 	fault   fault
 	ledger  ledger
 	run     string
-	repeat  string // the command that repeats it
+	repeat  string // the command that reproduces the trial
 }
 
 func (m *mesh) startTrial(t *testing.T, g *generated, f fault) *trial {
@@ -298,7 +298,7 @@ func (r *trial) result(t *testing.T) *client.Result {
 	t.Helper()
 	result, err := awaitResult(t.Context(), r.m.nodes[0], r.m.workspace, r.run, waitTimeout)
 	if err != nil {
-		t.Fatal(r.report("the run does not finish: " + err.Error()))
+		t.Fatal(r.report("the run did not finish: " + err.Error()))
 	}
 	return result
 }
@@ -333,12 +333,12 @@ func (r *trial) recover(t *testing.T) {
 	}
 }
 
-// check waits for the end of the run, and asks the oracle.
+// check waits for the run to finish, and checks it against the oracle.
 func (r *trial) check(t *testing.T) {
 	t.Helper()
 	var problems []string
 	if result := r.result(t); result.Type != client.ResultValue || string(result.Value.Data) != `"main"` {
-		problems = append(problems, fmt.Sprintf("the run has ended with %s", result.Raw))
+		problems = append(problems, fmt.Sprintf("the run ended with %s", result.Raw))
 	}
 	problems = append(problems, r.program.want.violations(r.ledger.count("effect"))...)
 	warnings, err := r.m.nodes[0].client.Logs(t.Context(), client.LogQuery{Run: r.run, Level: 4, Grep: "is not deterministic"})

@@ -25,33 +25,33 @@ func TestLogsOutliveTheirHolders(t *testing.T) {
 	run := m.submit(m.leader(), "chatter", "c", "c")
 	on := m.nodeOfEffect(m.awaitStart("c"))
 	others := m.others(on)
-	said := func(more int) {
+	awaitMoreLines := func(more int) {
 		t.Helper()
 		want := m.linesPrintedBefore("c", time.Now()) + more
 		await(t, waitTimeout, func() string {
 			if m.linesPrintedBefore("c", time.Now()) < want {
-				return "the body does not talk"
+				return "the body is not printing"
 			}
 			return ""
 		})
 	}
-	said(300)
+	awaitMoreLines(300)
 	others[0].fillDisk(0)
-	said(300)
+	awaitMoreLines(300)
 	others[0].freeDisk()
 	others[1].hardKill()
-	said(300)
+	awaitMoreLines(300)
 	others[1].start()
 	m.ready()
-	said(300)
+	awaitMoreLines(300)
 	on.fillDisk(0) // the executing node: the others store the lines
-	said(300)
+	awaitMoreLines(300)
 	on.freeDisk()
 	m.openGate("c")
 	all := compact(m.value(others[0], run))
 	text, err := os.ReadFile(filepath.Join(m.code, "said-c"))
 	if err != nil || fmt.Sprint(strings.Count(string(text), "\n")) != all {
-		t.Fatalf("the body has said %s lines, and noted others: %v", all, err)
+		t.Fatalf("the body printed %s lines, but recorded a different number: %v", all, err)
 	}
 	for _, n := range m.nodes {
 		await(t, waitTimeout, func() string {

@@ -45,9 +45,9 @@ const (
 )
 
 // drag moves the mouse along a path with its button pressed.
-func (b *tab) drag(way ...[2]float64) {
+func (b *tab) drag(points ...[2]float64) {
 	b.t.Helper()
-	for i, at := range way {
+	for i, at := range points {
 		kind := "mouseMoved"
 		if i == 0 {
 			kind = "mousePressed"
@@ -133,7 +133,7 @@ func TestLogPage(t *testing.T) {
 
 	page.checkStepLogs(n)
 	if len(page.scriptErrors) > 0 {
-		t.Errorf("scripts have failed: %s", strings.Join(page.scriptErrors, "\n"))
+		t.Errorf("script errors: %s", strings.Join(page.scriptErrors, "\n"))
 	}
 }
 
@@ -141,9 +141,9 @@ func TestLogPage(t *testing.T) {
 func (b *tab) checkStepLogs(n *node) {
 	b.t.Helper()
 	parts := document[struct{ RunID string }](n, "submit", "printing/parts", "--no-wait").RunID
-	for _, colours := range []string{"light", "dark"} {
+	for _, scheme := range []string{"light", "dark"} {
 		for _, width := range []int{390, 720, 1024, 1440} {
-			b.emulate(width, 900, colours)
+			b.emulate(width, 900, scheme)
 			for _, view := range []string{"run", "log"} {
 				b.eval(`location.hash = "#/` + view + `/` + parts + `"`)
 				b.awaitEval("end", logText+`.at(-1)`)
@@ -154,9 +154,9 @@ func (b *tab) checkStepLogs(n *node) {
 	}
 	b.eval(`location.hash = "#/log/` + parts + `?steps=1/printing/part"`)
 	b.awaitEval("true", logText+`.length === 10 && `+logText+`.every((text) => text.startsWith("part"))`)
-	going := document[struct{ RunID string }](n, "submit", "printing/silent", "600", "--no-wait").RunID
-	b.eval(`location.hash = "#/run/` + going + `"`)
+	running := document[struct{ RunID string }](n, "submit", "printing/silent", "600", "--no-wait").RunID
+	b.eval(`location.hash = "#/run/` + running + `"`)
 	b.shows("No output yet.")
-	n.expectCLI("", "runs", "cancel", going)
+	n.expectCLI("", "runs", "cancel", running)
 	b.shows("No output.")
 }

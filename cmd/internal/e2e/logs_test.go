@@ -87,7 +87,7 @@ func TestLogsOutliveTheirNode(t *testing.T) {
 	on := m.nodeOfEffect(m.awaitStart("c"))
 	await(t, waitTimeout, func() string {
 		if m.linesPrintedBefore("c", time.Now()) < 1000 {
-			return "the body does not talk"
+			return "the body is not printing"
 		}
 		return ""
 	})
@@ -96,24 +96,24 @@ func TestLogsOutliveTheirNode(t *testing.T) {
 	want := m.linesPrintedBefore("c", killed.Add(-500*time.Millisecond))
 	others := m.others(on)
 	for _, n := range others {
-		began := time.Now()
+		start := time.Now()
 		got := m.lines(n, run)
-		t.Logf("%s shows %d lines, %d were said half a second before the death; read in %s", n.name, got, want, time.Since(began).Round(time.Millisecond))
+		t.Logf("%s shows %d lines, %d were printed by half a second before the kill; read in %s", n.name, got, want, time.Since(start).Round(time.Millisecond))
 		if got < want {
 			t.Errorf("%s shows %d lines of %d", n.name, got, want)
 		}
 	}
 	on.start()
 	m.ready()
-	whole := m.lines(on, run)
+	total := m.lines(on, run)
 	others[0].hardKill()
-	if got := m.lines(others[1], run); got != whole || got < want {
-		t.Errorf("after the return of one node and the death of another %d lines are shown, %d before", got, whole)
+	if got := m.lines(others[1], run); got != total || got < want {
+		t.Errorf("after one node restarted and another died, %d lines are shown, previously %d", got, total)
 	}
 	others[0].start()
 	m.ready()
-	if got := m.lines(others[0], run); got != whole {
-		t.Errorf("the node that was away shows %d lines of %d", got, whole)
+	if got := m.lines(others[0], run); got != total {
+		t.Errorf("the restarted node shows %d lines of %d", got, total)
 	}
 }
 
@@ -126,7 +126,7 @@ func TestLogsAreFollowedFromAnyNode(t *testing.T) {
 	run := m.submit(m.leader(), "talk", "f", "f")
 	on := m.nodeOfEffect(m.awaitStart("f"))
 	n := m.others(on)[0]
-	heard := make(chan string, 16)
+	received := make(chan string, 16)
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	done := make(chan struct{})
@@ -134,30 +134,30 @@ func TestLogsAreFollowedFromAnyNode(t *testing.T) {
 		defer close(done)
 		_ = n.client.FollowLogs(ctx, client.LogQuery{Run: run}, func(page client.LogPage) error {
 			for _, e := range page.Logs {
-				heard <- *e.Template
+				received <- *e.Template
 			}
 			return nil
 		})
 	}()
-	hear := func(want string) {
+	expectLine := func(want string) {
 		t.Helper()
 		select {
-		case got := <-heard:
+		case got := <-received:
 			if got != want {
-				t.Fatalf("heard %q, want %q", got, want)
+				t.Fatalf("received %q, want %q", got, want)
 			}
 		case <-time.After(waitTimeout):
-			t.Fatalf("%q is not heard", want)
+			t.Fatalf("%q was not received", want)
 		}
 	}
-	hear("begin f")
-	began := time.Now()
+	expectLine("begin f")
+	start := time.Now()
 	m.openGate("f")
-	hear("end f")
-	took := time.Since(began)
-	t.Logf("a line was heard by another node after %s", took.Round(time.Millisecond))
+	expectLine("end f")
+	took := time.Since(start)
+	t.Logf("another node received a line after %s", took.Round(time.Millisecond))
 	if took > 2*time.Second { // half a second, plus slack for a busy machine
-		t.Errorf("a line was heard after %s", took)
+		t.Errorf("a line was received after %s", took)
 	}
 	cancel()
 	<-done

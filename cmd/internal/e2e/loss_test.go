@@ -65,29 +65,29 @@ func (m *mesh) sessions(n *node) map[string]bool {
 }
 
 // TestExecutingNodeDies kills the executing node. Its guard reports that, and the execution is
-// abandoned at once.
+// abandoned immediately.
 func TestExecutingNodeDies(t *testing.T) {
 	t.Parallel()
 	m := startMesh(t, 3)
 	run, body, on := m.runOnFollower("d")
 	leader := m.leader()
-	began := time.Now()
+	start := time.Now()
 	on.hardKill()
 	m.awaitAbandoned(leader, run, abandonAfter+abandonSlack)
-	took := time.Since(began)
+	took := time.Since(start)
 	t.Logf("F6b: abandoned %s after kill -9 of the executing node", took.Round(time.Millisecond))
 	if took > 5*time.Second {
-		t.Errorf("abandoned only after %s, though the guard lives", took)
+		t.Errorf("not abandoned until after %s, although the guard is alive", took)
 	}
 	if alive(body.PID) {
-		t.Error("the body is alive although it was given up (I6)")
+		t.Error("the body is alive although it was abandoned (I6)")
 	}
 	o := exe(t, m.dir, nil, 20*time.Second, "coflux", "--host", leader.host(), "runs", "result", run)
 	if o.status != 1 || !strings.HasPrefix(o.stdout, "Abandoned: node ") {
 		t.Errorf("runs result: %s", o)
 	}
 	if got := m.runs(leader)[run].Status; got != "abandoned" {
-		t.Errorf("runs list says %q", got)
+		t.Errorf("runs list shows %q", got)
 	}
 	// The node comes back with a new session and serves again.
 	on.start()
@@ -116,9 +116,9 @@ func TestWaitingClientLearnsOfLoss(t *testing.T) {
 		if status := p.wait(t, abandonAfter+abandonSlack); status != 1 {
 			t.Errorf("the exit status is %d, want 1", status)
 		}
-		said, err := os.ReadFile(log)
-		if err != nil || !strings.Contains(string(said), "Abandoned: node ") {
-			t.Errorf("said %q, %v", said, err)
+		out, err := os.ReadFile(log)
+		if err != nil || !strings.Contains(string(out), "Abandoned: node ") {
+			t.Errorf("output %q, %v", out, err)
 		}
 		return
 	}
@@ -132,7 +132,7 @@ func TestExecutingNodeAndGuardDie(t *testing.T) {
 	m := startMesh(t, 3)
 	run, body, on := m.runOnFollower("g")
 	leader := m.leader()
-	began := time.Now()
+	start := time.Now()
 	for _, pid := range guards(on.id) {
 		if err := syscall.Kill(pid, syscall.SIGKILL); err != nil {
 			t.Fatal(err)
@@ -146,9 +146,9 @@ func TestExecutingNodeAndGuardDie(t *testing.T) {
 		return ""
 	})
 	m.awaitAbandoned(leader, run, abandonAfter+abandonSlack)
-	t.Logf("abandoned %s after kill -9 of the executing node and its guard", time.Since(began).Round(time.Millisecond))
-	if took := time.Since(began); took > abandonAfter+abandonSlack {
-		t.Errorf("abandoned only after %s", took)
+	t.Logf("abandoned %s after kill -9 of the executing node and its guard", time.Since(start).Round(time.Millisecond))
+	if took := time.Since(start); took > abandonAfter+abandonSlack {
+		t.Errorf("not abandoned until after %s", took)
 	}
 	m.verify(false)
 }
@@ -162,7 +162,7 @@ func TestExecutingNodeHangs(t *testing.T) {
 	run, body, on := m.runOnFollower("h")
 	leader := m.leader()
 	before := m.sessions(leader)
-	began := time.Now()
+	start := time.Now()
 	on.signal(t, syscall.SIGSTOP)
 	outlived := make(chan bool, 1) // whether the body was alive when it was abandoned
 	go func() {
@@ -175,13 +175,13 @@ func TestExecutingNodeHangs(t *testing.T) {
 		}
 		return ""
 	})
-	fenced := time.Since(began)
+	fenced := time.Since(start)
 	m.openGate(body.Token)
 	if <-outlived {
-		t.Error("the body was alive when it was given up (I6)")
+		t.Error("the body was alive when it was abandoned (I6)")
 	}
 	m.awaitAbandoned(leader, run, abandonAfter+abandonSlack)
-	lost := time.Since(began)
+	lost := time.Since(start)
 	t.Logf("a hung node: body dead after %s, abandoned after %s", fenced.Round(time.Millisecond), lost.Round(time.Millisecond))
 	if fenced >= abandonAfter {
 		t.Errorf("the body lived for %s, its lease is %s", fenced, abandonAfter)
@@ -195,7 +195,7 @@ func TestExecutingNodeHangs(t *testing.T) {
 		}
 	}
 	if fresh != 1 {
-		t.Errorf("%d sessions are new after the node went on, want 1", fresh)
+		t.Errorf("%d sessions are new after the node resumed, want 1", fresh)
 	}
 	m.awaitAbandoned(on, run, waitTimeout) // a late result was ignored
 	again := m.submit(on, "single", "again", "")
@@ -213,9 +213,9 @@ func TestGuardDies(t *testing.T) {
 	run, body, on := m.runOnFollower("u")
 	old := guards(on.id)
 	if len(old) != 1 {
-		t.Fatalf("%s has the guards %v", on.name, old)
+		t.Fatalf("%s has guards %v", on.name, old)
 	}
-	began := time.Now()
+	start := time.Now()
 	if err := syscall.Kill(old[0], syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
@@ -226,18 +226,18 @@ func TestGuardDies(t *testing.T) {
 		return ""
 	})
 	m.awaitAbandoned(m.leader(), run, abandonAfter+abandonSlack)
-	t.Logf("abandoned %s after kill -9 of the guard", time.Since(began).Round(time.Millisecond))
+	t.Logf("abandoned %s after kill -9 of the guard", time.Since(start).Round(time.Millisecond))
 	for i := range 50 {
 		token := "v" + strconv.Itoa(i)
 		m.value(on, m.submit(on, "single", token, ""))
 		if m.nodeOfEffect(m.awaitStart(token)) == on {
 			if now := guards(on.id); len(now) != 1 || now[0] == old[0] {
-				t.Errorf("%s has the guards %v", on.name, now)
+				t.Errorf("%s has guards %v", on.name, now)
 			}
 			m.settle(waitTimeout)
 			m.verify(false)
 			return
 		}
 	}
-	t.Errorf("%s gets no work any more", on.name)
+	t.Errorf("%s no longer gets work", on.name)
 }

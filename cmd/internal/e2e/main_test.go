@@ -58,7 +58,7 @@ func build(dir string) error {
 func slow(t *testing.T) {
 	t.Helper()
 	if os.Getenv("COFLUX_SLOW") == "" {
-		t.Skip("takes long: runs with COFLUX_SLOW=1")
+		t.Skip("slow test; set COFLUX_SLOW=1 to run it")
 	}
 }
 
@@ -71,13 +71,13 @@ func await(t *testing.T, timeout time.Duration, missing func() string) {
 }
 
 func poll(timeout time.Duration, missing func() string) string {
-	began := time.Now()
+	start := time.Now()
 	for {
 		what := missing()
-		if what == "" || time.Since(began) > timeout {
+		if what == "" || time.Since(start) > timeout {
 			return what
 		}
 		// Back off, or the polls take more CPU time than what they wait for.
-		time.Sleep(min(5*time.Millisecond+time.Since(began)/10, 40*time.Millisecond))
+		time.Sleep(min(5*time.Millisecond+time.Since(start)/10, 40*time.Millisecond))
 	}
 }

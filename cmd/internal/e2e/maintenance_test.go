@@ -23,10 +23,10 @@ func TestMaintenance(t *testing.T) {
 	n.start()
 	m.ready()
 	n.expectCLI("alive, drained", "nodes")
-	n.expectCLI("are drained: 'coflux nodes back "+n.name+"'", "why", run)
+	n.expectCLI("are drained: run 'coflux nodes back "+n.name+"'", "why", run)
 	press("Back to work")
 	if got := m.value(n, run); got != "1" {
-		t.Errorf("the run gave %s", got)
+		t.Errorf("the run returned %s", got)
 	}
 	n.expectCLI(`"busy": ?0`, "nodes", "drain", n.name, "--wait", "-o", "json")
 	n.expectCLI("", "nodes", "back", n.name)

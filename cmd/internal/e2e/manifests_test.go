@@ -25,15 +25,15 @@ func TestManifests(t *testing.T) {
 	})
 	n.expectCLI(`^R\w+\n$`, "submit", "shop/new", "1")
 	if o := n.cli("submit", "shop/old"); o.status != 2 || !strings.HasPrefix(o.stderr, "failed to get workflow: ") {
-		t.Errorf("submit what is gone: %s", o)
+		t.Errorf("submitting a removed workflow: %s", o)
 	}
 
 	n.expectCLI(`^Archived module 'shop'\.\n$`, "manifests", "archive", "shop")
 	if o := n.cli("manifests", "inspect"); strings.Contains(o.stdout, "shop") {
-		t.Errorf("after the archive: %s", o)
+		t.Errorf("after archiving: %s", o)
 	}
 	if o := n.cli("submit", "shop/new", "1"); o.status != 2 || !strings.HasPrefix(o.stderr, "failed to get workflow: ") {
-		t.Errorf("submit what was archived: %s", o)
+		t.Errorf("submitting an archived workflow: %s", o)
 	}
 	n.expectCLI(`^Manifest\(s\) registered\.\n$`, "manifests", "register", "--path", m.code, "shop")
 	n.expectCLI(`(?m)^shop\n  new\(x\)\n`, "manifests", "inspect")
@@ -58,9 +58,9 @@ func TestManifests(t *testing.T) {
 	n.expectCLI(`^2\n$`, "runs", "result", run)
 }
 
-// TestManifestsFromOutside checks that a node that does not register manifests itself serves those
-// that others register.
-func TestManifestsFromOutside(t *testing.T) {
+// TestExternallyRegisteredManifests checks that a node that does not register manifests itself
+// serves the manifests that others register.
+func TestExternallyRegisteredManifests(t *testing.T) {
 	t.Parallel()
 	slow(t)
 	m := newMesh(t)
@@ -68,7 +68,7 @@ func TestManifestsFromOutside(t *testing.T) {
 	m.ready()
 	n.expectCLI(`^No modules registered\.\n$`, "manifests", "inspect")
 	if o := n.cli("submit", "flows/hello", `"Joe"`); o.status != 2 || !strings.HasPrefix(o.stderr, "failed to get workflow: ") {
-		t.Errorf("submit what is not registered: %s", o)
+		t.Errorf("submitting an unregistered workflow: %s", o)
 	}
 	n.expectCLI(`^Manifest\(s\) registered\.\n$`, "manifests", "register", "--path", m.code, "flows")
 	n.expectCLI(`^R\w+\n$`, "submit", "flows/hello", `"Joe"`)

@@ -28,11 +28,11 @@ func TestMemo(t *testing.T) {
 	}
 
 	if o := n.cli("submit", "options/shared", `"plain"`); o.status != 0 || starts("plain.1") != 4 {
-		t.Fatalf("without memo a call of plain.1 ran %d times, want 4 (two keys that nobody shares): %s", starts("plain.1"), o)
+		t.Fatalf("without memo, plain.1 ran %d times, want 4 (two unshared keys): %s", starts("plain.1"), o)
 	}
 	o := n.cli("submit", "options/shared", `"memo"`, "--memo", "-o", "json")
-	// The first call is shared by the second; the third has a key of its own, by its first
-	// argument; the fourth has none.
+	// The second call shares the first; the third has its own key, based on its first argument; the
+	// fourth has no key.
 	if o.status != 0 || starts("memo.1") != 3 || starts("memo.2") != 1 {
 		t.Fatalf("memo.1 ran %d times, memo.2 %d times, want 3 and 1: %s", starts("memo.1"), starts("memo.2"), o)
 	}
@@ -80,10 +80,10 @@ func TestMemo(t *testing.T) {
 	}
 	root = run.Steps[id+":1"]
 	if diff := cmp.Diff([]string{":2", ":3", ":6", ":5"}, children("2")); diff != "" {
-		t.Error("run again, it has other children: ", diff)
+		t.Error("the rerun has different children: ", diff)
 	}
 	if starts("memo.1") != 4 || starts("memo.2") != 1 {
-		t.Errorf("run again, memo.1 has run %d times, memo.2 %d times, want 4 and 1", starts("memo.1"), starts("memo.2"))
+		t.Errorf("after the rerun, memo.1 has run %d times, memo.2 %d times, want 4 and 1", starts("memo.1"), starts("memo.2"))
 	}
 }
 
@@ -96,6 +96,6 @@ func post(t *testing.T, n *node, path, body string) {
 	}
 	defer rep.Body.Close()
 	if text, _ := io.ReadAll(rep.Body); rep.StatusCode != 200 {
-		t.Fatalf("%s answered %d: %s", path, rep.StatusCode, text)
+		t.Fatalf("%s returned %d: %s", path, rep.StatusCode, text)
 	}
 }

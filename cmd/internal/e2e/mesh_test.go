@@ -144,7 +144,7 @@ func (n *node) gracefulStop() {
 	n.m.t.Helper()
 	n.signal(n.m.t, syscall.SIGTERM)
 	if status := n.wait(n.m.t, 30*time.Second); status != 0 {
-		n.m.t.Errorf("%s ended with status %d after SIGTERM:\n%s", n.name, status, n.crashLog())
+		n.m.t.Errorf("%s exited with status %d after SIGTERM:\n%s", n.name, status, n.crashLog())
 	}
 }
 
@@ -180,7 +180,7 @@ func (m *mesh) close() {
 	m.transport.CloseIdleConnections()
 	if m.t.Failed() {
 		for _, n := range m.nodes {
-			m.t.Logf("the last words of %s:\n%s", n.name, n.crashLog())
+			m.t.Logf("the end of the log of %s:\n%s", n.name, n.crashLog())
 		}
 	}
 	m.cleanUpProcesses()
@@ -199,7 +199,7 @@ func (m *mesh) running() (up []*node) {
 // ready waits until all running nodes see each other, vote, follow a leader and serve the module.
 func (m *mesh) ready() {
 	m.t.Helper()
-	began := time.Now()
+	start := time.Now()
 	await(m.t, waitTimeout, m.unready)
 	for _, n := range m.nodes {
 		if n.id == "" {
@@ -209,7 +209,7 @@ func (m *mesh) ready() {
 	if m.workspace == "" {
 		m.findWorkspace()
 	}
-	m.t.Logf("%d nodes were ready after %s", len(m.running()), time.Since(began).Round(time.Millisecond))
+	m.t.Logf("%d nodes were ready after %s", len(m.running()), time.Since(start).Round(time.Millisecond))
 }
 
 func (m *mesh) unready() string {
@@ -221,7 +221,7 @@ func (m *mesh) unready() string {
 			continue
 		}
 		if status := n.cmd.ProcessState.ExitCode(); status > 0 && status != removedExitStatus {
-			m.t.Fatalf("%s ended with status %d", n.name, status)
+			m.t.Fatalf("%s exited with status %d", n.name, status)
 		}
 	}
 	for _, n := range up {
@@ -286,7 +286,7 @@ func (m *mesh) unserved(ctx context.Context, up []*node) string {
 		}
 	}
 	if serving != wanted {
-		return fmt.Sprintf("%d of %d nodes serve", serving, wanted)
+		return fmt.Sprintf("%d of %d nodes are serving", serving, wanted)
 	}
 	return ""
 }
@@ -314,31 +314,31 @@ func (m *mesh) findWorkspace() {
 }
 
 // leader waits until a running node is known to be the leader, and returns it.
-func (m *mesh) leader() (leads *node) {
+func (m *mesh) leader() (found *node) {
 	m.t.Helper()
 	await(m.t, waitTimeout, func() string {
-		for _, asked := range m.running() {
+		for _, queried := range m.running() {
 			ctx, cancel := context.WithTimeout(m.t.Context(), 2*time.Second)
-			doc, err := asked.client.Nodes(ctx)
+			doc, err := queried.client.Nodes(ctx)
 			cancel()
 			if err != nil || doc.Value.Leader == nil || !doc.Value.Quorum {
 				continue
 			}
 			for _, n := range m.running() {
 				if n.id == *doc.Value.Leader {
-					leads = n
+					found = n
 					return ""
 				}
 			}
 		}
-		return "nobody leads"
+		return "there is no leader"
 	})
-	return leads
+	return found
 }
 
 // others returns the running nodes except the given ones.
-func (m *mesh) others(but ...*node) []*node {
-	return slices.DeleteFunc(m.running(), func(n *node) bool { return slices.Contains(but, n) })
+func (m *mesh) others(except ...*node) []*node {
+	return slices.DeleteFunc(m.running(), func(n *node) bool { return slices.Contains(except, n) })
 }
 
 var ports struct {

@@ -73,8 +73,8 @@ func TestMetricsOutliveTheirNode(t *testing.T) {
 	}
 }
 
-// TestWorkersMetrics checks that the metrics of an agent-only process arrive too.
-func TestWorkersMetrics(t *testing.T) {
+// TestWorkerMetrics checks that the metrics of an agent-only process arrive too.
+func TestWorkerMetrics(t *testing.T) {
 	t.Parallel()
 	slow(t)
 	m := newMesh(t)

@@ -29,7 +29,7 @@ type reply struct {
 // ask sends one request, without retries.
 func (n *node) ask(method, path, body string) reply {
 	n.m.t.Helper()
-	began := time.Now()
+	start := time.Now()
 	req, err := http.NewRequestWithContext(n.m.t.Context(), method, n.client.Base+path, strings.NewReader(body))
 	if err != nil {
 		n.m.t.Fatal(err)
@@ -44,7 +44,7 @@ func (n *node) ask(method, path, body string) reply {
 	if err != nil {
 		n.m.t.Fatal(err)
 	}
-	return reply{res.StatusCode, res.Header, string(text), time.Since(began)}
+	return reply{res.StatusCode, res.Header, string(text), time.Since(start)}
 }
 
 // readStale reads a run from the node's own copy.
@@ -68,7 +68,7 @@ func (n *node) readStale(ctx context.Context, workspace, run string) (doc client
 }
 
 // TestMinority kills two of three nodes. The last one refuses requests that need a majority, and
-// serves the data that it has.
+// serves its local data.
 func TestMinority(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -94,7 +94,7 @@ func TestMinority(t *testing.T) {
 			t.Errorf("no hint in %s", r.body)
 		}
 		if r.took > noQuorumTimeout {
-			t.Errorf("refused only after %s", r.took)
+			t.Errorf("not refused until after %s", r.took)
 		}
 	}
 
@@ -108,7 +108,7 @@ func TestMinority(t *testing.T) {
 	}
 	age, err := strconv.ParseInt(r.header.Get("Coflux-Stale-For"), 10, 64)
 	if err != nil || age < 1 {
-		t.Errorf("Coflux-Stale-For %q, though nobody leads", r.header.Get("Coflux-Stale-For"))
+		t.Errorf("Coflux-Stale-For %q, although there is no leader", r.header.Get("Coflux-Stale-For"))
 	}
 	if r.took > 2*time.Second {
 		t.Errorf("a stale read took %s", r.took)
@@ -129,8 +129,8 @@ func (m *mesh) minorityCLI(last *node, run string) {
 	if o.status != 0 || !strings.Contains(o.stdout, run) {
 		m.t.Errorf("runs list: %s", o)
 	}
-	if want := `(?m)^no quorum: showing this node's own copy, last in touch with a leader \S+ ago$`; !regexp.MustCompile(want).MatchString(o.stderr) {
-		m.t.Errorf("runs list does not say that it is old: %s", o)
+	if want := `(?m)^no quorum: showing this node's local copy, last in contact with a leader \S+ ago$`; !regexp.MustCompile(want).MatchString(o.stderr) {
+		m.t.Errorf("runs list does not report that its data is stale: %s", o)
 	}
 	o = exe(m.t, m.dir, nil, noQuorumTimeout, "coflux", "--host", last.host(), "nodes")
 	if o.status != 0 || !strings.Contains(o.stdout, "gone") && !strings.Contains(o.stdout, "suspect") {

@@ -69,28 +69,28 @@ func TestReload(t *testing.T) {
 		return ""
 	})
 	took := time.Since(edited)
-	t.Logf("the first execution on the new code ended %s after the edit (%s without the load of the machine)", took.Round(time.Millisecond), reloadWithin)
+	t.Logf("the first execution on the new code finished %s after the edit (%s on an idle machine)", took.Round(time.Millisecond), reloadWithin)
 	if took > 5*reloadWithin {
-		t.Errorf("new code was used only after %s", took)
+		t.Errorf("new code was not used until after %s", took)
 	}
 	m.openGate("reload")
 	if status := running.wait(t, waitTimeout); status != 0 {
-		t.Errorf("the run that went on ended with status %d", status)
+		t.Errorf("the in-progress run ended with status %d", status)
 	}
-	if said, _ := os.ReadFile(m.dir + "/running"); !strings.Contains(string(said), `"one"`) || strings.Contains(string(said), `"two"`) {
-		t.Errorf("the run that went on did not finish on the old code: %s", said)
+	if out, _ := os.ReadFile(m.dir + "/running"); !strings.Contains(string(out), `"one"`) || strings.Contains(string(out), `"two"`) {
+		t.Errorf("the in-progress run did not finish on the old code: %s", out)
 	}
 
 	m.write("versions.py", "this is no Python\n")
 	await(t, waitTimeout, func() string {
 		o := n.cli("nodes")
 		if !strings.Contains(o.stdout, "n1: module versions failed to load (the last good code is served):") || !strings.Contains(o.stdout, "SyntaxError") {
-			return "coflux nodes does not say that the code is broken: " + o.String()
+			return "coflux nodes does not report that the code is broken: " + o.String()
 		}
 		return ""
 	})
 	if log := n.tail(50); !strings.Contains(log, "module cannot be imported: module=versions") || !strings.Contains(log, "SyntaxError") {
-		t.Errorf("the log does not say that the code is broken:\n%s", log)
+		t.Errorf("the log does not report that the code is broken:\n%s", log)
 	}
 	if got := m.call(n, "v3"); got != "two" {
 		t.Errorf("broken code left version %s serving, want two", got)
@@ -108,8 +108,8 @@ func TestReload(t *testing.T) {
 		t.Errorf("after the repair: %s", o)
 	}
 	// Broken code does not count, and nothing is logged when the code is unchanged after startup.
-	if log := n.tail(1000); strings.Count(log, "module served: module=versions") != 3 || !strings.Contains(log, "generation=3") {
-		t.Errorf("the log does not say that the module was served three times:\n%s", log)
+	if log := n.tail(1000); strings.Count(log, "serving module: module=versions") != 3 || !strings.Contains(log, "generation=3") {
+		t.Errorf("the log does not report that the module was served three times:\n%s", log)
 	}
 }
 
@@ -126,7 +126,7 @@ func TestSubmissionsWhileCodeIsBroken(t *testing.T) {
 	m.write("versions.py", fmt.Sprintf("open(%q, 'a').write('x')\nundefined\n", imports))
 	var count []int
 	for range 4 {
-		if o := n.cli("submit", "versions/version", "a", "", "--no-wait"); o.status != 0 || !strings.Contains(o.stderr, "cannot be imported as it is now: NameError") {
+		if o := n.cli("submit", "versions/version", "a", "", "--no-wait"); o.status != 0 || !strings.Contains(o.stderr, "cannot be imported: NameError") {
 			t.Errorf("submit: %s", o)
 		}
 		text, err := os.ReadFile(imports)
@@ -140,9 +140,9 @@ func TestSubmissionsWhileCodeIsBroken(t *testing.T) {
 	}
 }
 
-// TestSubmissionAfterARepair checks that a submission waits for the fix of a module that has never
-// been imported successfully.
-func TestSubmissionAfterARepair(t *testing.T) {
+// TestSubmissionAfterModuleFix checks that a submission waits for the fix of a module that has
+// never been imported successfully.
+func TestSubmissionAfterModuleFix(t *testing.T) {
 	t.Parallel()
 	slow(t)
 	m := newMesh(t)
@@ -150,7 +150,7 @@ func TestSubmissionAfterARepair(t *testing.T) {
 	n := m.add("--repo", "flows", "--repo", "versions", "--reload")
 	m.ready()
 	for _, name := range []string{"versions/version", "version"} {
-		if o := n.cli("submit", name, "a", ""); o.status != 2 || !strings.Contains(o.stderr, "the module versions failed to import on the node n1: NameError") {
+		if o := n.cli("submit", name, "a", ""); o.status != 2 || !strings.Contains(o.stderr, "module versions failed to import on node n1: NameError") {
 			t.Errorf("before the repair: %s", o)
 		}
 	}
@@ -173,7 +173,7 @@ func TestBrokenModule(t *testing.T) {
 	n.expectCLI(`(?m)^n1 \* .* broken \(failed\), flows$`, "nodes")
 	n.expectCLI(`(?m)^n1: module broken failed to load \(not served\):\n  .*no_such_module`, "nodes")
 	if log := n.tail(100); !strings.Contains(log, "module cannot be imported: module=broken") || !strings.Contains(log, "no_such_module") {
-		t.Errorf("the log does not say which module and why:\n%s", log)
+		t.Errorf("the log does not name the module and the reason:\n%s", log)
 	}
 	run := n.expectCLI(`^R\w+\n$`, "submit", "flows/hello", `"Joe"`)
 	n.expectCLI(`^"Hello, Joe!"\n$`, "runs", "result", run)

@@ -38,7 +38,7 @@ func TestMutationsCompile(t *testing.T) {
 }
 
 func mutationSuite(bugs ...mutation.Bug) mutation.Suite {
-	return mutation.Suite{Packages: []string{"./cmd/internal/e2e"}, By: "Ledger$", Bugs: bugs}
+	return mutation.Suite{Packages: []string{"./cmd/internal/e2e"}, DefaultTests: "Ledger$", Bugs: bugs}
 }
 
 const sdkDir = "pyexec/sdk/coflux/"

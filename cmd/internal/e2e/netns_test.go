@@ -46,7 +46,7 @@ func newVirtualNetwork(t *testing.T, nodes int) *virtualNetwork {
 		t.Skip("network namespaces need root")
 	}
 	if _, err := exec.LookPath("ip"); err != nil {
-		t.Skip("network namespaces need the program ip")
+		t.Skip("network namespaces need the ip command")
 	}
 	n := len(bridges) + 1
 	w := &virtualNetwork{t: t, prefix: fmt.Sprintf("cfx%d%c", os.Getpid()%100000, 'a'+n%26), subnet: fmt.Sprintf("10.77.%d.", (os.Getpid()+n)%250)}
@@ -74,7 +74,7 @@ func newVirtualNetwork(t *testing.T, nodes int) *virtualNetwork {
 	}
 	for _, s := range steps {
 		if err := ip(s...); err != nil {
-			t.Skipf("network namespaces cannot be made here: %v", err)
+			t.Skipf("cannot create network namespaces here: %v", err)
 		}
 	}
 	t.Parallel()
@@ -126,7 +126,7 @@ func TestPartition(t *testing.T) {
 func (m *mesh) partition(t *testing.T, w *virtualNetwork, role string) {
 	var run string
 	var body effect
-	var off *node
+	var isolated *node
 	for i := 0; ; i++ {
 		if i == 50 {
 			t.Fatalf("%s gets no work", role)
@@ -135,54 +135,54 @@ func (m *mesh) partition(t *testing.T, w *virtualNetwork, role string) {
 		token := fmt.Sprintf("%s%d", strings.ReplaceAll(role, " ", "-"), i)
 		run = m.submit(m.nodes[i%3], "single", token, token)
 		body = m.awaitStart(token)
-		if off = m.nodeOfEffect(body); (off == leader) == (role == "the leader") {
+		if isolated = m.nodeOfEffect(body); (isolated == leader) == (role == "the leader") {
 			break
 		}
 		m.openGate(token)
 		m.value(leader, run)
 	}
-	rest := m.others(off)
+	rest := m.others(isolated)
 	k := 0
 	for i, n := range m.nodes {
-		if n == off {
+		if n == isolated {
 			k = i
 		}
 	}
-	m.hist.nemesis("cut", off)
-	began := time.Now()
+	m.hist.nemesis("cut", isolated)
+	start := time.Now()
 	w.cut(k, "down")
 	m.transport.CloseIdleConnections()
 	outlived := make(chan bool, 1)
-	given := make(chan time.Duration, 1)
+	abandoned := make(chan time.Duration, 1)
 	go func() {
 		_, _ = awaitResult(t.Context(), rest[0], m.workspace, run, waitTimeout)
 		outlived <- alive(body.PID)
-		given <- time.Since(began)
+		abandoned <- time.Since(start)
 	}()
-	after := m.submit(rest[1], "single", "during-"+off.name+body.Token, "")
-	t.Logf("cut off: a submission was taken by the others after %s", time.Since(began).Round(time.Millisecond))
+	after := m.submit(rest[1], "single", "during-"+isolated.name+body.Token, "")
+	t.Logf("partitioned: the other nodes accepted a submission after %s", time.Since(start).Round(time.Millisecond))
 	m.value(rest[0], after)
 	await(t, abandonAfter, func() string {
 		if alive(body.PID) {
-			return "the body on the cut-off side is alive"
+			return "the body on the isolated node is alive"
 		}
 		return ""
 	})
-	t.Logf("the body on the cut-off side was dead after %s", time.Since(began).Round(time.Millisecond))
+	t.Logf("the body on the isolated node was dead after %s", time.Since(start).Round(time.Millisecond))
 	if <-outlived {
-		t.Error("the body was alive when it was given up (I6)")
+		t.Error("the body was alive when it was abandoned (I6)")
 	}
-	took := <-given
-	t.Logf("F6c: given up after %s", took.Round(time.Millisecond))
+	took := <-abandoned
+	t.Logf("F6c: abandoned after %s", took.Round(time.Millisecond))
 	if limit := abandonAfter + 2*time.Second; took > limit {
-		t.Errorf("given up after %s, want at most %s", took, limit)
+		t.Errorf("abandoned after %s, want at most %s", took, limit)
 	}
 	m.awaitAbandoned(rest[1], run, waitTimeout)
-	m.hist.nemesis("heal", off)
+	m.hist.nemesis("heal", isolated)
 	w.cut(k, "up")
 	m.transport.CloseIdleConnections()
 	healed := time.Now()
 	m.ready()
-	t.Logf("one mesh again %s after the cut was healed", time.Since(healed).Round(time.Millisecond))
-	m.value(off, m.submit(off, "single", "healed-"+body.Token, ""))
+	t.Logf("one mesh again %s after the partition healed", time.Since(healed).Round(time.Millisecond))
+	m.value(isolated, m.submit(isolated, "single", "healed-"+body.Token, ""))
 }

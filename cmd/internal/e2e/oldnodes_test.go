@@ -13,7 +13,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// labelProgram submits one run without labels and one with them, and prints what became of each.
+// labelProgram submits one run without labels and one with them, and prints the outcome of each.
 const labelProgram = `
 import coflux
 

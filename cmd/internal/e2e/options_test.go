@@ -35,8 +35,8 @@ var (
 
 const yearly = `schedule="0 3 29 2 *"`
 
-// operations are what can happen to a run. Each function gets runs that have been submitted, and
-// returns when they can finish. testdata/ledger/options.py has the other half.
+// operations are the things that can happen to a run. Each function receives submitted runs, and
+// returns when they can finish. The other half is in testdata/ledger/options.py.
 var operations = map[string]func(*matrix){
 	"crash-task":     func(*matrix) {},
 	"crash-workflow": func(*matrix) {},
@@ -59,7 +59,7 @@ var operations = map[string]func(*matrix){
 			if result := p.result(); result.Type != client.ResultCancelled {
 				p.problem = "after runs cancel: " + string(result.Raw)
 			}
-			p.processEnded()
+			p.awaitProcessExit()
 		})
 		x.release()
 		x.each(func(p *pair) { p.do("runs", "rerun", p.run, "--no-wait") })
@@ -107,7 +107,7 @@ var operations = map[string]func(*matrix){
 	},
 }
 
-// documented has the pairs that must not simply complete with each effect once, and a pattern for
+// documented lists the pairs that must not simply complete with each effect once, and a pattern for
 // the error or refusal that the documentation promises instead.
 var documented = map[string]string{
 	"crash-task task_restart":         "ExecutionCrashed",
@@ -174,19 +174,19 @@ func TestOptionsAreListed(t *testing.T) {
 // matrix is a mesh with a run for each option.
 type matrix struct {
 	*mesh
-	args   []string // of its nodes
+	args   []string // node arguments
 	source string
 	pairs  []*pair
 }
 
-// pair is the run in which an option meets an operation.
+// pair is the run that combines one option with one operation.
 type pair struct {
 	x       *matrix
 	name    string // such as task_cache
 	option  string
 	ledger  ledger
 	run     string
-	problem string // the first one
+	problem string // the first problem found
 }
 
 func startMatrix(t *testing.T, operation string) *matrix {
@@ -219,19 +219,19 @@ func startMatrix(t *testing.T, operation string) *matrix {
 	return x
 }
 
-// define adds a task and a durable workflow, of which one has the option.
+// define adds a task and a durable workflow, one of which has the option.
 func (x *matrix) define(kind, option string) {
 	key, _, _ := strings.Cut(option, "=")
 	p := &pair{x: x, name: kind + "_" + key, option: option}
 	p.ledger = ledger(filepath.Join(x.dir, p.name))
-	ofTask, ofWorkflow, verb := "", "durable=True", "return"
+	taskArgs, workflowArgs, verb := "", "durable=True", "return"
 	switch {
 	case kind == "task":
-		ofTask = option
+		taskArgs = option
 	case key == "durable":
-		ofWorkflow = option
+		workflowArgs = option
 	default:
-		ofWorkflow += ", " + option
+		workflowArgs += ", " + option
 	}
 	if p.name == "task_streams" {
 		verb = "yield"
@@ -249,7 +249,7 @@ def work_$(ledger, name, after):
 @workflow(%s)
 def $(ledger=%q):
     return flow(ledger, work_$)
-`, ofTask, verb, ofWorkflow, p.ledger), "$", p.name)
+`, taskArgs, verb, workflowArgs, p.ledger), "$", p.name)
 	x.pairs = append(x.pairs, p)
 }
 
@@ -311,8 +311,8 @@ func (p *pair) await(kind string) []string {
 	return p.ledger.find(kind)[0]
 }
 
-// processEnded waits until the process of the parked task has ended.
-func (p *pair) processEnded() {
+// awaitProcessExit waits until the process of the parked task has exited.
+func (p *pair) awaitProcessExit() {
 	var pid int
 	_, _ = fmt.Sscan(p.await("parked")[1], &pid)
 	p.problem += poll(waitTimeout, func() string {

@@ -54,14 +54,14 @@ func TestPackages(t *testing.T) {
 }
 
 // install creates a virtual environment with the package.
-func install(t *testing.T, what string) string {
+func install(t *testing.T, requirement string) string {
 	t.Helper()
 	venv := filepath.Join(t.TempDir(), "venv")
 	if out, err := exec.Command("python3", "-m", "venv", venv).CombinedOutput(); err != nil {
 		t.Fatalf("python3 -m venv: %v\n%s", err, out)
 	}
-	if out, err := pip(venv, "install", what); err != nil {
-		t.Fatalf("pip install %s: %v\n%s", what, err, out)
+	if out, err := pip(venv, "install", requirement); err != nil {
+		t.Fatalf("pip install %s: %v\n%s", requirement, err, out)
 	}
 	return venv
 }
@@ -89,7 +89,7 @@ func sameFiles(t *testing.T, source, venv string) {
 			a, _ := os.ReadFile(filepath.Join(source, entry.Name()))
 			b, _ := os.ReadFile(filepath.Join(installed[0], entry.Name()))
 			if !bytes.Equal(a, b) {
-				t.Errorf("%s differs in the folder and installed", entry.Name())
+				t.Errorf("%s differs between the source directory and the installed package", entry.Name())
 			}
 		}
 	}
@@ -144,7 +144,7 @@ func (m *mesh) startResponder(n *node) (stop func()) {
 
 func (m *mesh) scriptPasses(n *node) {
 	m.t.Helper()
-	began := time.Now()
+	start := time.Now()
 	defer m.startResponder(n)()
 	o := exe(m.t, m.dir, []string{"COFLUX_HOST=" + n.host()}, 5*time.Minute, "coflux", "workflow.run", "script", "script")
 	if o.status != 0 {
@@ -183,5 +183,5 @@ func (m *mesh) scriptPasses(n *node) {
 			return ""
 		})
 	}
-	m.t.Logf("the script took %s with %v", time.Since(began).Round(time.Millisecond), n.args[len(n.args)-2:])
+	m.t.Logf("the script took %s with %v", time.Since(start).Round(time.Millisecond), n.args[len(n.args)-2:])
 }

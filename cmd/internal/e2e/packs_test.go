@@ -109,7 +109,7 @@ func TestPackedRuns(t *testing.T) {
 	n.expectCLI(`(?s)`+ids["3"]+`.*completed.*`+ids["0"], "runs", "list")
 	n.expectCLI(`"cancelled": false`, "runs", "cancel", ids["1"]+":1:1", "-o", "json")
 	if o := n.cli("runs", "inspect", "Rnone", "--no-wait"); o.status == 0 {
-		t.Errorf("a run that never was: %s", o)
+		t.Errorf("a nonexistent run: %s", o)
 	}
 	for _, args := range [][]string{{"old/wait", `"` + ids["0"] + `:1:1"`}, {"old/make", "0"}} { // the first reloads the run; the second gets the stored result
 		o := n.cli(append([]string{"submit", "-o", "json"}, args...)...)
@@ -118,7 +118,7 @@ func TestPackedRuns(t *testing.T) {
 		}
 		for name, step := range decode[client.Run](t, o.stdout).Steps {
 			if _, root := step.Latest(); strings.HasSuffix(name, ":1") && compact(string(root.Result.Value.Data)) != "[0,9000]" {
-				t.Errorf("%s gave %s", args[0], root.Result.Value.Data)
+				t.Errorf("%s returned %s", args[0], root.Result.Value.Data)
 			}
 			if _, e := step.Latest(); e.Result.Execution != nil && e.Result.Execution.Target != "kept" {
 				t.Errorf("a link to a packed execution names %+v", e.Result.Execution)
@@ -127,7 +127,7 @@ func TestPackedRuns(t *testing.T) {
 	}
 	n.expectCLI(`:2:2`, "runs", "rerun", ids["2"]+":2", "--no-wait")
 	if got := strings.Count(m.read("old.jsonl"), "kept 0\n"); got != 1 {
-		t.Errorf("what is kept was computed %d times", got)
+		t.Errorf("the cached value was computed %d times", got)
 	}
 
 	for _, n := range m.running() {
@@ -137,7 +137,7 @@ func TestPackedRuns(t *testing.T) {
 		n.start()
 	}
 	m.ready()
-	packed(all + 2 + 1) // a workflow that was called again is a run of its own
+	packed(all + 2 + 1) // a workflow that is called again is a separate run
 	for _, id := range []string{ids["0"], ids["1"], ids["3"]} {
 		if got := m.runDocumentText(m.nodes[0], id); got != before[id] {
 			t.Errorf("run %s changed:\n%s\n%s", id, before[id], got)

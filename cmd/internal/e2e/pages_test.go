@@ -95,9 +95,9 @@ func TestEveryPage(t *testing.T) {
 		"workflows/flows/hello": "Run", "run/" + run: "Hello, Joe!",
 		"run/" + tabs: "priority 7", "run/" + tabs + "?tab=graph": "measure", "run/" + tabs + "?tab=metrics": "measure · height", "run/" + tabs + "?tab=files": "animals.csv",
 		"run/" + herd: "1 item, ended", "run/" + herd + "?tab=streams": "Stream " + herd + ":1_0"}
-	for _, colours := range []string{"light", "dark"} {
+	for _, scheme := range []string{"light", "dark"} {
 		for _, width := range []int{1440, 1024, 720, 390} {
-			page.emulate(width, 900, colours)
+			page.emulate(width, 900, scheme)
 			for view, text := range views {
 				page.eval(`location.hash = "#/` + view + `"`)
 				page.shows(text)
@@ -119,7 +119,7 @@ func TestEveryPage(t *testing.T) {
 	page.eval(`location.hash = "#/runs?q=Joe%20hello"`)
 	page.awaitEval("1", `document.querySelectorAll(".row").length`)
 	n.expectCLI("", "workspaces", "pause")
-	page.shows("The workspace default is paused")
+	page.shows("Workspace default is paused")
 	page.eval(`document.querySelector("#notice button").click()`)
 	page.awaitEval("null", `String(document.querySelector("#notice"))`)
 
@@ -136,6 +136,6 @@ func TestEveryPage(t *testing.T) {
 	page.search("run again", "Run again…")
 	page.awaitEval(`"Joe"`, `document.getElementById("argument-0")?.value`)
 	if len(page.scriptErrors) > 0 {
-		t.Errorf("scripts have failed: %s", strings.Join(page.scriptErrors, "\n"))
+		t.Errorf("script errors: %s", strings.Join(page.scriptErrors, "\n"))
 	}
 }

@@ -27,9 +27,9 @@ def alive():
     return "VERSION"
 `
 
-// TestDeploymentThatEndsNodes deploys code that kills a node on import: first the node that tries
+// TestDeploymentThatKillsNodes deploys code that kills a node on import: first the node that tries
 // it, then the next one that adopts it.
-func TestDeploymentThatEndsNodes(t *testing.T) {
+func TestDeploymentThatKillsNodes(t *testing.T) {
 	t.Parallel()
 	slow(t)
 	m := startMesh(t, 3)
@@ -58,16 +58,16 @@ func TestDeploymentThatEndsNodes(t *testing.T) {
 	}
 	_, err := deploy("two", "n1 n2 n3")
 	if err == nil || !strings.Contains(err.Error(), "No other node was asked") {
-		t.Errorf("the deployer was told: %v", err)
+		t.Errorf("deploy returned: %v", err)
 	}
 	<-first.done
 	if !second.running() || !third.running() {
-		t.Fatal("another node has ended, too")
+		t.Fatal("another node has also exited")
 	}
 	runs("one")
 	first.start()
 	m.ready()
-	if _, err = m.coflux(second, "deploy", dir); err == nil || !strings.Contains(err.Error(), "the node n1 ended while it took this code over") {
+	if _, err = m.coflux(second, "deploy", dir); err == nil || !strings.Contains(err.Error(), "the node n1 died while importing this code") {
 		t.Errorf("the second try: %v", err)
 	}
 
@@ -76,19 +76,19 @@ func TestDeploymentThatEndsNodes(t *testing.T) {
 	}
 	out, err := deploy("three", second.name)
 	if err != nil || !strings.Contains(out, "1 node:") {
-		t.Errorf("the deployer was told: %s%v", out, err)
+		t.Errorf("deploy returned: %s%v", out, err)
 	}
 	<-second.done
 	if !third.running() {
-		t.Fatal("the third node has taken the code over, too")
+		t.Fatal("the third node has also adopted the code")
 	}
 	runs("three")
 	second.start()
 	m.ready()
 	await(t, waitTimeout, func() string {
 		out, err := m.coflux(third, "deployments", "-o", "json")
-		if err != nil || strings.Count(out, "ended while it took this code over") != 2 {
-			return "both say why they do not have the code: " + out
+		if err != nil || strings.Count(out, "died while importing this code") != 2 {
+			return "both nodes should report why they do not have the code: " + out
 		}
 		return ""
 	})
@@ -98,9 +98,9 @@ func TestDeploymentThatEndsNodes(t *testing.T) {
 	runs("four")
 }
 
-// TestKilledWhileTheyStart kills all nodes twice, the second time while they reimport deployed
+// TestNodesKilledDuringStartup kills all nodes twice, the second time while they reimport deployed
 // code. That must not count against the code.
-func TestKilledWhileTheyStart(t *testing.T) {
+func TestNodesKilledDuringStartup(t *testing.T) {
 	t.Parallel()
 	slow(t)
 	m := startMesh(t, 3)
@@ -126,7 +126,7 @@ func TestKilledWhileTheyStart(t *testing.T) {
 		}
 		await(t, waitTimeout, func() string {
 			if now, _ := os.ReadFile(imports); len(now) < len(before)+3 {
-				return "all nodes import the code again"
+				return "not all nodes have reimported the code"
 			}
 			return ""
 		})
@@ -135,7 +135,7 @@ func TestKilledWhileTheyStart(t *testing.T) {
 	await(t, waitTimeout, func() string {
 		out, err := m.coflux(m.nodes[2], "deployments", "-o", "json")
 		if err != nil || strings.Contains(out, "cannot serve it") || strings.Count(out, `"n`) < 3 {
-			return "all nodes serve the code: " + out
+			return "not all nodes serve the code: " + out
 		}
 		return ""
 	})

@@ -82,7 +82,7 @@ func (p *proc) running() bool {
 	}
 }
 
-// signal sends a signal, unless the process has ended.
+// signal sends a signal, unless the process has exited.
 func (p *proc) signal(t *testing.T, s syscall.Signal) {
 	t.Helper()
 	if !p.running() {
@@ -107,7 +107,7 @@ func (p *proc) wait(t *testing.T, timeout time.Duration) int {
 	case <-p.done:
 		return p.cmd.ProcessState.ExitCode()
 	case <-time.After(timeout):
-		t.Fatalf("%s (pid %d) has not ended after %s", p.cmd.Args[0], p.pid(), timeout)
+		t.Fatalf("%s (pid %d) has not exited after %s", p.cmd.Args[0], p.pid(), timeout)
 		return 0
 	}
 }
@@ -131,15 +131,15 @@ func exe(t *testing.T, dir string, env []string, timeout time.Duration, program 
 	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = dir, append(environment(), env...), &out, &errs
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.WaitDelay = time.Second
-	began := time.Now()
+	start := time.Now()
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
 	hung := time.AfterFunc(timeout, func() { _ = cmd.Process.Kill() })
 	_ = cmd.Wait()
-	o := output{out.String(), errs.String(), cmd.ProcessState.ExitCode(), time.Since(began)}
+	o := output{out.String(), errs.String(), cmd.ProcessState.ExitCode(), time.Since(start)}
 	if !hung.Stop() {
-		t.Fatalf("%s %s does not end: %s", program, strings.Join(args, " "), o)
+		t.Fatalf("%s %s did not exit: %s", program, strings.Join(args, " "), o)
 	}
 	return o
 }

@@ -82,9 +82,9 @@ except LookupError as exc:
     print(exc)
 `
 
-// TestProgramsSurviveTheirNode checks that a program fails over to another node when its configured
-// node dies, and that values and exceptions arrive as they do between tasks.
-func TestProgramsSurviveTheirNode(t *testing.T) {
+// TestProgramsSurviveNodeFailure checks that a program fails over to another node when its
+// configured node dies, and that values and exceptions arrive as they do between tasks.
+func TestProgramsSurviveNodeFailure(t *testing.T) {
 	t.Parallel()
 	slow(t)
 	m := newMesh(t)
@@ -114,7 +114,7 @@ func TestProgramsSurviveTheirNode(t *testing.T) {
 	}
 	lines := bufio.NewScanner(stdout)
 	if !lines.Scan() || len(strings.Fields(lines.Text())) != 2 {
-		t.Errorf("the program has submitted %q", lines.Text())
+		t.Errorf("the program submitted %q", lines.Text())
 	}
 	m.nodes[0].hardKill()
 	m.openGate("Joe")
@@ -122,7 +122,7 @@ func TestProgramsSurviveTheirNode(t *testing.T) {
 		t.Error(err)
 	}
 	if want := `workflow "shop/shop" does not exist: did you mean shop/ship?`; !lines.Scan() || lines.Text() != want {
-		t.Errorf("the program says %q, want %q", lines.Text(), want)
+		t.Errorf("the program printed %q, want %q", lines.Text(), want)
 	}
 	if err := program.Wait(); err != nil {
 		t.Errorf("%v\n%s", err, &stderr)

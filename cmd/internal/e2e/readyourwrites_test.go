@@ -11,8 +11,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// TestReadYourWrites changes something through one node and looks at it through another at once,
-// with another client: what was answered is seen everywhere.
+// TestReadYourWrites writes through one node and immediately reads through another, with a
+// different client. An acknowledged write is visible everywhere.
 func TestReadYourWrites(t *testing.T) {
 	t.Parallel()
 	slow(t)
@@ -23,72 +23,72 @@ func TestReadYourWrites(t *testing.T) {
 	m.ready()
 	for round := range 12 { // each node, including the leader, takes each role several times
 		at := func(k int) *client.Client { return m.nodes[(round+k*(1+round%2))%3].client }
-		if err := readsItsWrites(t.Context(), at, fmt.Sprintf("space/%d", round)); err != nil {
+		if err := checkReadYourWrites(t.Context(), at, fmt.Sprintf("space/%d", round)); err != nil {
 			t.Fatalf("round %d: %v", round, err)
 		}
 	}
 }
 
-// readsItsWrites takes a workspace and one of its runs through their life cycle.
-func readsItsWrites(ctx context.Context, at func(int) *client.Client, name string) error {
+// checkReadYourWrites takes a workspace and one of its runs through their life cycle.
+func checkReadYourWrites(ctx context.Context, at func(int) *client.Client, name string) error {
 	w, err := at(0).CreateWorkspace(ctx, name, "")
 	if err != nil {
 		return err
 	}
-	spaces, err := at(1).Workspaces(ctx)
-	if err != nil || spaces.Value[w].Name != name {
-		return fmt.Errorf("after it was created: %v, %w", spaces.Value, err)
+	workspaces, err := at(1).Workspaces(ctx)
+	if err != nil || workspaces.Value[w].Name != name {
+		return fmt.Errorf("after creating the workspace: %v, %w", workspaces.Value, err)
 	}
 	flow := map[string]map[string]client.Definition{"m": {"f": {Parameters: []client.Parameter{}, WaitFor: []int{}}}}
 	if err := at(2).RegisterManifests(ctx, w, flow); err != nil {
 		return err
 	}
 	if _, err := at(0).Workflow(ctx, w, "m", "f"); err != nil {
-		return fmt.Errorf("after it was registered: %w", err)
+		return fmt.Errorf("after registering the workflow: %w", err)
 	}
 	run, err := at(1).Submit(ctx, client.SubmitRequest{WorkspaceID: w, Module: "m", Target: "f"})
 	if err != nil {
 		return err
 	}
 	if _, err := at(2).Run(ctx, w, run.RunID); err != nil {
-		return fmt.Errorf("after it was submitted: %w", err)
+		return fmt.Errorf("after submitting the run: %w", err)
 	}
 	if queue, err := at(0).Queue(ctx, w); err != nil || len(queue.Value) != 1 {
-		return fmt.Errorf("after it was submitted the queue has %v, %w", queue.Value, err)
+		return fmt.Errorf("after submitting the run, the queue has %v, %w", queue.Value, err)
 	}
 	if err := at(1).CancelExecution(ctx, w, run.ExecutionID); err != nil {
 		return err
 	}
 	doc, err := at(2).Run(ctx, w, run.RunID)
 	if err != nil || doc.Value.Steps[run.StepID].Executions["1"].Result == nil {
-		return fmt.Errorf("after it was cancelled it has no result, %w", err)
+		return fmt.Errorf("the cancelled run has no result, %w", err)
 	}
 	if _, err := at(0).RerunStep(ctx, w, run.StepID); err != nil {
 		return err
 	}
 	doc, err = at(1).Run(ctx, w, run.RunID)
 	if err != nil || doc.Value.Steps[run.StepID].Executions["2"] == nil {
-		return fmt.Errorf("after it was run again it has no second attempt, %w", err)
+		return fmt.Errorf("the rerun step has no second attempt, %w", err)
 	}
 	if err := at(2).PauseWorkspace(ctx, w); err != nil {
 		return err
 	}
-	if spaces, err = at(0).Workspaces(ctx); err != nil || spaces.Value[w].State != "paused" {
-		return fmt.Errorf("after the pause: %v, %w", spaces.Value[w], err)
+	if workspaces, err = at(0).Workspaces(ctx); err != nil || workspaces.Value[w].State != "paused" {
+		return fmt.Errorf("after the pause: %v, %w", workspaces.Value[w], err)
 	}
 	if err := at(1).ArchiveWorkspace(ctx, w); err != nil {
 		return err
 	}
 	if err := at(2).ResumeWorkspace(ctx, w); !client.IsCode(err, client.CodeNotFound) {
-		return fmt.Errorf("after it was archived it can be resumed: %v", err)
+		return fmt.Errorf("the archived workspace can be resumed: %v", err)
 	}
 	return nil
 }
 
-// TestWorkerOfANewWorkspace creates a workspace through one node, attaches a worker to the second,
+// TestWorkerInNewWorkspace creates a workspace through one node, attaches a worker to the second,
 // submits through the third and reads through the first, without delays. The workflows of a worker
 // that is up can be submitted.
-func TestWorkerOfANewWorkspace(t *testing.T) {
+func TestWorkerInNewWorkspace(t *testing.T) {
 	t.Parallel()
 	slow(t)
 	m := newMesh(t)
@@ -101,7 +101,7 @@ func TestWorkerOfANewWorkspace(t *testing.T) {
 	m.worker(n2.host(), "--workspace", "fresh")
 	await(t, waitTimeout, func() string {
 		if log, _ := os.ReadFile(filepath.Join(m.dir, "worker.log")); !strings.Contains(string(log), "worker is up") {
-			return "the worker does not say that it is up"
+			return "the worker has not logged that it is up"
 		}
 		return ""
 	})

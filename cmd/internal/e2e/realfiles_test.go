@@ -65,14 +65,14 @@ func TestMarkedExportCopiedByRealPrograms(t *testing.T) {
 	rsync, scp, ssh := realProgram(t, "rsync"), realProgram(t, "scp"), realProgram(t, "ssh")
 	config := startSSH(t, realProgram(t, "sshd"), realProgram(t, "ssh-keygen"))
 	m := newMesh(t)
-	made, drop := filepath.Join(m.dir, "made"), filepath.Join(m.dir, "drop")
-	for _, dir := range []string{made + "/day=1", made + "/day=2", drop} {
+	source, drop := filepath.Join(m.dir, "made"), filepath.Join(m.dir, "drop")
+	for _, dir := range []string{source + "/day=1", source + "/day=2", drop} {
 		if err := os.MkdirAll(dir, 0o700); err != nil {
 			t.Fatal(err)
 		}
 	}
 	for i, name := range []string{"part-0.json", "part-1.json", "part-2.json", "day=1/part-0.json", "day=1/part-1.json", "day=2/part-0.json", "_SUCCESS"} {
-		path, written := filepath.Join(made, name), time.Now().Add(time.Duration(i-60)*time.Minute)
+		path, written := filepath.Join(source, name), time.Now().Add(time.Duration(i-60)*time.Minute)
 		content := bytes.Repeat([]byte{'0' + byte(i)}, 200_000)
 		if name == "_SUCCESS" {
 			content = nil
@@ -102,9 +102,9 @@ def export(parts: list[Path]):
 
 	// Each copy is throttled to about a second per part, so that polls see it in progress.
 	for name, argv := range map[string][]string{
-		"archive":   {rsync, "-a", "--bwlimit=200", made + "/", drop + "/archive/"},
-		"recursive": {rsync, "-r", "--bwlimit=200", "-e", ssh + " -F " + config, made + "/", "files:" + drop + "/recursive/"},
-		"scp":       {scp, "-F", config, "-r", "-l", "1600", made, "files:" + drop + "/scp"},
+		"archive":   {rsync, "-a", "--bwlimit=200", source + "/", drop + "/archive/"},
+		"recursive": {rsync, "-r", "--bwlimit=200", "-e", ssh + " -F " + config, source + "/", "files:" + drop + "/recursive/"},
+		"scp":       {scp, "-F", config, "-r", "-l", "1600", source, "files:" + drop + "/scp"},
 	} {
 		runProgram(t, m.dir, argv...)
 		runs.want = append(runs.want, `export "`+name+`: 6 parts, 1200000 bytes"`)

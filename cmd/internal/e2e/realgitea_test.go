@@ -128,14 +128,14 @@ func (g *gitea) submit(page, action, form string) {
 
 // addHook makes Gitea send new issues to a webhook, and returns the path of the hook's settings
 // page.
-func (g *gitea) addHook(hook madeWebhook, contentType string) string {
-	var made struct{ ID int }
+func (g *gitea) addHook(hook createdWebhook, contentType string) string {
+	var created struct{ ID int }
 	reply := g.request("POST", "/api/v1/repos/ann/shop/hooks", fmt.Sprintf(
 		`{"type":"gitea","active":true,"events":["issues"],"config":{"url":%q,"secret":%q,"content_type":%q}}`, hook.Address, hook.Secret, contentType))
-	if err := json.Unmarshal([]byte(reply), &made); err != nil {
+	if err := json.Unmarshal([]byte(reply), &created); err != nil {
 		g.t.Fatal(err)
 	}
-	return fmt.Sprint("/ann/shop/settings/hooks/", made.ID)
+	return fmt.Sprint("/ann/shop/settings/hooks/", created.ID)
 }
 
 // replay presses the button "Replay" of a hook's latest delivery.
@@ -170,8 +170,8 @@ func TestGiteaWebhooks(t *testing.T) {
 
 	var alerts sync.Map
 	receiver := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
-		notice, _ := io.ReadAll(r.Body)
-		alerts.Store(string(notice), true)
+		notification, _ := io.ReadAll(r.Body)
+		alerts.Store(string(notification), true)
 	}))
 	defer receiver.Close()
 	n.expectCLI("", "alerts", "create", "ops", "--on", "missed", "--to", receiver.URL)
@@ -183,7 +183,7 @@ func TestGiteaWebhooks(t *testing.T) {
 		"form-by-issue": "forge/broken --signature X-Gitea-Signature --id body:issue.id",
 		"json-limited":  "forge/triage --per-minute 1",
 	} {
-		hook := document[madeWebhook](n, strings.Fields("webhooks add "+name+" "+options+" --body payload --header event=X-Gitea-Event")...)
+		hook := document[createdWebhook](n, strings.Fields("webhooks add "+name+" "+options+" --body payload --header event=X-Gitea-Event")...)
 		pages[name] = g.addHook(hook, name[:4])
 	}
 	inspect := func(name, want string, ok func(client.Webhook) bool) (hook client.Webhook) {
@@ -219,8 +219,8 @@ func TestGiteaWebhooks(t *testing.T) {
 		if !strings.Contains(g.request("GET", pages["form-by-issue"], ""), "the run of the first delivery failed") {
 			return "Gitea's list of deliveries does not show the failure"
 		}
-		for notice := range alerts.Range {
-			if strings.Contains(notice.(string), "webhook json-limited refused deliveries above its rate limit") {
+		for notification := range alerts.Range {
+			if strings.Contains(notification.(string), "webhook json-limited refused deliveries above its rate limit") {
 				return ""
 			}
 		}

@@ -80,8 +80,8 @@ func TestNewMailWithDovecot(t *testing.T) {
 	mailScript(startDovecot(t, realProgram(t, "dovecot"), realProgram(t, "openssl")), "test")
 }
 
-// The example of the documentation gives each mail one run, while the nodes are killed and the
-// folder is recreated.
+// The documentation example starts one run per message, while the nodes are killed and the folder
+// is recreated.
 func TestNewMailOnThreeNodes(t *testing.T) {
 	t.Parallel()
 	s := startDovecot(t, realProgram(t, "dovecot"), realProgram(t, "openssl"))
@@ -89,7 +89,7 @@ func TestNewMailOnThreeNodes(t *testing.T) {
 	local := fmt.Sprintf(`"localhost", "invoices", port=%d, ca_file=%q, every=1, max_size=1_000_000`, s.port, filepath.Join(s.dir, "cert.pem"))
 	code := strings.Replace(sourcesExample(t, "new_mail"), `"mail.example.com", "invoices"`, local, 1)
 	if strings.Contains(code, "example.com") {
-		t.Fatalf("the example would leave this machine; update the replacement above:\n%s", code)
+		t.Fatalf("the example would connect to an external host; update the replacement above:\n%s", code)
 	}
 	m.write("office.py", code+holdPolls+`
 hold(book.on)

@@ -14,12 +14,12 @@ import (
 func realProgram(t *testing.T, name string) string {
 	t.Helper()
 	if os.Getenv("COFLUX_SERVERS") == "" {
-		t.Skipf("needs %s: runs with .ci/servers", name)
+		t.Skipf("needs %s; run with .ci/servers", name)
 	}
 	if path, err := exec.LookPath(name); err == nil {
 		return path
 	}
-	// Debian keeps servers outside of an ordinary user's PATH.
+	// Debian installs servers outside an ordinary user's PATH.
 	dirs, _ := filepath.Glob("/usr/lib/postgresql/*/bin")
 	slices.Reverse(dirs)
 	for _, dir := range append(dirs, "/usr/sbin") {

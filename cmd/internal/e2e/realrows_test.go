@@ -46,8 +46,8 @@ func TestNewRowsWithMariaDB(t *testing.T) {
 	runServerScript(t, "rows.py", "pymysql", strconv.Itoa(s.port))
 }
 
-// The example of the documentation gives each order one run, while transactions commit out of order
-// and the node is killed.
+// The documentation example starts one run per order, while transactions commit out of order and
+// the node is killed.
 func TestNewRowsOnANode(t *testing.T) {
 	t.Parallel()
 	url, psql := startPostgres(t, realProgram(t, "initdb")), realProgram(t, "psql")
@@ -111,7 +111,7 @@ def count(events: list[dict]):
 	runs.expectNoMore("shop/confirm")
 	n.expectCLI(`new_rows\(orders\)`, "triggers")
 
-	// With name=, a renamed workflow continues where the old one was.
+	// With name=, a renamed workflow continues where the old one left off.
 	m.killBetweenPolls(func() {
 		m.write("shop.py", strings.ReplaceAll(code, "confirm", "thank"))
 		sql(insert("Di"))

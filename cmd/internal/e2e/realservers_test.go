@@ -18,8 +18,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// realServer is a third-party server on loopback, with a directory of its own. If the tests run as
-// root, the server runs as nobody, because some refuse root.
+// realServer is a third-party server on loopback, with its own directory. If the tests run as root,
+// the server runs as nobody, because some servers refuse to run as root.
 type realServer struct {
 	t       *testing.T
 	dir     string
@@ -119,7 +119,7 @@ func runServerScript(t *testing.T, script string, args ...string) {
 	runProgram(t, "", append([]string{"env", "PYTHONPATH=../../../pyexec/sdk", driversPython(t), "-B", "testdata/servers/" + script}, args...)...)
 }
 
-// sourcesExample returns the example of mail-and-databases.md that calls a function.
+// sourcesExample returns the example in mail-and-databases.md that calls the given function.
 func sourcesExample(t *testing.T, function string) string {
 	t.Helper()
 	page, err := os.ReadFile("../../../node/docs/mail-and-databases.md")
@@ -153,7 +153,8 @@ def hold(source):
     source.fn = held
 `
 
-// killDuringPoll kills all nodes in the poll that finds what change has added, and restarts them.
+// killDuringPoll kills all nodes during the poll that finds the data added by change, and restarts
+// them.
 func (m *mesh) killDuringPoll(change func()) {
 	m.t.Helper()
 	m.write("hold", "")
@@ -184,7 +185,7 @@ func (m *mesh) killBetweenPolls(change func()) {
 type runOutcomes struct {
 	m     *mesh
 	want  []string
-	known map[string]string // by run
+	known map[string]string // results by run ID
 }
 
 // expect adds patterns for "WORKFLOW RESULT" or "WORKFLOW failed: ERROR", and waits until each

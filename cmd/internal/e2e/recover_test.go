@@ -36,7 +36,7 @@ func TestRecover(t *testing.T) {
 		t.Error(o)
 	}
 	survivor.hardKill()
-	if o := node(survivor.dir, "--apply"); o.status != 1 || !strings.Contains(o.stderr, "still answers, so nothing was changed") {
+	if o := node(survivor.dir, "--apply"); o.status != 1 || !strings.Contains(o.stderr, "still responding, so nothing was changed") {
 		t.Error(o)
 	}
 	for _, n := range lost {
@@ -57,14 +57,14 @@ func TestRecover(t *testing.T) {
 	if o := node(survivor.dir); o.status != 0 || !strings.Contains(o.stdout, "Holds:         6 runs") || !strings.Contains(o.stdout, "Nothing was changed.") {
 		t.Error(o)
 	}
-	if o := node(survivor.dir, "--apply"); o.status != 0 || !strings.Contains(o.stdout, "begins a successor") {
+	if o := node(survivor.dir, "--apply"); o.status != 0 || !strings.Contains(o.stdout, "is now the first node of a successor") {
 		t.Fatal(o)
 	}
 
 	survivor.start()
 	await(t, waitTimeout, func() string {
 		o := survivor.cli("nodes")
-		if o.status != 0 || !strings.Contains(o.stderr, "before 'coflux resume'") {
+		if o.status != 0 || !strings.Contains(o.stderr, "until you run 'coflux resume'") {
 			return o.String()
 		}
 		return ""
@@ -72,7 +72,7 @@ func TestRecover(t *testing.T) {
 	survivor.id = ""
 	for run, value := range want {
 		if got := compact(m.value(survivor, run)); got != value {
-			t.Errorf("run %s gives %s, want %s", run, got, value)
+			t.Errorf("run %s returned %s, want %s", run, got, value)
 		}
 	}
 	m.openGate("held")
@@ -84,7 +84,7 @@ func TestRecover(t *testing.T) {
 	survivor.expectCLI("^Resumed", "resume")
 	for run, value := range map[string]string{after: `"after"`, held: `"held"`} {
 		if got := compact(m.value(survivor, run)); got != value {
-			t.Errorf("run %s gives %s, want %s", run, got, value)
+			t.Errorf("run %s returned %s, want %s", run, got, value)
 		}
 	}
 

@@ -44,10 +44,10 @@ func TestRecurrence(t *testing.T) {
 	o := n.cli("submit", "recurrences/polls", `"p"`, "-o", "json")
 	text := compact(o.stdout)
 	if started, _ := m.counts(); o.status != 0 || started["p"] != 3 {
-		t.Fatalf("it ran %d times, want 3: %s", started["p"], o)
+		t.Fatalf("the task ran %d times, want 3: %s", started["p"], o)
 	}
 	if strings.Count(text, `"successor":2,"type":"recurred"`) != 1 || strings.Count(text, `"successor":3,"type":"recurred"`) != 1 || strings.Count(text, `"data":"p"`) < 2 || !strings.Contains(text, `"recurrent":true`) {
-		t.Errorf("the document does not show it: %s", o)
+		t.Errorf("the document does not show the recurrence: %s", o)
 	}
 
 	run := document[struct{ RunID string }](n, "submit", "recurrences/void", `"v"`, "--no-wait").RunID
@@ -64,6 +64,6 @@ func TestRecurrence(t *testing.T) {
 	before, _ := m.counts()
 	n.expectCLI(`^R\w+\n$`, "submit", "flows/nap", `"n"`, "0.5")
 	if after, _ := m.counts(); after["v"] > before["v"]+1 {
-		t.Errorf("it goes on after it was cancelled: %d starts, then %d", before["v"], after["v"])
+		t.Errorf("the run keeps recurring after it was cancelled: %d starts, then %d", before["v"], after["v"])
 	}
 }

@@ -30,30 +30,30 @@ func TestRefusals(t *testing.T) {
 	if err := os.WriteFile(other, []byte(strings.Repeat("5e", 32)), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	any3 := []string{"--gossip-port", "0", "--peer-port", "0", "--http-port", "0"}
+	anyPorts := []string{"--gossip-port", "0", "--peer-port", "0", "--http-port", "0"}
 	fresh := func(more ...string) []string {
-		return append(append([]string{"--data-dir", filepath.Join(t.TempDir(), "data")}, any3...), more...)
+		return append(append([]string{"--data-dir", filepath.Join(t.TempDir(), "data")}, anyPorts...), more...)
 	}
 	for _, tt := range []struct {
 		name   string
 		status int
-		stderr string // of the last line
+		stderr string // pattern for the last line
 		args   []string
 	}{
-		{"data directory in use", 1, `in use`, append([]string{"--data-dir", n.dir}, any3...)},
-		{"HTTP port in use", 1, `the HTTP port cannot be opened: .*` + port + `.*; choose another with --http-port`, fresh("--http-port", port)},
-		{"peer port in use", 1, `the peer port cannot be opened: .*` + port + `.*; choose another with --peer-port`, fresh("--peer-port", port)},
+		{"data directory in use", 1, `in use`, append([]string{"--data-dir", n.dir}, anyPorts...)},
+		{"HTTP port in use", 1, `the HTTP port: .*` + port + `.*; choose another port with --http-port`, fresh("--http-port", port)},
+		{"peer port in use", 1, `the peer port: .*` + port + `.*; choose another port with --peer-port`, fresh("--peer-port", port)},
 		{"gossip port in use", 1, `gossip.*` + port + `.*--gossip-port`, fresh("--gossip-port", port)},
-		{"an address of no machine", 1, `the peer port cannot be opened: .*; give an address of this machine with --bind`, fresh("--bind", "::2", "--insecure", "--new-mesh")},
+		{"non-local address", 1, `the peer port: .*; use --bind with an address of this machine`, fresh("--bind", "::2", "--insecure", "--new-mesh")},
 		{"unknown flag", 64, `unknown flag: --walk; --help explains the flags`, []string{"--walk"}},
-		{"port out of range", 64, `--http-port 70000 is no port`, fresh("--http-port", "70000")},
-		{"argument", 64, `the argument "flows" is not expected`, fresh("flows")},
-		{"no module name", 64, `not the name of a Python module`, fresh("--repo", "a/b.py")},
+		{"port out of range", 64, `--http-port 70000 is not a valid port`, fresh("--http-port", "70000")},
+		{"argument", 64, `unexpected argument "flows"`, fresh("flows")},
+		{"invalid module name", 64, `not a valid Python module`, fresh("--repo", "a/b.py")},
 		{"joining other machines without a token", 1, `this node needs a join token: run 'coflux join-token' .*COFLUX_JOIN_TOKEN`, fresh("--join", "192.0.2.1:7946", "--bind", "0.0.0.0")},
-		{"beyond loopback without a mesh", 1, `this node belongs to no mesh: create one with --new-mesh`, fresh("--bind", "0.0.0.0")},
-		{"joining with another secret", 1, `cannot join the mesh at 127.0.0.1:\d+: its secret is not the one of this node; .*COFLUX_JOIN_TOKEN`,
+		{"non-loopback address without a mesh", 1, `this node does not belong to a mesh: create one with --new-mesh`, fresh("--bind", "0.0.0.0")},
+		{"joining with a different secret", 1, `cannot join the mesh at 127.0.0.1:\d+: its secret does not match this node's; .*COFLUX_JOIN_TOKEN`,
 			fresh("--join", "127.0.0.1:"+strconv.Itoa(n.gossip), "--secret-file", other)},
-		{"no directory", 1, `/proc/nothing`, append([]string{"--data-dir", "/proc/nothing"}, any3...)},
+		{"no directory", 1, `/proc/nothing`, append([]string{"--data-dir", "/proc/nothing"}, anyPorts...)},
 		{"no interpreter", 1, `no-such-python`, fresh("--path", m.code, "--repo", "flows", "--python", "no-such-python")},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
@@ -89,7 +89,7 @@ func TestCopiedDataDirectory(t *testing.T) {
 	o := exe(t, m.dir, nil, 60*time.Second, "coflux-node", "--name", "copy", "--data-dir", copied, "--gossip-port", "0", "--peer-port", "0",
 		"--http-port", "0", "--join", "127.0.0.1:"+strconv.Itoa(m.nodes[0].gossip))
 	lines := strings.Split(strings.TrimSpace(o.stderr), "\n")
-	t.Logf("the copy ended after %s with: %s", o.took.Round(time.Millisecond), lines[len(lines)-1])
+	t.Logf("the copy exited after %s with: %s", o.took.Round(time.Millisecond), lines[len(lines)-1])
 	if o.status == 0 || strings.Contains(o.stderr, "goroutine ") {
 		t.Errorf("the copy: %s", o)
 	}
@@ -111,7 +111,7 @@ func TestJoinDeadAddress(t *testing.T) {
 	await(t, waitTimeout, func() string {
 		log, _ := os.ReadFile(n.log)
 		if !n.running() {
-			return "the node ended"
+			return "the node exited"
 		}
 		if !strings.Contains(string(log), "127.0.0.1:"+strconv.Itoa(dead)) || !strings.Contains(string(log), "join") {
 			return "the log does not name the address: " + string(log)

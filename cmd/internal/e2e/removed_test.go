@@ -17,31 +17,31 @@ const removedExitStatus = 31
 func TestRemovedNodeStaysOff(t *testing.T) {
 	slow(t)
 	t.Parallel()
-	const says = "was removed from its mesh"
+	const removedMessage = "was removed from its mesh"
 	m := startMesh(t, 3)
 	n := m.nodes[2]
 	if out, err := m.coflux(m.nodes[0], "nodes", "remove", n.name); err != nil || !strings.Contains(out, "does not survive the loss of a voter") {
 		t.Fatal(out, err)
 	}
 	for range 2 {
-		if status := n.wait(t, waitTimeout); status != removedExitStatus || !strings.Contains(n.tail(1), says) {
-			t.Fatalf("it ended with status %d:\n%s", status, n.tail(3))
+		if status := n.wait(t, waitTimeout); status != removedExitStatus || !strings.Contains(n.tail(1), removedMessage) {
+			t.Fatalf("the node exited with status %d:\n%s", status, n.tail(3))
 		}
 		n.start()
 	}
 	n.wait(t, waitTimeout)
 	if os.Geteuid() != 0 {
-		t.Skip("only root may make the first process of a container")
+		t.Skip("only root can create the first process of a container")
 	}
 	n.proc = launchInNamespaces(t, syscall.CLONE_NEWPID, n.log, m.dir, append([]string{n.program}, n.args...))
 	await(t, waitTimeout, func() string {
 		if !strings.Contains(n.tail(1), "until it is stopped") {
-			return "it says that it waits: " + n.tail(3)
+			return "the node has not logged that it is waiting: " + n.tail(3)
 		}
 		return ""
 	})
 	n.signal(t, syscall.SIGTERM)
 	if status := n.wait(t, 10*time.Second); status != removedExitStatus {
-		t.Errorf("it ended with status %d:\n%s", status, n.tail(3))
+		t.Errorf("the node exited with status %d:\n%s", status, n.tail(3))
 	}
 }

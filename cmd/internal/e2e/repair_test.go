@@ -20,8 +20,8 @@ def report():
     return total("007", {"a": [1, 83]}, 0)
 `
 
-// TestRepairOnThePage repairs a step in a short browser window, with a mistake on the first try.
-func TestRepairOnThePage(t *testing.T) {
+// TestRepairInWebUI repairs a step in a short browser window, with a mistake on the first try.
+func TestRepairInWebUI(t *testing.T) {
 	slow(t)
 	t.Parallel()
 	chromium(t)
@@ -66,6 +66,6 @@ func TestRepairOnThePage(t *testing.T) {
 	click("Run the step")
 	page.shows("Completed in")
 	if len(page.scriptErrors) > 0 {
-		t.Errorf("scripts have failed: %s", strings.Join(page.scriptErrors, "\n"))
+		t.Errorf("script errors: %s", strings.Join(page.scriptErrors, "\n"))
 	}
 }

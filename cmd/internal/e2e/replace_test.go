@@ -18,13 +18,13 @@ import (
 func (m *mesh) coflux(n *node, args ...string) (stdout string, err error) {
 	cmd := exec.CommandContext(m.t.Context(), filepath.Join(bin, "coflux"), append([]string{"--host", n.host()}, args...)...)
 	cmd.Env = environment()
-	var said strings.Builder
-	cmd.Stderr = &said
+	var stderr strings.Builder
+	cmd.Stderr = &stderr
 	out, err := cmd.Output()
 	if err != nil {
-		err = fmt.Errorf("coflux %s: %w\n%s", strings.Join(args, " "), err, said.String())
+		err = fmt.Errorf("coflux %s: %w\n%s", strings.Join(args, " "), err, stderr.String())
 	}
-	m.t.Logf("coflux %s: %s%s", strings.Join(args, " "), said.String(), out)
+	m.t.Logf("coflux %s: %s%s", strings.Join(args, " "), stderr.String(), out)
 	return string(out), err
 }
 
@@ -79,7 +79,7 @@ func TestReplaceAllMachines(t *testing.T) {
 		}
 		if i != 1 {
 			if status := old.wait(t, waitTimeout); status != removedExitStatus || !strings.Contains(old.tail(3), "was removed from its mesh") {
-				t.Fatalf("%s ended with status %d:\n%s", old.name, status, old.tail(3))
+				t.Fatalf("%s exited with status %d:\n%s", old.name, status, old.tail(3))
 			}
 		}
 	}
@@ -100,7 +100,7 @@ func TestReplaceAllMachines(t *testing.T) {
 	started, _ := m.counts()
 	for token, n := range started {
 		if limit := m.limit(token); n > limit {
-			t.Errorf("%d bodies of %s have begun, at most %d may", n, token, limit)
+			t.Errorf("%d bodies of %s have started, want at most %d", n, token, limit)
 		}
 	}
 	t.Logf("%d runs were acknowledged, and all have an outcome", acknowledged)

@@ -12,9 +12,9 @@ import (
 	"time"
 )
 
-// TestRestartOfAll stops all three nodes, first gracefully and then by killing them. The history is
+// TestFullRestart stops all three nodes, first gracefully and then by killing them. The history is
 // preserved, and new runs work.
-func TestRestartOfAll(t *testing.T) {
+func TestFullRestart(t *testing.T) {
 	slow(t)
 	t.Parallel()
 	m := startMesh(t, 3)
@@ -42,7 +42,7 @@ func TestRestartOfAll(t *testing.T) {
 		for _, n := range m.nodes {
 			for run, value := range want {
 				if got := compact(m.value(n, run)); got != value {
-					t.Errorf("%s says of run %s: %s, want %s", n.name, run, got, value)
+					t.Errorf("%s: result of run %s is %s, want %s", n.name, run, got, value)
 				}
 			}
 		}
@@ -50,9 +50,9 @@ func TestRestartOfAll(t *testing.T) {
 	m.verify(true)
 }
 
-// TestRestartLosesWhatRan kills all three nodes while a task body is running. Its execution is
-// abandoned, and everything else continues.
-func TestRestartLosesWhatRan(t *testing.T) {
+// TestRestartAbandonsRunningExecutions kills all three nodes while a task body is running. Its
+// execution is abandoned, and everything else continues.
+func TestRestartAbandonsRunningExecutions(t *testing.T) {
 	slow(t)
 	t.Parallel()
 	m := startMesh(t, 3)
@@ -68,7 +68,7 @@ func TestRestartLosesWhatRan(t *testing.T) {
 	m.value(m.nodes[1], m.submit(m.nodes[1], "single", "new", ""))
 	m.awaitAbandoned(m.nodes[2], run, abandonAfter+abandonSlack)
 	if alive(body.PID) {
-		t.Error("the body is alive although it was given up (I6)")
+		t.Error("the body is alive although it was abandoned (I6)")
 	}
 	m.verify(false)
 }
@@ -97,7 +97,7 @@ func TestRollingRestart(t *testing.T) {
 		}
 	}
 	wg.Wait()
-	t.Logf("%d submissions during 9 restarts, and 8 with the begin of each", stop())
+	t.Logf("%d submissions during 9 restarts, and 8 at the start of each", stop())
 	m.settle(waitTimeout)
 	m.verify(true)
 }
@@ -152,7 +152,7 @@ func TestStopWhileStarting(t *testing.T) {
 		n.signal(t, syscall.SIGTERM)
 		// A signal that arrives before the handler is installed kills the process, with status -1.
 		if status := n.wait(t, 30*time.Second); status > 0 {
-			t.Errorf("told to stop after %d ms it ended with status %d:\n%s", 20*i, status, n.tail(15))
+			t.Errorf("when signaled after %d ms, the node exited with status %d:\n%s", 20*i, status, n.tail(15))
 			return
 		}
 	}

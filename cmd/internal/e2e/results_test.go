@@ -19,9 +19,9 @@ def letter():
     return "# Month end\n\nAll **fine** <img src=x onerror='top.bad = 1'>"
 `
 
-// TestResultsAreShownAsWhatTheyAre checks that a list of records is shown as a table, and a string
-// with a heading as Markdown in which nothing can execute.
-func TestResultsAreShownAsWhatTheyAre(t *testing.T) {
+// TestResultRendering checks that a list of records is shown as a table, and a string with a
+// heading as Markdown in which nothing can execute.
+func TestResultRendering(t *testing.T) {
 	slow(t)
 	t.Parallel()
 	chromium(t)
@@ -40,7 +40,7 @@ func TestResultsAreShownAsWhatTheyAre(t *testing.T) {
 	page.awaitEval("undefined", `typeof top.bad`)
 }
 
-const needy = `
+const missingSecretModule = `
 from coflux import task, workflow
 
 
@@ -54,13 +54,13 @@ def total():
     return rate("USD")
 `
 
-// TestAFailureNamesItsStep checks that a failure names its step in the form that commands accept. A
+// TestFailureNamesStep checks that a failure names its step in the form that commands accept. A
 // missing secret is not reported as an internal error.
-func TestAFailureNamesItsStep(t *testing.T) {
+func TestFailureNamesStep(t *testing.T) {
 	slow(t)
 	t.Parallel()
 	m := newMesh(t)
-	m.write("needy.py", needy)
+	m.write("needy.py", missingSecretModule)
 	n := m.add("--repo", "needy")
 	m.ready()
 	o := n.cli("submit", "needy/total")
@@ -72,9 +72,9 @@ func TestAFailureNamesItsStep(t *testing.T) {
 	}
 }
 
-// TestThePageSaysWhatRuns checks that a command is named after its schedule, and that the form
-// shows when a run gets older code.
-func TestThePageSaysWhatRuns(t *testing.T) {
+// TestWebUIShowsCommandNameAndStaleCode checks that a command is named after its schedule, and that
+// the form shows when a run gets older code.
+func TestWebUIShowsCommandNameAndStaleCode(t *testing.T) {
 	slow(t)
 	t.Parallel()
 	chromium(t)
@@ -91,7 +91,7 @@ func TestThePageSaysWhatRuns(t *testing.T) {
 	page.eval(`location.hash = "#/workflows/results/letter"`)
 	page.awaitEval("true", `document.querySelector("form button.primary")?.disabled === false`)
 	page.eval(`document.querySelector("form button.primary").click()`)
-	page.shows("Month end", "results.py has changed since the node n1 was started")
+	page.shows("Month end", "results.py has changed since node n1 started")
 }
 
 const visits = `
@@ -109,8 +109,8 @@ def crawl():
     return [page.result() for page in pages]
 `
 
-// TestAllFailedStepsAtOnce reruns the steps of a run that have failed in the same way.
-func TestAllFailedStepsAtOnce(t *testing.T) {
+// TestRerunAllFailedSteps reruns the steps of a run that have failed in the same way.
+func TestRerunAllFailedSteps(t *testing.T) {
 	slow(t)
 	t.Parallel()
 	chromium(t)
@@ -123,16 +123,16 @@ func TestAllFailedStepsAtOnce(t *testing.T) {
 	page.shows("The same error in 4 of 4 visit steps")
 	page.eval(`[...document.querySelectorAll(".answer button")].find((b) => b.textContent === "Run these 4 again").click()`)
 	await(t, waitTimeout, func() string {
-		again := 0
+		reruns := 0
 		for _, step := range document[struct {
 			Steps map[string]struct{ Executions map[string]struct{} }
 		}](n, "runs", "inspect", "--no-wait", run).Steps {
 			if len(step.Executions) == 2 {
-				again++
+				reruns++
 			}
 		}
-		if again != 4 {
-			return "not all steps have been run again"
+		if reruns != 4 {
+			return "not all steps have been rerun"
 		}
 		return ""
 	})

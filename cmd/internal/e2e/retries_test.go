@@ -44,7 +44,7 @@ func TestRetries(t *testing.T) {
 	leader := m.leader()
 	run := m.submitRetried(leader, 3, "flaky", "f", 2)
 	if got := m.value(leader, run); got != `"f"` {
-		t.Errorf("the run that failed twice gave %s", got)
+		t.Errorf("the run that failed twice returned %s", got)
 	}
 	doc := m.document(leader, run)
 	step := doc.Steps[run+":1"]
@@ -69,7 +69,7 @@ func TestRetries(t *testing.T) {
 	m.checkAttemptsTimeOut(leader)
 	m.retries["w"] = 2
 	if got := m.value(leader, m.submit(leader, "steady", "w", 2)); got != `"w"` {
-		t.Errorf("the call that failed twice gave %s", got)
+		t.Errorf("the call that failed twice returned %s", got)
 	}
 	m.checkRetryAfterNodeLoss()
 	m.settle(waitTimeout)
@@ -96,7 +96,7 @@ func (m *mesh) checkAttemptsTimeOut(n *node) {
 		if e.Token == "z" {
 			await(m.t, waitTimeout, func() string {
 				if alive(e.PID) {
-					return "a body that took too long is alive"
+					return "a body that timed out is still alive"
 				}
 				return ""
 			})
@@ -117,7 +117,7 @@ func (m *mesh) checkRetryAfterNodeLoss() {
 			m.value(leader, run)
 			continue
 		}
-		began := time.Now()
+		start := time.Now()
 		on.hardKill()
 		var second effect
 		await(m.t, waitTimeout, func() string {
@@ -129,13 +129,13 @@ func (m *mesh) checkRetryAfterNodeLoss() {
 			}
 			return "there is no second attempt"
 		})
-		m.t.Logf("tried again %s after kill -9 of the executing node", time.Since(began).Round(time.Millisecond))
+		m.t.Logf("retried %s after kill -9 of the executing node", time.Since(start).Round(time.Millisecond))
 		if m.nodeOfEffect(second) == on {
 			m.t.Errorf("the second attempt runs on the dead node")
 		}
 		m.openGate(token)
 		if got := m.value(leader, run); got != `"`+token+`"` {
-			m.t.Errorf("the run whose node died gave %s", got)
+			m.t.Errorf("the run whose node died returned %s", got)
 		}
 		on.start()
 		m.ready()

@@ -32,10 +32,10 @@ def wide(n: int, broken: bool = False):
 `
 
 // emulate sets the viewport size and the color scheme.
-func (b *tab) emulate(width, height int, colours string) {
+func (b *tab) emulate(width, height int, scheme string) {
 	b.t.Helper()
 	b.call("Emulation.setDeviceMetricsOverride", map[string]any{"width": width, "height": height, "deviceScaleFactor": 1, "mobile": width < 700})
-	b.call("Emulation.setEmulatedMedia", map[string]any{"features": []map[string]string{{"name": "prefers-color-scheme", "value": colours}}})
+	b.call("Emulation.setEmulatedMedia", map[string]any{"features": []map[string]string{{"name": "prefers-color-scheme", "value": scheme}}})
 }
 
 // screenshot returns the page as a PNG image.
@@ -86,9 +86,9 @@ func TestRunPage(t *testing.T) {
 	run := document[struct{ RunID string }](n, "submit", "wide/wide", "12", "true", "--no-wait").RunID
 	page := openTab(t, "http://"+n.host()+"/#/run/"+run)
 	page.call("Runtime.enable", nil)
-	for _, colours := range []string{"light", "dark"} {
+	for _, scheme := range []string{"light", "dark"} {
 		for _, width := range []int{1400, 390} {
-			page.emulate(width, 900, colours)
+			page.emulate(width, 900, scheme)
 			page.call("Page.reload", nil)
 			page.shows("ValueError: part ", "The same error in", "wide.py:", `raise ValueError(f"part {i} is bad")`, "× 12", "Retry")
 			page.awaitEval("true", `document.documentElement.scrollWidth <= innerWidth`)
@@ -121,7 +121,7 @@ func TestRunPage(t *testing.T) {
 	page.press("Home")
 	page.shows("#2")
 	if len(page.scriptErrors) > 0 {
-		t.Errorf("scripts have failed: %s", strings.Join(page.scriptErrors, "\n"))
+		t.Errorf("script errors: %s", strings.Join(page.scriptErrors, "\n"))
 	}
 }
 
@@ -145,9 +145,9 @@ func (b *tab) busySeconds() (seconds float64) {
 	return seconds
 }
 
-// TestPageStaysFluid watches a run of 2,001 steps with a row for each, of which the web UI renders
-// only the visible ones. With -v it logs the share of time that the page is busy.
-func TestPageStaysFluid(t *testing.T) {
+// TestWebUIStaysResponsive watches a run of 2,001 steps with a row for each, of which the web UI
+// renders only the visible ones. With -v it logs the share of time that the page is busy.
+func TestWebUIStaysResponsive(t *testing.T) {
 	slow(t)
 	t.Parallel()
 	chromium(t)
@@ -160,30 +160,30 @@ func TestPageStaysFluid(t *testing.T) {
 	page.shows("× 2,000")
 	page.eval(`[...document.querySelectorAll(".step")].find((row) => row.innerText.includes("× 2,000")).querySelector(".toggle").click()`)
 	page.call("Performance.enable", nil)
-	began, before := time.Now(), page.busySeconds()
+	start, before := time.Now(), page.busySeconds()
 	await(t, 4*time.Minute, func() string {
 		if text := page.eval(`document.querySelector(".facts").innerText`); !strings.Contains(text, "Completed") {
 			return text
 		}
 		return ""
 	})
-	share := (page.busySeconds() - before) / time.Since(began).Seconds()
-	t.Logf("the page worked for %.0f %% of the time", 100*share)
+	share := (page.busySeconds() - before) / time.Since(start).Seconds()
+	t.Logf("the page was busy for %.0f %% of the time", 100*share)
 	if elements, _ := strconv.Atoi(page.eval(`document.querySelectorAll("*").length`)); elements > 1500 {
 		t.Errorf("the page has %d elements", elements)
 	}
 }
 
-var pictures = flag.String("pictures", "", "write the pictures of the documentation into this directory")
+var pictures = flag.String("pictures", "", "write the documentation screenshots to this directory")
 
-// TestPictures makes the pictures of the README from a real run of an example, which needs pandas
+// TestPictures takes the README screenshots from a real run of an example, which needs pandas
 // and matplotlib:
 //
 //	go test ./cmd/internal/e2e -run TestPictures -pictures "$PWD/node/docs/images"
 func TestPictures(t *testing.T) {
 	slow(t)
 	if *pictures == "" {
-		t.Skip("makes pictures with -pictures DIRECTORY")
+		t.Skip("takes screenshots; run with -pictures DIRECTORY")
 	}
 	examples, err := filepath.Abs("../../../examples")
 	if err != nil {

@@ -57,20 +57,20 @@ func TestBackupInS3(t *testing.T) {
 	ok("Builds on: ", "inspect", "s3://saved/two.backup")
 	refused("is there already", "save", "s3://saved/one.backup")
 	refused("cannot read s3://saved/none: ", "inspect", "s3://saved/none")
-	refused("names no object", "save", "s3://saved")
+	refused("does not name an object", "save", "s3://saved")
 	refused("cannot look for s3://nowhere/x: ", "save", "s3://nowhere/x")
 	refused("cannot write s3://nowhere/x: ", "save", "s3://nowhere/x", "--force")
 	key = "writer"
-	refused("use --force to write without looking", "save", "s3://saved/three.backup")
+	refused("use --force to write without checking", "save", "s3://saved/three.backup")
 	ok("Saved s3://saved/three.backup.", "save", "s3://saved/three.backup", "--force")
 	key = "id"
 	n.hardKill()
 
-	again := newMesh(t)
-	ok("Restored into ", "restore", "s3://saved/two.backup", "s3://saved/one.backup", "--data-dir", filepath.Join(again.dir, "n1"))
-	restored := again.add("--repo", "flows")
-	again.ready()
-	if got := compact(again.value(restored, second)); got != `["second","second.1"]` {
+	restoredMesh := newMesh(t)
+	ok("Restored into ", "restore", "s3://saved/two.backup", "s3://saved/one.backup", "--data-dir", filepath.Join(restoredMesh.dir, "n1"))
+	restored := restoredMesh.add("--repo", "flows")
+	restoredMesh.ready()
+	if got := compact(restoredMesh.value(restored, second)); got != `["second","second.1"]` {
 		t.Errorf("%s", got)
 	}
 	restored.expectCLI(strings.Repeat("v", 1000), "runs", "result", first)

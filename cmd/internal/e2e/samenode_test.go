@@ -56,9 +56,9 @@ def asks(token):
     return int(file.read_text())
 `
 
-// TestAStoppingNodeFinishesWithItsFiles stops a node whose workflow has yet to call tasks that only
+// TestDrainingNodeRunsSameNodeTasks stops a node whose workflow has yet to call tasks that only
 // this node can run.
-func TestAStoppingNodeFinishesWithItsFiles(t *testing.T) {
+func TestDrainingNodeRunsSameNodeTasks(t *testing.T) {
 	t.Parallel()
 	m := newMesh(t)
 	gate := filepath.Join(t.TempDir(), "gate")
@@ -87,21 +87,21 @@ func TestAStoppingNodeFinishesWithItsFiles(t *testing.T) {
 					return ""
 				}
 			}
-			return "the node does not drain"
+			return "the node is not draining"
 		})
 		if err := os.WriteFile(gate, nil, 0o600); err != nil {
 			t.Fatal(err)
 		}
 		at.wait(t, 60*time.Second)
 		if got := m.value(other, run); got != "[16,2,2]" {
-			t.Errorf("%s gave %s", name, got)
+			t.Errorf("%s returned %s", name, got)
 		}
 	}
 }
 
-// TestADurableRunLeavesItsFiles stops a node whose durable workflow waits for user input. The
+// TestMovedDurableRunRecreatesFiles stops a node whose durable workflow waits for user input. The
 // workflow resumes on another node, where its files have to be recreated.
-func TestADurableRunLeavesItsFiles(t *testing.T) {
+func TestMovedDurableRunRecreatesFiles(t *testing.T) {
 	t.Parallel()
 	slow(t)
 	m := newMesh(t)
@@ -117,6 +117,6 @@ func TestADurableRunLeavesItsFiles(t *testing.T) {
 	other := m.others(at)[0]
 	other.expectCLI(``, "inputs", "respond", question, `"yes"`)
 	if got := m.value(other, run); got != "2" {
-		t.Errorf("the run gave %s", got)
+		t.Errorf("the run returned %s", got)
 	}
 }

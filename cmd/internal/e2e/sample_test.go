@@ -47,9 +47,9 @@ const findLayoutErrors = `(() => {
   return [...new Set([...cut, ...over])].slice(0, 5).join("\n");
 })()`
 
-// TestPagesOfABusyMesh checks what the web UI shows for many runs, and that nothing is clipped or
+// TestWebUIWithBusyMesh checks what the web UI shows for many runs, and that nothing is clipped or
 // hidden, in all widths and color schemes.
-func TestPagesOfABusyMesh(t *testing.T) {
+func TestWebUIWithBusyMesh(t *testing.T) {
 	slow(t)
 	t.Parallel()
 	chromium(t)
@@ -79,9 +79,9 @@ func TestPagesOfABusyMesh(t *testing.T) {
 	page := openTab(t, "http://"+n.host()+"/")
 	page.shows("Run a workflow")
 	page.call("Runtime.enable", nil)
-	for _, colours := range []string{"light", "dark"} {
+	for _, scheme := range []string{"light", "dark"} {
 		for _, width := range []int{1440, 1024, 720, 390} {
-			page.emulate(width, 900, colours)
+			page.emulate(width, 900, scheme)
 			for view, texts := range views {
 				page.eval(`location.hash = "#/` + view + `"`)
 				page.shows(texts...)
@@ -96,12 +96,12 @@ func TestPagesOfABusyMesh(t *testing.T) {
 	page.overrideFields("/api/nodes", `{ faults: [{ kind: "time", text: "the time of the mesh is 2 hours ahead of rome" }] }`)
 	page.shows("Times may be wrong: the time of the mesh is 2 hours ahead of rome.")
 	if len(page.scriptErrors) > 0 {
-		t.Errorf("scripts have failed: %s", strings.Join(page.scriptErrors, "\n"))
+		t.Errorf("script errors: %s", strings.Join(page.scriptErrors, "\n"))
 	}
 }
 
 // overrideFields replaces fields in a document that the web UI fetches from the node, and refreshes
-// the document at once.
+// the document immediately.
 func (b *tab) overrideFields(path, fields string) {
 	b.t.Helper()
 	b.eval(`import("/live.js").then(({ live }) => {
@@ -114,8 +114,8 @@ func (b *tab) overrideFields(path, fields string) {
 	})`)
 }
 
-// TestAMomentToTakeItBack cancels a run and answers a prompt, and undoes both.
-func TestAMomentToTakeItBack(t *testing.T) {
+// TestWebUIUndo cancels a run and answers a prompt, and undoes both.
+func TestWebUIUndo(t *testing.T) {
 	slow(t)
 	t.Parallel()
 	chromium(t)
@@ -156,7 +156,7 @@ func TestAMomentToTakeItBack(t *testing.T) {
 	page.call("Page.navigate", map[string]any{"url": "about:blank"}) // closing the tab carries out the pending action
 	await(t, waitTimeout, func() string {
 		if !strings.Contains(n.cli("inputs", "inspect", run+"/i1").stdout, "Status: dismissed") {
-			return "the question is open"
+			return "the question is still open"
 		}
 		return ""
 	})

@@ -55,7 +55,7 @@ func TestLeaderDiesWhenSchedulesAreDue(t *testing.T) {
 		for i := range count {
 			past := doc.Value[fmt.Sprintf("%s.%d", series, i)].Past
 			if len(past) != 1 || past[0].RunID == nil || past[0].At != due.UnixMilli() {
-				return fmt.Sprintf("schedule %d has the past %+v", i, past)
+				return fmt.Sprintf("schedule %d has history %+v", i, past)
 			}
 			runs[*past[0].RunID] = true
 		}

@@ -71,9 +71,9 @@ func (m *mesh) files() map[string]string {
 	return found
 }
 
-// TestSecretsAreFoundNowhere runs tasks with a secret, kills their node while they run, and
-// searches all stored data and responses for the secret.
-func TestSecretsAreFoundNowhere(t *testing.T) {
+// TestSecretsDoNotLeak runs tasks with a secret, kills their node while they run, and searches all
+// stored data and responses for the secret.
+func TestSecretsDoNotLeak(t *testing.T) {
 	t.Parallel()
 	slow(t)
 	m := newMesh(t)
@@ -89,8 +89,8 @@ func TestSecretsAreFoundNowhere(t *testing.T) {
 	}
 	n := m.nodes[0]
 	n.expectCLI(`^Set secret DB_URL in workspace 'default'`, "secrets", "set", "DB_URL", "--file", file)
-	said := n.expectCLI("run: R", "submit", "telling/tell", "held", "--no-wait")
-	run := strings.TrimSuffix(strings.TrimPrefix(said, "Workflow submitted (run: "), ").")
+	out := n.expectCLI("run: R", "submit", "telling/tell", "held", "--no-wait")
+	run := strings.TrimSuffix(strings.TrimPrefix(out, "Workflow submitted (run: "), ").")
 	m.nodeOfEffect(m.awaitStart("fetch")).hardKill()
 	m.openGate("held")
 	n = m.running()[0]
@@ -99,9 +99,9 @@ func TestSecretsAreFoundNowhere(t *testing.T) {
 		t.Fatalf("%s, %v", result.Raw, err)
 	}
 
-	var told strings.Builder
+	var responses strings.Builder
 	for _, args := range [][]string{{"runs", "inspect", run}, {"logs", run, "--recursive"}, {"runs", "result", run}, {"secrets", "list"}} {
-		told.WriteString(n.expectCLI("", append(args, "-o", "json")...))
+		responses.WriteString(n.expectCLI("", append(args, "-o", "json")...))
 	}
 	saved := filepath.Join(m.dir, "restored")
 	n.expectCLI("Secrets: 1, encrypted", "backup", "save", filepath.Join(m.dir, "one.backup"))
@@ -110,7 +110,7 @@ func TestSecretsAreFoundNowhere(t *testing.T) {
 		n.gracefulStop() // flushes its memory to disk
 	}
 	places := m.files()
-	places["an answer"] = told.String()
+	places["an answer"] = responses.String()
 	found := map[string]int{}
 	for place, text := range places {
 		for _, mark := range []string{"marker-in-logs", "marker-in-state"} {
@@ -120,11 +120,11 @@ func TestSecretsAreFoundNowhere(t *testing.T) {
 		}
 		for _, form := range []string{"canary-7391", "Y2FuYXJ5LTczOT", "NhbmFyeS03Mzkx", "jYW5hcnktNzM5M"} {
 			if strings.Contains(text, form) {
-				t.Errorf("%s has the secret", place)
+				t.Errorf("%s contains the secret", place)
 			}
 		}
 	}
 	if found["marker-in-logs"] < 3 || found["marker-in-state"] < 3 {
-		t.Errorf("the search finds too little: %v", found)
+		t.Errorf("the search found too few markers: %v", found)
 	}
 }

@@ -59,7 +59,7 @@ func TestSecureMesh(t *testing.T) {
 	m.ready()
 	for _, n := range m.nodes {
 		if got := m.value(n, m.submit(n, "parent", n.name, "")); !strings.Contains(got, n.name) {
-			t.Errorf("%s answers %s", n.name, got)
+			t.Errorf("%s returned %s", n.name, got)
 		}
 	}
 	before := m.token
@@ -76,7 +76,7 @@ func TestSecureMesh(t *testing.T) {
 	m.checkNoKeysLeaked(first, before)
 	if o := exe(t, m.dir, nil, waitTimeout, "coflux-node", "--insecure", "--bind", w.subnet+"254", "--data-dir", filepath.Join(m.dir, "open"),
 		"--secret-file", filepath.Join(first.dir, "mesh-secret"), "--join", net.JoinHostPort(first.ip, strconv.Itoa(first.gossip)),
-		"--http-port", "0", "--gossip-port", "0", "--peer-port", "0"); o.status != 1 || !strings.Contains(o.stderr, "clients of this mesh need tokens") {
+		"--http-port", "0", "--gossip-port", "0", "--peer-port", "0"); o.status != 1 || !strings.Contains(o.stderr, "this mesh requires tokens") {
 		t.Errorf("a node with --insecure opens the mesh: %s", o)
 	}
 }
@@ -95,9 +95,9 @@ func (m *mesh) checkNoKeysLeaked(first *node, shown string) {
 	}
 	secret := secrets.Now
 	keys := map[string]string{"the secret": secret.Text(), "the secret in binary": string(secret[:]), "the old secret": secrets.Past[0].Text(),
-		"the admin token": m.token, "the first admin token": shown, "the join token": strings.TrimPrefix(m.env[0], "COFLUX_JOIN_TOKEN=")}
+		"the admin token": m.token, "the initial admin token": shown, "the join token": strings.TrimPrefix(m.env[0], "COFLUX_JOIN_TOKEN=")}
 	places := map[string]int{}
-	look := func(place, text string) {
+	search := func(place, text string) {
 		for what, key := range keys {
 			if !strings.Contains(text, key) {
 				continue
@@ -109,23 +109,23 @@ func (m *mesh) checkNoKeysLeaked(first *node, shown string) {
 	}
 	lines, err := filepath.Glob("/proc/[0-9]*/cmdline")
 	if err != nil || len(lines) == 0 {
-		m.t.Fatal("no processes are found", err)
+		m.t.Fatal("no processes found", err)
 	}
 	for _, line := range lines {
 		text, _ := os.ReadFile(line) // the process may have exited
-		look(line, string(text))
+		search(line, string(text))
 	}
 	for _, n := range m.nodes {
 		n.gracefulStop()
 	}
 	for place, text := range m.files() {
-		look(place, text)
+		search(place, text)
 	}
 	for _, n := range m.nodes {
 		n.start()
 	}
-	if places["the secret"] != len(m.nodes) || places["the first admin token"] != 1 {
-		m.t.Errorf("the search finds too little: %v", places)
+	if places["the secret"] != len(m.nodes) || places["the initial admin token"] != 1 {
+		m.t.Errorf("the search found too few keys: %v", places)
 	}
 }
 
@@ -142,11 +142,11 @@ func TestInsecureMeshBecomesSecure(t *testing.T) {
 	}
 	m.ready()
 	for _, n := range m.nodes {
-		n.awaitLog(`\[WARN\].*(every machine that reaches the HTTP port can run any command)`)
+		n.awaitLog(`\[WARN\].*(any machine that can reach the HTTP port can run any command)`)
 	}
 	done := m.submit(first, "single", "before", "")
 	m.value(first, done)
-	waits := m.submit(first, "tunnel", "wait.t", 2)
+	waiting := m.submit(first, "tunnel", "wait.t", 2)
 	m.awaitStart("wait.t.0")
 	for _, n := range m.nodes {
 		n.gracefulStop()
@@ -169,8 +169,8 @@ func TestInsecureMeshBecomesSecure(t *testing.T) {
 	m.value(first, done)
 	m.openGate("wait.t-0")
 	m.openGate("wait.t-1")
-	if got := m.value(m.nodes[1], waits); got != "1" {
-		t.Errorf("the workflow that waited gave %s", got)
+	if got := m.value(m.nodes[1], waiting); got != "1" {
+		t.Errorf("the waiting workflow returned %s", got)
 	}
 	m.settle(waitTimeout)
 	m.verify(false)

@@ -16,18 +16,18 @@ import (
 )
 
 // slowDisk adds delay to each fsync of the node, until the returned function is called.
-func (n *node) slowDisk(delay time.Duration) (fast func()) {
+func (n *node) slowDisk(delay time.Duration) (restore func()) {
 	n.m.t.Helper()
 	strace, err := exec.LookPath("strace")
 	if err != nil {
-		n.m.t.Skip("slow disks are made with strace, which is not here")
+		n.m.t.Skip("simulating slow disks requires strace, which is not installed")
 	}
 	calls := filepath.Join(n.m.dir, n.name+".fsyncs")
 	p := launch(n.m.t, n.log, n.m.dir, []string{strace, "-f", "-q", "-p", fmt.Sprint(n.pid()), "-o", calls, "-e", "trace=fsync,fdatasync",
 		"-e", fmt.Sprintf("inject=fsync,fdatasync:delay_enter=%d", delay.Microseconds())})
 	await(n.m.t, waitTimeout, func() string {
 		if !p.running() {
-			n.m.t.Skipf("a process cannot be traced here: %s", n.tail(3))
+			n.m.t.Skipf("cannot trace a process here: %s", n.tail(3))
 		}
 		if n.tracer() == 0 {
 			return "not traced yet"
@@ -67,12 +67,12 @@ func TestSlowDisks(t *testing.T) {
 		m.add("--repo", "flows")
 	}
 	m.ready()
-	leads := m.leader()
-	talks := m.submit(leads, "chatter", "s", "s")
+	leader := m.leader()
+	chatterRun := m.submit(leader, "chatter", "s", "s")
 	on := m.nodeOfEffect(m.awaitStart("s"))
 	runs := map[string]string{} // values by run
-	for _, victim := range []*node{m.others(leads, on)[0], leads} {
-		fast := victim.slowDisk(200 * time.Millisecond)
+	for _, victim := range []*node{m.others(leader, on)[0], leader} {
+		restore := victim.slowDisk(200 * time.Millisecond)
 		for i, n := range m.nodes {
 			text := strings.Repeat(fmt.Sprintf("%s%d", victim.name, i), 5000)
 			runs[m.submit(n, "single", text, "")] = text
@@ -92,20 +92,20 @@ func TestSlowDisks(t *testing.T) {
 			for _, n := range m.nodes {
 				m.hasValue(n, run)
 				if o := n.cli("runs", "result", run); !strings.Contains(o.stdout, text) {
-					t.Errorf("%s gives %.200s for %.40s", n.name, o, text)
+					t.Errorf("%s returned %.200s for %.40s", n.name, o, text)
 				}
 			}
 		}
-		fast()
-		if victim != leads && m.leader() != leads {
-			t.Errorf("%s leads no more, because the disk of %s is slow", leads.name, victim.name)
+		restore()
+		if victim != leader && m.leader() != leader {
+			t.Errorf("%s is no longer the leader, because the disk of %s is slow", leader.name, victim.name)
 		}
 	}
 	m.openGate("s")
-	all := compact(m.value(leads, talks))
+	all := compact(m.value(leader, chatterRun))
 	for _, n := range m.nodes {
 		await(t, waitTimeout, func() string {
-			if got := fmt.Sprint(m.lines(n, talks)); got != all {
+			if got := fmt.Sprint(m.lines(n, chatterRun)); got != all {
 				return fmt.Sprintf("%s shows %s lines of %s", n.name, got, all)
 			}
 			return ""
@@ -126,23 +126,23 @@ func TestAssetsOnSlowDisks(t *testing.T) {
 	}
 	m.ready()
 	victim := m.others(m.leader())[0]
-	fast := victim.slowDisk(200 * time.Millisecond)
+	restore := victim.slowDisk(200 * time.Millisecond)
 	o := m.leader().cli("submit", "keeping/pass_on", "20", `"slow"`, "-o", "json")
 	if o.status != 0 {
 		t.Fatal(o)
 	}
-	fast()
+	restore()
 	run := strings.Split(slices.Sorted(maps.Keys(decode[client.Run](t, o.stdout).Steps))[0], ":")[0]
 	for _, n := range m.nodes {
 		if o := n.cli("runs", "result", run); !strings.Contains(o.stdout, "slow 19") || strings.Count(o.stdout, "all/d") != 20 {
-			t.Errorf("not all files came through: %s", o)
+			t.Errorf("some files are missing: %s", o)
 		}
 	}
 }
 
-// TestLeaderOnASlowDiskHandsOver slows down the leader's disk while runs are submitted. A node with
-// a fast disk becomes the leader, and remains so after the slow disk recovers.
-func TestLeaderOnASlowDiskHandsOver(t *testing.T) {
+// TestSlowLeaderTransfersLeadership slows down the leader's disk while runs are submitted. A node
+// with a fast disk becomes the leader, and remains so after the slow disk recovers.
+func TestSlowLeaderTransfersLeadership(t *testing.T) {
 	slow(t)
 	t.Parallel()
 	m := newMesh(t)
@@ -155,28 +155,28 @@ func TestLeaderOnASlowDiskHandsOver(t *testing.T) {
 	other := m.others(victim)[0]
 	work := func(what string, n int) (took []time.Duration) {
 		for i := range n {
-			began := time.Now()
+			submitStart := time.Now()
 			m.submit(other, "single", fmt.Sprint(what, i), "")
-			took = append(took, time.Since(began).Round(time.Millisecond))
+			took = append(took, time.Since(submitStart).Round(time.Millisecond))
 		}
 		slices.Sort(took)
 		return took
 	}
 	t.Logf("a submit takes %s", work("before", 10)[5])
-	fast := victim.slowDisk(200 * time.Millisecond)
-	began := time.Now()
+	restore := victim.slowDisk(200 * time.Millisecond)
+	start := time.Now()
 	for i := 0; m.leader() == victim; i++ {
-		if time.Since(began) > waitTimeout {
-			t.Fatalf("%s still leads, on a disk that takes 200 ms for each sync", victim.name)
+		if time.Since(start) > waitTimeout {
+			t.Fatalf("%s is still the leader, on a disk that takes 200 ms for each sync", victim.name)
 		}
 		t.Logf("a submit takes %s", work(fmt.Sprint("slow", i, "-"), 5)[2])
 	}
 	next := m.leader()
-	t.Logf("%s took the lead after %s; a submit takes %s", next.name, time.Since(began).Round(time.Second), work("after", 20)[10])
-	fast()
+	t.Logf("%s became the leader after %s; a submit takes %s", next.name, time.Since(start).Round(time.Second), work("after", 20)[10])
+	restore()
 	work("again", 20)
-	if leads := m.leader(); leads != next {
-		t.Errorf("the lead went on from %s to %s", next.name, leads.name)
+	if leader := m.leader(); leader != next {
+		t.Errorf("leadership moved from %s to %s", next.name, leader.name)
 	}
 	m.settle(waitTimeout)
 	m.verify(true)

@@ -22,11 +22,11 @@ func TestWorkflowCallsWorkflow(t *testing.T) {
 	}
 	inner, _, _ := strings.Cut(call.Result.Execution.ExecutionID, ":")
 	if child := m.document(n, inner); child.Parent == nil || child.Parent.ExecutionID != call.ExecutionID {
-		t.Errorf("the run of the call has the parent %+v", child.Parent)
+		t.Errorf("the called run has parent %+v", child.Parent)
 	}
 	m.openGate("o")
 	if got := m.value(n, run); got != `["o","o.1"]` {
-		t.Errorf("the caller gave %s", got)
+		t.Errorf("the caller returned %s", got)
 	}
 	if _, call := m.document(n, run).Steps[run+":2"].Latest(); !call.Result.OK() || call.Result.Result == nil {
 		t.Errorf("the call ended with %s", call.Result.Raw)
@@ -41,7 +41,7 @@ func TestWorkflowCallsWorkflow(t *testing.T) {
 	m.settle(waitTimeout)
 	await(t, waitTimeout, func() string {
 		if alive(body.PID) {
-			return "the body of the called workflow lives on"
+			return "the body of the called workflow is still alive"
 		}
 		return ""
 	})

@@ -23,17 +23,17 @@ func TestStormAcrossFailover(t *testing.T) {
 	leader := m.leader()
 	for i := 0; leader != m.nodes[0]; i++ {
 		if i == 10 {
-			t.Fatalf("%s does not come to lead", m.nodes[0].name)
+			t.Fatalf("%s does not become the leader", m.nodes[0].name)
 		}
 		leader.gracefulStop() // transfers leadership
 		leader.start()
 		m.ready()
 		leader = m.leader()
 	}
-	began, killed := m.storm(200, leader)
-	t.Logf("all triggers were answered %s after the death of the leader", time.Since(killed).Round(time.Millisecond))
+	start, killed := m.storm(200, leader)
+	t.Logf("all submissions were acknowledged %s after the leader died", time.Since(killed).Round(time.Millisecond))
 	m.settle(waitTimeout)
-	t.Logf("all runs were finished %s after the first trigger", time.Since(began).Round(time.Millisecond))
+	t.Logf("all runs finished %s after the first submission", time.Since(start).Round(time.Millisecond))
 	m.verify(true)
 	values := m.values()
 	for _, e := range m.hist.all() {
@@ -47,7 +47,7 @@ func TestStormAcrossFailover(t *testing.T) {
 }
 
 // storm sends submissions to all nodes, and kills victim after a third of them have been answered.
-func (m *mesh) storm(triggers int, victim *node) (began, killed time.Time) {
+func (m *mesh) storm(submissions int, victim *node) (start, killed time.Time) {
 	m.t.Helper()
 	ctx, cancel := context.WithTimeout(m.t.Context(), waitTimeout)
 	defer cancel()
@@ -62,14 +62,14 @@ func (m *mesh) storm(triggers int, victim *node) (began, killed time.Time) {
 				}
 				nodes := slices.Concat(m.nodes[i%len(m.nodes):], m.nodes[:i%len(m.nodes)])
 				if _, err := m.submitWithFailover(ctx, nodes, target, fmt.Sprintf("s%d", i), ""); err != nil {
-					m.t.Errorf("trigger %d through %s: %v", i, nodes[0].name, err)
+					m.t.Errorf("submission %d through %s: %v", i, nodes[0].name, err)
 				}
 			}
 		})
 	}
-	began = time.Now()
-	for i := range triggers {
-		if i == triggers/3 {
+	start = time.Now()
+	for i := range submissions {
+		if i == submissions/3 {
 			victim.hardKill()
 			killed = time.Now()
 		}
@@ -77,7 +77,7 @@ func (m *mesh) storm(triggers int, victim *node) (began, killed time.Time) {
 	}
 	close(jobs)
 	wg.Wait()
-	return began, killed
+	return start, killed
 }
 
 // values returns the outcome of each run as JSON: its value, or else its result.

@@ -26,13 +26,13 @@ func evil(t *testing.T, port int) net.Addr {
 			if err != nil {
 				return
 			}
-			go passOn(c, port)
+			go forwardConn(c, port)
 		}
 	}()
 	return ln.Addr()
 }
 
-func passOn(c net.Conn, port int) {
+func forwardConn(c net.Conn, port int) {
 	defer c.Close()
 	r := bufio.NewReader(c)
 	if start, err := r.Peek(6); err != nil || string(start) == "GET / " {
@@ -82,9 +82,9 @@ func (b *tab) attack(base, mode, session string) string {
 	return read
 }
 
-// TestWebPagesReachNoPort opens pages of a foreign site that attack the three ports of a node,
-// directly and by DNS rebinding.
-func TestWebPagesReachNoPort(t *testing.T) {
+// TestCrossOriginRequestsAreRefused opens pages of a foreign site that attack the three ports of a
+// node, directly and by DNS rebinding.
+func TestCrossOriginRequestsAreRefused(t *testing.T) {
 	slow(t)
 	t.Parallel()
 	chromium(t)

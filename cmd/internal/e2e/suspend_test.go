@@ -106,10 +106,10 @@ func TestSuspension(t *testing.T) {
 	slow(t)
 	m := suspendedMesh(t, 1)
 	n := m.nodes[0]
-	began := time.Now()
+	start := time.Now()
 	o := n.cli("submit", "suspensions/sleeps", `"s"`, "0.4", "-o", "json")
-	if text := compact(o.stdout); o.status != 0 || strings.Count(text, `"type":"suspended"`) != 2 || !strings.Contains(text, `"data":4`) || time.Since(began) < 800*time.Millisecond {
-		t.Errorf("it took %s: %s", time.Since(began), o)
+	if text := compact(o.stdout); o.status != 0 || strings.Count(text, `"type":"suspended"`) != 2 || !strings.Contains(text, `"data":4`) || time.Since(start) < 800*time.Millisecond {
+		t.Errorf("the run took %s: %s", time.Since(start), o)
 	}
 
 	m.checkSuspends(n, "w", "0", "one", "two")
@@ -120,12 +120,12 @@ func TestSuspension(t *testing.T) {
 	m.openGate("six")
 	await(t, waitTimeout, func() string {
 		if _, ended := m.counts(); ended["c.six"] != 1 {
-			return "the second child does not end"
+			return "the second child has not finished"
 		}
 		return ""
 	})
 	if started, _ := m.counts(); started["c"] != 0 {
-		t.Error("a call began before what it waits for was over")
+		t.Error("a call started before its dependencies had finished")
 	}
 	m.openGate("five")
 	n.expectCLI(`\nResult: `, "runs", "inspect", "--wait", run)
@@ -147,7 +147,7 @@ func (m *mesh) checkSuspends(n *node, token, timeout, one, two string) {
 	run := document[struct{ RunID string }](n, "submit", "suspensions/waits", `"`+token+`"`, timeout, `"`+one+`"`, `"`+two+`"`, "--no-wait").RunID
 	m.awaitSuspended(n, token, run)
 	if text := compact(n.cli("queue", "-o", "json").stdout); !strings.Contains(text, fmt.Sprintf(`"dependencies":["%s:2:1","%s:3:1"]`, run, run)) {
-		m.t.Errorf("the queue does not say what it waits for: %s", text)
+		m.t.Errorf("the queue does not show what the execution is waiting for: %s", text)
 	}
 	m.openGate(two)
 	n.expectCLI(`\nResult: `, "runs", "inspect", "--wait", run)
@@ -155,7 +155,7 @@ func (m *mesh) checkSuspends(n *node, token, timeout, one, two string) {
 	m.openGate(one)
 	started, _ := m.counts()
 	if started[token] != 2 || started[token+"."+one] != 1 || started[token+"."+two] != 1 {
-		m.t.Errorf("bodies began: %v", started)
+		m.t.Errorf("bodies started: %v", started)
 	}
 }
 
@@ -165,10 +165,10 @@ func (m *mesh) awaitSuspended(n *node, token, run string) {
 	body := m.awaitStart(token)
 	await(m.t, waitTimeout, func() string {
 		if syscall.Kill(body.PID, 0) == nil {
-			return "the process of the suspended execution lives"
+			return "the process of the suspended execution is still alive"
 		}
 		if text := compact(n.cli("runs", "inspect", "--no-wait", "-o", "json", run).stdout); !strings.Contains(text, `"successor":2,"type":"suspended"`) {
-			return "it is not suspended: " + text
+			return "the execution is not suspended: " + text
 		}
 		return ""
 	})
@@ -196,11 +196,11 @@ func TestSuspensionOutlivesNodes(t *testing.T) {
 	m.openGate("a")
 	await(t, waitTimeout, func() string {
 		if _, ended := m.counts(); ended["w.a"] != 1 {
-			return "the other child of the suspended attempt does not go on"
+			return "the other child of the suspended attempt does not continue"
 		}
 		return ""
 	})
 	if started, _ := m.counts(); started["w"] != 2 || started["w.a"] != 1 || started["w.b"] != 1 {
-		t.Errorf("bodies began: %v", started)
+		t.Errorf("bodies started: %v", started)
 	}
 }

@@ -56,25 +56,25 @@ func TestTags(t *testing.T) {
 	n := m.add("--repo", "flows", "--repo", "options", "--provides", "disk:ssd,disk:hdd")
 	m.ready()
 	o := n.cli("submit", "options/mixed", `"m"`, "--requires", "gpu", "--no-wait", "-o", "json")
-	var made struct{ RunID string }
-	if err := json.Unmarshal([]byte(o.stdout), &made); err != nil || o.status != 0 {
+	var submitted struct{ RunID string }
+	if err := json.Unmarshal([]byte(o.stdout), &submitted); err != nil || o.status != 0 {
 		t.Fatal(o)
 	}
 	if o := n.cli("submit", "flows/single", `"plain"`, `""`); o.status != 0 {
-		t.Fatalf("what requires nothing does not run: %s", o)
+		t.Fatalf("a run without requirements does not run: %s", o)
 	}
 	if o := n.cli("queue", "--no-watch"); o.status != 0 || !strings.Contains(o.stdout, "gpu:true") ||
 		!strings.Contains(o.stdout, "queued: no node that serves the workflow options/mixed provides gpu:true") {
-		t.Fatalf("the queue does not say why the run waits: %s", o)
+		t.Fatalf("the queue does not show why the run is waiting: %s", o)
 	}
 
 	m.add("--repo", "flows", "--repo", "options", "--accepts", "gpu")
 	m.add() // for three voters
 	m.ready()
-	if o := n.cli("runs", "inspect", "--wait", made.RunID); o.status != 0 {
+	if o := n.cli("runs", "inspect", "--wait", submitted.RunID); o.status != 0 {
 		t.Fatal(o)
 	}
-	o = n.cli("runs", "inspect", made.RunID, "--no-wait", "-o", "json")
+	o = n.cli("runs", "inspect", submitted.RunID, "--no-wait", "-o", "json")
 	if got := nodesOf(t, o.stdout); o.status != 0 || len(got) != 3 || got[1] != "n2" || got[2] != "n2" || got[3] != "n1" {
 		t.Errorf("the steps ran on %v: %s", got, o)
 	}
@@ -84,13 +84,13 @@ func TestTags(t *testing.T) {
 	for k := range 4 {
 		o := n.cli("submit", "flows/single", `"p`+string(rune('0'+k))+`"`, `""`, "-o", "json")
 		if got := nodesOf(t, o.stdout); o.status != 0 || got[1] != "n1" {
-			t.Errorf("n2 was given what requires nothing (%v): %s", got, o)
+			t.Errorf("n2 was assigned a run without requirements (%v): %s", got, o)
 		}
 	}
 	if o := n.cli("sessions", "list"); o.status != 0 || !strings.Contains(o.stdout, "disk:ssd, disk:hdd") {
 		t.Errorf("the sessions do not show their tags: %s", o)
 	}
-	if o := n.cli("submit", "flows/single", `"x"`, `""`, "--requires", "g p"); o.status != 2 || !strings.Contains(o.stderr, `"g p" cannot name a tag`) {
+	if o := n.cli("submit", "flows/single", `"x"`, `""`, "--requires", "g p"); o.status != 2 || !strings.Contains(o.stderr, `"g p" is not a valid tag name`) {
 		t.Errorf("a bad tag: %s", o)
 	}
 }

@@ -64,7 +64,7 @@ func TestNewerTimeZoneRules(t *testing.T) {
 	}
 	await(t, 2*waitTimeout, dueAt(22))
 	await(t, waitTimeout, func() string {
-		if out := leader.cli("nodes"); !strings.Contains(out.String(), m.others(leader)[0].name+" has the time zone rules") {
+		if out := leader.cli("nodes"); !strings.Contains(out.String(), m.others(leader)[0].name+" has time zone rules") {
 			return out.String()
 		}
 		return ""

@@ -22,7 +22,7 @@ import (
 
 // The examples in the trigger documentation run as written, except for their locations and
 // intervals. They keep working when the leader dies.
-func TestTriggersOfTheDocumentation(t *testing.T) {
+func TestTriggerDocumentationExamples(t *testing.T) {
 	t.Parallel()
 	slow(t)
 	m := newMesh(t)
@@ -63,14 +63,14 @@ func TestTriggersOfTheDocumentation(t *testing.T) {
 
 	page, err := os.ReadFile("../../../node/docs/triggers.md")
 	must(err)
-	here := strings.NewReplacer(`"/drop/*.csv"`, `"`+drop+`/*.csv", every=1, rest=1`, `"1m"`, "1", "batch=True", "batch=True, every=1",
+	localize := strings.NewReplacer(`"/drop/*.csv"`, `"`+drop+`/*.csv", every=1, rest=1`, `"1m"`, "1", "batch=True", "batch=True, every=1",
 		`secrets=["AWS_`, `secrets=["AWS_ENDPOINT_URL", "AWS_`, "https://intranet.example.com", intranet.URL)
 	blocks := regexp.MustCompile("(?s)```python\n(.*?)```").FindAllStringSubmatch(string(page), -1)
 	var repos []string
 	for i, module := range []string{"drop", "exports", "tickets", "prices", "after"} {
-		code := here.Replace(blocks[i][1])
+		code := localize.Replace(blocks[i][1])
 		if strings.Contains(code, "example.com") {
-			t.Fatalf("the example would leave this machine; update the replacements above:\n%s", code)
+			t.Fatalf("the example would connect to an external host; update the replacements above:\n%s", code)
 		}
 		m.write(module+".py", code)
 		repos = append(repos, "--repo", module)
@@ -91,7 +91,7 @@ func TestTriggersOfTheDocumentation(t *testing.T) {
 		must(n.client.SetSecret(t.Context(), m.workspace, name, value))
 	}
 	if out := coflux("triggers", "test", "confirm"); !strings.Contains(out, "would start 1 run now") || !strings.Contains(out, `"Ada"`) {
-		t.Errorf("the test of a paused trigger says:\n%s", out)
+		t.Errorf("testing a paused trigger printed:\n%s", out)
 	}
 	for _, name := range []string{"report", "complain", "load", "merge", "confirm", "reprice"} {
 		coflux("triggers", "resume", name)
@@ -99,7 +99,7 @@ func TestTriggersOfTheDocumentation(t *testing.T) {
 	await(t, waitTimeout, func() string {
 		doc, err := n.client.Triggers(t.Context(), m.workspace, "drop/load")
 		if problem := doc.Value["drop/load"].Trouble; !strings.Contains(problem, "the folder "+drop+" does not exist") {
-			return fmt.Sprintf("the trouble is %q, %v", problem, err)
+			return fmt.Sprintf("the last error is %q, %v", problem, err)
 		}
 		return ""
 	})
@@ -118,8 +118,8 @@ func TestTriggersOfTheDocumentation(t *testing.T) {
 				if run.Status == "completed" && known[run.RunID] == "" {
 					known[run.RunID] = strings.Join(strings.Fields(n.cli("runs", "result", run.RunID).stdout), " ")
 				}
-				said := cmp.Or(known[run.RunID], run.Status)
-				got = append(got, run.Target+" "+regexp.MustCompile(`^"run R\w+ failed: (\w+).*`).ReplaceAllString(said, "$1"))
+				result := cmp.Or(known[run.RunID], run.Status)
+				got = append(got, run.Target+" "+regexp.MustCompile(`^"run R\w+ failed: (\w+).*`).ReplaceAllString(result, "$1"))
 			}
 			if slices.Sort(got); !slices.Equal(got, want) {
 				return fmt.Sprintf("results %q, want %q", got, want)
@@ -139,7 +139,7 @@ func TestTriggersOfTheDocumentation(t *testing.T) {
 	leader.hardKill()
 	await(t, waitTimeout, func() string { // or the next runs may go to the dead node, and be lost with it
 		if doc, err := n.client.Triggers(t.Context(), m.workspace, "drop/load"); err != nil || doc.Value["drop/load"].Looked == nil {
-			return fmt.Sprint("the next leader has not looked: ", err)
+			return fmt.Sprint("the new leader has not polled: ", err)
 		}
 		return ""
 	})
@@ -153,6 +153,6 @@ func TestTriggersOfTheDocumentation(t *testing.T) {
 	coflux("triggers", "forget", "confirm")
 	results(append(want, `confirm "thanks, Ada"`, `confirm "thanks, Bo"`)...)
 	if out := coflux("triggers", "inspect", "load"); !strings.Contains(out, "april.csv") || !strings.Contains(out, "latin.csv  UnicodeDecodeError") {
-		t.Errorf("inspect says:\n%s", out)
+		t.Errorf("inspect printed:\n%s", out)
 	}
 }

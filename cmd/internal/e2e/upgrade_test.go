@@ -84,7 +84,7 @@ func upgradeAndBack(t *testing.T, old string, format int, next string) {
 	last.program = old
 	last.start()
 	if status := last.wait(t, waitTimeout); status != 1 || !strings.Contains(last.tail(1), "install version 9.0.0") {
-		t.Errorf("the older version ended with status %d and said: %s", status, last.tail(1))
+		t.Errorf("the older version exited with status %d and logged: %s", status, last.tail(1))
 	}
 	last.program = next
 	last.start()
@@ -92,7 +92,7 @@ func upgradeAndBack(t *testing.T, old string, format int, next string) {
 	m.verify(true)
 }
 
-// nextVersion builds the present source with one more row in the table of formats, as if pausing a
+// nextVersion builds the current source with one more row in the table of formats, as if pausing a
 // workspace were new.
 func nextVersion(t *testing.T) (program string) {
 	t.Helper()
@@ -106,7 +106,7 @@ func nextVersion(t *testing.T) (program string) {
 	changed := strings.Replace(string(text), table,
 		table+`	{Schema: 1000, Release: "9.0.0", What: "pausing a workspace", Request: "pause_workspace"},`+"\n", 1)
 	if changed == string(text) {
-		t.Fatalf("%s has no line %q: write here how the table of formats begins", file, table)
+		t.Fatalf("%s has no line %q: update this test to match the start of the table of formats", file, table)
 	}
 	other, overlay := filepath.Join(dir, "schema.go"), filepath.Join(dir, "overlay.json")
 	replace, err := json.Marshal(map[string]map[string]string{"Replace": {file: other}})

@@ -37,12 +37,12 @@ func (m *mesh) runs(n *node) map[string]client.RunSummary {
 
 // settle waits until nothing is queued or running. It gives up if nothing finishes for the given
 // duration.
-func (m *mesh) settle(still time.Duration) {
+func (m *mesh) settle(timeout time.Duration) {
 	m.t.Helper()
 	minimum := -1
 	for {
 		left := minimum
-		what := poll(still, func() string {
+		what := poll(timeout, func() string {
 			ctx, cancel := context.WithTimeout(m.t.Context(), 12*time.Second)
 			defer cancel()
 			queue, err := m.running()[0].client.Queue(ctx, m.workspace)
@@ -53,12 +53,12 @@ func (m *mesh) settle(still time.Duration) {
 				return ""
 			}
 			for id, q := range queue.Value {
-				return fmt.Sprintf("%d executions have no result, for one %s of %s/%s", left, id, q.Module, q.Target)
+				return fmt.Sprintf("%d executions have no result, for example %s of %s/%s", left, id, q.Module, q.Target)
 			}
 			return ""
 		})
 		if what != "" {
-			m.t.Fatalf("for %s nothing came to an end: %s (I7)", still, what)
+			m.t.Fatalf("nothing finished for %s: %s (I7)", timeout, what)
 		}
 		if minimum = left; left == 0 {
 			return
@@ -66,10 +66,10 @@ func (m *mesh) settle(still time.Duration) {
 	}
 }
 
-// verify checks the guarantees against the whole history. Nothing may still be running. Set exactly
-// for histories in which no executing node was lost: each task body of an acknowledged run must
-// then have run once, to completion.
-func (m *mesh) verify(exactly bool) {
+// verify checks the guarantees against the whole history. Nothing may still be running. Set
+// exactlyOnce for histories in which no executing node was lost: each task body of an acknowledged
+// run must then have run once, to completion.
+func (m *mesh) verify(exactlyOnce bool) {
 	m.t.Helper()
 	up := m.running()
 	first := m.runs(up[0])
@@ -81,14 +81,14 @@ func (m *mesh) verify(exactly bool) {
 	events := m.hist.all()
 	started, ended := m.counts()
 	for _, e := range events {
-		if exactly && e.Op == "submit" && e.Phase == "ok" && (started[e.Token] != 1 || ended[e.Token] != 1) {
-			m.t.Errorf("the body of %s, run %s, began %d times and ended %d times (I5): it %s", e.Token, e.Run, started[e.Token], ended[e.Token],
+		if exactlyOnce && e.Op == "submit" && e.Phase == "ok" && (started[e.Token] != 1 || ended[e.Token] != 1) {
+			m.t.Errorf("the body of %s, run %s, started %d times and finished %d times (I5): it %s", e.Token, e.Run, started[e.Token], ended[e.Token],
 				m.describeRun(up[0], e.Run))
 		}
 	}
 	for token, n := range started {
 		if limit := m.limit(token); n > limit {
-			m.t.Errorf("%d bodies of %s have begun, at most %d may (I5)", n, token, limit)
+			m.t.Errorf("%d bodies of %s have started, want at most %d (I5)", n, token, limit)
 		}
 	}
 	for _, e := range m.effects() {
@@ -123,7 +123,7 @@ func (m *mesh) describeRun(n *node, run string) string {
 	if root.Node != nil {
 		where = *root.Node
 	}
-	return fmt.Sprintf("was given to %s and ended with %v", where, outcome(root.Result))
+	return fmt.Sprintf("was assigned to %s and ended with %v", where, outcome(root.Result))
 }
 
 // finalEvents returns the final state of all executions, as a node reports it.
@@ -183,10 +183,10 @@ func (m *mesh) check(events []checker.Event) {
 	}
 	broken := false
 	for _, v := range checker.Check(h) {
-		m.t.Logf("%-3s %-11s %6d  %s", v.Invariant, v.Status, v.Looked, v.Promise)
+		m.t.Logf("%-3s %-11s %6d  %s", v.Invariant, v.Status, v.Checked, v.Description)
 		if v.Status == checker.Violated {
 			broken = true
-			m.t.Errorf("%s is broken %d times:\n%s", v.Invariant, v.Found, strings.Join(v.Problems, "\n"))
+			m.t.Errorf("%s is violated %d times:\n%s", v.Invariant, v.Found, strings.Join(v.Problems, "\n"))
 		}
 	}
 	if !broken {
@@ -202,5 +202,5 @@ func (m *mesh) check(events []checker.Event) {
 			m.t.Fatal(err)
 		}
 	}
-	m.t.Logf("the history is kept in %s", f.Name())
+	m.t.Logf("the history is saved in %s", f.Name())
 }

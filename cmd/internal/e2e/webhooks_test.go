@@ -18,13 +18,13 @@ import (
 	"testing"
 )
 
-type madeWebhook struct{ Path, Address, Secret, AddressWithSecret string }
+type createdWebhook struct{ Path, Address, Secret, AddressWithSecret string }
 
 // sendForm posts a form, retrying while the mesh has no leader, and returns the response.
-func (m *mesh) sendForm(address, form string, status int, header ...string) (answer string) {
+func (m *mesh) sendForm(endpoint, form string, status int, header ...string) (answer string) {
 	m.t.Helper()
 	await(m.t, waitTimeout, func() string {
-		r, err := http.NewRequestWithContext(m.t.Context(), http.MethodPost, address, strings.NewReader(form))
+		r, err := http.NewRequestWithContext(m.t.Context(), http.MethodPost, endpoint, strings.NewReader(form))
 		if err != nil {
 			m.t.Fatal(err)
 		}
@@ -72,24 +72,24 @@ func TestWebhooks(t *testing.T) {
 	proxy := httptest.NewServer(http.StripPrefix("/flows", httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: other.host()})))
 	defer proxy.Close()
 
-	orders := document[madeWebhook](other, "--host", proxy.URL+"/flows/", "webhooks", "add", "orders", "kiosk/order", "--wait", "1m")
+	orders := document[createdWebhook](other, "--host", proxy.URL+"/flows/", "webhooks", "add", "orders", "kiosk/order", "--wait", "1m")
 	if got := m.sendForm(orders.Address, "item=tea&count=3", 200, "Authorization", "Bearer "+orders.Secret, "Idempotency-Key", "1"); !strings.Contains(got, `"result":{"item":"tea","total":12}`) {
 		t.Error(got)
 	}
-	renewed := document[madeWebhook](other, "webhooks", "renew", "orders")
+	renewed := document[createdWebhook](other, "webhooks", "renew", "orders")
 	m.sendForm(orders.AddressWithSecret, "item=tea", 401)
-	other.expectCLI(`orders +kiosk/order +active .* refused: the secret in the address is wrong`, "webhooks", "list")
+	other.expectCLI(`orders +kiosk/order +active .* refused: secret in the address is invalid`, "webhooks", "list")
 	other.expectCLI(`orders +kiosk/order`, "triggers")
 	other.expectCLI("Paused webhook 'orders'", "webhooks", "pause", "orders")
 	m.sendForm(renewed.AddressWithSecret, "item=tea", 409)
 	other.expectCLI("Resumed", "webhooks", "resume", "orders")
 	other.expectCLI("Updated", "webhooks", "update", "orders", "--max-size", "1K", "--per-minute", "5")
 	m.sendForm(renewed.AddressWithSecret, "item="+strings.Repeat("x", 1024), 413)
-	other.expectCLI(`(?s)with the result, within 1m.*5 runs a minute, 1.0KiB.*run R\w+, completed`, "webhooks", "inspect", "orders")
+	other.expectCLI(`(?s)with the result, within 1m.*5 runs per minute, 1.0KiB.*run R\w+, completed`, "webhooks", "inspect", "orders")
 
 	const secret = "what was typed at GitHub"
 	m.write("secret.txt", secret+"\r\n")
-	pushes := document[madeWebhook](first, "webhooks", "add", "pushes", "ci/build", "--body", "payload", "--header", "event=X-GitHub-Event", "--secret-file", filepath.Join(m.code, "secret.txt"))
+	pushes := document[createdWebhook](first, "webhooks", "add", "pushes", "ci/build", "--body", "payload", "--header", "event=X-GitHub-Event", "--secret-file", filepath.Join(m.code, "secret.txt"))
 	form := url.Values{"payload": {`{"ref":"refs/heads/main","after":"9f2c","commits":["` + strings.Repeat("x", 100_000) + `"]}`}}.Encode()
 	mac := hmac.New(sha256.New, []byte(secret))
 	_, _ = mac.Write([]byte(form))
@@ -103,11 +103,11 @@ func TestWebhooks(t *testing.T) {
 	other.expectCLI("Removed", "webhooks", "remove", "pushes")
 	m.sendForm("http://"+other.host()+pushes.Path, form, 404, signed...)
 	other.expectCLI("webhook orders", "audit")
-	t.Run("page", func(t *testing.T) {
+	t.Run("web UI", func(t *testing.T) {
 		page := openTab(t, proxy.URL+"/flows/")
 		page.shows("Runs")
 		page.eval(`location.hash = "#/triggers"`)
-		page.shows("kiosk/order", "the body has more than the 1024 bytes")
+		page.shows("kiosk/order", "the body is larger than the 1024 bytes")
 		for _, text := range []string{"orders", "New secret", "Replace the secret"} {
 			page.awaitEval("true", `(() => { const b = [...document.querySelectorAll("section button")].find((b) => b.innerText === "`+text+`"); b?.click(); return Boolean(b); })()`)
 		}
@@ -129,15 +129,15 @@ func TestWebhooks(t *testing.T) {
 		content, _ := os.ReadFile(path)
 		for _, text := range []string{orders.Secret, renewed.Secret, secret} {
 			if bytes.Contains(content, []byte(strings.TrimSuffix(text, "="))) {
-				t.Errorf("%s has a secret", path)
+				t.Errorf("%s contains a secret", path)
 			}
 		}
 		return nil
 	})
 }
 
-// TestWebhookOptionsWithOlderNodes checks that no node of the last release, which would ignore the
-// options of a sender, can be in a mesh with a webhook that has them.
+// TestWebhookOptionsWithOlderNodes checks that a node of the last release, which would ignore
+// sender options, cannot be in a mesh with a webhook that uses them.
 func TestWebhookOptionsWithOlderNodes(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -151,7 +151,7 @@ func TestWebhookOptionsWithOlderNodes(t *testing.T) {
 	old := m.add("--repo", "ci")
 	m.ready()
 
-	hook := document[madeWebhook](upgraded, "webhooks", "add", "pushes", "ci/build", "--body", "payload", "--per-minute", "1")
+	hook := document[createdWebhook](upgraded, "webhooks", "add", "pushes", "ci/build", "--body", "payload", "--per-minute", "1")
 	send := func(n *node, form string, status int, header ...string) string {
 		return m.sendForm("http://"+n.host()+hook.Path, form, status, append(header, "Authorization", "Bearer "+hook.Secret)...)
 	}
@@ -181,6 +181,6 @@ func TestWebhookOptionsWithOlderNodes(t *testing.T) {
 	old.program = oldProgram
 	old.start()
 	if status := old.wait(t, waitTimeout); status != 1 || !strings.Contains(old.tail(1), "install version 0.2.0") {
-		t.Errorf("the older version ended with status %d and said: %s", status, old.tail(1))
+		t.Errorf("the older version exited with status %d and logged: %s", status, old.tail(1))
 	}
 }

@@ -78,7 +78,7 @@ func (m *mesh) worker(at string, args ...string) *proc {
 		p.kill(m.t)
 		if m.t.Failed() {
 			text, _ := os.ReadFile(log)
-			m.t.Logf("the worker said:\n%s", text)
+			m.t.Logf("worker log:\n%s", text)
 		}
 	})
 	return p
@@ -91,7 +91,7 @@ func (m *mesh) awaitAgents(n *node, agents int) {
 		if doc, err := n.client.Sessions(m.t.Context(), m.workspace); err == nil && len(doc.Value) == agents {
 			return ""
 		}
-		return "the worker is not there"
+		return "the worker is not connected"
 	})
 }
 
@@ -127,7 +127,7 @@ func TestWorker(t *testing.T) {
 	}
 	m.openGate("gate")
 	if got := m.value(far, run); compact(got) != `["a","a.1"]` {
-		t.Errorf("the run gave %s", got)
+		t.Errorf("the run returned %s", got)
 	}
 	started, ended := m.counts()
 	for _, token := range []string{"a", "a.1"} {
@@ -151,14 +151,14 @@ func TestWorker(t *testing.T) {
 				return ""
 			}
 		}
-		return "the worker does not drain"
+		return "the worker is not draining"
 	})
 	m.openGate("gate-b")
 	if status := w.wait(t, waitTimeout); status != 0 {
-		t.Errorf("the worker ended with status %d", status)
+		t.Errorf("the worker exited with status %d", status)
 	}
 	if got := m.value(far, run); got != `"b"` {
-		t.Errorf("the run gave %s", got)
+		t.Errorf("the run returned %s", got)
 	}
 	m.awaitAgents(far, 0)
 }
@@ -173,13 +173,13 @@ func (m *mesh) checkWorkerLogs(n *node) {
 		if err != nil {
 			return err.Error()
 		}
-		var said []string
+		var lines []string
 		for _, l := range page.Value.Logs {
 			if l.Template != nil {
-				said = append(said, *l.Template)
+				lines = append(lines, *l.Template)
 			}
 		}
-		if text := strings.Join(said, "|"); text != "begin spoken|end spoken" {
+		if text := strings.Join(lines, "|"); text != "begin spoken|end spoken" {
 			return "the lines are " + text
 		}
 		return ""
@@ -187,7 +187,7 @@ func (m *mesh) checkWorkerLogs(n *node) {
 }
 
 // TestWorkerDies kills a worker. Its guard reports that through the node, and its execution is
-// abandoned at once.
+// abandoned immediately.
 func TestWorkerDies(t *testing.T) {
 	t.Parallel()
 	slow(t)
@@ -200,10 +200,10 @@ func TestWorkerDies(t *testing.T) {
 	run := m.submit(n, "single", "a", "never")
 	body := m.awaitStart("a")
 	w.kill(t)
-	began := time.Now()
+	start := time.Now()
 	m.awaitAbandoned(n, run, waitTimeout)
-	if took := time.Since(began); took > abandonAfter-abandonSlack/2 {
-		t.Errorf("the loss was noticed after %s only: the guard's word did not arrive", took)
+	if took := time.Since(start); took > abandonAfter-abandonSlack/2 {
+		t.Errorf("the loss was not detected until after %s: the guard's report did not arrive", took)
 	}
 	if alive(body.PID) {
 		t.Error("the body outlives its worker")

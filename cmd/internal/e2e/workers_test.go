@@ -17,7 +17,7 @@ func TestManyWorkers(t *testing.T) {
 	m := newMesh(t)
 	n := m.add()
 	m.ready()
-	began := time.Now()
+	start := time.Now()
 	for up := 0; up < manyWorkers; { // avoid starting all Python processes at once
 		for range 10 {
 			m.worker(n.host(), "--concurrency", "1")
@@ -25,7 +25,7 @@ func TestManyWorkers(t *testing.T) {
 		}
 		m.awaitAgents(n, up)
 	}
-	t.Logf("%d workers were there after %s", manyWorkers, time.Since(began).Round(time.Millisecond))
+	t.Logf("%d workers were connected after %s", manyWorkers, time.Since(start).Round(time.Millisecond))
 	runs := map[string]string{}
 	for i := range manyWorkers {
 		token := fmt.Sprintf("w%d", i)
@@ -39,7 +39,7 @@ func TestManyWorkers(t *testing.T) {
 	m.openGate("gate")
 	for token, run := range runs {
 		if got := m.value(n, run); got != `"`+token+`"` {
-			t.Errorf("the run of %s gave %s", token, got)
+			t.Errorf("the run of %s returned %s", token, got)
 		}
 	}
 	m.verify(true)

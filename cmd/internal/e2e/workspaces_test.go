@@ -20,25 +20,25 @@ func TestWorkspaces(t *testing.T) {
 	n2.expectCLI(`^Name +Base\ndefault +\(None\)\nstaging +\(None\)\nteam/joe +default\n$`, "workspaces", "list")
 	n3.expectCLI(`^Archived workspace 'team/joe'\.\n$`, "workspaces", "archive", "-w", "team/joe")
 	n2.expectCLI(`^Updated workspace 'staging'\.\n$`, "workspaces", "update", "-w", "staging", "--base", "default")
-	m.spacesPause(n1, n2)
-	run := m.spacesRerun(n1, n2, n3)
-	m.spacesRename(n1, n2, n3)
-	m.spacesArchive(n1, n2, n3, run)
+	m.checkWorkspacePause(n1, n2)
+	run := m.checkWorkspaceRerun(n1, n2, n3)
+	m.checkWorkspaceRename(n1, n2, n3)
+	m.checkWorkspaceArchive(n1, n2, n3, run)
 }
 
-// spacesPause checks that runs submitted during a pause start when it ends.
-func (m *mesh) spacesPause(n1, n2 *node) {
+// checkWorkspacePause checks that runs submitted during a pause start when it ends.
+func (m *mesh) checkWorkspacePause(n1, n2 *node) {
 	m.t.Helper()
 	n1.expectCLI(`^Paused workspace 'default'\.\n$`, "workspaces", "pause")
 	n2.expectCLI(`run: R\w+`, "submit", "flows/single", `"paused"`, `""`, "--no-wait")
 	n2.expectCLI(`^R\w+\n$`, "submit", "flows/single", `"meanwhile"`, `""`, "-w", "staging") // the other workspace is not paused
 	if started, _ := m.counts(); started["paused"] != 0 || started["meanwhile"] != 1 {
-		m.t.Errorf("while paused the bodies that began were %v", started)
+		m.t.Errorf("bodies started while paused: %v", started)
 	}
 	queue := document[map[string]client.Queued](n1, "queue")
 	for id, q := range queue {
 		if q.AssignedAt != nil {
-			m.t.Errorf("%s was given away while the workspace is paused", id)
+			m.t.Errorf("%s was assigned while the workspace is paused", id)
 		}
 	}
 	if len(queue) != 1 {
@@ -48,8 +48,9 @@ func (m *mesh) spacesPause(n1, n2 *node) {
 	m.awaitStart("paused")
 }
 
-// spacesRerun reruns a step in a workspace that inherits from the step's own, and returns the run.
-func (m *mesh) spacesRerun(n1, n2, n3 *node) string {
+// checkWorkspaceRerun reruns a step in a workspace that inherits from the step's own, and returns
+// the run.
+func (m *mesh) checkWorkspaceRerun(n1, n2, n3 *node) string {
 	m.t.Helper()
 	run := n1.expectCLI(`^R\w+\n$`, "submit", "flows/parent", `"p"`, `""`)
 	n2.expectCLI(`^`+run+`:1:2\n$`, "runs", "rerun", run+":1", "-w", "staging")
@@ -58,7 +59,7 @@ func (m *mesh) spacesRerun(n1, n2, n3 *node) string {
 		return doc.Steps[run+":1"].Executions
 	}
 	if seen := from(n2, "default"); len(seen) != 1 {
-		m.t.Errorf("from default %d attempts are seen", len(seen))
+		m.t.Errorf("%d attempts are visible from default", len(seen))
 	}
 	seen := from(n1, "staging")
 	if len(seen) != 2 || seen["2"] == nil || seen["2"].Node == nil || *seen["2"].Node != n3.name {
@@ -68,13 +69,13 @@ func (m *mesh) spacesRerun(n1, n2, n3 *node) string {
 		m.t.Error(o)
 	}
 	if o := n2.cli("runs", "rerun", run+":1", "-w", "alone"); o.status != 2 || !strings.HasPrefix(o.stderr, "failed to rerun step: ") {
-		m.t.Errorf("re-run in a workspace that does not inherit: %s", o)
+		m.t.Errorf("rerun in a workspace that does not inherit: %s", o)
 	}
 	return run
 }
 
-// spacesRename checks that nodes keep serving a workspace under its new name.
-func (m *mesh) spacesRename(n1, n2, n3 *node) {
+// checkWorkspaceRename checks that nodes keep serving a workspace under its new name.
+func (m *mesh) checkWorkspaceRename(n1, n2, n3 *node) {
 	m.t.Helper()
 	n1.expectCLI(`^Updated workspace 'prod'\.\n$`, "workspaces", "update", "-w", "staging", "--name", "prod")
 	n2.expectCLI(`(?m)^prod +default$`, "workspaces", "list")
@@ -84,10 +85,10 @@ func (m *mesh) spacesRename(n1, n2, n3 *node) {
 	n2.expectCLI(`^Updated workspace 'staging'\.\n$`, "workspaces", "update", "-w", "staging", "--base", "default")
 }
 
-// spacesArchive checks that archiving a workspace kills its executions, refuses new work, keeps the
-// history and frees the name. The node that served the workspace serves it again when it is
-// recreated.
-func (m *mesh) spacesArchive(n1, n2, n3 *node, run string) {
+// checkWorkspaceArchive checks that archiving a workspace kills its executions, refuses new work,
+// keeps the history and frees the name. The node that served the workspace serves it again when it
+// is recreated.
+func (m *mesh) checkWorkspaceArchive(n1, n2, n3 *node, run string) {
 	m.t.Helper()
 	if o := n1.cli("workspaces", "archive", "-o", "json"); o.status != 2 || !strings.Contains(o.stderr, `"details":{"workspaceId":"has_dependencies"}`) {
 		m.t.Errorf("archive a base: %s", o)
@@ -106,10 +107,10 @@ func (m *mesh) spacesArchive(n1, n2, n3 *node, run string) {
 	body := m.awaitStart("doomed")
 	n2.expectCLI(`^Archived workspace 'staging'\.\n$`, "workspaces", "archive", "-w", "staging")
 	if list := n1.cli("workspaces", "list"); strings.Contains(list.stdout, "staging") {
-		m.t.Errorf("after the archive: %s", list)
+		m.t.Errorf("after archiving: %s", list)
 	}
 	if o := n1.cli("runs", "list", "-w", "staging"); o.status != 2 || !strings.HasPrefix(o.stderr, "workspace not found: staging") {
-		m.t.Errorf("after the archive: %s", o)
+		m.t.Errorf("after archiving: %s", o)
 	}
 	lost, _, _ := strings.Cut(body.Execution, ":")
 	await(m.t, waitTimeout, func() string {
@@ -121,7 +122,7 @@ func (m *mesh) spacesArchive(n1, n2, n3 *node, run string) {
 			return "the run that was running has not been abandoned"
 		}
 		if alive(body.PID) {
-			return "its process lives on"
+			return "the run's process is still alive"
 		}
 		return ""
 	})
@@ -129,15 +130,15 @@ func (m *mesh) spacesArchive(n1, n2, n3 *node, run string) {
 		m.t.Errorf("the history: %v", err)
 	}
 	await(m.t, waitTimeout, func() string {
-		if !strings.Contains(n3.tail(50), "nothing is served here for now") {
-			return "the node does not say that it serves nothing: " + n3.tail(50)
+		if !strings.Contains(n3.tail(50), "this agent is not serving any work for now") {
+			return "the node has not logged that it serves nothing: " + n3.tail(50)
 		}
 		return ""
 	})
 	n1.expectCLI(`^Created workspace 'staging'\.\n$`, "workspaces", "create", "staging")
 	await(m.t, waitTimeout, func() string {
 		if o := n1.cli("manifests", "inspect", "-w", "staging"); !strings.Contains(o.stdout, "single(token, gate)") {
-			return "what the node serves is not registered in the new workspace: " + o.String()
+			return "the node's modules are not registered in the new workspace: " + o.String()
 		}
 		return ""
 	})

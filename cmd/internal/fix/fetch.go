@@ -28,7 +28,7 @@ import (
 
 const debugTemplate = `"""Runs step %s, %s, with the values that it had in the mesh. Set breakpoints in its code, and debug this file.
 
-The interpreter for it is %s
+Use the interpreter %s
 """
 
 import os
@@ -43,7 +43,7 @@ if __name__ == "__main__":
     main(folder, debugger="--pdb" in sys.argv)
 `
 
-// fetcher populates the workbench of a step.
+// fetcher populates the local folder of a step.
 type fetcher struct {
 	*Folder
 	c         *client.Client
@@ -59,10 +59,10 @@ type Request struct {
 	WorkspaceID, WorkspaceName string
 	RunID, StepID              string
 	Step                       *client.Step
-	Word                       string // how the user named the step
+	StepArg                    string // how the user named the step
 
 	Dir      string       // the directory in which the folder is created
-	Python   string       // the interpreter; "" chooses one like that of the node
+	Python   string       // the interpreter; "" selects one that matches the node's
 	Current  bool         // fetch the current code instead of the version that the step ran with
 	Progress func(string) // shows the current activity; "" clears it
 }
@@ -77,19 +77,19 @@ func Fetch(ctx context.Context, c *client.Client, r Request) (_ *Folder, err err
 			break
 		}
 	}
-	dir, err := filepath.Abs(filepath.Join(r.Dir, folderName(r.Word)))
+	dir, err := filepath.Abs(filepath.Join(r.Dir, folderName(r.StepArg)))
 	if err != nil {
 		return nil, err
 	}
 	if err := os.Mkdir(dir, 0o700); err != nil {
-		return nil, fmt.Errorf("cannot make the folder for the step: %w", err)
+		return nil, fmt.Errorf("cannot create the folder for the step: %w", err)
 	}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, os.RemoveAll(dir))
 		}
 	}()
-	f.Folder = &Folder{Dir: dir, Word: r.Word, Step: r.StepID, Workspace: r.WorkspaceName, Differences: []string{}}
+	f.Folder = &Folder{Dir: dir, Word: r.StepArg, Step: r.StepID, Workspace: r.WorkspaceName, Differences: []string{}}
 	show := r.Progress
 	defer show("")
 	show("fetching the code")
@@ -123,7 +123,7 @@ func (f *fetcher) fetchCode(ctx context.Context, current bool) (json.RawMessage,
 	if f.ran.Deployment == nil && f.ran.Files != "" {
 		f.Code = filepath.Dir(f.Dir)
 		f.Path = bundle.SearchPath(f.Code)
-		f.addDifference("%s was not deployed, so the mesh cannot send it: the code is that in %s", f.step.Module, f.Code)
+		f.addDifference("%s was not deployed, so the mesh cannot send it: using the code in %s", f.step.Module, f.Code)
 		return nil, nil
 	}
 	all, err := f.c.Deployments(ctx, f.workspace)
@@ -142,13 +142,13 @@ func (f *fetcher) fetchCode(ctx context.Context, current bool) (json.RawMessage,
 	v := deploy.FindVersion(d, d.Version)
 	switch ran := f.ran.Deployment; {
 	case v.Bundle == "":
-		return nil, fmt.Errorf("the mesh does not have the code of %s: no deployment has the module", f.step.Module)
+		return nil, fmt.Errorf("the mesh does not have the code of %s: no deployment contains the module", f.step.Module)
 	case ran == nil:
-		f.addDifference("the version that the step ran with is not kept any more, so this is the current one, %s %d", f.Deployment, v.Version)
+		f.addDifference("the version that the step ran with is no longer available, so this is the current version, %s %d", f.Deployment, v.Version)
 	case current && ran.Version != v.Version:
-		f.addDifference("this is version %d of %s, and the step ran with version %d", v.Version, f.Deployment, ran.Version)
+		f.addDifference("this is version %d of %s, but the step ran with version %d", v.Version, f.Deployment, ran.Version)
 	case deploy.FindVersion(d, ran.Version).Bundle != v.Bundle:
-		f.addDifference("version %d of %s is current by now, so changes to this one cannot be deployed: --current fetches that", v.Version, f.Deployment)
+		f.addDifference("version %d of %s is now current, so changes to this version cannot be deployed: use --current to fetch the current version", v.Version, f.Deployment)
 		fallthrough
 	default:
 		v = deploy.FindVersion(d, ran.Version)
@@ -184,15 +184,15 @@ func (f *fetcher) fetchCode(ctx context.Context, current bool) (json.RawMessage,
 
 // fetchPython selects an interpreter that matches the node's, and installs the deployment's
 // packages for it.
-func (f *fetcher) fetchPython(ctx context.Context, given string, spec json.RawMessage) error {
+func (f *fetcher) fetchPython(ctx context.Context, requested string, spec json.RawMessage) error {
 	var node client.Node
 	if nodes, err := f.c.Nodes(ctx); err == nil && f.ran.Node != nil { // on error, only the comparison is skipped
 		if i := slices.IndexFunc(nodes.Value.Nodes, func(n client.Node) bool { return n.Name == *f.ran.Node }); i >= 0 {
 			node = nodes.Value.Nodes[i]
 		}
 	}
-	base, _, err := interpreter.Choose(exec.CommandContext, given, nil)
-	if parts := strings.Split(node.Python, "."); given == "" && len(parts) > 2 {
+	base, _, err := interpreter.Choose(exec.CommandContext, requested, nil)
+	if parts := strings.Split(node.Python, "."); requested == "" && len(parts) > 2 {
 		if minor := parts[0] + "." + parts[1]; err != nil || !strings.HasPrefix(base.Release(), minor+".") && (spec != nil || base.Venv == "") {
 			if same, _, missing := interpreter.Choose(exec.CommandContext, "python"+minor, nil); missing == nil {
 				base, err = same, nil
@@ -204,18 +204,18 @@ func (f *fetcher) fetchPython(ctx context.Context, given string, spec json.RawMe
 	}
 	f.Python = base.Executable
 	if node.Python != "" && node.Python != base.Release() {
-		f.addDifference("this is Python %s, and %s has %s", base.Release(), node.Name, node.Python)
+		f.addDifference("this is Python %s, but %s has %s", base.Release(), node.Name, node.Python)
 	}
 	if node.Platform != "" && node.Platform != base.Platform {
-		f.addDifference("%s is a Linux machine with %s, and this machine is not", node.Name, node.Platform)
+		f.addDifference("%s is a Linux machine with %s, but this machine is not", node.Name, node.Platform)
 	}
 	var packages environment.Spec
 	if spec == nil || json.Unmarshal(spec, &packages) != nil {
-		f.addDifference("the node has its own packages, and here those of %s are used", base.Executable)
+		f.addDifference("the node has its own packages; this machine uses the packages of %s", base.Executable)
 		return nil
 	}
 	if !packages.Fits(base.Release(), base.Platform) {
-		f.addDifference("the mesh has no packages for this machine and its Python, so those of %s are used: install what %s names", base.Executable, packages.From)
+		f.addDifference("the mesh has no packages for this platform and Python version, so the packages of %s are used: install the requirements in %s", base.Executable, packages.From)
 		return nil
 	}
 	f.Python, err = environment.Prepare(ctx, base, currentUser{}, spec, f.metaPath("python"), func(ctx context.Context, key, path string) error {
@@ -224,7 +224,7 @@ func (f *fetcher) fetchPython(ctx context.Context, given string, spec json.RawMe
 	return err
 }
 
-// currentUser installs packages with the rights of the command.
+// currentUser installs packages as the user who runs the command.
 type currentUser struct{}
 
 func (currentUser) Command(ctx context.Context, program string, args ...string) *exec.Cmd {
@@ -266,7 +266,7 @@ func (f *fetcher) fetchValues(ctx context.Context) error {
 	f.HashSeed = doc.Value.HashSeed
 	all := slices.Concat(doc.Value.Arguments, slices.Collect(maps.Values(doc.Value.Results)))
 	if doc.Value.Batches == nil && f.needsBatches(ctx) {
-		return clierr.WithHint(errors.New("the node is too old to send the results of batches, so items that have succeeded would run again on this machine"), "upgrade it, or name a newer node with --host")
+		return clierr.WithHint(errors.New("the node is too old to send batch results, so items that already succeeded would be rerun on this machine"), "upgrade it, or select a newer node with --host")
 	}
 	for _, call := range slices.Concat(doc.Value.Calls, doc.Value.Batches) {
 		all = append(append(all, call.Arguments...), call.Result)
@@ -299,14 +299,14 @@ func (f *fetcher) fetchValues(ctx context.Context) error {
 	}
 	switch calls := len(doc.Value.Calls); {
 	case f.step.Items > 0 && len(doc.Value.Batches) > 0:
-		f.addDifference("it is a batch: only its items that have not succeeded run on this machine")
+		f.addDifference("the step is a batch: only the items that have not succeeded run on this machine")
 	case len(doc.Value.Batches) > 0:
-		f.addDifference("%d of its calls and the items that have succeeded in batches give their recorded results, and all others run on this machine", calls)
+		f.addDifference("%d of its calls and the successful batch items return their recorded results; all others run on this machine", calls)
 	case len(f.ran.Children) > calls || doc.Value.Cut:
-		f.addDifference("%d of its calls give their recorded results, and all others run on this machine", calls)
+		f.addDifference("%d of its calls return their recorded results; all others run on this machine", calls)
 	}
 	if len(f.step.Checkpoints) > 0 {
-		f.addDifference("it begins without its checkpoints")
+		f.addDifference("the step starts without its checkpoints")
 	}
 	return errors.Join(f.download(ctx, f.metaPath("blobs"), blobs), jsonfile.Write(f.metaPath("values.json"), json.RawMessage(doc.Raw)), jsonfile.Write(f.metaPath("assets.json"), assets))
 }

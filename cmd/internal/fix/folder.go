@@ -20,12 +20,12 @@ import (
 	"github.com/coflux-mesh/coflux/node/code/bundle"
 )
 
-// Project packs the code. Files that were fetched stay in it, although .gitignore may name them.
+// Project bundles the code. Fetched files are included even if .gitignore excludes them.
 func (f *Folder) Project() (*deploy.Project, error) {
 	if f.Script {
 		return deploy.ReadScript(filepath.Join(f.CodeDir(), f.Modules[0]+".py"))
 	}
-	const maxSize = 1 << 40 // it was accepted before
+	const maxSize = 1 << 40 // the mesh has already accepted this project
 	p, err := deploy.ReadProject(f.CodeDir(), f.Deployment, maxSize)
 	if err != nil {
 		return nil, err
@@ -41,12 +41,12 @@ func (f *Folder) Project() (*deploy.Project, error) {
 	return p, err
 }
 
-// What is in the folder of 'coflux fix'. The package coflux reads it in _runtime/_fix.py.
+// The layout of the 'coflux fix' folder. The coflux package reads it in _runtime/_fix.py.
 const (
 	DebugScript = "debug.py"
 	codeDir     = "code"
-	// metaDir has metaFile, the values of the step, their blobs, the environment and the package
-	// coflux.
+	// metaDir contains metaFile, the step's values, their blobs, the environment and the coflux
+	// package.
 	metaDir  = ".coflux"
 	metaFile = "bench.json"
 )
@@ -65,7 +65,7 @@ type Folder struct {
 	Code string   `json:"code"`
 	Path []string `json:"path"`
 	// Deployment is "" if the nodes have their own copy of the code. Bundle is the bundle that the
-	// workbench is based on, and Files holds the digests of its files.
+	// folder is based on, and Files holds the digests of its files.
 	Deployment  string            `json:"deployment"`
 	Script      bool              `json:"script"`
 	Modules     []string          `json:"modules"`
@@ -74,17 +74,17 @@ type Folder struct {
 	Differences []string          `json:"differences"`
 }
 
-func folderName(word string) string { return "fix-" + strings.ReplaceAll(word, ":", "-") }
+func folderName(stepArg string) string { return "fix-" + strings.ReplaceAll(stepArg, ":", "-") }
 
-// Find returns the folder of a step in a directory, or the one that the directory is in; nil if
+// Find returns the step's folder within dir, or the folder that contains dir. It returns nil if
 // there is none.
-func Find(dir, word string) (*Folder, error) {
+func Find(dir, stepArg string) (*Folder, error) {
 	dir, err := filepath.Abs(dir)
 	if err != nil {
 		return nil, err
 	}
-	if word != "" {
-		if b, err := readFolder(filepath.Join(dir, folderName(word))); b != nil || err != nil {
+	if stepArg != "" {
+		if b, err := readFolder(filepath.Join(dir, folderName(stepArg))); b != nil || err != nil {
 			return b, err
 		}
 	}
@@ -92,7 +92,7 @@ func Find(dir, word string) (*Folder, error) {
 		if !strings.HasPrefix(filepath.Base(dir), "fix-") {
 			continue
 		}
-		if b, err := readFolder(dir); err != nil || b != nil && (word == "" || word == b.Word) {
+		if b, err := readFolder(dir); err != nil || b != nil && (stepArg == "" || stepArg == b.Word) {
 			return b, err
 		}
 	}
@@ -130,7 +130,8 @@ func (f *Folder) CodeDir() string {
 // Save writes the folder's metadata.
 func (f *Folder) Save() error { return jsonfile.Write(f.metaPath(metaFile), f) }
 
-// Digests tell the contents of files apart. Of a link, the target counts.
+// Digests returns the content digest of each named file. For a symlink, it returns the target
+// instead.
 func Digests(dir string, names []string) (map[string]string, error) {
 	all := map[string]string{}
 	for _, name := range names {

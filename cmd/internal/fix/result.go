@@ -13,7 +13,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// LocalResult is the last successful run of a step on this machine, as _runtime/_fix.py writes it.
+// LocalResult is the last successful run of a step on this machine, as written by _runtime/_fix.py.
 type LocalResult struct {
 	// Value is the result, for RepairRequest.ResultValue. Its blobs are in the folder.
 	Value string

@@ -30,22 +30,22 @@ func Width(out any) int {
 var word = regexp.MustCompile(`'[^']+'\S*|"[^"]+"\S*|\S+`)
 
 // Wrap wraps text at spaces so that no line exceeds width. The first line starts at column first;
-// the remaining lines are indented by others spaces.
-func Wrap(text string, width, first, others int) string {
+// the remaining lines are indented by indent spaces.
+func Wrap(text string, width, first, indent int) string {
 	var b strings.Builder
 	at := first
 	words := word.FindAllString(text, -1)
 	for i := 0; i < len(words); i++ {
 		w := utf8.RuneCountInString(words[i])
-		if parts := strings.Fields(words[i]); len(parts) > 1 && others+w > width && strings.HasPrefix(words[i], "'coflux ") { // too long for any line
+		if parts := strings.Fields(words[i]); len(parts) > 1 && indent+w > width && strings.HasPrefix(words[i], "'coflux ") { // too long for any line
 			words = append(append(append([]string{}, words[:i]...), parts...), words[i+1:]...)
 			w = utf8.RuneCountInString(words[i])
 		}
 		switch {
 		case i == 0:
 		case at+1+w > width:
-			b.WriteString("\n" + strings.Repeat(" ", others))
-			at = others
+			b.WriteString("\n" + strings.Repeat(" ", indent))
+			at = indent
 		default:
 			b.WriteByte(' ')
 			at++
@@ -68,7 +68,7 @@ var secondColumn = regexp.MustCompile(`^\s+(?:\d+\. |\S+(?: \S+)*?\s{2,})`)
 func Prose(text string, width int) string {
 	var b strings.Builder
 	var paragraph []string
-	end := func() {
+	flush := func() {
 		if len(paragraph) > 0 {
 			b.WriteString(Wrap(strings.Join(paragraph, " "), width, 0, 0) + "\n")
 		}
@@ -79,10 +79,10 @@ func Prose(text string, width int) string {
 			paragraph = append(paragraph, line)
 			continue
 		}
-		end()
+		flush()
 		b.WriteString(wrapIndented(line, width) + "\n")
 	}
-	end()
+	flush()
 	return b.String()
 }
 
@@ -104,15 +104,15 @@ func wrapIndented(line string, width int) string {
 	if command.MatchString(line) {
 		typed, comment, _ := strings.Cut(line, " # ")
 		if comment != "" { // if wrapped with a backslash, a shell would run its remainder
-			begin := line[:indent] + "# "
-			comment = begin + strings.ReplaceAll(Wrap(comment, width, len(begin), len(begin)), strings.Repeat(" ", len(begin)), begin) + "\n"
+			prefix := line[:indent] + "# "
+			comment = prefix + strings.ReplaceAll(Wrap(comment, width, len(prefix), len(prefix)), strings.Repeat(" ", len(prefix)), prefix) + "\n"
 		}
 		rows := strings.Split(Wrap(typed, width-2, indent, indent+4), "\n")
 		return comment + line[:indent] + strings.Join(rows, " \\\n")
 	}
-	begin := secondColumn.FindString(line)
-	if begin == "" || len(begin) > width/2 {
-		begin = line[:indent]
+	prefix := secondColumn.FindString(line)
+	if prefix == "" || len(prefix) > width/2 {
+		prefix = line[:indent]
 	}
-	return begin + Wrap(line[len(begin):], width, len(begin), len(begin))
+	return prefix + Wrap(line[len(prefix):], width, len(prefix), len(prefix))
 }

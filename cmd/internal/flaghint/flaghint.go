@@ -18,8 +18,8 @@ func Explain(set *pflag.FlagSet, err error) error {
 	if !errors.As(err, &unknown) {
 		return err
 	}
-	if meant := suggest.Closest(unknown.GetSpecifiedName(), names(set)); meant != "" {
-		return fmt.Errorf("%w (did you mean --%s?)", err, meant)
+	if suggestion := suggest.Closest(unknown.GetSpecifiedName(), names(set)); suggestion != "" {
+		return fmt.Errorf("%w (did you mean --%s?)", err, suggestion)
 	}
 	return err
 }
@@ -27,8 +27,8 @@ func Explain(set *pflag.FlagSet, err error) error {
 // Key returns a "did you mean" hint with the flag in set closest to a configuration file key, or ""
 // if none is close.
 func Key(set *pflag.FlagSet, key string) string {
-	if meant := suggest.Closest(key, names(set)); meant != "" {
-		return fmt.Sprintf(" (did you mean %s?)", meant)
+	if suggestion := suggest.Closest(key, names(set)); suggestion != "" {
+		return fmt.Sprintf(" (did you mean %s?)", suggestion)
 	}
 	return ""
 }
@@ -67,5 +67,5 @@ func DeprecationWarning(f *pflag.Flag) string {
 	if f.Deprecated == "" {
 		return ""
 	}
-	return fmt.Sprintf("--%s still works, and is called --%s now", f.Name, f.Deprecated)
+	return fmt.Sprintf("--%s still works, but has been renamed to --%s", f.Name, f.Deprecated)
 }

@@ -6,7 +6,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// FormatSchedule is "0 2 * * * Europe/Berlin", or "every 15m".
+// FormatSchedule formats a schedule, such as "0 2 * * * Europe/Berlin" or "every 15m".
 func FormatSchedule(s client.Schedule) string {
 	if s.Each != nil {
 		return fmt.Sprintf("each %s, %d values", s.Each.Argument, s.Each.Total)

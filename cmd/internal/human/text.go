@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// ShellQuote is a word as a shell takes it.
+// ShellQuote quotes word for a shell, if necessary.
 func ShellQuote(word string) string {
 	if regexp.MustCompile(`^[\w.:/=+-]+$`).MatchString(word) {
 		return word
@@ -17,10 +17,11 @@ func ShellQuote(word string) string {
 	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
 }
 
-// ShortPath is a directory as people would write it here.
+// ShortPath returns dir relative to the working directory if it is inside it, and the cleaned path
+// otherwise.
 func ShortPath(dir string) string {
-	if here, err := os.Getwd(); err == nil {
-		if short, err := filepath.Rel(here, dir); err == nil && !strings.HasPrefix(short, "..") {
+	if cwd, err := os.Getwd(); err == nil {
+		if short, err := filepath.Rel(cwd, dir); err == nil && !strings.HasPrefix(short, "..") {
 			return short
 		}
 	}
@@ -35,7 +36,7 @@ func Count(n int, noun string) string {
 	return fmt.Sprintf("%d %ss", n, noun)
 }
 
-// FormatSize is a number of bytes for people.
+// FormatSize formats a byte count in human-readable units.
 func FormatSize(n float64) string {
 	if n < 1024 {
 		return fmt.Sprintf("%.0f bytes", n)

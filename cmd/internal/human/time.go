@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// A Direction says which of several times is meant: 18:30 is the latest one, or the next one.
+// A Direction resolves ambiguous times: 18:30 is either its most recent or its next occurrence.
 type Direction int
 
 const (
@@ -21,19 +21,18 @@ var dayOffsets = map[string]int{"yesterday": -1, "today": 0, "tomorrow": 1}
 
 var (
 	clockPattern     = regexp.MustCompile(`^\d{1,2}:\d\d$`)
-	shortDatePattern = regexp.MustCompile(`^\d\d-\d\d \d\d:\d\d$`) // as narrow tables have it
+	shortDatePattern = regexp.MustCompile(`^\d\d-\d\d \d\d:\d\d$`) // the format of narrow tables
 )
 
-// minUnixMillis is the least number that stands for milliseconds since 1970, in the year 1973. A
-// smaller one lacks its unit, and as a time it would select everything.
+// minUnixMillis is the smallest number that is interpreted as Unix milliseconds (a time in 1973). A
+// smaller number is missing its unit, and as a timestamp it would match everything.
 const minUnixMillis = 100_000_000_000
 
 // dateLayouts lists the accepted layouts of a full date.
 var dateLayouts = []string{time.RFC3339, time.DateTime, "2006-01-02 15:04", "2006-01-02T15:04", "2006-01-02T15:04:05", time.DateOnly}
 
-// ParseTime reads every time that a command takes: 2d, 18:30, yesterday, yesterday 18:30,
-// 2026-12-24, and a date with a time. It is on the clock of this machine, unless the text names a
-// zone.
+// ParseTime parses all time formats that commands accept: 2d, 18:30, yesterday, yesterday 18:30,
+// 2026-12-24, and a date with a time. It uses the local time zone unless text specifies one.
 func ParseTime(text string, now time.Time, d Direction) (time.Time, error) {
 	text = strings.TrimSpace(text)
 	if span, err := ParseDuration(text); err == nil {
@@ -57,7 +56,7 @@ func ParseTime(text string, now time.Time, d Direction) (time.Time, error) {
 		return at, nil
 	}
 	day, hour, _ := strings.Cut(strings.Replace(text, "dayT", "day ", 1), " ") // yesterdayT18:30 is one word, as in web UI filters
-	away, named := dayOffsets[strings.ToLower(day)]
+	dayOffset, named := dayOffsets[strings.ToLower(day)]
 	if !named {
 		hour = text
 	}
@@ -67,7 +66,7 @@ func ParseTime(text string, now time.Time, d Direction) (time.Time, error) {
 		}
 		switch {
 		case named:
-			return moment(away), nil
+			return moment(dayOffset), nil
 		case d == Past && moment(0).After(now):
 			return moment(-1), nil
 		case d == Future && !moment(0).After(now):
@@ -75,11 +74,11 @@ func ParseTime(text string, now time.Time, d Direction) (time.Time, error) {
 		}
 		return moment(0), nil
 	}
-	return time.Time{}, fmt.Errorf("%q is no time: write it like 2d, 36h, 18:30, %s, 2026-12-24 or '2026-12-24 18:30'", text,
+	return time.Time{}, fmt.Errorf("%q is not a valid time: use a format like 2d, 36h, 18:30, %s, 2026-12-24 or '2026-12-24 18:30'", text,
 		map[Direction]string{Past: "yesterday, 'yesterday 18:30'", Future: "'tomorrow 18:30'"}[d])
 }
 
-// ParsePast reads when something was: milliseconds since 1970, 0 for no text.
+// ParsePast parses a time in the past and returns it in Unix milliseconds, or 0 if text is empty.
 func ParsePast(text string, now time.Time) (int64, error) {
 	if text == "" {
 		return 0, nil
@@ -88,16 +87,16 @@ func ParsePast(text string, now time.Time) (int64, error) {
 	return at.UnixMilli(), err
 }
 
-// ParseFuture reads when something is to be.
+// ParseFuture parses a time that must be in the future.
 func ParseFuture(text string, now time.Time) (time.Time, error) {
 	at, err := ParseTime(text, now, Future)
 	if err == nil && !at.After(now) {
-		err = fmt.Errorf("%s has passed", text)
+		err = fmt.Errorf("%s is in the past", text)
 	}
 	return at, err
 }
 
-// ParseDuration reads a span of time as Go writes it, or in days: milliseconds.
+// ParseDuration parses a Go duration or a number of days, and returns it in milliseconds.
 func ParseDuration(text string) (ms int64, err error) {
 	if days, ok := strings.CutSuffix(text, "d"); ok {
 		if n, err := strconv.ParseFloat(days, 64); err == nil && n >= 0 && n < 1e6 {
@@ -106,12 +105,12 @@ func ParseDuration(text string) (ms int64, err error) {
 	}
 	d, err := time.ParseDuration(text)
 	if err != nil || d < 0 {
-		return 0, fmt.Errorf("%q is no time: write it like 90d, 36h, 5m or 30s", text)
+		return 0, fmt.Errorf("%q is not a valid duration: use a format like 90d, 36h, 5m or 30s", text)
 	}
 	return d.Milliseconds(), nil
 }
 
-// DurationFlag is a flag that takes a span of time, also in days.
+// DurationFlag is a duration flag that also accepts days.
 type DurationFlag time.Duration
 
 func (s *DurationFlag) Set(text string) error {
@@ -124,7 +123,7 @@ func (s *DurationFlag) String() string { return time.Duration(*s).String() }
 
 func (s *DurationFlag) Type() string { return "duration" }
 
-// SecondsFlag is a flag that takes a number of seconds, or a span of time with its unit.
+// SecondsFlag is a flag that accepts a number of seconds or a duration with a unit.
 type SecondsFlag float64
 
 func (s *SecondsFlag) Set(text string) error {
@@ -142,7 +141,7 @@ func (s *SecondsFlag) String() string { return strconv.FormatFloat(float64(*s), 
 
 func (s *SecondsFlag) Type() string { return "float64" }
 
-// FormatDuration is a number of milliseconds for people.
+// FormatDuration formats milliseconds as a human-readable duration.
 func FormatDuration(ms int64) string {
 	const day = 24 * 60 * 60 * 1000
 	if ms >= 2*day {
@@ -157,10 +156,10 @@ func FormatDuration(ms int64) string {
 	return text
 }
 
-// FormatTime is a time on the clock of this machine. ParseTime reads it.
+// FormatTime formats a timestamp in local time, in a format that ParseTime accepts.
 func FormatTime(ms int64) string { return time.UnixMilli(ms).Format(time.DateTime) }
 
-// FormatElapsed is a measured time for people: 143ms, 3.2s, 2m05s, 1h02m, 3d04h.
+// FormatElapsed formats an elapsed time compactly: 143ms, 3.2s, 2m05s, 1h02m, 3d04h.
 func FormatElapsed(d time.Duration) string {
 	switch d = max(d, 0); {
 	case d < time.Second:

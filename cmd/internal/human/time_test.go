@@ -34,13 +34,13 @@ func TestParseTime(t *testing.T) {
 		"5":                    {}, "1798131600": {}, // a unit is missing, or these are seconds
 		"25:00": {}, "now-ish": {}, "": {}, "yesterday 25:00": {}, "-3h": {}, "12:30 tomorrow": {},
 	} {
-		was, err := ParseTime(text, now, Past)
-		if got := was.In(now.Location()); (err == nil) != (want[0] != "") || err == nil && !sameTime(t, got, want[0]) {
-			t.Errorf("%s was %s, %v", text, got, err)
+		past, err := ParseTime(text, now, Past)
+		if got := past.In(now.Location()); (err == nil) != (want[0] != "") || err == nil && !sameTime(t, got, want[0]) {
+			t.Errorf("%s as a past time: %s, %v", text, got, err)
 		}
-		comes, err := ParseFuture(text, now)
-		if (err == nil) != (want[1] != "") || err == nil && !sameTime(t, comes, want[1]) {
-			t.Errorf("%s is to come at %s, %v", text, comes, err)
+		future, err := ParseFuture(text, now)
+		if (err == nil) != (want[1] != "") || err == nil && !sameTime(t, future, want[1]) {
+			t.Errorf("%s as a future time: %s, %v", text, future, err)
 		}
 	}
 }

@@ -10,7 +10,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/value/render"
 )
 
-// ValueJSON is a recorded value as JSON, in the form that valuesHelp documents; blobs are loaded.
+// ValueJSON returns a recorded value as JSON, in the form that valuesHelp documents. It loads blobs
+// as needed.
 func ValueJSON(ctx context.Context, c *client.Client, v *client.Value) (string, error) {
 	if v == nil {
 		return "null", nil
@@ -25,7 +26,7 @@ func ValueJSON(ctx context.Context, c *client.Client, v *client.Value) (string, 
 	return r.Render(data)
 }
 
-// NewRenderer returns the encoded data of a value, and the renderer for it.
+// NewRenderer returns a renderer for a value, along with the value's encoded data.
 func NewRenderer(ctx context.Context, c *client.Client, v *client.Value) (r *render.Renderer, data []byte, err error) {
 	load := func(key string) ([]byte, error) {
 		data, err := c.Blob(ctx, key)
@@ -41,7 +42,7 @@ func NewRenderer(ctx context.Context, c *client.Client, v *client.Value) (r *ren
 	return &render.Renderer{References: v.References, Load: load}, data, err
 }
 
-// OneLine joins the lines on which a long list or object is.
+// OneLine collapses a multi-line JSON list or object into a single line.
 func OneLine(text string) string {
 	text = afterOpening.ReplaceAllString(text, "$1")
 	text = beforeClosing.ReplaceAllString(text, "$1")

@@ -52,10 +52,11 @@ func (e *event) wallTime(s stamp) time.Time {
 func (e *event) dayOf(s stamp) time.Time { return e.wallTime(s).Truncate(oneDay) }
 
 func (e *event) errorf(format string, args ...any) error {
-	return fmt.Errorf("the event %q %w", e.name, fmt.Errorf(format, args...))
+	return fmt.Errorf("event %q %w", e.name, fmt.Errorf(format, args...))
 }
 
-// values yields the comma-separated values of all properties with a name, each with its time zone.
+// values yields the comma-separated values of all properties with the given name, each with its
+// time zone.
 func values(c *ical.ComponentBase, name ical.ComponentProperty) iter.Seq2[string, string] {
 	return func(yield func(text, zone string) bool) {
 		for _, p := range c.GetProperties(name) {
@@ -101,7 +102,7 @@ func (e *event) span(start stamp, end, zone string) (occurrence, error) {
 	}
 	if parts := durationPattern.FindStringSubmatch(strings.ToUpper(end)); parts != nil {
 		for i, unit := range []time.Duration{7 * oneDay, oneDay, time.Hour, time.Minute, time.Second} {
-			n, _ := strconv.Atoi(parts[i+1]) // 0 if it is left out
+			n, _ := strconv.Atoi(parts[i+1]) // 0 if omitted
 			to = to.Add(time.Duration(n) * unit)
 		}
 	} else if s, ok := parseStamp(end, zone); ok {
@@ -151,7 +152,7 @@ func (e *event) occurrences(until time.Time) ([]occurrence, error) {
 		start, end, isPeriod := strings.Cut(text, "/")
 		s, ok := parseStamp(start, zone)
 		if !ok {
-			return nil, e.errorf("has a further date that is not valid: %q", text)
+			return nil, e.errorf("has an invalid additional date: %q", text)
 		}
 		o := occurrence{event: e, first: e.dayOf(s), days: first.days}
 		if isPeriod {
@@ -177,7 +178,7 @@ func (e *event) excluded(until time.Time) (map[time.Time]bool, error) {
 	for text, zone := range values(e.ComponentBase, "EXDATE") {
 		s, ok := parseStamp(text, zone)
 		if !ok {
-			return nil, e.errorf("has an excluded date that is not valid: %q", text)
+			return nil, e.errorf("has an invalid excluded date: %q", text)
 		}
 		excluded[e.dayOf(s)] = true
 	}
@@ -212,16 +213,16 @@ func expand(text string, first, until time.Time, wallTime func(stamp) time.Time)
 	}
 	option, err := rrule.StrToROption(strings.Join(parts, ";"))
 	if err != nil || option.Freq > rrule.DAILY {
-		return nil, fmt.Errorf("repeats in a way that is not understood: %q", text)
+		return nil, fmt.Errorf("has an unsupported recurrence rule: %q", text)
 	}
 	option.Dtstart, option.Byhour, option.Byminute, option.Bysecond = first, nil, nil, nil
-	option.Until = until.AddDate(50, 0, 0) // otherwise, the library ends 290 years after the start
+	option.Until = until.AddDate(50, 0, 0) // otherwise, the library stops 290 years after the start
 	if end, ok := ruleEnd(text); ok {
 		option.Until = wallTime(end)
 	}
 	rule, err := rrule.NewRRule(*option)
 	if err != nil {
-		return nil, fmt.Errorf("repeats in a way that is not understood: %q: %w", text, err)
+		return nil, fmt.Errorf("has an unsupported recurrence rule: %q: %w", text, err)
 	}
 	next := rule.Iterator()
 	for day, ok := next(); ok; day, ok = next() {

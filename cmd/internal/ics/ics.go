@@ -1,4 +1,4 @@
-// Package ics finds the whole days in an iCalendar file (RFC 5545).
+// Package ics extracts the days covered by all-day events from an iCalendar file (RFC 5545).
 package ics
 
 import (
@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// maxDays is the length of the longest event, two years. A longer one is most likely a mistake.
+// maxDays is the maximum length of an event, two years. A longer event is most likely a mistake.
 const maxDays = 731
 
 // Day is a day covered by an event. Date has the form 2027-12-24.
@@ -17,25 +17,25 @@ type Day struct {
 	Kind       Kind
 }
 
-// Found is the result of reading a file.
-type Found struct {
+// Result is the result of reading a file.
+type Result struct {
 	// Days are sorted. If several events cover a day, the first one of the lowest Kind describes
 	// it.
 	Days []Day
 	// Timed lists the names of the events that were skipped because they do not last whole days.
 	Timed []string
-	// Cut reports whether events continue past the last requested day.
-	Cut bool
+	// Truncated reports whether events continue past the last requested day.
+	Truncated bool
 	// Last is the last date of the events that do not repeat beyond that day, or "" if there are
-	// none. After it, the file probably lacks days.
+	// none. The file is probably incomplete after this date.
 	Last string
 }
 
 // Read returns the days in the inclusive range from from to until, which are both midnights in UTC.
-func Read(text []byte, from, until time.Time) (Found, error) {
+func Read(text []byte, from, until time.Time) (Result, error) {
 	calendars, err := parse(text)
 	if err != nil {
-		return Found{}, err
+		return Result{}, err
 	}
 	var events []*event
 	for _, calendar := range calendars {
@@ -51,17 +51,17 @@ func Read(text []byte, from, until time.Time) (Found, error) {
 			err = r.add(occurrences[i])
 		}
 		if err != nil {
-			return Found{}, err
+			return Result{}, err
 		}
 	}
 	for _, date := range slices.Sorted(maps.Keys(r.days)) {
 		r.Days = append(r.Days, r.days[date])
 	}
-	return r.Found, nil
+	return r.Result, nil
 }
 
 type reader struct {
-	Found
+	Result
 	from, until time.Time
 	days        map[string]Day
 	timed       map[*event]bool
@@ -84,7 +84,7 @@ func (r *reader) add(o occurrence) error {
 	for day := o.first; day.Before(end); day = day.AddDate(0, 0, 1) {
 		date := day.Format(time.DateOnly)
 		if day.After(r.until) {
-			r.Cut = true
+			r.Truncated = true
 			break
 		}
 		if day.Before(r.from) {

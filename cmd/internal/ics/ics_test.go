@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-func read(text string) (Found, error) {
+func read(text string) (Result, error) {
 	return Read([]byte(text), time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC), time.Date(2028, 12, 31, 0, 0, 0, 0, time.UTC))
 }
 
@@ -84,7 +84,7 @@ func TestRead(t *testing.T) {
 		for _, day := range found.Days {
 			got = append(got, day.Date)
 		}
-		if found.Cut {
+		if found.Truncated {
 			got = append(got, "cut")
 		}
 		if len(found.Timed) > 0 {
@@ -106,13 +106,13 @@ func TestNames(t *testing.T) {
 	}
 }
 
-func TestWhatIsRefused(t *testing.T) {
+func TestReadErrors(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string]string{
-		"Date,Name\n": "no iCalendar file", file("DTSTART:20270514")[:60]: "a part may be missing", file("SUMMARY:Trip"): `"Trip" has no valid start`,
+		"Date,Name\n": "not an iCalendar file", file("DTSTART:20270514")[:60]: "it may be truncated", file("SUMMARY:Trip"): `"Trip" has no valid start`,
 		file("DTSTART:20270514 DTEND:20310101"): "within two years", file("DTSTART:20270514 DTEND:20270513"): "no valid end",
-		file("DTSTART:20270514 EXDATE:soon"): "not valid", file("DTSTART:20270514") + "BEGIN:VCALENDAR": "a part may be missing",
-		file("DTSTART:20270514 DTEND:2027"): "no valid end", file("DTSTART:20270514 RRULE:FREQ=SECONDLY"): "not understood",
+		file("DTSTART:20270514 EXDATE:soon"): "not valid", file("DTSTART:20270514") + "BEGIN:VCALENDAR": "it may be truncated",
+		file("DTSTART:20270514 DTEND:2027"): "no valid end", file("DTSTART:20270514 RRULE:FREQ=SECONDLY"): "has an unsupported recurrence rule",
 	} {
 		if _, err := read(text); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v", text, err)
@@ -129,7 +129,7 @@ func TestSeveralCalendarsInAFile(t *testing.T) {
 }
 
 // Outlook uses its own time zone names, and defines the zones from 1601 on.
-func TestZonesOfTheFile(t *testing.T) {
+func TestCustomTimeZones(t *testing.T) {
 	t.Parallel()
 	zone := strings.ReplaceAll("BEGIN:VTIMEZONE TZID:Eastern "+
 		"BEGIN:STANDARD DTSTART:16011104T020000 RRULE:FREQ=YEARLY;BYDAY=1SU;BYMONTH=11 TZOFFSETFROM:-0400 TZOFFSETTO:-0500 END:STANDARD "+

@@ -24,7 +24,7 @@ func parse(data []byte) (calendars []*ical.Calendar, err error) {
 		data, err = charmap.Windows1252.NewDecoder().Bytes(data)
 	}
 	if data = bytes.TrimSpace(data); err != nil || !bytes.HasPrefix(bytes.ToUpper(data), []byte("BEGIN:VCALENDAR")) {
-		return nil, errors.New("it is no iCalendar file, which begins with BEGIN:VCALENDAR. Export the calendar as .ics, and unpack it if it is a .zip")
+		return nil, errors.New("not an iCalendar file: it must start with BEGIN:VCALENDAR. Export the calendar as .ics, and extract it if it is a .zip")
 	}
 	var text strings.Builder
 	for line := range strings.Lines(string(data)) {
@@ -36,13 +36,13 @@ func parse(data []byte) (calendars []*ical.Calendar, err error) {
 		}
 		calendar, err := ical.ParseCalendarWithOptions(strings.NewReader(text.String()), ical.WithUnknownPropertyHandler(ical.AcceptUnknownPropertyHandler))
 		if err != nil {
-			return nil, fmt.Errorf("it cannot be read: %w", err)
+			return nil, fmt.Errorf("cannot parse the file: %w", err)
 		}
 		calendars = append(calendars, calendar)
 		text.Reset()
 	}
 	if text.Len() > 0 {
-		return nil, errors.New("it does not end with END:VCALENDAR, so a part may be missing. Export it again")
+		return nil, errors.New("the file does not end with END:VCALENDAR, so it may be truncated. Export it again")
 	}
 	return calendars, nil
 }
@@ -58,7 +58,7 @@ func normalize(line string) string {
 	return name + line[end:]
 }
 
-// value returns the value of a component's first property with a name, or "".
+// value returns the value of a component's first property with the given name, or "".
 func value(c *ical.ComponentBase, name ical.ComponentProperty) string {
 	if p := c.GetProperty(name); p != nil {
 		return strings.TrimSpace(p.Value)

@@ -49,7 +49,7 @@ func (s *series) latestOverrides() (all []override, err error) {
 	for _, e := range s.overrides {
 		id, ok := e.stamp("RECURRENCE-ID")
 		if !ok {
-			return nil, e.errorf("replaces a date that is not valid: %q", e.value("RECURRENCE-ID"))
+			return nil, e.errorf("overrides an invalid date: %q", e.value("RECURRENCE-ID"))
 		}
 		o := override{occurrence: occurrence{event: e}, replaces: e.dayOf(id), andFuture: strings.EqualFold(parameter(e.GetProperty("RECURRENCE-ID"), "RANGE"), "THISANDFUTURE")}
 		if len(s.masters) > 0 {

@@ -64,8 +64,8 @@ func zonesOf(calendar *ical.Calendar, until time.Time) zones {
 	return all
 }
 
-// find prefers the IANA database to the file's definition, which often covers only a few years. The
-// result is nil if neither has the zone.
+// find returns the zone with the given ID, or nil if it is unknown. It prefers the IANA database to
+// the file's definition, which often covers only a few years.
 func (z zones) find(id string) zone {
 	if id == "" {
 		return nil

@@ -9,7 +9,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/atomicfile"
 )
 
-// Write replaces a file by a document, which only its owner can read.
+// Write atomically replaces file with document encoded as JSON. Only the owner can read the file.
 func Write(file string, document any) error {
 	text, err := json.MarshalIndent(document, "", "  ")
 	if err != nil {

@@ -37,7 +37,7 @@ func scratchRepository(t *testing.T) func(script string) string {
 	return sh
 }
 
-// A check is due until it has really passed on committed inputs, and again when one of them
+// A check is due until it has actually passed on committed inputs, and again when one of them
 // changes.
 func TestChecksRunWhenInputsChange(t *testing.T) {
 	t.Parallel()
@@ -65,7 +65,7 @@ func TestChecksRunWhenInputsChange(t *testing.T) {
 
 // CI retries a failed test once and logs it, but never retries a data race, a panic or a build
 // error.
-func TestRetriesHideNoFailure(t *testing.T) {
+func TestRetriesDoNotHideFailures(t *testing.T) {
 	t.Parallel()
 	sh := scratchRepository(t)
 	const failed = `--- FAIL: TestA (1s)\nFAIL\texample/a\t1s\n`

@@ -19,7 +19,7 @@ const module = "github.com/coflux-mesh/coflux"
 // allowedImports lists the packages that each package may import. Dependencies point downward only.
 // Every new package needs a row. A row that ends with /... matches all packages below it. The
 // comment above a row describes the package.
-var may = map[string][]string{
+var allowedImports = map[string][]string{
 	"cmd/coflux-node":    {"pyexec/supervisor", "cmd/internal/..."},
 	"cmd/coflux":         {"consensus/trust", "node/api/client", "node/api/webhook", "node/code/modules", "node/mesh/recovery", "node/storage/backup", "node/text/decode", "node/text/escape", "node/text/suggest", "node/value/render", "node/value/schema", "node/worker", "pyexec", "pyexec/interpreter", "pyexec/supervisor", "scheduler/holidays", "scheduler/timezones", "cmd/internal/...", "consensus/atomicfile", "node/text/truncate", "node/text/bytesize"},
 	"cmd/coflux-checker": {"cmd/internal/..."},
@@ -274,10 +274,10 @@ func covers(row, dir string) bool {
 
 // row returns the allowed imports of a package. An exact match takes precedence.
 func row(dir string) (allowed []string, ok bool) {
-	if allowed, ok := may[dir]; ok {
+	if allowed, ok := allowedImports[dir]; ok {
 		return allowed, true
 	}
-	for r, allowed := range may {
+	for r, allowed := range allowedImports {
 		if covers(r, dir) {
 			return allowed, true
 		}
@@ -300,53 +300,53 @@ func TestLayers(t *testing.T) {
 	for _, s := range sources(t) {
 		allowed, known := row(s.dir)
 		if !known {
-			t.Errorf("%s/%s: package %q has no row in the table of layers", s.dir, s.name, s.dir)
+			t.Errorf("%s/%s: package %q has no row in the layers table", s.dir, s.name, s.dir)
 			continue
 		}
 		if s.test() {
 			continue // tests may import anything
 		}
 		for _, p := range imports(s) {
-			ours, found := strings.CutPrefix(p, module+"/")
+			relPath, found := strings.CutPrefix(p, module+"/")
 			if !found {
 				continue
 			}
-			i := slices.IndexFunc(allowed, func(r string) bool { return covers(r, ours) })
+			i := slices.IndexFunc(allowed, func(r string) bool { return covers(r, relPath) })
 			if i < 0 {
-				t.Errorf("%s/%s imports %s: %s may import %v", s.dir, s.name, ours, s.dir, allowed)
+				t.Errorf("%s/%s imports %s: %s may import %v", s.dir, s.name, relPath, s.dir, allowed)
 				continue
 			}
 			used[s.dir+" "+allowed[i]] = true
 		}
 	}
-	for dir, allowed := range may {
+	for dir, allowed := range allowedImports {
 		for _, r := range allowed {
 			if !strings.HasSuffix(dir, "/...") && !used[dir+" "+r] {
-				t.Errorf("%s does not import %s: take it out of the table", dir, r)
+				t.Errorf("%s does not import %s: remove it from the table", dir, r)
 			}
 		}
 	}
 }
 
 // The table itself must have no cycles.
-func TestTheTablePointsDown(t *testing.T) {
+func TestLayersAreAcyclic(t *testing.T) {
 	t.Parallel()
-	var climb func(dir string, above []string)
-	climb = func(dir string, above []string) {
+	var visit func(dir string, above []string)
+	visit = func(dir string, above []string) {
 		if slices.Contains(above, dir) {
-			t.Errorf("a circle: %v", append(above, dir))
+			t.Errorf("import cycle: %v", append(above, dir))
 			return
 		}
-		for _, r := range may[dir] {
-			for next := range may {
+		for _, r := range allowedImports[dir] {
+			for next := range allowedImports {
 				if next != dir && !strings.HasSuffix(next, "/...") && covers(r, next) {
-					climb(next, append(slices.Clone(above), dir))
+					visit(next, append(slices.Clone(above), dir))
 				}
 			}
 		}
 	}
-	for dir := range may {
-		climb(dir, nil)
+	for dir := range allowedImports {
+		visit(dir, nil)
 	}
 }
 
@@ -370,7 +370,7 @@ func TestEveryPackageHasOneComment(t *testing.T) {
 	}
 	for dir := range tests {
 		if _, code := comments[dir]; !code {
-			t.Errorf("package %s consists of tests alone and says nowhere what it is: add a doc.go", dir)
+			t.Errorf("package %s has only tests and no package comment: add a doc.go", dir)
 		}
 	}
 }
@@ -380,7 +380,7 @@ func TestNoInit(t *testing.T) {
 	for _, s := range sources(t) {
 		for _, d := range s.file.Decls {
 			if f, ok := d.(*ast.FuncDecl); ok && f.Recv == nil && f.Name.Name == "init" {
-				t.Errorf("%s: init(): tables of contents are literal slices", s.at(f.Pos()))
+				t.Errorf("%s: init() is not allowed: declare registries as slice literals", s.at(f.Pos()))
 			}
 		}
 	}
@@ -390,7 +390,7 @@ func TestNoInit(t *testing.T) {
 // assembles both, imports the server, and only the worker imports the client.
 func TestEngineDoesNotImportHTTPLayer(t *testing.T) {
 	t.Parallel()
-	for dir, allowed := range may {
+	for dir, allowed := range allowedImports {
 		if dir == "node" || dir == "node/api" || strings.HasPrefix(dir, "cmd/") {
 			continue
 		}
@@ -398,7 +398,7 @@ func TestEngineDoesNotImportHTTPLayer(t *testing.T) {
 			t.Errorf("%s imports the HTTP layer: use node/apitype instead", dir)
 		}
 	}
-	if len(may["node/apitype"]) > 0 {
-		t.Errorf("node/apitype must be a leaf, but imports %v", may["node/apitype"])
+	if len(allowedImports["node/apitype"]) > 0 {
+		t.Errorf("node/apitype must be a leaf, but imports %v", allowedImports["node/apitype"])
 	}
 }

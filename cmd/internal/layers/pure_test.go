@@ -11,12 +11,12 @@ import (
 // passed in as arguments too.
 var pure = []string{"scheduler", "consensus/state"}
 
-// notPure lists the packages that pure packages must not import.
-var notPure = []string{"os", "net", "net/http", "math/rand", "crypto/rand", "syscall", "os/exec", "golang.org/x/sys/unix"}
+// impureImports lists the packages that pure packages must not import.
+var impureImports = []string{"os", "net", "net/http", "math/rand", "crypto/rand", "syscall", "os/exec", "golang.org/x/sys/unix"}
 
-// joined lists the files in pure packages that may start a goroutine, because it exits before their
-// functions return and affects no result.
-var joined = []string{"consensus/state/snapshot.go"}
+// goroutinesAllowed lists the files in pure packages that may start a goroutine, because it exits
+// before their functions return and affects no result.
+var goroutinesAllowed = []string{"consensus/state/snapshot.go"}
 
 // allowedNames lists the names that pure packages may use from each of these packages. The other
 // names read the clock or the global random source.
@@ -33,8 +33,8 @@ func TestPurePackages(t *testing.T) {
 		}
 		names := map[string][]string{} // import name in this file -> allowed names
 		for _, p := range imports(s) {
-			if slices.Contains(notPure, p) {
-				t.Errorf("%s/%s imports %s: its results depend on their arguments alone", s.dir, s.name, p)
+			if slices.Contains(impureImports, p) {
+				t.Errorf("%s/%s imports %s: results in a pure package must depend only on arguments", s.dir, s.name, p)
 			}
 			if allowed, ok := allowedNames[p]; ok {
 				names[importName(s, p)] = allowed
@@ -43,17 +43,17 @@ func TestPurePackages(t *testing.T) {
 		ast.Inspect(s.file, func(n ast.Node) bool {
 			switch n := n.(type) {
 			case *ast.GoStmt:
-				if slices.Contains(joined, s.dir+"/"+s.name) {
+				if slices.Contains(goroutinesAllowed, s.dir+"/"+s.name) {
 					return true
 				}
-				t.Errorf("%s: a goroutine in a package that only computes", s.at(n.Pos()))
+				t.Errorf("%s: goroutine in a pure package", s.at(n.Pos()))
 			case *ast.SelectorExpr:
 				x, ok := n.X.(*ast.Ident)
 				if !ok {
 					return true
 				}
 				if allowed, ok := names[x.Name]; ok && !slices.Contains(allowed, n.Sel.Name) {
-					t.Errorf("%s: %s.%s: time and chance are arguments here", s.at(n.Pos()), x.Name, n.Sel.Name)
+					t.Errorf("%s: %s.%s: time and randomness must be passed in as arguments", s.at(n.Pos()), x.Name, n.Sel.Name)
 				}
 			}
 			return true

@@ -20,9 +20,9 @@ var (
 	test = regexp.MustCompile("`(Test[A-Z][A-Za-z0-9]*)`")
 )
 
-// texts returns the contents of the files that contain prose, keyed by their paths from the
+// proseFiles returns the contents of the files that contain prose, keyed by their paths from the
 // repository root.
-func texts(t *testing.T) map[string]string {
+func proseFiles(t *testing.T) map[string]string {
 	t.Helper()
 	root, all := filepath.Join("..", "..", ".."), map[string]string{}
 	err := filepath.WalkDir(root, func(file string, d fs.DirEntry, err error) error {
@@ -49,7 +49,7 @@ func texts(t *testing.T) map[string]string {
 // Every reference in the repository can be followed with only the repository at hand.
 func TestReferencesResolve(t *testing.T) {
 	t.Parallel()
-	all, tests := texts(t), map[string]bool{}
+	all, tests := proseFiles(t), map[string]bool{}
 	for name, text := range all {
 		if strings.HasSuffix(name, "_test.go") {
 			for _, f := range regexp.MustCompile(`(?m)^func (Test\w+)`).FindAllStringSubmatch(text, -1) {
@@ -62,7 +62,7 @@ func TestReferencesResolve(t *testing.T) {
 			continue
 		}
 		if found := externalReference.FindString(text); found != "" {
-			t.Errorf("%s cites %q, which is not in the repository: say the reason, or put the rule into a RULES.md", name, found)
+			t.Errorf("%s cites %q, which is not in the repository: state the reason, or add the rule to a RULES.md", name, found)
 		}
 		for _, m := range reference.FindAllStringSubmatch(text, -1) {
 			document, ok := all[strings.TrimPrefix(filepath.ToSlash(filepath.Join(filepath.Dir(name), m[1])), "./")]
@@ -81,7 +81,7 @@ func TestReferencesResolve(t *testing.T) {
 		if strings.HasSuffix(name, ".md") {
 			for _, m := range test.FindAllStringSubmatch(text, -1) {
 				if !tests[m[1]] {
-					t.Errorf("%s names the test %s, which does not exist", name, m[1])
+					t.Errorf("%s refers to test %s, which does not exist", name, m[1])
 				}
 			}
 		}

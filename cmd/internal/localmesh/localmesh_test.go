@@ -90,7 +90,7 @@ func TestTakenPort(t *testing.T) {
 	}
 }
 
-func TestMeshComesUpAndGoes(t *testing.T) {
+func TestMeshStartsAndStops(t *testing.T) {
 	t.Parallel()
 	m := start(t, Config{Nodes: 1, Repos: []string{"flows"}, Path: []string{module(t, flows)}})
 	if err := m.Ready(t.Context(), 30*time.Second); err != nil {
@@ -104,22 +104,22 @@ func TestMeshComesUpAndGoes(t *testing.T) {
 		t.Error(err)
 	}
 	if err := m.Stop(t.Context(), false); err != nil {
-		t.Errorf("the second time: %v", err)
+		t.Errorf("second Stop: %v", err)
 	}
 	if _, err := os.Stat(m.Dir); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("the directory is still there: %v", err)
+		t.Errorf("the directory still exists: %v", err)
 	}
 	if err := syscall.Kill(leader.PID(), 0); !errors.Is(err, syscall.ESRCH) {
-		t.Errorf("the process is still there: %v", err)
+		t.Errorf("the process is still running: %v", err)
 	}
 }
 
-func TestReadyTellsWhyNot(t *testing.T) {
+func TestReadyReportsCauseOfFailure(t *testing.T) {
 	t.Parallel()
 	broken := module(t, "import no_such_module\n")
 	m := start(t, Config{Nodes: 1, Repos: []string{"flows"}, Path: []string{broken}, Reload: true}) // without Reload the node exits
 	if err := m.Ready(t.Context(), 30*time.Second); err != nil {
-		t.Errorf("a module that nobody requires: %v", err)
+		t.Errorf("broken module that is not required: %v", err)
 	}
 
 	m = start(t, Config{Nodes: 1, Repos: []string{"flows"}, Required: []string{"flows"}, Path: []string{broken}})
@@ -130,16 +130,16 @@ func TestReadyTellsWhyNot(t *testing.T) {
 	empty := module(t, "")
 	m = start(t, Config{Nodes: 1, Repos: []string{"flows"}, Path: []string{empty}})
 	if err := m.Ready(t.Context(), 30*time.Second); err != nil {
-		t.Errorf("a module of nothing that nobody requires: %v", err)
+		t.Errorf("empty module that is not required: %v", err)
 	}
 	m = start(t, Config{Nodes: 1, Repos: []string{"flows"}, Required: []string{"flows"}, Path: []string{empty}})
-	if err := m.Ready(t.Context(), 30*time.Second); err == nil || !strings.Contains(err.Error(), "has no tasks and no workflows") {
-		t.Errorf("a module of nothing: %v", err)
+	if err := m.Ready(t.Context(), 30*time.Second); err == nil || !strings.Contains(err.Error(), "has no tasks or workflows") {
+		t.Errorf("empty required module: %v", err)
 	}
 
 	m = start(t, Config{Nodes: 1, Repos: []string{"not a module"}})
 	err := m.Ready(t.Context(), 30*time.Second)
-	if err == nil || !strings.Contains(err.Error(), "exit status 64") || !strings.Contains(err.Error(), "not the name of a Python module") {
+	if err == nil || !strings.Contains(err.Error(), "exit status 64") || !strings.Contains(err.Error(), "not a valid Python module") {
 		t.Errorf("a node that does not start: %v", err)
 	}
 }
@@ -152,15 +152,15 @@ func TestPorts(t *testing.T) {
 	}
 	defer func() { _ = l.Close() }()
 	taken := l.Addr().(*net.TCPAddr).Port
-	if _, err := choosePorts(Config{BasePort: taken - 4}, 1); err == nil || !strings.Contains(err.Error(), "is not free") { // another program may hold an adjacent port
-		t.Errorf("a taken port: %v", err)
+	if _, err := choosePorts(Config{BasePort: taken - 4}, 1); err == nil || !strings.Contains(err.Error(), "is in use") { // another program may hold an adjacent port
+		t.Errorf("port in use: %v", err)
 	}
 	p, err := choosePorts(Config{}, 0)
 	if err != nil || p.http < firstPort || p.http > lastPort || p.gossip != p.http+1 || p.peer != p.http+2 {
 		t.Errorf("%+v, %v", p, err)
 	}
 	if _, err := Start(Config{Nodes: 0}); err == nil {
-		t.Error("no nodes are no error")
+		t.Error("Start with zero nodes succeeded, want an error")
 	}
 }
 

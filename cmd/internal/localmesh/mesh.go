@@ -29,11 +29,11 @@ type Config struct {
 	Workspace   string
 	Project     string
 	Reload      bool
-	// BasePort, if nonzero, gives node i (from 0) the ports BasePort+3i for clients, +1 for gossip
-	// and +2 for peers.
+	// BasePort, if nonzero, assigns node i (from 0) the ports BasePort+3i for clients, +1 for
+	// gossip and +2 for peers.
 	BasePort int
-	// UsualPorts gives the first node the default ports, if they are free.
-	UsualPorts bool
+	// DefaultPorts assigns the default ports to the first node, if they are free.
+	DefaultPorts bool
 	// Drain is how long a stopping node waits for its executions.
 	Drain time.Duration
 	// Progress, if not nil, is called with the reason during a long wait.
@@ -61,7 +61,7 @@ const maxRestarts = 3
 // wait for them. Each process is the current executable, invoked as "coflux node".
 func Start(cfg Config) (*Mesh, error) {
 	if cfg.Nodes < 1 || cfg.Nodes > 9 {
-		return nil, fmt.Errorf("%d nodes are not possible on one machine: give 1 to 9", cfg.Nodes)
+		return nil, fmt.Errorf("cannot run %d nodes on one machine: use 1 to 9", cfg.Nodes)
 	}
 	return startOn(cfg, choosePorts)
 }
@@ -71,7 +71,7 @@ func startOn(cfg Config, choose func(Config, int) (ports, error)) (*Mesh, error)
 	mesh := &Mesh{cfg: cfg, starter: newStarter(), http: &http.Client{Transport: client.Transport()}, choose: choose}
 	var err error
 	if mesh.Dir, err = os.MkdirTemp("", "coflux-dev-"); err != nil {
-		err = fmt.Errorf("make a directory for the mesh: %w", err)
+		err = fmt.Errorf("create the mesh directory: %w", err)
 	} else {
 		err = mesh.start()
 	}
@@ -172,11 +172,11 @@ func (m *Mesh) checkProcesses() error {
 				m.restarts++
 				return m.restart()
 			}
-			how := "ended"
+			how := "exited"
 			if n.err != nil {
-				how = "ended with " + n.err.Error()
+				how = "exited with " + n.err.Error()
 			}
-			return fmt.Errorf("node %s %s; the end of its log %s:\n%s", n.Name, how, n.LogFile, indent(n.Tail(20)))
+			return fmt.Errorf("node %s %s; last lines of its log %s:\n%s", n.Name, how, n.LogFile, indent(n.Tail(20)))
 		default:
 		}
 	}
@@ -202,7 +202,7 @@ func (m *Mesh) restart() error {
 		}
 	}
 	m.Nodes = nil
-	m.cfg.UsualPorts = false
+	m.cfg.DefaultPorts = false
 	return m.start()
 }
 
@@ -216,13 +216,13 @@ func (m *Mesh) Ready(ctx context.Context, timeout time.Duration) error {
 		if err := m.checkProcesses(); err != nil {
 			return err
 		}
-		missing, err := m.missing(ctx)
+		missing, err := m.notReadyReason(ctx)
 		if err != nil || missing == "" {
 			return err
 		}
 		if time.Since(start) > timeout {
 			n := m.Nodes[0]
-			return fmt.Errorf("the mesh is not up after %s: %s; the end of the log of %s:\n%s", timeout, missing, n.Name, indent(n.Tail(15)))
+			return fmt.Errorf("the mesh is not up after %s: %s; last lines of the log of %s:\n%s", timeout, missing, n.Name, indent(n.Tail(15)))
 		}
 		if m.cfg.Progress != nil && time.Since(lastReport) > 2*time.Second {
 			lastReport = time.Now()
@@ -247,7 +247,7 @@ func (m *Mesh) WaitHealthy(ctx context.Context, timeout time.Duration) error {
 			}
 			select {
 			case <-ctx.Done():
-				return fmt.Errorf("node %s does not answer; the end of its log:\n%s", m.Nodes[i].Name, indent(m.Nodes[i].Tail(15)))
+				return fmt.Errorf("node %s is not responding; last lines of its log:\n%s", m.Nodes[i].Name, indent(m.Nodes[i].Tail(15)))
 			case <-time.After(2 * time.Millisecond):
 			}
 		}
@@ -255,9 +255,9 @@ func (m *Mesh) WaitHealthy(ctx context.Context, timeout time.Duration) error {
 	return nil
 }
 
-// missing returns the reason why the mesh is not ready, or "" if it is. An error means that it will
-// never become ready.
-func (m *Mesh) missing(ctx context.Context) (string, error) {
+// notReadyReason returns the reason why the mesh is not ready, or "" if it is. An error means that
+// it will never become ready.
+func (m *Mesh) notReadyReason(ctx context.Context) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	failed := map[string]int{} // module -> nodes that could not load it, or found nothing in it
@@ -267,18 +267,18 @@ func (m *Mesh) missing(ctx context.Context) (string, error) {
 		}
 		doc, err := n.Client.Nodes(ctx)
 		if err != nil {
-			return fmt.Sprintf("%s does not list the nodes (%v)", n.Name, err), nil
+			return fmt.Sprintf("%s cannot list the nodes (%v)", n.Name, err), nil
 		}
-		if missing, err := m.missingOn(n, doc.Value, failed); missing != "" || err != nil {
+		if missing, err := m.checkView(n, doc.Value, failed); missing != "" || err != nil {
 			return missing, err
 		}
 	}
 	return m.unserved(ctx, failed)
 }
 
-// missingOn checks n's view of the other nodes, and counts in failed the modules that n itself
+// checkView checks n's view of the other nodes, and counts in failed the modules that n itself
 // cannot serve.
-func (m *Mesh) missingOn(n *Node, view client.Nodes, failed map[string]int) (string, error) {
+func (m *Mesh) checkView(n *Node, view client.Nodes, failed map[string]int) (string, error) {
 	alive := 0
 	for _, other := range view.Nodes {
 		for _, module := range other.Modules {
@@ -290,7 +290,7 @@ func (m *Mesh) missingOn(n *Node, view client.Nodes, failed map[string]int) (str
 				return "", fmt.Errorf("module %s cannot be loaded by %s: %s", module.Name, other.Name, strings.TrimSpace(*module.Error))
 			}
 			if module.Targets == 0 && module.Error == nil && slices.Contains(m.cfg.Required, module.Name) {
-				return "", fmt.Errorf("module %s, as %s imports it, has no tasks and no workflows: %s", module.Name, other.Name, client.WithoutTargets(module.Plain))
+				return "", fmt.Errorf("module %s, as imported by %s, has no tasks or workflows: %s", module.Name, other.Name, client.WithoutTargets(module.Plain))
 			}
 		}
 		if other.State != "alive" {
@@ -310,7 +310,7 @@ func (m *Mesh) missingOn(n *Node, view client.Nodes, failed map[string]int) (str
 	case alive < len(m.Nodes):
 		return fmt.Sprintf("%s sees %d of %d nodes", n.Name, alive, len(m.Nodes)), nil
 	case view.Leader == nil || !view.Quorum:
-		return n.Name + " knows no leader", nil
+		return n.Name + " has no leader", nil
 	}
 	return "", nil
 }
@@ -347,7 +347,7 @@ func (m *Mesh) unserved(ctx context.Context, failed map[string]int) (string, err
 	}
 	sessions, err := c.Sessions(ctx, id)
 	if err != nil {
-		return fmt.Sprintf("the sessions cannot be listed (%v)", err), nil
+		return fmt.Sprintf("cannot list sessions (%v)", err), nil
 	}
 	for _, repo := range m.modules() {
 		serving := 0
@@ -367,14 +367,14 @@ func (m *Mesh) unserved(ctx context.Context, failed map[string]int) (string, err
 func (m *Mesh) WorkspaceID(ctx context.Context) (string, error) {
 	doc, err := m.Nodes[0].Client.Workspaces(ctx)
 	if err != nil {
-		return "", fmt.Errorf("the workspaces cannot be listed: %w", err)
+		return "", fmt.Errorf("cannot list workspaces: %w", err)
 	}
 	for id, w := range doc.Value {
 		if w.Name == m.cfg.Workspace || m.cfg.Workspace == "" && w.Name == "default" {
 			return id, nil
 		}
 	}
-	return "", fmt.Errorf("the workspace %s does not exist yet", m.cfg.Workspace)
+	return "", fmt.Errorf("workspace %s does not exist yet", m.cfg.Workspace)
 }
 
 // Leader returns the leader and one other node. If there is only one node, it is returned as both.

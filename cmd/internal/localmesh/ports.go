@@ -24,13 +24,13 @@ func choosePorts(cfg Config, i int) (ports, error) {
 		p := ports{cfg.BasePort + 3*i, cfg.BasePort + 3*i + 1, cfg.BasePort + 3*i + 2}
 		for _, port := range []int{p.http, p.gossip, p.peer} {
 			if !free(port) {
-				return p, fmt.Errorf("port %d is not free: choose another --base-port, or leave it out", port)
+				return p, fmt.Errorf("port %d is in use: choose another --base-port, or omit the flag", port)
 			}
 		}
 		return p, nil
 	}
 	defaults := ports{7777, 7946, 7947}
-	if i == 0 && cfg.UsualPorts && free(defaults.http) && free(defaults.gossip) && free(defaults.peer) {
+	if i == 0 && cfg.DefaultPorts && free(defaults.http) && free(defaults.gossip) && free(defaults.peer) {
 		return defaults, nil
 	}
 	for range 200 {

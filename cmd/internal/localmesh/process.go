@@ -104,7 +104,7 @@ func (s *starter) stop() {
 func (s *starter) start(n *Node, argv []string) error {
 	self, err := os.Executable()
 	if err != nil {
-		return fmt.Errorf("find this program's file: %w", err)
+		return fmt.Errorf("locate the current executable: %w", err)
 	}
 	log, err := os.OpenFile(n.LogFile, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
@@ -137,7 +137,7 @@ func (n *Node) stop(ctx context.Context, grace time.Duration) error {
 	select {
 	case <-n.done:
 		if n.err != nil {
-			return fmt.Errorf("node %s ended with %w; the end of its log:\n%s", n.Name, n.err, indent(n.Tail(10)))
+			return fmt.Errorf("node %s exited with %w; last lines of its log:\n%s", n.Name, n.err, indent(n.Tail(10)))
 		}
 		return nil
 	case <-t.C:
@@ -145,7 +145,7 @@ func (n *Node) stop(ctx context.Context, grace time.Duration) error {
 	}
 	_ = n.Signal(syscall.SIGKILL)
 	<-n.done
-	return fmt.Errorf("node %s did not stop and was killed; the end of its log:\n%s", n.Name, indent(n.Tail(10)))
+	return fmt.Errorf("node %s did not stop and was killed; last lines of its log:\n%s", n.Name, indent(n.Tail(10)))
 }
 
 func indent(text string) string {

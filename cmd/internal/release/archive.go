@@ -12,7 +12,7 @@ import (
 	"github.com/coflux-mesh/coflux/cmd/internal/version"
 )
 
-// installScript lies beside the archives, and installs the right one.
+// installScript is published alongside the archives and installs the right one.
 //
 //go:embed system/install.sh
 var installScript []byte

@@ -23,7 +23,7 @@ import (
 
 const usage = `Usage: go run ./cmd/internal/release [flags]
 
-Builds the programs for this machine and packs them. With --notes it builds nothing.
+Builds and packages the programs for this machine. With --notes, nothing is built.
 
 `
 
@@ -51,19 +51,19 @@ func parse(args []string, stderr io.Writer) (options, error) {
 	var o options
 	flags := pflag.NewFlagSet("release", pflag.ContinueOnError)
 	flags.Usage = func() { fmt.Fprint(stderr, usage, flags.FlagUsages()) }
-	flags.StringVar(&o.out, "out", "dist", "write into this `DIRECTORY`")
+	flags.StringVar(&o.out, "out", "dist", "write the artifacts to this `DIRECTORY`")
 	all := flags.Bool("all", false, "build for "+strings.Join(platformNames(), ", "))
-	names := flags.StringSlice("platform", []string{runtime.GOOS + "/" + runtime.GOARCH}, "build for this `SYSTEM/PROCESSOR` (repeatable, or with commas)")
-	flags.StringSliceVar(&o.kinds, "only", kinds, "make only this `KIND` (repeatable, or with commas)")
+	names := flags.StringSlice("platform", []string{runtime.GOOS + "/" + runtime.GOARCH}, "build for this `OS/ARCH` (repeatable or comma-separated)")
+	flags.StringSliceVar(&o.kinds, "only", kinds, "build only this `KIND` (repeatable or comma-separated)")
 	flags.StringVar(&o.notes, "notes", "", "print the release notes of this `TAG`; fails unless the source is ready for it")
 	if err := flags.Parse(args); err != nil {
 		return o, err
 	}
 	switch {
 	case flags.NArg() > 0:
-		return o, fmt.Errorf("the argument %q is not expected: --help lists the flags", flags.Arg(0))
+		return o, fmt.Errorf("unexpected argument %q: see --help for the flags", flags.Arg(0))
 	case *all && flags.Changed("platform"):
-		return o, errors.New("--all and --platform contradict each other: give one of them")
+		return o, errors.New("--all and --platform are mutually exclusive: use only one")
 	case flags.Changed("notes") && o.notes == "":
 		return o, errors.New("--notes needs a tag, such as v" + version.Release)
 	case *all:
@@ -71,7 +71,7 @@ func parse(args []string, stderr io.Writer) (options, error) {
 	}
 	for _, kind := range o.kinds {
 		if !slices.Contains(kinds, kind) {
-			return o, fmt.Errorf("the kind %q is unknown: use wheel, archive, deb or rpm", kind)
+			return o, fmt.Errorf("unknown kind %q: use wheel, archive, deb or rpm", kind)
 		}
 	}
 	for _, name := range *names {
@@ -84,7 +84,7 @@ func parse(args []string, stderr io.Writer) (options, error) {
 		}
 	}
 	if len(o.platforms) == 0 {
-		return o, errors.New("there is nothing to make: check --only and --platform (deb and rpm are for Linux)")
+		return o, errors.New("nothing to build: check --only and --platform (deb and rpm are Linux-only)")
 	}
 	return o, nil
 }
@@ -98,13 +98,13 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 		return err
 	}
 	if _, err := os.Stat(systemDir); err != nil {
-		return errors.New("run this in the top directory of the repository")
+		return errors.New("run this command from the repository root")
 	}
 	if o.notes != "" {
 		return printNotes(stdout, o.notes)
 	}
 	if err := os.MkdirAll(o.out, 0o755); err != nil {
-		return fmt.Errorf("the directory of --out cannot be made: %w", err)
+		return fmt.Errorf("cannot create the --out directory: %w", err)
 	}
 	scratch, err := os.MkdirTemp("", "coflux-release-")
 	if err != nil {
@@ -119,7 +119,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 		}
 	}
 	if ctx.Err() != nil {
-		err = fmt.Errorf("interrupted: %s has only the files that were complete", o.out)
+		err = fmt.Errorf("interrupted: %s contains only the completed files", o.out)
 	}
 	return errors.Join(err, writeChecksums(o.out))
 }
@@ -133,7 +133,7 @@ type release struct {
 
 // make builds all requested kinds of artifacts for p.
 func (r release) make(ctx context.Context, p platform) error {
-	fmt.Fprintf(r.stderr, "Compiling %s for %s. The first time, this takes a few minutes.\n", strings.Join(p.programs(), " and "), p)
+	fmt.Fprintf(r.stderr, "Compiling %s for %s. The first build takes a few minutes.\n", strings.Join(p.programs(), " and "), p)
 	built := filepath.Join(r.scratch, p.goos+"-"+p.goarch)
 	programs, err := r.build(ctx, p, built)
 	if err != nil {
@@ -143,7 +143,7 @@ func (r release) make(ctx context.Context, p platform) error {
 		if !p.supports(kind) || ctx.Err() != nil {
 			continue
 		}
-		fmt.Fprintf(r.stderr, "Packing the %s.\n", kind)
+		fmt.Fprintf(r.stderr, "Packaging the %s.\n", kind)
 		var file string
 		switch kind {
 		case "wheel":
@@ -159,7 +159,7 @@ func (r release) make(ctx context.Context, p platform) error {
 			err = r.deliver(file)
 		}
 		if err != nil {
-			return fmt.Errorf("make the %s: %w", kind, err)
+			return fmt.Errorf("build the %s: %w", kind, err)
 		}
 	}
 	return nil

@@ -26,7 +26,7 @@ func readProject() (project, error) {
 		return project{}, fmt.Errorf("read pyproject.toml: %w", err)
 	}
 	if want := pythonVersion(version.Release); file.Project.Version != want {
-		return project{}, fmt.Errorf("pyproject.toml has the version %s, but cmd/internal/version has %s: write version = %q", file.Project.Version, version.Release, want)
+		return project{}, fmt.Errorf("pyproject.toml has version %s, but cmd/internal/version has %s: set version = %q", file.Project.Version, version.Release, want)
 	}
 	return file.Project, nil
 }
@@ -48,7 +48,7 @@ func (p project) withFullLinks(text string) string {
 
 func printNotes(stdout io.Writer, tag string) error {
 	if tag != "v"+version.Release {
-		return fmt.Errorf("the tag is %s, but the source is %s: tag it v%[2]s, or change the version as CONTRIBUTING.md says", tag, version.Release)
+		return fmt.Errorf("the tag is %s, but the source version is %s: tag it v%[2]s, or change the version as described in CONTRIBUTING.md", tag, version.Release)
 	}
 	p, err := readProject()
 	if err != nil {
@@ -60,7 +60,7 @@ func printNotes(stdout io.Writer, tag string) error {
 	}
 	notes := section(string(changelog), version.Release)
 	if notes == "" {
-		return fmt.Errorf("CHANGELOG.md says nothing about %s: describe it below the heading \"## %[1]s\"", version.Release)
+		return fmt.Errorf("CHANGELOG.md has no entry for %s: add one under the heading \"## %[1]s\"", version.Release)
 	}
 	_, err = fmt.Fprintln(stdout, p.withFullLinks(notes))
 	return err

@@ -74,21 +74,21 @@ func TestPlatforms(t *testing.T) {
 	out := runRelease(t, "--all", "--only", "wheel,archive")
 	check := exec.Command("sha256sum", "--check", "SHA256SUMS")
 	check.Dir = out
-	if said, err := check.CombinedOutput(); err != nil || strings.Count(string(said), ": OK") != 2*len(platforms)+1 {
-		t.Errorf("with --all: %v\n%s", err, said)
+	if output, err := check.CombinedOutput(); err != nil || strings.Count(string(output), ": OK") != 2*len(platforms)+1 {
+		t.Errorf("with --all: %v\n%s", err, output)
 	}
 }
 
-func TestWrongUse(t *testing.T) {
+func TestUsageErrors(t *testing.T) {
 	for args, want := range map[string]string{
-		"--only egg":                         `the kind "egg" is unknown`,
+		"--only egg":                         `unknown kind "egg"`,
 		"--platform plan9/386":               `no release for "plan9/386", only for linux/amd64`,
-		"--all --platform linux/amd64":       "give one of them",
-		"--platform darwin/arm64 --only deb": "nothing to make",
-		"wheel":                              `the argument "wheel" is not expected`,
-		"--out go.mod":                       "--out cannot be made",
+		"--all --platform linux/amd64":       "use only one",
+		"--platform darwin/arm64 --only deb": "nothing to build",
+		"wheel":                              `unexpected argument "wheel"`,
+		"--out go.mod":                       "--out directory",
 		"--notes=":                           "--notes needs a tag",
-		"--notes v0.0.1":                     "the tag is v0.0.1, but the source is " + version.Release,
+		"--notes v0.0.1":                     "the tag is v0.0.1, but the source version is " + version.Release,
 	} {
 		if err := run(t.Context(), strings.Fields(args), io.Discard, io.Discard); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %q", args, err, want)
@@ -102,20 +102,20 @@ func TestInterruptLeavesNothing(t *testing.T) {
 	t.Setenv("TMPDIR", tmp)
 	ctx, interrupt := context.WithCancel(t.Context())
 	defer interrupt()
-	said, talk := io.Pipe()
-	defer talk.Close()
+	stderrReader, stderrWriter := io.Pipe()
+	defer stderrWriter.Close()
 	go func() {
-		for lines := bufio.NewScanner(said); lines.Scan(); {
+		for lines := bufio.NewScanner(stderrReader); lines.Scan(); {
 			if lines.Text() == "busy" {
 				interrupt()
 			}
 		}
 	}()
-	if err := run(ctx, []string{"--out", out}, io.Discard, talk); err == nil || !strings.HasPrefix(err.Error(), "interrupted") {
-		t.Errorf("it ended with %v", err)
+	if err := run(ctx, []string{"--out", out}, io.Discard, stderrWriter); err == nil || !strings.HasPrefix(err.Error(), "interrupted") {
+		t.Errorf("run returned %v", err)
 	}
 	if left := append(names(out), names(tmp)...); len(left) > 0 {
-		t.Errorf("it left %v", left)
+		t.Errorf("run left files behind: %v", left)
 	}
 }
 
@@ -151,7 +151,7 @@ func TestWheel(t *testing.T) {
 	}
 	if metadata := read(base + ".dist-info/METADATA"); !strings.Contains(metadata, "\nProvides-Extra: sheets\nRequires-Dist: openpyxl") ||
 		strings.Count(metadata, "\nRequires-Dist: ") != strings.Count(metadata, "; extra == ") {
-		t.Errorf("libraries have to be extras: %.800s", metadata)
+		t.Errorf("dependencies must be extras: %.800s", metadata)
 	}
 }
 
@@ -173,7 +173,7 @@ func TestNotes(t *testing.T) {
 	}
 	var notes strings.Builder
 	if err := run(t.Context(), []string{"--notes", "v" + version.Release}, &notes, io.Discard); err != nil || !strings.Contains(notes.String(), "### ") {
-		t.Errorf("the notes of this release: %v\n%s", err, notes.String())
+		t.Errorf("release notes: %v\n%s", err, notes.String())
 	}
 }
 
@@ -186,9 +186,9 @@ func TestInstallScript(t *testing.T) {
 		to, tmp := filepath.Join(t.TempDir(), "my bin"), t.TempDir()
 		cmd := exec.Command("sh", append([]string{filepath.Join(dist, "install.sh"), "--to", to}, args...)...)
 		cmd.Env = append(os.Environ(), "TMPDIR="+tmp)
-		said, err := cmd.CombinedOutput()
-		if !strings.Contains(string(said), want) || (err == nil) != (programs > 0) || len(names(to)) != programs || len(names(tmp)) > 0 {
-			t.Errorf("%v: %v, installed %v, left %v, want %q in:\n%s", args, err, names(to), names(tmp), want, said)
+		output, err := cmd.CombinedOutput()
+		if !strings.Contains(string(output), want) || (err == nil) != (programs > 0) || len(names(to)) != programs || len(names(tmp)) > 0 {
+			t.Errorf("%v: %v, installed %v, left %v, want %q in:\n%s", args, err, names(to), names(tmp), want, output)
 		}
 	}
 	works := "built for " + runtime.GOOS + "/" + runtime.GOARCH + "\nYour shell does not find"
@@ -218,7 +218,7 @@ func TestInstallScript(t *testing.T) {
 }
 
 // Checks the message that pip shows if the backend cannot build.
-func TestBackendSaysWhatIsMissing(t *testing.T) {
+func TestBackendReportsMissingPrerequisites(t *testing.T) {
 	python, err := exec.Command("python3", "-c", "import sys; print(sys.executable, end='')").Output()
 	if err != nil {
 		t.Fatal(err)
@@ -234,8 +234,8 @@ func TestBackendSaysWhatIsMissing(t *testing.T) {
 	} {
 		cmd := exec.Command(string(python), "-B", "-c", "import backend; backend."+c.hook+"('.')")
 		cmd.Env = append(os.Environ(), "PYTHONPATH=cmd/internal/release/python", "PATH="+c.path)
-		if said, err := cmd.CombinedOutput(); err == nil || !strings.Contains(string(said), c.want) || strings.Count(string(said), "\n") != 1 {
-			t.Errorf("%v, want one line with %q:\n%s", err, c.want, said)
+		if output, err := cmd.CombinedOutput(); err == nil || !strings.Contains(string(output), c.want) || strings.Count(string(output), "\n") != 1 {
+			t.Errorf("%v, want one line with %q:\n%s", err, c.want, output)
 		}
 	}
 }

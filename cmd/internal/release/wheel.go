@@ -102,7 +102,7 @@ func (w *wheelWriter) writeDistInfo(info, tags string) error {
 	if err != nil {
 		return err
 	}
-	licence, err := os.ReadFile("LICENSE")
+	license, err := os.ReadFile("LICENSE")
 	if err != nil {
 		return err
 	}
@@ -115,12 +115,12 @@ func (w *wheelWriter) writeDistInfo(info, tags string) error {
 		}
 	}
 	metadata += "\nDescription-Content-Type: text/markdown\n\n" + project.withFullLinks(string(readme))
-	about := "Wheel-Version: 1.0\nGenerator: coflux-release\nRoot-Is-Purelib: false\n"
+	wheelInfo := "Wheel-Version: 1.0\nGenerator: coflux-release\nRoot-Is-Purelib: false\n"
 	for tag := range strings.SplitSeq(tags, ".") {
-		about += "Tag: py3-none-" + tag + "\n"
+		wheelInfo += "Tag: py3-none-" + tag + "\n"
 	}
 	for _, file := range []struct{ name, text string }{
-		{"licenses/LICENSE", string(licence)}, {"METADATA", metadata}, {"WHEEL", about},
+		{"licenses/LICENSE", string(license)}, {"METADATA", metadata}, {"WHEEL", wheelInfo},
 	} {
 		if err := w.add(info+"/"+file.name, []byte(file.text), 0o644); err != nil {
 			return err

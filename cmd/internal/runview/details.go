@@ -17,8 +17,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/value/render"
 )
 
-// UsageText says what some attempts have used, if that is much: the highest memory of one, and the
-// CPU time of all.
+// UsageText describes the resource usage of attempts, if it is significant: the highest peak memory
+// of any attempt, and the total CPU time.
 func UsageText(attempts ...*client.Execution) string {
 	var highest client.Usage
 	cpu := 0.0
@@ -42,12 +42,13 @@ func UsageText(attempts ...*client.Execution) string {
 		parts = append(parts, text)
 	}
 	if cpu >= 1000 || len(parts) > 0 {
-		return "used " + strings.Join(append(parts, human.FormatElapsed(time.Duration(cpu)*time.Millisecond)+" of processor"), ", ")
+		return "used " + strings.Join(append(parts, human.FormatElapsed(time.Duration(cpu)*time.Millisecond)+" of CPU time"), ", ")
 	}
 	return ""
 }
 
-// OutOfContact says since when nothing was heard, by the clock of this machine.
+// OutOfContact returns an "out of contact since" label with the time of last contact, in local
+// time.
 func OutOfContact(since int64) string {
 	return "out of contact since " + time.UnixMilli(since).Format("15:04:05")
 }
@@ -67,7 +68,7 @@ func RepairText(e *client.Execution) string {
 	text := "repaired"
 	switch r := e.Repair; {
 	case r.HandedIn:
-		text = "result handed in"
+		text = "result provided"
 	case r.Before != "":
 		text = "arguments changed from " + r.Before
 	case len(r.Arguments) > 0:
@@ -80,17 +81,16 @@ func RepairText(e *client.Execution) string {
 }
 
 const (
-	// maxDetails is how many streams, and how many checkpoints, are shown below a step.
+	// maxDetails is the maximum number of streams, and of checkpoints, shown below a step.
 	maxDetails = 5
 	// maxCheckpoint is the maximum number of characters shown of a checkpoint's value.
 	maxCheckpoint = 60
 )
 
-// errInBlob says that a part of a value is a blob.
-var errInBlob = errors.New("it is in a blob")
+// errInBlob indicates that part of a value is stored in a blob.
+var errInBlob = errors.New("value is stored in a blob")
 
-// details shows the warnings of a step, the streams that it writes, and the checkpoints that it
-// keeps.
+// details renders a step's warnings, streams and checkpoints.
 func (t *tree) details(s *client.Step, depth int) {
 	indent := term.Plain(strings.Repeat("  ", depth))
 	for _, warning := range Warnings(s) {
@@ -115,7 +115,7 @@ func (t *tree) details(s *client.Step, depth int) {
 	}
 }
 
-// Warnings returns the first few different warnings of all attempts.
+// Warnings returns the first few distinct warnings across all attempts.
 func Warnings(s *client.Step) (warnings []string) {
 	latest, _ := s.Latest()
 	for attempt := 1; attempt <= latest; attempt++ {

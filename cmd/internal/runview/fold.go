@@ -17,7 +17,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/value/render"
 )
 
-// foldThreshold is how many equal steps under one parent become one line. The page does the same.
+// foldThreshold is the number of sibling steps with the same target at which they are folded into
+// one line. The web UI does the same.
 const foldThreshold = 4
 
 // children draws the steps that an execution called. Many calls of the same target are folded into
@@ -102,8 +103,8 @@ func (t *tree) fold(name string, steps []*client.Step, depth int) {
 			calls = append(calls, fmt.Sprintf("%d %s", s.StepNumber, CallText(s)))
 		}
 	}
-	if rest := len(calls) - namedCalls; rest > 0 {
-		calls = append(calls[:namedCalls], fmt.Sprintf("and %d more", rest))
+	if rest := len(calls) - maxListedCalls; rest > 0 {
+		calls = append(calls[:maxListedCalls], fmt.Sprintf("and %d more", rest))
 	}
 	if len(calls) > 0 {
 		t.lines = append(t.lines, term.Line{term.Plain(strings.Repeat("  ", depth) + "  "), term.Dim("failed: "), term.Plain(strings.Join(calls, ", "))})
@@ -125,12 +126,12 @@ func failedItems(attempts ...*client.Execution) term.Line {
 	return term.Line{term.Red("  " + human.Count(n, "item") + " failed within batches, see the log")}
 }
 
-// namedCalls is the maximum number of failed calls listed on a line, and argumentWidth is the
+// maxListedCalls is the maximum number of failed calls listed on a line, and argumentWidth is the
 // maximum number of characters shown per argument.
-const namedCalls, argumentWidth = 5, 40
+const maxListedCalls, argumentWidth = 5, 40
 
-// CallText is the call of a step as its caller might write it, without arguments that were not
-// given.
+// CallText formats a step as the call that its caller might have written, leaving out arguments
+// that were not passed.
 func CallText(s *client.Step) string {
 	var texts []string
 	for _, v := range s.Arguments {
@@ -149,7 +150,8 @@ func CallText(s *client.Step) string {
 	return s.Target + "(" + strings.Join(texts, ", ") + ")"
 }
 
-// callCount says how many calls the steps make, and how many steps that takes if some make several.
+// callCount formats the number of calls that the steps make, and also the number of steps if some
+// make several calls.
 func callCount(steps []*client.Step) string {
 	calls := 0
 	for _, s := range steps {
@@ -169,8 +171,8 @@ type folded struct {
 	states   map[string]int
 	retried  int
 	from, to time.Time                   // first start and last end; zero if no step has started
-	failures map[string][]*client.Result // by what they say
-	attempts []*client.Execution         // the latest of each
+	failures map[string][]*client.Result // keyed by ResultNote
+	attempts []*client.Execution         // the latest attempt of each step
 }
 
 func (t *tree) summarize(steps []*client.Step) folded {
@@ -186,15 +188,15 @@ func (t *tree) summarize(steps []*client.Step) folded {
 		if state == "failed" {
 			f.failures[ResultNote(e.Result)] = append(f.failures[ResultNote(e.Result)], e.Result)
 		}
-		took, begun := Elapsed(e, t.now)
-		if !begun {
+		elapsed, started := Elapsed(e, t.now)
+		if !started {
 			continue
 		}
 		from := time.UnixMilli(*e.AssignedAt)
 		if f.from.IsZero() || from.Before(f.from) {
 			f.from = from
 		}
-		if to := from.Add(took); to.After(f.to) {
+		if to := from.Add(elapsed); to.After(f.to) {
 			f.to = to
 		}
 	}
@@ -213,10 +215,10 @@ func (f folded) state() string {
 }
 
 // text formats the number of steps in each state, unless all are done.
-func (f folded) text(all int) string {
+func (f folded) text(total int) string {
 	var parts []string
 	for _, c := range []struct{ state, word string }{{"done", "done"}, {"running", "running"}, {"queued", "queued"}, {"followed", "suspended"}, {"failed", "failed"}} {
-		if n := f.states[c.state]; n > 0 && (n < all || c.state != "done") {
+		if n := f.states[c.state]; n > 0 && (n < total || c.state != "done") {
 			parts = append(parts, fmt.Sprintf("%d %s", n, c.word))
 		}
 	}
@@ -262,8 +264,8 @@ func (t *tree) raised(e *client.Execution) bool {
 	})
 }
 
-// RetriesNote says after how many failed attempts an attempt came, and what the last one failed
-// with; "" for none.
+// RetriesNote describes how many failed attempts preceded an attempt, and why the last one failed.
+// It returns "" if there were none.
 func RetriesNote(s *client.Step, attempt int) string {
 	before := s.Failed(attempt)
 	if e := s.Executions[strconv.Itoa(attempt)]; before == nil || e != nil && e.Repair != nil {
@@ -282,5 +284,5 @@ func RetriesNote(s *client.Step, attempt int) string {
 	if failed == 1 {
 		return "after " + last
 	}
-	return fmt.Sprintf("after %d failures, the last: %s", failed, last)
+	return fmt.Sprintf("after %d failures, most recently: %s", failed, last)
 }

@@ -15,7 +15,7 @@ import (
 
 const (
 	barWidth = 20
-	// definitionsInterval is how often the run is read again for the definitions of new metrics.
+	// definitionsInterval is how often the run is refetched to get the definitions of new metrics.
 	definitionsInterval = time.Second
 )
 
@@ -25,7 +25,7 @@ type bar struct {
 	value, lo, hi float64
 }
 
-// Progress follow what the executions of a run tell of their progress. A nil *bars knows nothing.
+// Progress tracks the progress that the executions of a run report. A nil *Progress has no bars.
 type Progress struct {
 	mu      sync.Mutex // guards the rest
 	latest  map[string]map[string]client.MetricPoint
@@ -33,8 +33,8 @@ type Progress struct {
 	unknown bool // a point arrived for a metric that is not in defined
 }
 
-// FollowProgress follows until ctx ends; join returns when it has ended. Without a connection there
-// are no bars, nothing worse.
+// FollowProgress tracks a run's progress until ctx is done; join blocks until it has stopped. If
+// the connection fails, the only effect is that no bars are shown.
 func FollowProgress(ctx context.Context, c *client.Client, workspace, run string) (b *Progress, join func()) {
 	b = &Progress{latest: map[string]map[string]client.MetricPoint{}, defined: map[string]map[string]client.MetricDefinition{}}
 	var wg sync.WaitGroup
@@ -96,7 +96,8 @@ func (b *Progress) define(doc *client.Run) {
 	}
 }
 
-// bars lists the bars of an execution by key: its metrics that are progress and have an end.
+// bars returns the progress bars of an execution, sorted by key: one for each progress metric that
+// has an upper bound.
 func (b *Progress) bars(execution string) (out []bar) {
 	if b == nil {
 		return nil

@@ -27,7 +27,7 @@ func TestTreeShowsProgress(t *testing.T) {
 	}
 	b.add([]client.MetricPoint{point("progress", 4, 2), point("progress", 3, 1), point("epochs", 25, 1), point("loss", 0.5, 1), point("endless", 5, 1)})
 	if !b.needsDefinitions() || b.needsDefinitions() {
-		t.Error("definitions are not asked for once")
+		t.Error("definitions were not requested exactly once")
 	}
 	b.define(doc)
 	draw := func() (out []string) {
@@ -43,10 +43,10 @@ func TestTreeShowsProgress(t *testing.T) {
 	}
 	b.add([]client.MetricPoint{point("progress", 5, 3)})
 	if b.needsDefinitions() {
-		t.Error("a metric that is defined is asked for")
+		t.Error("definitions were requested for a metric that is already defined")
 	}
 	doc.Steps["R1:1"].Executions["1"].Result = &client.Result{Type: client.ResultValue}
 	if got := draw(); strings.Contains(got[0], "█") {
-		t.Errorf("when it is over: %s", got[0])
+		t.Errorf("finished execution shows a progress bar: %s", got[0])
 	}
 }

@@ -15,8 +15,9 @@ import (
 	"github.com/coflux-mesh/coflux/node/value/render"
 )
 
-// Tree draws a run: a line per step, children below their parent, and many equal ones as one line.
-// Below the step that raised an error is the line of code that did. progress may be nil.
+// Tree renders a run with one line per step and children below their parent. Many calls of the same
+// target are folded into one line. A step that raised an error is followed by the source line that
+// raised it. progress may be nil.
 func Tree(runID string, doc *client.Run, now time.Time, progress *Progress) []term.Line {
 	t := &tree{runID: runID, doc: doc, now: now, progress: progress, seen: map[string]bool{}}
 	t.step(runID+":1", 0)
@@ -87,7 +88,8 @@ var bullets = map[string]term.Span{
 	"queued": term.Dim("○ "), "followed": term.Dim("○ "), "running": term.Cyan("◐ "), "done": term.Green("● "), "failed": term.Red("✗ "),
 }
 
-// State is queued, running, done, followed (by another attempt: suspended or recurred) or failed.
+// State returns the state of an execution: queued, running, done, followed (by another attempt,
+// because it suspended or recurred) or failed.
 func State(e *client.Execution) string {
 	switch {
 	case e == nil || e.Result == nil && e.AssignedAt == nil:
@@ -114,7 +116,7 @@ func (t *tree) stepLine(s *client.Step, depth int) term.Line {
 	if s.StepNumber == 1 {
 		l = append(l, term.Dim(" ["+t.runID+"]"))
 	}
-	l = append(l, t.facts(e, s.Suspended(attempt))...)
+	l = append(l, t.statusSpans(e, s.Suspended(attempt))...)
 	if before := RetriesNote(s, attempt); before != "" {
 		l = append(l, term.Dim("  "+before))
 	}
@@ -128,9 +130,9 @@ func (t *tree) stepLine(s *client.Step, depth int) term.Line {
 	return l
 }
 
-// facts renders where an execution ran, how long it took and its status. suspended is set if the
-// previous attempt was suspended.
-func (t *tree) facts(e *client.Execution, suspended bool) term.Line {
+// statusSpans renders where an execution ran, how long it took and its status. suspended is set if
+// the previous attempt was suspended.
+func (t *tree) statusSpans(e *client.Execution, suspended bool) term.Line {
 	var l term.Line
 	if e != nil && e.Node != nil {
 		l = append(l, term.Cyan("  "+*e.Node))
@@ -157,7 +159,7 @@ func (t *tree) facts(e *client.Execution, suspended bool) term.Line {
 	return l
 }
 
-// Elapsed is the time since the execution was given to a node.
+// Elapsed returns the time since the execution was assigned to a node.
 func Elapsed(e *client.Execution, now time.Time) (time.Duration, bool) {
 	if e == nil || e.AssignedAt == nil {
 		return 0, false
@@ -169,7 +171,8 @@ func Elapsed(e *client.Execution, now time.Time) (time.Duration, bool) {
 	return max(end.Sub(time.UnixMilli(*e.AssignedAt)), 0), true
 }
 
-// Annotation is the state of an execution in words; none for one that returned.
+// Annotation describes the state of an execution. It returns "" for an execution that returned a
+// value.
 func Annotation(e *client.Execution, now time.Time) string {
 	switch {
 	case e != nil && e.Result == nil && e.AssignedAt == nil && e.ExecuteAfter != nil && *e.ExecuteAfter > now.UnixMilli():
@@ -181,15 +184,15 @@ func Annotation(e *client.Execution, now time.Time) string {
 	case e.Result == nil && e.SilentSince != nil:
 		return OutOfContact(*e.SilentSince)
 	case e.Asks():
-		return "Waits for an answer"
+		return "Waiting for an answer"
 	case e.Result == nil:
 		return "Running..."
 	}
 	return ResultNote(e.Result)
 }
 
-// Stuck reports whether an execution, or the one that it waits for, has been queued for a while and
-// no node can take it.
+// Stuck reports whether an execution, or one that it is waiting for, has been queued for a while
+// and no node can run it.
 func Stuck(e *client.Execution, now time.Time) bool {
 	if e == nil || e.Reason == "" {
 		return false
@@ -231,11 +234,11 @@ func ResultNote(r *client.Result) string {
 	return r.Type
 }
 
-// StuckAfter is how long a step is queued before it is said that no node can take it: one may be
-// just starting.
+// StuckAfter is how long a step must be queued before it is reported as having no node to run on.
+// The delay allows for a node that is just starting.
 const StuckAfter = 3 * time.Second
 
-// Failure is the outcome of a step that has failed for good, nil for any other step.
+// Failure returns the result of a step that has failed permanently, or nil for any other step.
 func Failure(s *client.Step) *client.Result {
 	_, x := s.Latest()
 	if x == nil {

@@ -58,7 +58,7 @@ func (m *mesh) handleEvent(e scheduler.Event) {
 		p := m.newExecution(e.Execution, m.agents[e.Session])
 		m.executions[e.Execution.String()] = p
 		p.agent.running++
-		m.at(m.now, func() error { return m.begin(p) })
+		m.at(m.now, func() error { return m.start(p) })
 	case scheduler.EventAbort:
 		m.removeExecution(e.Execution)
 	case scheduler.EventFinished:
@@ -107,8 +107,8 @@ func (m *mesh) newExecution(id state.ExecutionID, on *agent) *execution {
 	return p
 }
 
-// begin runs a task to completion, or a workflow up to its first call.
-func (m *mesh) begin(p *execution) error {
+// start runs a task to completion, or a workflow up to its first call.
+func (m *mesh) start(p *execution) error {
 	if p.call == nil {
 		return m.workflow(p)
 	}
@@ -116,22 +116,22 @@ func (m *mesh) begin(p *execution) error {
 	if err := m.extendLease(p); err != nil {
 		return err
 	}
-	var fails *state.Error
+	var failure *state.Error
 	number := m.store.View().Step(p.id.StepID()).Number
 	if m.random.Float64() < p.call.failureRate || p.call.items == 5000 && p.call.error != "" && slices.Contains([]int{9, 871, 1400, 1401, 3302, 4990}, number) {
-		fails = pythonError(p.flow, p.call.task, p.call.error)
+		failure = pythonError(p.flow, p.call.task, p.call.error)
 	}
 	if p.call.metric != "" {
 		m.recordMetric(p, duration)
 	}
 	if p.call.items < 100 {
-		m.print(p, m.now, 1, fmt.Sprintf("%s: begun", p.call.task))
+		m.print(p, m.now, 1, fmt.Sprintf("%s: started", p.call.task))
 	}
 	m.work(p, duration, func() error {
-		if fails != nil {
-			m.print(p, m.now, 5, fails.Message)
+		if failure != nil {
+			m.print(p, m.now, 5, failure.Message)
 		}
-		return m.finish(p, fails, `"ok"`)
+		return m.finish(p, failure, `"ok"`)
 	})
 	return nil
 }
@@ -232,8 +232,8 @@ func (m *mesh) advance(p *execution) error {
 		requests = append(requests, r)
 	}
 	answers, err := m.decide(requests...)
-	for _, some := range chunks(answers) {
-		on := &scheduler.AddDependency{Session: p.agent.session, Execution: p.id.String(), On: some}
+	for _, chunk := range chunks(answers) {
+		on := &scheduler.AddDependency{Session: p.agent.session, Execution: p.id.String(), On: chunk}
 		if err == nil {
 			_, err = m.decide(on)
 		}
@@ -242,9 +242,9 @@ func (m *mesh) advance(p *execution) error {
 }
 
 func chunks(answers []scheduler.Answer) (out [][]string) {
-	for some := range slices.Chunk(answers, 200) {
+	for chunk := range slices.Chunk(answers, 200) {
 		var ids []string
-		for _, a := range some {
+		for _, a := range chunk {
 			ids = append(ids, a.ExecutionID)
 		}
 		out = append(out, ids)
@@ -276,7 +276,7 @@ func (m *mesh) usage(p *execution) *state.Usage {
 	}
 	u := &state.Usage{CPU: (m.store.View().Time() - e.AssignedAt) * (100 + kind%800), Memory: memory, Read: memory * (kind % 5), Written: memory / (1 + kind%9)}
 	if memory >= state.NotableMemory {
-		u.Of = 16 << 30
+		u.Available = 16 << 30
 	}
 	return u
 }

@@ -26,7 +26,7 @@ func writeCode(dir string) error {
 			if c.gpu {
 				options = `needs={"gpu": 1}`
 			}
-			fmt.Fprintf(out, "\n\n@task(%s)\ndef %s(item: int) -> str:\n    print(%q)\n    time.sleep(%g)\n    return \"ok\"\n", options, c.task, c.task+": begun", min(c.duration.Seconds()/10, 2))
+			fmt.Fprintf(out, "\n\n@task(%s)\ndef %s(item: int) -> str:\n    print(%q)\n    time.sleep(%g)\n    return \"ok\"\n", options, c.task, c.task+": started", min(c.duration.Seconds()/10, 2))
 		}
 		writeFlow(out, f)
 	}

@@ -26,13 +26,13 @@ const (
 
 // simulate simulates the 18 days.
 func (m *mesh) simulate() error {
-	people, err := m.setUp()
+	users, err := m.setUp()
 	if err != nil {
 		return err
 	}
 	start := m.now
 	for range manualRuns {
-		when, by, f := m.workingTime(start), &people[m.random.IntN(len(people))], m.randomFlow()
+		when, by, f := m.workingTime(start), &users[m.random.IntN(len(users))], m.randomFlow()
 		m.at(when, func() error { return m.submit(by, f, state.Options{}) })
 	}
 	for _, big := range []struct {
@@ -51,42 +51,42 @@ func (m *mesh) simulate() error {
 		{70 * time.Minute, "export_table", []string{`"orders"`}, state.Options{}},
 	} {
 		f := find(big.flow)
-		m.at(m.end-big.ago.Milliseconds(), func() error { return m.submit(&people[0], f, big.options, big.arguments...) })
+		m.at(m.end-big.ago.Milliseconds(), func() error { return m.submit(&users[0], f, big.options, big.arguments...) })
 	}
 	m.at(m.end-30*hour, func() error {
 		f := find("close_month")
-		answer, err := m.request(&people[2], &scheduler.SubmitRun{RequestID: m.id(), Workspace: m.workspace, Module: f.module, Target: f.name, Arguments: m.arguments(f)})
+		answer, err := m.request(&users[2], &scheduler.SubmitRun{RequestID: m.id(), Workspace: m.workspace, Module: f.module, Target: f.name, Arguments: m.arguments(f)})
 		m.at(m.now+5000, func() error {
-			_, err := m.request(&people[1], &scheduler.Cancel{Workspace: m.workspace, Execution: answer.ExecutionID})
+			_, err := m.request(&users[1], &scheduler.Cancel{Workspace: m.workspace, Execution: answer.ExecutionID})
 			return err
 		})
 		return err
 	})
 	m.at(m.end-silence.Milliseconds(), m.loseLisbon)
 	m.at(m.end-9*24*hour, func() error {
-		_, err := m.request(&people[1], &scheduler.PauseSchedule{RequestID: m.id(), Workspace: m.workspace, Name: "sales/forecast"})
+		_, err := m.request(&users[1], &scheduler.PauseSchedule{RequestID: m.id(), Workspace: m.workspace, Name: "sales/forecast"})
 		return err
 	})
 	m.at(m.end-8*minute, func() error { // still queued at the end
 		f := find("clean_up")
-		_, err := m.request(&people[2], &scheduler.SubmitRun{RequestID: m.id(), Workspace: m.workspace, Module: f.module, Target: f.name, Arguments: m.arguments(f), At: m.end + 20*hour})
+		_, err := m.request(&users[2], &scheduler.SubmitRun{RequestID: m.id(), Workspace: m.workspace, Module: f.module, Target: f.name, Arguments: m.arguments(f), At: m.end + 20*hour})
 		return err
 	})
 	return m.runUntil(m.end)
 }
 
 // setUp simulates the first minute of the mesh, creating its users, nodes, workflows and schedules.
-func (m *mesh) setUp() (people []scheduler.Principal, err error) {
-	made, err := m.request(nil, &scheduler.CreateWorkspace{Project: "default", Name: "default", Ensure: true})
+func (m *mesh) setUp() (users []scheduler.Principal, err error) {
+	created, err := m.request(nil, &scheduler.CreateWorkspace{Project: "default", Name: "default", Ensure: true})
 	if err != nil {
 		return nil, err
 	}
-	m.workspace = made.WorkspaceID
+	m.workspace = created.WorkspaceID
 	supports := state.Introduced.Supports()
 	nodes := []struct {
-		id, name string
-		slots    int
-		has      state.Amounts
+		id, name  string
+		slots     int
+		resources state.Amounts
 	}{{m.node.NodeID, "rome", 8, nil}, {m.id(), "lisbon", 6, state.Amounts{"gpu": state.One}}}
 	for _, n := range nodes {
 		if _, err := m.request(nil, &scheduler.SeeMember{ID: n.id, Name: n.name, Version: version.String(), Schema: supports}); err != nil {
@@ -96,22 +96,22 @@ func (m *mesh) setUp() (people []scheduler.Principal, err error) {
 	m.now += minute
 	for _, name := range []string{"ann", "joe", "eva", "ci"} {
 		text := sha256.Sum256([]byte("sample " + name))
-		token, err := m.request(nil, &scheduler.CreateToken{Name: name, Hash: hex.EncodeToString(text[:]), Role: scheduler.RoleAdmin, Workspaces: []string{scheduler.Everywhere}})
+		token, err := m.request(nil, &scheduler.CreateToken{Name: name, Hash: hex.EncodeToString(text[:]), Role: scheduler.RoleAdmin, Workspaces: []string{scheduler.AllWorkspaces}})
 		if err != nil {
 			return nil, err
 		}
-		people = append(people, scheduler.Holder(m.store.View().Token(token.TokenID)))
+		users = append(users, scheduler.Holder(m.store.View().Token(token.TokenID)))
 	}
 	targets, serves := m.targets()
 	for _, n := range nodes {
 		a := &agent{session: "S" + m.id(), node: n.name, serves: serves}
 		m.agents[a.session] = a
 		if _, err := m.request(nil, &scheduler.OpenSession{Session: a.session, Project: "default", Workspace: "default", Node: n.id, NodeName: n.name, Boot: m.node.Boot,
-			Slots: n.slots, Targets: targets, Resources: n.has, Schema: supports}); err != nil {
+			Slots: n.slots, Targets: targets, Resources: n.resources, Schema: supports}); err != nil {
 			return nil, err
 		}
 	}
-	return people, m.register(&people[0])
+	return users, m.register(&users[0])
 }
 
 // targets returns the targets that both nodes serve.
@@ -168,8 +168,8 @@ func (m *mesh) register(by *scheduler.Principal) error {
 		modules[f.module].Workflows = append(modules[f.module].Workflows, w)
 	}
 	for _, f := range flows {
-		if one := modules[f.module]; one != nil {
-			request.Modules = append(request.Modules, *one)
+		if manifest := modules[f.module]; manifest != nil {
+			request.Modules = append(request.Modules, *manifest)
 			delete(modules, f.module)
 		}
 	}
@@ -201,11 +201,11 @@ func (m *mesh) arguments(f *flow) (out []state.Value) {
 
 // randomFlow returns a flow chosen at random by weight.
 func (m *mesh) randomFlow() *flow {
-	all := 0
+	total := 0
 	for _, f := range flows {
-		all += f.weight
+		total += f.weight
 	}
-	n := m.random.IntN(all)
+	n := m.random.IntN(total)
 	for i := range flows {
 		if n -= flows[i].weight; n < 0 {
 			return &flows[i]
@@ -246,11 +246,11 @@ func (m *mesh) submit(by *scheduler.Principal, f *flow, o state.Options, argumen
 // respondLater schedules a user's response to a question.
 func (m *mesh) respondLater(input string) {
 	by := m.store.View().Tokens()
-	var people []scheduler.Principal
+	var users []scheduler.Principal
 	for t := range by {
-		people = append(people, scheduler.Holder(t))
+		users = append(users, scheduler.Holder(t))
 	}
-	person := people[m.random.IntN(len(people))]
+	user := users[m.random.IntN(len(users))]
 	wait := 4*minute + m.random.Int64N(3*hour)
 	if m.end-m.now < 4*hour {
 		return // leave recent questions open
@@ -267,7 +267,7 @@ func (m *mesh) respondLater(input string) {
 		case 1:
 			r = &scheduler.RespondInput{RequestID: m.id(), Input: input, Value: state.Value{Data: []byte("false")}}
 		}
-		_, err := m.request(&person, r)
+		_, err := m.request(&user, r)
 		return err
 	})
 }
@@ -285,7 +285,7 @@ func (m *mesh) loseLisbon() error {
 			if p == nil || p.agent != a || m.store.View().Execution(p.id).Lease > 0 {
 				continue
 			}
-			if _, err := m.decide(&scheduler.EndLease{Session: a.session, Execution: id, Reason: "node lisbon has not been heard of for 10 s"}); err != nil {
+			if _, err := m.decide(&scheduler.EndLease{Session: a.session, Execution: id, Reason: "no contact with node lisbon for 10 s"}); err != nil {
 				return err
 			}
 		}

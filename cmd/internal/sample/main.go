@@ -1,13 +1,13 @@
-// Command sample makes the data directory of a mesh that has been busy for 18 days, to look at the
-// page and at the command line with it:
+// Command sample generates the data directory of a mesh that has been busy for 18 days, for trying
+// out the web UI and the command line:
 //
 //	go run ./cmd/internal/sample /tmp/sample
 //	go run ./cmd/coflux-node --name rome --data-dir /tmp/sample/data --path /tmp/sample/code --repo sales --http-port 7801 --gossip-port 7802 --peer-port 7803
 //
-// It has 31 workflows in 8 modules, and some 2,700 runs in all states, with people, schedules,
+// It has 31 workflows in 8 modules, and about 2,700 runs in all states, with users, schedules,
 // questions, logs, metrics and files. Two runs have 5,000 steps, one has printed 200,000 lines, and
-// the node lisbon is silent. The rows are those of a real node, because scheduler.Step decides them
-// all.
+// node lisbon is unreachable. The rows are the same as on a real node, because scheduler.Step
+// decides them all.
 package main
 
 import (
@@ -20,7 +20,7 @@ import (
 
 func main() {
 	if len(os.Args) != 2 {
-		fmt.Fprintln(os.Stderr, "usage: sample DIRECTORY, which gets the directories data and code")
+		fmt.Fprintln(os.Stderr, "usage: sample DIRECTORY (creates the subdirectories data and code)")
 		os.Exit(2)
 	}
 	if err := write(context.Background(), os.Args[1], time.Now()); err != nil {

@@ -32,7 +32,7 @@ type mesh struct {
 	now, end   int64
 	again      int64 // as in scheduler.Output
 	events     eventQueue
-	planned    int // events so far
+	planned    int // number of events scheduled so far
 	soft       scheduler.Soft
 	workspace  string
 	agents     map[string]*agent     // by session
@@ -189,7 +189,7 @@ func (m *mesh) request(by *scheduler.Principal, r scheduler.Request) (scheduler.
 
 func firstAnswer(answers []scheduler.Answer, err error) (scheduler.Answer, error) {
 	if err == nil && len(answers) == 0 {
-		err = errors.New("the scheduler gave no answer")
+		err = errors.New("the scheduler returned no answer")
 	}
 	if err != nil {
 		return scheduler.Answer{}, err

@@ -95,12 +95,12 @@ func (m *mesh) result(p *execution) error {
 	if err != nil {
 		return err
 	}
-	made, err := m.request(nil, &scheduler.PersistAsset{Session: p.agent.session, Execution: p.id.String(), Name: p.flow.file, Count: 1, Size: size, BlobKey: listKey,
+	persisted, err := m.request(nil, &scheduler.PersistAsset{Session: p.agent.session, Execution: p.id.String(), Name: p.flow.file, Count: 1, Size: size, BlobKey: listKey,
 		Entry: &state.AssetEntry{Path: p.flow.file, BlobKey: key, Size: size, Metadata: []byte(`{"type":"text/csv"}`)}})
 	if err != nil {
 		return err
 	}
 	_, err = m.decide(&scheduler.ReportResult{Session: p.agent.session, Execution: p.id.String(), Result: state.Result{Type: state.ResultValue,
-		Value: &state.Value{Data: []byte(`{"type":"ref","index":0}`), References: []state.Reference{*made.Asset}}}})
+		Value: &state.Value{Data: []byte(`{"type":"ref","index":0}`), References: []state.Reference{*persisted.Asset}}}})
 	return err
 }

@@ -11,9 +11,9 @@ import (
 )
 
 // The sample contains what its description promises.
-func TestSampleIsLively(t *testing.T) {
+func TestSampleMatchesDescription(t *testing.T) {
 	if os.Getenv("COFLUX_SLOW") == "" {
-		t.Skip("slow: runs with COFLUX_SLOW=1")
+		t.Skip("slow: set COFLUX_SLOW=1 to run")
 	}
 	t.Parallel()
 	m, err := open(t.Context(), t.TempDir(), time.Date(2026, 12, 24, 19, 0, 0, 0, time.UTC))
@@ -25,16 +25,16 @@ func TestSampleIsLively(t *testing.T) {
 	}
 	v := m.store.View()
 	runs, large, workflows, modules := 0, 0, 0, map[string]bool{}
-	ends := map[state.ResultType]int{}
+	outcomes := map[state.ResultType]int{}
 	for run := range v.RunsByWorkspace(m.workspace, 0, "") {
 		runs++
 		if run.Steps > 5000 {
 			large++
 		}
 		if result := scheduler.Outcome(v, state.ExecutionID{Run: run.ID, Step: 1, Attempt: 1}); result != nil {
-			ends[result.Type]++
+			outcomes[result.Type]++
 		} else {
-			ends[state.ResultNone]++
+			outcomes[state.ResultNone]++
 		}
 	}
 	for w := range v.Workflows(m.workspace) {
@@ -44,8 +44,8 @@ func TestSampleIsLively(t *testing.T) {
 	if runs < 2500 || runs > 2900 || large != 2 || workflows != 31 || len(modules) != 8 {
 		t.Errorf("%d runs, %d of them large, %d workflows in %d modules", runs, large, workflows, len(modules))
 	}
-	if ends[state.ResultNone] < 6 || ends[state.ResultError] < 20 || ends[state.ResultCancelled] < 1 {
-		t.Errorf("runs by their ends: %v", ends)
+	if outcomes[state.ResultNone] < 6 || outcomes[state.ResultError] < 20 || outcomes[state.ResultCancelled] < 1 {
+		t.Errorf("runs by outcome: %v", outcomes)
 	}
 	open := slices.Collect(v.OpenInputs(m.workspace))
 	if schedules := slices.Collect(v.Schedules(m.workspace)); len(open) < 3 || len(schedules) != 12 {

@@ -44,11 +44,11 @@ func Yellow(text string) Span { return Span{StyleYellow, text} }
 // Cyan returns a span of cyan text.
 func Cyan(text string) Span { return Span{StyleCyan, text} }
 
-// Line is a row of text without its end.
+// Line is a row of text without a trailing newline.
 type Line []Span
 
-// Render writes the line at most width runes wide (0 = whole).
-func (l Line) Render(width int, colour bool) string {
+// Render returns the line, truncated to width runes (0 = no limit).
+func (l Line) Render(width int, color bool) string {
 	var b strings.Builder
 	left := width
 	for _, s := range l {
@@ -66,7 +66,7 @@ func (l Line) Render(width int, colour bool) string {
 		if text == "" {
 			continue
 		}
-		if colour && s.Style != StylePlain {
+		if color && s.Style != StylePlain {
 			text = "\x1b[" + s.Style + "m" + text + "\x1b[0m"
 		}
 		b.WriteString(text)
@@ -74,18 +74,18 @@ func (l Line) Render(width int, colour bool) string {
 	return b.String()
 }
 
-// wrap breaks a line at spaces, so that each part fits a width. Later parts stand below the first
-// one, a little to the right.
+// wrap breaks a line at spaces so that each row fits width. Continuation rows are indented slightly
+// more than the first row.
 func (l Line) wrap(width int) (rows []Line) {
 	var row Line
 	at, indent := 0, -1
 	for _, s := range l {
 		for _, word := range strings.SplitAfter(escape.Text(strings.ReplaceAll(s.Text, "\n", " ")), " ") {
-			room := Width(strings.TrimSpace(word))
-			if indent < 0 && room > 0 {
+			wordWidth := Width(strings.TrimSpace(word))
+			if indent < 0 && wordWidth > 0 {
 				indent = min(at+4, width/2)
 			}
-			if at > indent && indent >= 0 && at+room > width {
+			if at > indent && indent >= 0 && at+wordWidth > width {
 				row[len(row)-1].Text = strings.TrimRight(row[len(row)-1].Text, " ")
 				rows, row, at = append(rows, row), Line{Plain(strings.Repeat(" ", indent))}, indent
 			}
@@ -112,11 +112,11 @@ func Wrap(lines []Line, width int) (all []Line) {
 type Screen struct {
 	Out   io.Writer
 	Size  func() (width, height int)
-	Plain bool // no colours or other styles
+	Plain bool // no colors or other styles
 	drawn int  // lines on the terminal now
 }
 
-// Draw replaces what was drawn before, cut to the terminal's size.
+// Draw replaces the previously drawn lines, truncating the new ones to the terminal's size.
 func (s *Screen) Draw(lines []Line) {
 	width, height := s.Size()
 	var b strings.Builder
@@ -132,7 +132,7 @@ func (s *Screen) Draw(lines []Line) {
 	_, _ = io.WriteString(s.Out, b.String())
 }
 
-// Finish replaces what was drawn by all lines in full.
+// Finish replaces the previously drawn lines with all of lines, without truncation.
 func (s *Screen) Finish(lines []Line) {
 	var b strings.Builder
 	s.clear(&b)
@@ -142,18 +142,18 @@ func (s *Screen) Finish(lines []Line) {
 	_, _ = io.WriteString(s.Out, b.String())
 }
 
-// Print writes lines in full above what is drawn next.
+// Print writes lines, without truncation, above whatever is drawn next.
 func (s *Screen) Print(lines []Line) {
 	if len(lines) > 0 {
 		s.Finish(lines)
 	}
 }
 
-// Prompt asks for a line below what was drawn.
+// Prompt writes a prompt below the drawn lines.
 func (s *Screen) Prompt(text string) { _, _ = io.WriteString(s.Out, escape.Text(text)) }
 
-// Keep leaves what was drawn, and a prompt below it, on the terminal. A person who answered it has
-// ended its line.
+// Keep leaves the drawn lines and the prompt below them on the terminal. If the user answered,
+// their input has already ended the prompt's line.
 func (s *Screen) Keep(answered bool) {
 	if !answered {
 		_, _ = io.WriteString(s.Out, "\n")

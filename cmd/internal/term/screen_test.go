@@ -9,7 +9,7 @@ import (
 )
 
 // A long line of a tree wraps with indentation and keeps its styles.
-func TestLinesFit(t *testing.T) {
+func TestLongLinesWrap(t *testing.T) {
 	t.Parallel()
 	l := Line{Plain("  "), Red("✗ "), Bold("web/read_page"), Plain(" × 5000"), Dim("  4994 done, 6 failed"), Red("  HTTPError: 404 for this page")}
 	var got strings.Builder
@@ -26,7 +26,7 @@ short
 	}
 }
 
-func TestScreenCutsAndRedraws(t *testing.T) {
+func TestScreenTruncatesAndRedraws(t *testing.T) {
 	t.Parallel()
 	var out bytes.Buffer
 	s := &Screen{Out: &out, Size: func() (int, int) { return 12, 4 }}

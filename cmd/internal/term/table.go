@@ -10,15 +10,15 @@ import (
 	"github.com/coflux-mesh/coflux/node/text/escape"
 )
 
-// optionalColumns are the columns that a table leaves out on a terminal that is too narrow for all,
-// the least important one first.
+// optionalColumns are the columns that a table omits when the terminal is too narrow, least
+// important first.
 var optionalColumns = []string{
 	"Pool", "Version", "Blob key", "Resources", "Requires", "Dependencies", "Files", "Removed", "Size", "Steps", "Tags", "Type", "Address", "Client", "Slots", "Provides",
 	"Goal", "Gate", "p99", "p90", "Usually", "From", "Node", "Workspace", "Executions", "Modules", "By", "Set", "In the code", "On", "Took", "Arguments", "Started", "Since",
 	"Description", "Created", "When", "Audiences", "Workflow",
 }
 
-// minWidths is how many characters of a column should be left if it is cut. For others it is usual.
+// minWidths holds the minimum width of a truncated column. Other columns use DefaultMinWidth.
 var minWidths = map[string]int{"Error or question": 20, "Question": 24, "Workflow": 20, "Target": 18, "State": 20, "Waits for": 20, "Status": 12, "Command": 24, "Request": 24}
 
 const (
@@ -27,15 +27,17 @@ const (
 	narrowestWidth  = 4
 )
 
-// OmittedNote says which columns were left out.
-func OmittedNote(left []string) string { return "Too narrow for: " + strings.Join(left, ", ") + "." }
+// OmittedNote returns a note that lists the omitted columns.
+func OmittedNote(omitted []string) string {
+	return "Too narrow for: " + strings.Join(omitted, ", ") + "."
+}
 
-// flattenCell keeps a cell on its line.
+// flattenCell keeps a cell on a single line.
 var flattenCell = strings.NewReplacer("\n", " ", "\t", " ")
 
-// Table lays a table out for a width, 0 = any, and names the columns for which there is no room. A
-// terminal gets a bold head.
-func Table(rows [][]string, room int, now time.Time) (lines []Line, left []string) {
+// Table lays out rows to fit maxWidth (0 = unlimited), and returns the names of the columns that
+// did not fit. The header is bold on a terminal.
+func Table(rows [][]string, maxWidth int, now time.Time) (lines []Line, omitted []string) {
 	clean := make([][]string, len(rows))
 	for i, row := range rows {
 		clean[i] = make([]string, len(row))
@@ -44,10 +46,10 @@ func Table(rows [][]string, room int, now time.Time) (lines []Line, left []strin
 		}
 	}
 	widths := ColumnWidths(clean)
-	if room > 0 && totalWidth(widths) > room {
+	if maxWidth > 0 && totalWidth(widths) > maxWidth {
 		shortenTimes(clean, now)
 		widths = ColumnWidths(clean)
-		left = fitColumns(clean, widths, room)
+		omitted = fitColumns(clean, widths, maxWidth)
 	}
 	for n, row := range clean {
 		var l Line
@@ -67,20 +69,20 @@ func Table(rows [][]string, room int, now time.Time) (lines []Line, left []strin
 		}
 		lines = append(lines, l)
 	}
-	return lines, left
+	return lines, omitted
 }
 
-// statusColumns are the columns that say how something ended.
+// statusColumns are the columns that show an outcome.
 var statusColumns = []string{"Status", "Latest", "Last run", "State"}
 
-func cellStyle(head, cell string) string {
-	if slices.Contains(statusColumns, head) && failurePattern.MatchString(cell) {
+func cellStyle(header, cell string) string {
+	if slices.Contains(statusColumns, header) && failurePattern.MatchString(cell) {
 		return StyleRed
 	}
 	return StylePlain
 }
 
-// failurePattern matches an outcome that somebody has to look at.
+// failurePattern matches an outcome that needs attention.
 var failurePattern = regexp.MustCompile(`(^|\s)(failed|abandoned|timed out)($|,|\s)`)
 
 // ColumnWidths returns the width of the widest cell of each column.
@@ -94,44 +96,44 @@ func ColumnWidths(rows [][]string) []int {
 	return widths
 }
 
-// totalWidth is how wide a table is. A column of the width 0 is left out.
+// totalWidth returns the width of a table. Columns of width 0 are omitted.
 func totalWidth(widths []int) int {
-	all := -ColumnGap
+	total := -ColumnGap
 	for _, w := range widths {
 		if w > 0 {
-			all += w + ColumnGap
+			total += w + ColumnGap
 		}
 	}
-	return all
+	return total
 }
 
 // fitColumns shrinks widths until the table fits in maxWidth, and returns the names of the columns
 // that it dropped.
-func fitColumns(rows [][]string, widths []int, maxWidth int) (left []string) {
-	head, minimum := rows[0], make([]int, len(widths))
+func fitColumns(rows [][]string, widths []int, maxWidth int) (omitted []string) {
+	header, minimum := rows[0], make([]int, len(widths))
 	for i := range widths {
-		if minimum[i] = min(widths[i], cmp.Or(minWidths[head[i]], DefaultMinWidth)); i == 0 { // identifies the row in other commands
+		if minimum[i] = min(widths[i], cmp.Or(minWidths[header[i]], DefaultMinWidth)); i == 0 { // identifies the row in other commands
 			minimum[i] = widths[i]
 		}
 	}
 	fullWidths := slices.Clone(widths)
 	drop := func(i int) { widths[i], minimum[i] = 0, 0 }
-	for i := 1; i < len(widths); i++ { // a column that says nothing
+	for i := 1; i < len(widths); i++ { // drop empty columns
 		if totalWidth(widths) > maxWidth && !slices.ContainsFunc(rows[1:], func(row []string) bool { return row[i] != "" && row[i] != "-" }) {
 			drop(i)
 		}
 	}
 	for _, name := range optionalColumns {
-		if i := slices.Index(head, name); i > 0 && widths[i] > 0 && totalWidth(minimum) > maxWidth {
+		if i := slices.Index(header, name); i > 0 && widths[i] > 0 && totalWidth(minimum) > maxWidth {
 			drop(i)
-			left = append(left, name)
+			omitted = append(omitted, name)
 		}
 	}
-	for n, name := range slices.Backward(left) { // a narrow column dropped early may fit after all
-		i := slices.Index(head, name)
+	for n, name := range slices.Backward(omitted) { // a narrow column dropped early may fit after all
+		i := slices.Index(header, name)
 		if need := min(fullWidths[i], cmp.Or(minWidths[name], DefaultMinWidth)); totalWidth(minimum)+ColumnGap+need <= maxWidth {
 			widths[i], minimum[i] = fullWidths[i], need
-			left = slices.Delete(left, n, n+1)
+			omitted = slices.Delete(omitted, n, n+1)
 		}
 	}
 	if totalWidth(minimum) > maxWidth { // on a very narrow terminal
@@ -151,10 +153,10 @@ func fitColumns(rows [][]string, widths []int, maxWidth int) (left []string) {
 		}
 		widths[longest]--
 	}
-	return left
+	return omitted
 }
 
-// fullTimePattern matches a time as FormatTime writes it.
+// fullTimePattern matches a time in the format of FormatTime.
 var fullTimePattern = regexp.MustCompile(`^(\d{4})-(\d\d-\d\d \d\d:\d\d):\d\d( [A-Z+-]\w+)?$`)
 
 // shortenTimes shortens the timestamps in rows: it omits the seconds, and the year if it is the

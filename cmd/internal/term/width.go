@@ -29,12 +29,12 @@ func runeWidth(r rune) int {
 }
 
 // Truncate returns the longest prefix of a string that fits the width.
-func Truncate(text string, room int) string {
-	if Width(text) <= room {
+func Truncate(text string, maxWidth int) string {
+	if Width(text) <= maxWidth {
 		return text
 	}
 	for i, r := range text {
-		if room -= runeWidth(r); room < 1 {
+		if maxWidth -= runeWidth(r); maxWidth < 1 {
 			return text[:i] + "…"
 		}
 	}

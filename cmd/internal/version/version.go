@@ -10,7 +10,7 @@ import (
 // the release command checks that the two match.
 const Release = "0.1.0"
 
-// commit can be given when the program is built without Go's stamp of the version control system:
+// commit can be set at link time when the program is built without Go's VCS stamping:
 // go build -buildvcs=false -ldflags "-X
 // github.com/coflux-mesh/coflux/cmd/internal/version.commit=$(git rev-parse HEAD)".
 var commit string

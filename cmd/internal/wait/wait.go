@@ -1,4 +1,4 @@
-// Package wait has the cancellable sleep and the timeouts that commands share.
+// Package wait provides the cancelable sleep and the timeouts that commands share.
 package wait
 
 import (
@@ -6,14 +6,14 @@ import (
 	"time"
 )
 
-// RequestTimeout bounds how long a submission is repeated, with the same request id, while no
-// leader answers.
+// RequestTimeout limits how long a submission is retried, with the same request ID, while no leader
+// responds.
 const RequestTimeout = 30 * time.Second
 
-// ImportPollInterval is how often it is asked whether a module was imported.
+// ImportPollInterval is how often to poll whether a module has been imported.
 const ImportPollInterval = 200 * time.Millisecond
 
-// Sleep waits for d, or for the context's end.
+// Sleep waits for d, or until ctx is done.
 func Sleep(ctx context.Context, d time.Duration) error {
 	t := time.NewTimer(d)
 	defer t.Stop()

@@ -57,7 +57,7 @@ type series struct {
 // Open opens the audit log in dir, creating the directory if necessary.
 func Open(dir string) (*Log, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return nil, fmt.Errorf("make the directory of the audit log: %w", err)
+		return nil, fmt.Errorf("create the audit log directory: %w", err)
 	}
 	return &Log{fileSize: 8 << 20, allowed: series{base: filepath.Join(dir, "changes"), keep: 8}, refused: series{base: filepath.Join(dir, "refused"), keep: 2}}, nil
 }
@@ -66,7 +66,7 @@ func Open(dir string) (*Log, error) {
 func (l *Log) Append(e Entry) error {
 	line, err := json.Marshal(e)
 	if err != nil {
-		return fmt.Errorf("encode an entry of the audit log: %w", err)
+		return fmt.Errorf("encode an audit log entry: %w", err)
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -57,7 +57,7 @@ func TestLog(t *testing.T) {
 		}
 	}
 	if len(files) != 2 {
-		t.Errorf("there are %v", files)
+		t.Errorf("the files are %v", files)
 	}
 
 	// A truncated line is not joined with the next one.
@@ -78,7 +78,7 @@ func TestLog(t *testing.T) {
 	defer l.Close()
 	add(5, "ann", Allowed)
 	if got := read(Query{Who: "ann", Limit: 9}); got != "1 5 " {
-		t.Errorf("after the cut: %s", got)
+		t.Errorf("after the truncated line: %s", got)
 	}
 }
 

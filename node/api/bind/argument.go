@@ -45,7 +45,8 @@ type Argument struct {
 	// Key is the hash of Text with sorted dicts, as the Python package computes it, or "" if they
 	// are already sorted.
 	Key string
-	// Extra has the other parts of the value: references, and from Python also a blob or a pickle.
+	// Extra holds the other parts of the value: references and, from Python, also a blob or a
+	// pickle.
 	Extra state.Value
 
 	given []byte  // the client's JSON, unless it came from Python
@@ -55,7 +56,7 @@ type Argument struct {
 // Typed returns an argument as typed on a command line. Its parameter determines what it means.
 func Typed(text string) Argument { return Argument{typed: &text} }
 
-// IsTyped reports whether the argument was made by [Typed] and is not bound yet.
+// IsTyped reports whether the argument was created by [Typed] and is not bound yet.
 func (a Argument) IsTyped() bool { return a.typed != nil }
 
 // RunsCode reports whether reading the value can run code in Python: it has a pickle, or a fragment
@@ -146,7 +147,7 @@ type member struct {
 
 func (w *argumentEncoder) object(out *bytes.Buffer, depth int) error {
 	var members []member
-	places := map[string]int{}
+	indexes := map[string]int{}
 	w.consume() // {
 	for w.peek() != '}' {
 		if w.peek() == ',' {
@@ -163,11 +164,11 @@ func (w *argumentEncoder) object(out *bytes.Buffer, depth int) error {
 		if err := json.Unmarshal(key, &name); err != nil {
 			return errNotJSON
 		}
-		if i, again := places[name]; again {
+		if i, duplicate := indexes[name]; duplicate {
 			members[i].value = value.Bytes()
 			continue
 		}
-		places[name] = len(members)
+		indexes[name] = len(members)
 		members = append(members, member{name, key, value.Bytes()})
 	}
 	w.consume() // }
@@ -192,7 +193,7 @@ func (w *argumentEncoder) object(out *bytes.Buffer, depth int) error {
 	return nil
 }
 
-// ValueOf converts a small JSON text to a value in the form that executors read.
+// ValueOf converts a small JSON document to a value in the form that executors read.
 func ValueOf(text []byte) (state.Value, error) {
 	a, err := FromJSON(text)
 	return state.Value{Data: a.Text, Key: a.Key}, err

@@ -49,7 +49,7 @@ func TestWrap(t *testing.T) {
 
 // Uses the Python package's test vectors: an argument from another program has the same form and
 // key as in a call from Python.
-func TestVectorsFromOutside(t *testing.T) {
+func TestVectorsFromJSON(t *testing.T) {
 	t.Parallel()
 	text, err := os.ReadFile("../../../pyexec/sdk/tests/vectors.json")
 	if err != nil {
@@ -77,7 +77,7 @@ func TestVectorsFromOutside(t *testing.T) {
 		}
 	}
 	if tried < 3 {
-		t.Errorf("only %d vectors say how they come from outside", tried)
+		t.Errorf("only %d vectors have a JSON form", tried)
 	}
 }
 

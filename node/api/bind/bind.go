@@ -28,19 +28,19 @@ func ApplyLimits(parameters []apitype.Parameter) {
 // parameters of the workflow target.
 func Arguments(target string, parameters []apitype.Parameter, given []Argument, named map[string]Argument) ([]Argument, error) {
 	refuse := func(field, reason, message string) error {
-		return &apitype.Error{Code: scheduler.CodeBadRequest, Message: message, Hint: "it is " + Signature(target, parameters), Details: map[string]string{field: reason}}
+		return &apitype.Error{Code: scheduler.CodeBadRequest, Message: message, Hint: "the signature is " + Signature(target, parameters), Details: map[string]string{field: reason}}
 	}
 	if len(given) > len(parameters) {
 		return nil, refuse("arguments", "too_many", tooMany(target, len(parameters), len(given)))
 	}
 	given, named = slices.Clone(given), maps.Clone(named)
-	places := map[string]int{}
+	indexes := map[string]int{}
 	for i, p := range parameters {
-		places[p.Name] = i
+		indexes[p.Name] = i
 	}
 	end := len(given)
 	for _, name := range slices.Sorted(maps.Keys(named)) {
-		i, ok := places[name]
+		i, ok := indexes[name]
 		switch {
 		case !ok:
 			return nil, refuse("namedArguments."+name, "unknown", fmt.Sprintf("%s has no parameter %s", target, fields.Quote(name)))
@@ -72,10 +72,10 @@ func Arguments(target string, parameters []apitype.Parameter, given []Argument, 
 				return nil, refuse(field, "not_json", fmt.Sprintf("%s of %s: %v", p.Name, target, err))
 			}
 		}
-		if wrong, err := validateArgument(target, p, a.given); err != nil {
+		if problem, err := validateArgument(target, p, a.given); err != nil {
 			return nil, err
-		} else if wrong != "" {
-			return nil, refuse(field, "invalid", "the argument "+wrong)
+		} else if problem != "" {
+			return nil, refuse(field, "invalid", "the argument "+problem)
 		}
 		if a, err = quoteDecimals(p, a); err != nil {
 			return nil, err
@@ -95,7 +95,7 @@ func Arguments(target string, parameters []apitype.Parameter, given []Argument, 
 		switch {
 		case ok:
 		case p.Default == nil:
-			a = Argument{Text: []byte(`{"type":"default"}`)} // the Python package knows it
+			a = Argument{Text: []byte(`{"type":"default"}`)} // the Python package fills it in
 		default:
 			var err error
 			if a, err = FromJSON([]byte(*p.Default)); err != nil {
@@ -112,9 +112,9 @@ func tooMany(target string, takes, given int) string {
 	case 0:
 		return target + " takes no arguments"
 	case 1:
-		return fmt.Sprintf("%s takes one argument, and %d were given", target, given)
+		return fmt.Sprintf("%s takes one argument, but %d were given", target, given)
 	}
-	return fmt.Sprintf("%s takes %d arguments, and %d were given", target, takes, given)
+	return fmt.Sprintf("%s takes %d arguments, but %d were given", target, takes, given)
 }
 
 // parseTyped converts a string from a command line according to the parameter's type.
@@ -152,7 +152,7 @@ func Signature(target string, parameters []apitype.Parameter) string {
 	return target + "(" + strings.Join(list, ", ") + ")"
 }
 
-// IsUnknownParameter reports whether [Arguments] has refused a name that no parameter has.
+// IsUnknownParameter reports whether [Arguments] refused an unknown parameter name.
 func IsUnknownParameter(e *apitype.Error) bool {
 	details, _ := e.Details.(map[string]string)
 	return slices.Contains(slices.Collect(maps.Values(details)), "unknown")

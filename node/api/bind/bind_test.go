@@ -28,7 +28,7 @@ func TestArgumentsAreBoundToParameters(t *testing.T) {
 		{[]apitype.Parameter{item, who}, "", "", "ship is missing the argument item"},
 		{[]apitype.Parameter{item, who}, "", "who=1", "ship is missing the argument item"},
 		{[]apitype.Parameter{who, item}, "", "", "ship is missing the argument item"}, // item is keyword-only
-		{[]apitype.Parameter{item}, "7 8", "", "ship takes one argument, and 2 were given"},
+		{[]apitype.Parameter{item}, "7 8", "", "ship takes one argument, but 2 were given"},
 		{[]apitype.Parameter{item, who}, "7", "whom=1", `ship has no parameter "whom"`},
 		{[]apitype.Parameter{item, who}, "7", "item=1", "the argument item of ship was given twice"},
 	} {
@@ -51,12 +51,12 @@ func TestArgumentsAreBoundToParameters(t *testing.T) {
 			got = refused.Message
 		}
 		if got != c.want && (err == nil || !strings.HasPrefix(got, c.want)) {
-			t.Errorf("%s %s: %s, not %s", c.given, c.named, got, c.want)
+			t.Errorf("%s %s: got %s, want %s", c.given, c.named, got, c.want)
 		}
 	}
 }
 
-func TestArgumentsThatDoNotFitAreRefused(t *testing.T) {
+func TestArgumentsThatViolateSchemaAreRefused(t *testing.T) {
 	t.Parallel()
 	const order = `{"anyOf":[{"type":"object","properties":{"sku":{"type":"string"},"price":{"type":"number"},
 		"days":{"type":"object","additionalProperties":{"type":"integer"},"propertyNames":{"type":"string","format":"date"}}},
@@ -73,14 +73,14 @@ func TestArgumentsThatDoNotFitAreRefused(t *testing.T) {
 		{`{"anyOf":[{"type":"integer"},{"type":"null"}]}`, `"x"`, `a whole number or null, not "x"`},
 		{`{"type":"string","format":"date"}`, `"soon"`, `a date like 2026-12-31, not "soon"`},
 		{`{"type":"object","properties":{"k":{"type":"integer"},"any":{}},"required":["k"]}`, `3`, `an object with these fields: any (optional); k: a whole number, not 3`},
-		{`{"type":"array","items":{"type":"integer"}}`, `[1,"a"]`, `x[1] of f has to be a whole number, not "a"`},
+		{`{"type":"array","items":{"type":"integer"}}`, `[1,"a"]`, `x[1] of f must be a whole number, not "a"`},
 		{`{"type":"array","items":{"type":"integer"}}`, `1`, `a list, each item a whole number, not 1`},
 		{order, `{"sku":"a","number":3}`, `x of f has no field number: it takes days, price, sku`},
 		{order, `{"price":3}`, `x of f is missing the field sku`},
-		{order, `{"sku":"a","price":"3"}`, `x.price of f has to be a number, not "3"`},
-		{`{"type":"object","propertyNames":{"type":"string","format":"date"}}`, `{"soon":3}`, `x of f has the key "soon", which has to be a date like 2026-12-31`},
-		{order, `{"sku":"a","days":{"soon":3}}`, `x of f has the key "soon" in it, which does not fit`},
-		{order, `{"sku":"a","days":{"2026-12-31":"3"}}`, `x.days["2026-12-31"] of f has to be a whole number, not "3"`},
+		{order, `{"sku":"a","price":"3"}`, `x.price of f must be a number, not "3"`},
+		{`{"type":"object","propertyNames":{"type":"string","format":"date"}}`, `{"soon":3}`, `x of f has the key "soon", which must be a date like 2026-12-31`},
+		{order, `{"sku":"a","days":{"soon":3}}`, `x of f contains the key "soon", which does not match the schema`},
+		{order, `{"sku":"a","days":{"2026-12-31":"3"}}`, `x.days["2026-12-31"] of f must be a whole number, not "3"`},
 		{order, `7`, `an object with these fields: days: an object (optional); price: a number (optional); sku: text or null, not 7`},
 		{`{"anyOf":[{"type":"integer"},{"type":"array","items":{"type":"number"}}]}`, `["a"]`, `a whole number or a list, each item a number, not ["a"]`},
 		{`{"type":"array","prefixItems":[{"type":"integer"},{"type":"string"}],"minItems":2}`, `[1]`, `a list of these: a whole number; text, not [1]`},
@@ -92,16 +92,16 @@ func TestArgumentsThatDoNotFitAreRefused(t *testing.T) {
 			t.Fatal(err)
 		}
 		parameters := []apitype.Parameter{{Name: "x", Schema: json.RawMessage(c.schema)}}
-		_, placed := Arguments("f", parameters, []Argument{a}, nil)
+		_, byPosition := Arguments("f", parameters, []Argument{a}, nil)
 		_, byName := Arguments("f", parameters, nil, map[string]Argument{"x": a})
-		for _, err := range []error{placed, byName} {
+		for _, err := range []error{byPosition, byName} {
 			var refused *apitype.Error
 			got := ""
 			if errors.As(err, &refused) {
-				got = strings.TrimPrefix(strings.TrimPrefix(refused.Message, "the argument "), "x of f has to be ")
+				got = strings.TrimPrefix(strings.TrimPrefix(refused.Message, "the argument "), "x of f must be ")
 			}
 			if got != c.want {
-				t.Errorf("%s for %s: %q, not %q", c.given, c.schema, got, c.want)
+				t.Errorf("%s for %s: got %q, want %q", c.given, c.schema, got, c.want)
 			}
 		}
 		if _, err := Arguments("f", parameters, []Argument{{Text: []byte(c.given)}}, nil); err != nil {

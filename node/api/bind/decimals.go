@@ -12,8 +12,8 @@ import (
 // decimalTitle is the schema title that the Python package uses for a Decimal.
 const decimalTitle = "a decimal number"
 
-// quoteDecimals puts quotes around the numbers that become a Decimal. Python reads other numbers as
-// float, which has 15 digits for sure.
+// quoteDecimals quotes the numbers that become a Decimal. Python reads other numbers as float,
+// which guarantees only 15 digits.
 func quoteDecimals(p apitype.Parameter, a Argument) (Argument, error) {
 	var s schemaNode
 	if a.given == nil || !strings.Contains(string(p.Schema), decimalTitle) || json.Unmarshal(p.Schema, &s) != nil {

@@ -20,8 +20,8 @@ func withFiles(p apitype.Parameter, a Argument) (Argument, error) {
 	return Argument{given: a.given, Text: out.Bytes(), Extra: state.Value{References: w.references}}, err
 }
 
-// file writes a reference in place of an object that is an apitype.File, and tells whether it is
-// one.
+// file writes a reference in place of an object that is an apitype.File, and reports whether it
+// did.
 func (w *argumentEncoder) file(out *bytes.Buffer, members []member) bool {
 	var id string
 	if !w.files || len(members) != 1 || members[0].name != "asset" || json.Unmarshal(members[0].value, &id) != nil {

@@ -12,8 +12,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/value/schema"
 )
 
-// ParseList reads `[["json", "<text>"], ...]`, and "value" for "json" where the text is that of a
-// pythonValue.
+// ParseList parses `[["json", "<text>"], ...]`. An element has "value" instead of "json" if its
+// text is a pythonValue.
 func ParseList(b *fields.Object, list []apitype.Argument) (out []Argument) {
 	for i, a := range list {
 		field := "arguments." + strconv.Itoa(i)
@@ -62,22 +62,22 @@ func Parse(b *fields.Object, field string, given []string) Argument {
 // FromForm returns the argument for a form field. Forms repeat a field for each item of a list, so
 // only the parameter's type distinguishes a list of one item from a scalar.
 func FromForm(p apitype.Parameter, values []string) (Argument, error) {
-	var takes struct {
+	var paramSchema struct {
 		Type  any
 		Items json.RawMessage
 		AnyOf []json.RawMessage
 	}
-	_ = json.Unmarshal(p.Schema, &takes) // it may have none
-	if len(takes.AnyOf) == 2 && bytes.Contains(takes.AnyOf[1], []byte(`"null"`)) {
-		_ = json.Unmarshal(takes.AnyOf[0], &takes)
+	_ = json.Unmarshal(p.Schema, &paramSchema) // it may have no schema
+	if len(paramSchema.AnyOf) == 2 && bytes.Contains(paramSchema.AnyOf[1], []byte(`"null"`)) {
+		_ = json.Unmarshal(paramSchema.AnyOf[0], &paramSchema)
 	}
-	if len(values) == 1 && (takes.Type != "array" || strings.HasPrefix(values[0], "[")) {
+	if len(values) == 1 && (paramSchema.Type != "array" || strings.HasPrefix(values[0], "[")) {
 		return Argument{typed: &values[0]}, nil
 	}
 	items := make([]string, len(values))
 	for i, value := range values {
 		var err error
-		if items[i], err = schema.ParseArgument(value, string(takes.Items), ""); err != nil {
+		if items[i], err = schema.ParseArgument(value, string(paramSchema.Items), ""); err != nil {
 			items[i] = render.Quoted(value) // bind refuses it if it is invalid
 		}
 	}

@@ -7,16 +7,16 @@ import (
 	"github.com/coflux-mesh/coflux/node/storage/blob"
 )
 
-// pythonValue is a value as documents show it, with what they leave out. The client in the Python
-// package sends arguments in this form, so that they arrive as they do between tasks. Bytes are
-// stored as blobs before.
+// pythonValue is a value as it appears in documents, plus the fields that they omit. The client in
+// the Python package sends arguments in this form, so that they arrive just as they do between
+// tasks. Bytes are stored as blobs first.
 //
-// An exact form is a pickle, and so are some fragments: a client that may send them may run code on
+// An exact form is a pickle, and so are some fragments: a client that may send them can run code on
 // the nodes.
 type pythonValue struct {
 	Data       json.RawMessage   `json:"data"`         // in the executor format, unless stored in a blob
-	Key        string            `json:"key"`          // of that blob
-	Size       int64             `json:"size"`         // of that blob, bytes
+	Key        string            `json:"key"`          // key of that blob
+	Size       int64             `json:"size"`         // size of that blob in bytes
 	Exact      string            `json:"exact"`        // see state.Value
 	CacheKey   string            `json:"cacheKey"`     // state.Value.Key
 	Canonical  string            `json:"canonicalKey"` // state.Value.Canonical

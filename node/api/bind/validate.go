@@ -15,8 +15,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// validateArgument returns the problem with an argument, such as `x of f has to be true or false,
-// not "no"`, or "" if it is valid. Arguments from Python are not validated, as in a Python call.
+// validateArgument returns the problem with an argument, such as `x of f must be true or false, not
+// "no"`, or "" if it is valid. Arguments from Python are not validated, as in a Python call.
 func validateArgument(target string, p apitype.Parameter, given []byte) (string, error) {
 	if len(p.Schema) == 0 || given == nil {
 		return "", nil
@@ -29,7 +29,7 @@ func validateArgument(target string, p apitype.Parameter, given []byte) (string,
 	case errors.Is(err, schema.ErrBusy):
 		return "", BusyError(err)
 	case !errors.As(err, &violation):
-		return fmt.Sprintf("%s of %s cannot be checked: %v", p.Name, target, err), nil
+		return fmt.Sprintf("%s of %s cannot be validated: %v", p.Name, target, err), nil
 	}
 	var all schemaNode
 	if err := json.Unmarshal(p.Schema, &all); err != nil {
@@ -44,33 +44,33 @@ func validateArgument(target string, p apitype.Parameter, given []byte) (string,
 	where, object := at.path+" of "+target, at.expected.withoutNull()
 	switch {
 	case violation.Somewhere != "":
-		return fmt.Sprintf("%s has the key %q in it, which does not fit", where, violation.Somewhere), nil
+		return fmt.Sprintf("%s contains the key %q, which does not match the schema", where, violation.Somewhere), nil
 	case len(violation.Unknown) > 0 && len(object.Fields) > 0:
 		return fmt.Sprintf("%s has no field %s: it takes %s", where, slices.Min(violation.Unknown), strings.Join(slices.Sorted(maps.Keys(object.Fields)), ", ")), nil
 	case len(violation.Missing) > 0 && len(object.Fields) > 0:
 		return fmt.Sprintf("%s is missing the field %s", where, violation.Missing[0]), nil
 	case len(violation.Misnamed) > 0 && object.Keys != nil:
-		return fmt.Sprintf("%s has the key %q, which has to be %s", where, slices.Min(violation.Misnamed), object.Keys.describe()), nil
+		return fmt.Sprintf("%s has the key %q, which must be %s", where, slices.Min(violation.Misnamed), object.Keys.describe()), nil
 	}
 	const maxShown = 100
 	shown := truncate.Bytes(strings.TrimSpace(string(at.given)), maxShown, "...")
-	return fmt.Sprintf("%s has to be %s, not %s", where, at.expected.describe(), shown), nil
+	return fmt.Sprintf("%s must be %s, not %s", where, at.expected.describe(), shown), nil
 }
 
 // BusyError returns the refusal for a request that cannot be validated now because of load.
 func BusyError(err error) *apitype.Error {
-	return &apitype.Error{Code: scheduler.CodeOverloaded, Message: err.Error(), Hint: "try again in a second, or ask another node"}
+	return &apitype.Error{Code: scheduler.CodeOverloaded, Message: err.Error(), Hint: "try again in a second, or use another node"}
 }
 
-// schemaNode has the JSON Schema keywords that the Python package writes.
+// schemaNode holds the JSON Schema keywords that the Python package writes.
 type schemaNode struct {
-	Title  string            `json:"title"`
-	Type   any               `json:"type"`
-	Format string            `json:"format"`
-	Enum   []json.RawMessage `json:"enum"`
-	AnyOf  []schemaNode      `json:"anyOf"`
-	Items  *schemaNode       `json:"items"`
-	Each   []schemaNode      `json:"prefixItems"`
+	Title       string            `json:"title"`
+	Type        any               `json:"type"`
+	Format      string            `json:"format"`
+	Enum        []json.RawMessage `json:"enum"`
+	AnyOf       []schemaNode      `json:"anyOf"`
+	Items       *schemaNode       `json:"items"`
+	PrefixItems []schemaNode      `json:"prefixItems"`
 	// Fields holds the properties of an object; those in Required must be present. Others is the
 	// schema of additional properties, or false.
 	Fields   map[string]schemaNode `json:"properties"`
@@ -78,14 +78,14 @@ type schemaNode struct {
 	Others   json.RawMessage       `json:"additionalProperties"`
 	Keys     *schemaNode           `json:"propertyNames"`
 	// Bounds on a number, a string's length and a list's length.
-	Least       json.Number `json:"minimum"`
-	Most        json.Number `json:"maximum"`
-	Above       json.Number `json:"exclusiveMinimum"`
-	Below       json.Number `json:"exclusiveMaximum"`
-	Shortest    json.Number `json:"minLength"`
-	Longest     json.Number `json:"maxLength"`
-	FewestItems json.Number `json:"minItems"`
-	MostItems   json.Number `json:"maxItems"`
+	Minimum          json.Number `json:"minimum"`
+	Maximum          json.Number `json:"maximum"`
+	ExclusiveMinimum json.Number `json:"exclusiveMinimum"`
+	ExclusiveMaximum json.Number `json:"exclusiveMaximum"`
+	MinLength        json.Number `json:"minLength"`
+	MaxLength        json.Number `json:"maxLength"`
+	MinItems         json.Number `json:"minItems"`
+	MaxItems         json.Number `json:"maxItems"`
 }
 
 // location is a path within an argument, in Python syntax, with its schema and its value.
@@ -108,15 +108,15 @@ func (s schemaNode) withoutNull() schemaNode {
 func (s schemaNode) field(name string) (field schemaNode) {
 	field, known := s.Fields[name]
 	if !known {
-		_ = json.Unmarshal(s.Others, &field) // false has no words
+		_ = json.Unmarshal(s.Others, &field) // false leaves the schema empty
 	}
 	return field
 }
 
 func (s schemaNode) item(i int) (item schemaNode) {
 	switch {
-	case i < len(s.Each):
-		return s.Each[i]
+	case i < len(s.PrefixItems):
+		return s.PrefixItems[i]
 	case s.Items != nil:
 		return *s.Items
 	}
@@ -153,9 +153,9 @@ func (s schemaNode) describe() string {
 	for _, l := range []struct {
 		limit       json.Number
 		description string
-	}{{s.Least, "at least %s"}, {s.Above, "more than %s"}, {s.Most, "at most %s"}, {s.Below, "less than %s"}, {s.Shortest, "at least %s characters"},
-		{s.Longest, "at most %s characters"}, {s.FewestItems, "at least %s items"}, {s.MostItems, "at most %s items"}} {
-		if l.limit != "" && s.Each == nil {
+	}{{s.Minimum, "at least %s"}, {s.ExclusiveMinimum, "more than %s"}, {s.Maximum, "at most %s"}, {s.ExclusiveMaximum, "less than %s"}, {s.MinLength, "at least %s characters"},
+		{s.MaxLength, "at most %s characters"}, {s.MinItems, "at least %s items"}, {s.MaxItems, "at most %s items"}} {
+		if l.limit != "" && s.PrefixItems == nil {
 			limits = append(limits, fmt.Sprintf(l.description, l.limit))
 		}
 	}
@@ -182,8 +182,8 @@ func (s schemaNode) kind() string {
 			}
 		}
 		return joinWithOr(parts)
-	case s.Each != nil:
-		for _, each := range s.Each {
+	case s.PrefixItems != nil:
+		for _, each := range s.PrefixItems {
 			parts = append(parts, each.describe())
 		}
 		return "a list of these: " + strings.Join(parts, "; ")
@@ -212,7 +212,7 @@ func (s schemaNode) kind() string {
 const genericDescription = "what its schema describes"
 
 var kinds = map[string]string{
-	"boolean": "true or false", "integer": "a whole number", "number": "a number", "string": "text", "null": "null", "array": "a list",
+	"boolean": "true or false", "integer": "a whole number", "number": "an integer", "string": "text", "null": "null", "array": "a list",
 	"object": "an object", "string date": "a date like 2026-12-31", "string time": "a time like 10:00",
 }
 

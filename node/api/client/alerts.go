@@ -10,7 +10,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 )
 
-// Alerts lists the alerts of a workspace, and those of all workspaces.
+// Alerts lists the alerts of a workspace, and the alerts that apply to all workspaces.
 func (c *Client) Alerts(ctx context.Context, workspace string) (Document[[]Alert], error) {
 	return read[[]Alert](ctx, c, topic("workspaces", workspace, "alerts"), nil)
 }
@@ -21,28 +21,27 @@ type NewAlert struct {
 	Name      string
 	Workflow  string // module/target; "" = all
 	On        []string
-	After     time.Duration // 0 = as usual
+	After     time.Duration // 0 = default
 	To        string
 }
 
-// CreateAlert makes an alert.
+// CreateAlert creates an alert.
 func (c *Client) CreateAlert(ctx context.Context, a NewAlert) error {
 	req := apitype.CreateAlertRequest{WorkspaceID: a.Workspace, Name: a.Name, Workflow: a.Workflow, On: a.On,
 		After: max(a.After, 0).Milliseconds(), To: a.To}
 	return c.change(ctx, "/api/create_alert", req, nil)
 }
 
-// DeleteAlert removes an alert of a workspace, "" for one of all workspaces.
+// DeleteAlert deletes an alert. workspace is "" for an alert that applies to all workspaces.
 func (c *Client) DeleteAlert(ctx context.Context, workspace, name string) error {
 	return c.change(ctx, "/api/delete_alert", apitype.DeleteAlertRequest{WorkspaceID: workspace, Name: name}, nil)
 }
 
-// TestAlert sends a notice that says that it is a test, and waits for its delivery, at most for
-// wait.
+// TestAlert sends a test notification and waits up to wait for its delivery.
 func (c *Client) TestAlert(ctx context.Context, workspace, name string, wait time.Duration) (out Tested, err error) {
 	body := apitype.TestAlertRequest{WorkspaceID: workspace, Name: name, TimeoutMs: wait.Milliseconds()}
 	rep, err := c.withRetries(ctx, call{method: http.MethodPost, path: "/api/test_alert", body: body, timeout: wait + 10*time.Second, idempotent: true, untilDone: true})
-	if err != nil || len(rep.body) == 0 { // nodes of earlier builds do not wait
+	if err != nil || len(rep.body) == 0 { // older nodes do not wait
 		return out, err
 	}
 	if err := json.Unmarshal(rep.body, &out); err != nil {

@@ -136,10 +136,10 @@ const (
 	ResultSpawned   = apitype.ResultSpawned
 )
 
-// FileTitle is the title that the Python package gives to the schema of a File.
+// FileTitle is the schema title that the Python package uses for a File.
 const FileTitle = apitype.FileTitle
 
-// RoleOther is the role of a node that knows the secret of this mesh but belongs to another one.
+// RoleOther is the role of a node that has this mesh's secret but belongs to another mesh.
 const RoleOther = apitype.RoleOther
 
 // OrNil returns a pointer to s, or nil if s is empty.

@@ -2,7 +2,7 @@ package client
 
 import "context"
 
-// Asset reads which files an asset has.
+// Asset returns the list of an asset's files.
 func (c *Client) Asset(ctx context.Context, id string) (Document[Asset], error) {
 	return read[Asset](ctx, c, topic("asset", id), nil)
 }

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Audit reads who did what; who is the name or id of a token, "" = everybody.
+// Audit reads the audit log. who is the name or id of a token, or "" for everyone.
 func (c *Client) Audit(ctx context.Context, since time.Time, who string, limit int) (Document[Audit], error) {
 	q := url.Values{"limit": {strconv.Itoa(limit)}}
 	if !since.IsZero() {

@@ -8,8 +8,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 )
 
-// Calendars lists the calendars of the mesh by name, with the days of a year; 0 means the next
-// twelve months.
+// Calendars lists the calendars of the mesh by name, with their days in the given year. A year of 0
+// means the next twelve months.
 func (c *Client) Calendars(ctx context.Context, year int) (Document[map[string]Calendar], error) {
 	query := url.Values{}
 	if year != 0 {
@@ -18,13 +18,13 @@ func (c *Client) Calendars(ctx context.Context, year int) (Document[map[string]C
 	return read[map[string]Calendar](ctx, c, "/topics/calendars", query)
 }
 
-// SetCalendar makes or changes a calendar. The changes have their names in the interface: country,
+// SetCalendar creates or updates a calendar. The keys of changes are the API field names: country,
 // weekend, days, forget and import.
 func (c *Client) SetCalendar(ctx context.Context, name string, changes map[string]any) error {
 	return c.change(ctx, "/api/set_calendar", merged{apitype.CalendarRequest{Name: name}, changes}, nil)
 }
 
-// DeleteCalendar removes a calendar that no schedule names.
+// DeleteCalendar deletes a calendar that no schedule uses.
 func (c *Client) DeleteCalendar(ctx context.Context, name string) error {
 	return c.change(ctx, "/api/delete_calendar", apitype.CalendarRequest{Name: name}, nil)
 }

@@ -13,35 +13,35 @@ import (
 	"github.com/oklog/ulid/v2"
 )
 
-// change sends a request that must not be executed twice. It is sent again with the same request id
-// (a new ULID, unless the body has one) until it is answered or the context ends.
+// change sends a request that must not be executed twice. It retries with the same request id (a
+// new ULID, unless the body has one) until it gets a response or the context is done.
 func (c *Client) change(ctx context.Context, path string, req, out any) error {
-	return c.changeBy(ctx, call{path: path, idempotent: true, untilDone: true}, req, out)
+	return c.changeWith(ctx, call{path: path, idempotent: true, untilDone: true}, req, out)
 }
 
-// changeBy is change by a call that says how often it is sent, and how long an attempt may take.
-func (c *Client) changeBy(ctx context.Context, cl call, req, out any) error {
+// changeWith is like change, but cl sets the retry policy and the timeout of an attempt.
+func (c *Client) changeWith(ctx context.Context, cl call, req, out any) error {
 	body, err := fieldsOf(req)
 	if err != nil {
 		return fmt.Errorf("encode the body of %s: %w", cl.path, err)
 	}
-	began := time.Now()
+	start := time.Now()
 	_, given := body["requestId"]
 	if !given {
-		body["requestId"] = ulid.MustNew(ulid.Timestamp(began), rand.Reader).String()
+		body["requestId"] = ulid.MustNew(ulid.Timestamp(start), rand.Reader).String()
 	}
 	cl.body = body
 	err = c.post(ctx, cl, out)
-	if at, ok := logTime(err); ok && !given && time.Since(began) < time.Minute {
-		// The id was fresh, so the clocks differ: it was not executed, and is made once more from
-		// the mesh's time.
+	if at, ok := logTime(err); ok && !given && time.Since(start) < time.Minute {
+		// The id was fresh, so the clocks differ. The request was not executed; retry it with an id
+		// generated from the mesh's time.
 		body["requestId"] = ulid.MustNew(at, rand.Reader).String()
 		err = c.post(ctx, cl, out)
 	}
 	return err
 }
 
-// logTime is the mesh's time, milliseconds, in the refusal of an expired id.
+// logTime returns the mesh's time, in milliseconds, from the refusal of an expired id.
 func logTime(err error) (ms uint64, ok bool) {
 	var refused *Error
 	if !errors.As(err, &refused) || refused.Code != "expired" {

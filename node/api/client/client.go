@@ -1,4 +1,4 @@
-// Package client speaks the HTTP interface of a node.
+// Package client is a client for the HTTP API of a node.
 package client
 
 import (
@@ -21,17 +21,17 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/compat"
 )
 
-// APIVersion is the generation of the interface that this client speaks; a node of another one
-// refuses it.
+// APIVersion is the API version that this client uses. A node with a different API version refuses
+// its requests.
 const APIVersion = compat.APIVersion
 
 const (
-	firstBackoff = 50 * time.Millisecond
-	lastBackoff  = time.Second
-	// SilentAfter is how long an answer may take before the caller hears of it. Without a quorum it
-	// may take that long.
+	minBackoff = 50 * time.Millisecond
+	maxBackoff = time.Second
+	// SilentAfter is how long a response may take before Client.OnSilence is called. A response can
+	// take that long when there is no quorum.
 	SilentAfter = 4 * time.Second
-	// readAttempts bounds the retries of reads; a submission has no bound but its context.
+	// readAttempts limits the attempts of a read. A submission is limited only by its context.
 	readAttempts = 3
 	// maxBody bounds a reply that is kept in memory; run documents are the largest.
 	maxBody = 256 << 20
@@ -40,47 +40,48 @@ const (
 // Client calls one node. The zero value of every field but Base is usable; a Client is safe for
 // concurrent use and holds no state of its own.
 type Client struct {
-	Base    string // "http://host:port", without a slash at the end
+	Base    string // "http://host:port", without a trailing slash
 	Project string // sent as X-Project when not empty
 	Token   string // sent as bearer token when not empty
 
-	// Mesh, when set, has the nodes that are called instead of Base alone, until one answers.
+	// Mesh, if set, lists the nodes to try until one responds, instead of only Base.
 	Mesh *Mesh
 
-	// HTTPClient carries the calls; nil means http.DefaultClient.
+	// HTTPClient sends the requests. If it is nil, http.DefaultClient is used.
 	HTTPClient *http.Client
 
 	// AttemptTimeout bounds one attempt of a call that is not a long poll, so that a frozen node
 	// costs one attempt and not the whole call. Zero means 15 s.
 	AttemptTimeout time.Duration
 
-	// DialPatience is how long a call keeps dialling a node that it has not reached once (with a
-	// Mesh: while none was ever reached); after that it fails. Zero means as long as the context
-	// allows (submissions) or a few attempts (reads).
+	// DialPatience is the dial timeout: how long a call keeps dialing a node that it has never
+	// reached (with a Mesh, while no node has ever been reached) before it fails. Zero means as
+	// long as the context allows for submissions, and a few attempts for reads.
 	DialPatience time.Duration
 
-	// Patience is for how long reads and streams go on while no node answers, once one has. Zero
-	// means a few attempts.
+	// Patience is the failover timeout: how long reads and streams keep retrying while no node
+	// responds, provided that one has responded before. Zero means a few attempts.
 	Patience time.Duration
 
-	// Stale makes reads take the node's own copy without asking the leader.
+	// Stale makes reads use the node's local replica without contacting the leader.
 	Stale bool
 
-	// OnStale, when set, lets reads fall back to the node's own copy when the mesh has no quorum;
-	// it is called with the time since the node heard from a leader, which is
-	// negative if it never has.
+	// OnStale, if set, lets reads fall back to the node's local replica when the mesh has no
+	// quorum. It is called with the time since the node last heard from a leader, which is negative
+	// if it never has.
 	OnStale func(age time.Duration)
 
-	// OnRetry, when set, is told why a submission is sent again.
+	// OnRetry, if set, is called with the error that causes a submission to be retried.
 	OnRetry func(error)
 
-	// OnSilence, when set, is told that a node has not answered for SilentAfter. The call goes on.
+	// OnSilence, if set, is called when a node has not responded for SilentAfter. The call
+	// continues.
 	OnSilence func()
 }
 
-// Transport returns a transport that resolves "localhost" and "*.localhost" to loopback by itself,
-// as the project is chosen by sub-domain and not every system resolves those names. It uses the
-// proxy that the environment names, but not for private addresses.
+// Transport returns a transport that resolves "localhost" and "*.localhost" to loopback on its own,
+// because the project is selected by subdomain and not every system resolves those names. It uses
+// the proxy configured in the environment, except for private addresses.
 func Transport() *http.Transport {
 	d := &net.Dialer{Timeout: 5 * time.Second, KeepAlive: 15 * time.Second}
 	return &http.Transport{
@@ -105,8 +106,8 @@ func Transport() *http.Transport {
 	}
 }
 
-// TransportFor is Transport for a client with a token. If that is one of a mesh, it tells which
-// servers to trust.
+// TransportFor is like Transport, for a client with a token. If the token was issued by a mesh, it
+// determines which servers are trusted.
 func TransportFor(token string) *http.Transport {
 	t := Transport()
 	if parsed, err := trust.ParseToken(trust.APIPrefix, token); err == nil {
@@ -115,7 +116,7 @@ func TransportFor(token string) *http.Transport {
 	return t
 }
 
-// At is a client of another node of the same mesh, which listens at host:port.
+// At returns a client for another node of the same mesh, which listens at address (host:port).
 func (c *Client) At(address string) *Client {
 	other := *c
 	other.Mesh = nil
@@ -124,67 +125,68 @@ func (c *Client) At(address string) *Client {
 	return &other
 }
 
-// IsLoopback reports whether a name or address means this machine.
+// IsLoopback reports whether a host name or address refers to this machine.
 func IsLoopback(host string) bool {
 	ip := net.ParseIP(host)
 	return IsLocalhost(host) || ip != nil && ip.IsLoopback()
 }
 
-// IsLocalhost reports whether a name means this machine, whatever the system's resolver says.
+// IsLocalhost reports whether a host name refers to this machine, regardless of the system's
+// resolver.
 func IsLocalhost(host string) bool {
 	host = strings.ToLower(strings.TrimSuffix(host, "."))
 	return host == "localhost" || strings.HasSuffix(host, ".localhost")
 }
 
-// call is one request to the node, as often as it has to be sent.
+// call is one request to the node, including its retries.
 type call struct {
 	node         string // base URL
 	method, path string
-	body         any               // JSON, or []byte as it is
+	body         any               // encoded as JSON; a []byte is sent as is
 	content      *io.SectionReader // a body that is too large for memory
 	accept       string            // default application/json
-	timeout      time.Duration     // of one attempt; 0 = AttemptTimeout, < 0 = none
-	idempotent   bool              // may be sent again after an unknown outcome
-	untilDone    bool              // sent again until the context ends, on 503 too
-	risky        bool              // it may have ended a node that did not answer it: not sent again then
+	timeout      time.Duration     // per attempt; 0 = AttemptTimeout, < 0 = none
+	idempotent   bool              // may be retried after an unknown outcome
+	untilDone    bool              // retried until the context is done, even after a 503
+	risky        bool              // may crash the node, so not retried if the node does not respond
 }
 
-// LostError says that a node ended, or that the connection broke, before it answered a call that is
-// not sent again.
+// LostError reports that a node exited, or that the connection broke, before the node responded to
+// a call that is not retried.
 type LostError struct {
 	Node string // base URL
 	Err  error
 }
 
 func (e *LostError) Error() string {
-	return fmt.Sprintf("%s ended, or the connection to it broke, before it answered: %v", e.Node, e.Err)
+	return fmt.Sprintf("%s exited, or the connection to it broke, before it responded: %v", e.Node, e.Err)
 }
 
 func (e *LostError) Unwrap() error { return e.Err }
 
-// reply is an answered call.
+// reply is the response to a call.
 type reply struct {
 	status int
 	header http.Header
 	body   []byte
 }
 
-// withRetries sends a call until a node answers or the call may not be repeated. A refusal is an
-// *Error.
+// withRetries sends a call until a node responds or the call may not be retried. A refusal is
+// returned as an *Error.
 func (c *Client) withRetries(ctx context.Context, cl call) (*reply, error) {
 	payload, err := encodeBody(cl.body)
 	if err != nil {
 		return nil, fmt.Errorf("encode the body of %s: %w", cl.path, err)
 	}
 	start, reached := time.Now(), c.Mesh.wasReached()
-	var refused *Error // the last thing that the node said
-	left := 0          // how many nodes one after the other could not answer
+	var refused *Error // the last refusal from a node
+	failovers := 0     // number of consecutive nodes that could not serve the call
 	undecided := false // an attempt may have been executed, although it failed
 	for attempt := 1; ; attempt++ {
 		cl.node = c.node()
 		rep, err := c.once(ctx, cl, payload)
 		if err == nil {
-			c.Mesh.heard()
+			c.Mesh.markReached()
 			return rep, nil
 		}
 		if errors.As(err, &refused) && undecided && refused.isUnsupported() {
@@ -197,31 +199,31 @@ func (c *Client) withRetries(ctx context.Context, cl call) (*reply, error) {
 		if cl.risky && !isDial(err) && !errors.As(err, new(*Error)) && ctx.Err() == nil {
 			return nil, &LostError{cl.node, err}
 		}
-		if elsewhere(ctx, err) {
-			left++
-			if known := c.Mesh.leave(cl.node); left%known != 0 && (cl.idempotent || isDial(err)) {
+		if shouldFailOver(ctx, err) {
+			failovers++
+			if nodeCount := c.Mesh.failOver(cl.node); failovers%nodeCount != 0 && (cl.idempotent || isDial(err)) {
 				attempt--
 				continue
 			}
 		}
-		over := ctx.Err() != nil || !c.again(cl, err, attempt, reached, time.Since(start))
+		giveUp := ctx.Err() != nil || !c.shouldRetry(cl, err, attempt, reached, time.Since(start))
 		if refused != nil && (ctx.Err() != nil || isDial(err)) {
-			err = refused // which says more than that others are off, or that the time is over
+			err = refused // more informative than a dial error or a timeout
 		}
-		if over {
+		if giveUp {
 			return nil, err
 		}
 		if cl.untilDone && c.OnRetry != nil {
 			c.OnRetry(err)
 		}
-		if !pause(ctx, backoff(attempt, err)) {
+		if !sleepContext(ctx, backoff(attempt, err)) {
 			return nil, err
 		}
 	}
 }
 
-// again reports whether a call that failed with err is sent once more.
-func (c *Client) again(cl call, err error, attempt int, reached bool, spent time.Duration) bool {
+// shouldRetry reports whether a call that failed with err should be retried.
+func (c *Client) shouldRetry(cl call, err error, attempt int, reached bool, elapsed time.Duration) bool {
 	if !cl.idempotent {
 		return false
 	}
@@ -240,25 +242,27 @@ func (c *Client) again(cl call, err error, attempt int, reached bool, spent time
 		return cl.untilDone || attempt < readAttempts
 	}
 	if !reached && c.DialPatience > 0 {
-		return spent < c.DialPatience
+		return elapsed < c.DialPatience
 	}
-	return cl.untilDone || attempt < readAttempts || c.patient(spent)
+	return cl.untilDone || attempt < readAttempts || c.withinFailoverTimeout(elapsed)
 }
 
-// patient reports whether a mesh that has answered before is given more time.
-func (c *Client) patient(spent time.Duration) bool { return c.Mesh.wasReached() && spent < c.Patience }
+// withinFailoverTimeout reports whether to keep retrying a mesh that has responded before.
+func (c *Client) withinFailoverTimeout(elapsed time.Duration) bool {
+	return c.Mesh.wasReached() && elapsed < c.Patience
+}
 
 func backoff(attempt int, err error) time.Duration {
-	d := firstBackoff << min(attempt-1, 5)
+	d := minBackoff << min(attempt-1, 5)
 	var refused *Error
 	if errors.As(err, &refused) && refused.RetryAfter > 0 {
 		d = max(d, refused.RetryAfter)
 		return min(d, 5*time.Second)
 	}
-	return min(d, lastBackoff)
+	return min(d, maxBackoff)
 }
 
-func pause(ctx context.Context, d time.Duration) bool {
+func sleepContext(ctx context.Context, d time.Duration) bool {
 	t := time.NewTimer(d)
 	defer t.Stop()
 	select {
@@ -269,7 +273,7 @@ func pause(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-// once sends a call one time.
+// once makes a single attempt of a call.
 func (c *Client) once(ctx context.Context, cl call, payload []byte) (*reply, error) {
 	timeout := cl.timeout
 	if timeout == 0 {
@@ -308,7 +312,7 @@ func (c *Client) exchange(ctx context.Context, cl call, payload []byte) (*reply,
 	return &reply{status: res.StatusCode, header: res.Header, body: body}, nil
 }
 
-// send sends a call one time and returns the open reply if it is a success.
+// send sends a call once. If it succeeds, send returns the response with its body still open.
 func (c *Client) send(ctx context.Context, cl call, payload []byte) (*http.Response, error) {
 	req, err := http.NewRequestWithContext(ctx, cl.method, cl.node+cl.path, bytes.NewReader(payload))
 	if err != nil {
@@ -334,7 +338,7 @@ func (c *Client) send(ctx context.Context, cl call, payload []byte) (*http.Respo
 	return c.roundTrip(cl.node, req)
 }
 
-// identify adds the version of the interface, the project and the token.
+// identify sets the API version, project and token headers.
 func (c *Client) identify(h http.Header) {
 	h.Set("X-API-Version", APIVersion)
 	if c.Project != "" {
@@ -345,8 +349,9 @@ func (c *Client) identify(h http.Header) {
 	}
 }
 
-// roundTrip sends a request to the node with the given base URL, and returns the open reply if it
-// is a success. Every request goes through here, so that no node can ignore one of its fields.
+// roundTrip sends a request to the node with the given base URL. If it succeeds, roundTrip returns
+// the response with its body still open. Every request goes through here, so that no node can
+// ignore one of its fields.
 func (c *Client) roundTrip(node string, req *http.Request) (*http.Response, error) {
 	base, err := url.Parse(node)
 	if err != nil {
@@ -362,14 +367,14 @@ func (c *Client) roundTrip(node string, req *http.Request) (*http.Response, erro
 		return nil, unsupportedError(base.Redacted(), unsupported)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("request failed: %w%s", err, throughProxy(hc.Transport, req))
+		return nil, fmt.Errorf("request failed: %w%s", err, proxyHint(hc.Transport, req))
 	}
 	if res.StatusCode < 200 || res.StatusCode > 299 {
 		defer func() { _ = res.Body.Close() }()
 		body, _ := io.ReadAll(io.LimitReader(res.Body, 1<<20))
 		refused := decodeError(res, body)
-		if refused.Code == "" { // no node says that
-			refused.Message += throughProxy(hc.Transport, req)
+		if refused.Code == "" { // the response did not come from a node
+			refused.Message += proxyHint(hc.Transport, req)
 		}
 		return nil, refused
 	}

@@ -95,7 +95,7 @@ func TestSubmitKeepsItsRequestID(t *testing.T) {
 			t.Error(diff)
 		}
 		if d := time.Since(start); d < 2*time.Second {
-			t.Errorf("took %s: Retry-After was not honoured", d)
+			t.Errorf("took %s: Retry-After was not honored", d)
 		}
 	})
 }
@@ -116,7 +116,7 @@ func TestSubmitEndsWithItsContext(t *testing.T) {
 }
 
 // A context that ends in the middle of an attempt does not hide the node's refusal.
-func TestSubmitTellsTheRefusal(t *testing.T) {
+func TestSubmitReturnsRefusalAfterTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		rt := &roundTrips{f: func(n int, r *http.Request) (*http.Response, error) {
 			if n == 1 {
@@ -128,18 +128,18 @@ func TestSubmitTellsTheRefusal(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		c := rt.client()
-		told := 0
-		c.OnRetry = func(error) { told++ }
+		retries := 0
+		c.OnRetry = func(error) { retries++ }
 		if _, err := c.Submit(ctx, SubmitRequest{}); !IsCode(err, CodeNoQuorum) {
 			t.Errorf("error %v", err)
 		}
-		if told == 0 {
-			t.Error("nobody was told of the retries")
+		if retries == 0 {
+			t.Error("OnRetry was not called")
 		}
 	})
 }
 
-func TestDialPatience(t *testing.T) {
+func TestDialTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		rt := &roundTrips{f: func(int, *http.Request) (*http.Response, error) { return nil, errRefused }}
 		c := rt.client()
@@ -162,16 +162,16 @@ func TestSilentNode(t *testing.T) {
 			return nil, r.Context().Err()
 		}}
 		c := rt.client()
-		began := time.Now()
-		var told atomic.Int64
-		c.OnSilence = func() { told.Store(int64(time.Since(began))) }
+		start := time.Now()
+		var notifiedAfter atomic.Int64
+		c.OnSilence = func() { notifiedAfter.Store(int64(time.Since(start))) }
 		_, err := c.Workspaces(t.Context())
 		var silent *SilentError
-		if !errors.As(err, &silent) || !strings.Contains(err.Error(), "node.test:7777 did not answer within 15s") {
+		if !errors.As(err, &silent) || !strings.Contains(err.Error(), "node.test:7777 did not respond within 15s") {
 			t.Errorf("error %v", err)
 		}
-		if took := time.Since(began); time.Duration(told.Load()) != SilentAfter || took != 15*time.Second {
-			t.Errorf("told after %s, over after %s", time.Duration(told.Load()), took)
+		if took := time.Since(start); time.Duration(notifiedAfter.Load()) != SilentAfter || took != 15*time.Second {
+			t.Errorf("OnSilence was called after %s, the request ended after %s", time.Duration(notifiedAfter.Load()), took)
 		}
 	})
 }
@@ -228,7 +228,7 @@ func TestReadFallsBackToStale(t *testing.T) {
 	}
 	c.Stale = true
 	if doc, err = c.Runs(t.Context(), "W1", RunQuery{}); err != nil || !doc.Stale {
-		t.Errorf("stale at once: %v, %v", doc.Stale, err)
+		t.Errorf("with Stale set: %v, %v", doc.Stale, err)
 	}
 	want := []string{"/api/runs?limit=5&workspaceId=W1", "/api/runs?consistency=stale&limit=5&workspaceId=W1",
 		"/api/runs?consistency=stale&workspaceId=W1"}
@@ -292,7 +292,7 @@ func TestWatchRunMergesAndReconnects(t *testing.T) {
 	}
 }
 
-func TestFollowLogsGivesEachEntryOnce(t *testing.T) {
+func TestFollowLogsDeliversEachEntryOnce(t *testing.T) {
 	t.Parallel()
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		after, _ := strconv.Atoi(r.URL.Query().Get("cursor"))
@@ -321,7 +321,7 @@ func TestFollowLogsGivesEachEntryOnce(t *testing.T) {
 	}
 }
 
-func TestLocalhostNamesAreResolvedHere(t *testing.T) {
+func TestLocalhostNamesAreResolvedLocally(t *testing.T) {
 	t.Parallel()
 	var host string
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

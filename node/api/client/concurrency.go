@@ -6,7 +6,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 )
 
-// Concurrency lists the limits of a workspace by the names that executions need.
+// Concurrency lists the concurrency limits of a workspace by name.
 func (c *Client) Concurrency(ctx context.Context, workspace string) (Document[map[string]Limit], error) {
 	doc, err := read[map[string]Limit](ctx, c, topic("workspaces", workspace, "concurrency"), nil)
 	for name, l := range doc.Value {
@@ -22,17 +22,18 @@ func (c *Client) Concurrency(ctx context.Context, workspace string) (Document[ma
 	return doc, err
 }
 
-// SetConcurrency sets how many executions that need a name may run at once.
+// SetConcurrency sets how many executions may run concurrently under a named limit.
 func (c *Client) SetConcurrency(ctx context.Context, workspace, name string, limit int) error {
 	return c.change(ctx, "/api/set_concurrency", apitype.SetConcurrencyRequest{WorkspaceID: workspace, Name: name, Limit: &limit}, nil)
 }
 
-// SetRate sets how many executions that need a name may start in a time, such as 10/m.
+// SetRate sets how many executions may start per period under a named limit, such as 10/m.
 func (c *Client) SetRate(ctx context.Context, workspace, name, rate string) error {
 	return c.change(ctx, "/api/set_concurrency", apitype.SetConcurrencyRequest{WorkspaceID: workspace, Name: name, Rate: &rate}, nil)
 }
 
-// ClearConcurrency has the limit hold again that the code declares.
+// ClearConcurrency removes a manually set limit, so that the limit declared in the code applies
+// again.
 func (c *Client) ClearConcurrency(ctx context.Context, workspace, name string) error {
 	return c.change(ctx, "/api/clear_concurrency", apitype.ClearConcurrencyRequest{WorkspaceID: workspace, Name: name}, nil)
 }

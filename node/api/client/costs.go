@@ -2,7 +2,8 @@ package client
 
 import "context"
 
-// Costs adds up the runs of a query, or one run. The limit of the query is that of the rows.
+// Costs aggregates the resource usage of the runs that match a query, or of one run. The query's
+// Limit applies to the rows.
 func (c *Client) Costs(ctx context.Context, workspace, by, run string, query RunQuery) (Document[Costs], error) {
 	q := query.values(workspace)
 	q.Set("by", by)

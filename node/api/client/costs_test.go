@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestTextStaysTextInASpreadsheet(t *testing.T) {
+func TestCSVEscapesSpreadsheetFormulas(t *testing.T) {
 	t.Parallel()
 	for name, want := range map[string]string{
 		"shop/report": "shop/report", "Jörg, \"J\"": "Jörg, \"J\"", "team=a-b": "team=a-b", "": "",

@@ -7,33 +7,33 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 )
 
-// Deploy is a new version of a deployment. Its bundle was stored as a blob before.
+// Deploy is a new version of a deployment. Its bundle must already be stored as a blob.
 type Deploy struct {
 	Name    string   `json:"name"`
 	Bundle  string   `json:"bundle"`  // the key of the blob
-	Modules []string `json:"modules"` // to import
+	Modules []string `json:"modules"` // modules to import
 	// Expects is the current version that the deployer has seen, 0 for none.
 	Expects int `json:"expects"`
-	// Environment is a JSON object that says how the Python environment is made; nil = it is that
-	// of each node.
+	// Environment is a JSON object that describes how to build the Python environment. If it is
+	// nil, each node uses its own.
 	Environment json.RawMessage `json:"environment,omitempty"`
-	// Replace takes modules over that another deployment or a node by itself serves.
+	// Replace takes over modules that another deployment serves, or that a node serves on its own.
 	Replace bool `json:"replace,omitempty"`
-	// Script says that the code was sent only to be run: its schedules do not start, and it may be
-	// removed when others need room.
+	// Script indicates that the code was uploaded only to be run: its schedules do not start, and
+	// it may be removed to make room for other deployments.
 	Script bool `json:"script,omitempty"`
-	// Repair says that 'coflux fix' has made the version, so the project may lack its changes.
+	// Repair indicates that 'coflux fix' created the version, so the project may lack its changes.
 	Repair bool `json:"repair,omitempty"`
-	// Renames says what happens if a trigger looks renamed.
+	// Renames controls what happens if a trigger appears to have been renamed.
 	Renames Renames `json:"-"`
 }
 
-// Renames says what happens if a trigger of a new version looks like an existing one under another
-// name. By default it starts without state.
+// Renames controls what happens if a trigger in a new version appears to be an existing trigger
+// under another name. By default it starts without state.
 type Renames struct {
 	// Confirm refuses the version with CodeTriggerRenamed. The details map new names to old ones.
 	Confirm bool
-	// CarryOver gives the trigger the state and the pause of the old one.
+	// CarryOver transfers the old trigger's state and paused status to the new one.
 	CarryOver bool
 }
 
@@ -45,7 +45,7 @@ func (r Renames) options() apitype.RenameOptions {
 const (
 	CodeDeployedMeanwhile = "deployed_meanwhile" // the current version is not the expected one
 	CodeModuleServed      = "module_served"      // something else serves a module
-	CodeImportFailed      = "import_failed"      // the node that was asked cannot import the modules
+	CodeImportFailed      = "import_failed"      // the node that received the request cannot import the modules
 	CodeTriggerRenamed    = "trigger_renamed"    // see Renames
 )
 
@@ -54,25 +54,27 @@ const (
 func (c *Client) Deploy(ctx context.Context, workspace string, d Deploy) (out Deployed, err error) {
 	req := apitype.DeployRequest{WorkspaceID: workspace, Name: d.Name, Bundle: d.Bundle, Modules: d.Modules, Expects: d.Expects,
 		Environment: d.Environment, Replace: d.Replace, Script: d.Script, Repair: d.Repair, RenameOptions: d.Renames.options()}
-	err = c.changeBy(ctx, trying("/api/deploy"), req, &out)
+	err = c.changeWith(ctx, importCall("/api/deploy"), req, &out)
 	return out, err
 }
 
-// trying is a call for which a node imports code. It may take as long as the import. If the node
-// ends meanwhile, no other node is asked: the code may be why.
-func trying(path string) call {
+// importCall returns a call that makes a node import code. It may take as long as the import. If
+// the node exits in the meantime, no other node is tried, because the code may be the cause.
+func importCall(path string) call {
 	return call{path: path, timeout: -1, idempotent: true, untilDone: true, risky: true}
 }
 
-// Rollback goes back to an older version, 0 for the one before the current. It gets a new number.
+// Rollback reverts to an older version, or to the previous one if version is 0. The version gets a
+// new number.
 func (c *Client) Rollback(ctx context.Context, workspace, name string, version, expects int) (out Deployed, err error) {
 	return c.RollbackWith(ctx, workspace, name, version, expects, Renames{})
 }
 
-// RollbackWith is like Rollback, and says what happens to triggers that look renamed.
+// RollbackWith is like Rollback, but controls what happens to triggers that appear to have been
+// renamed.
 func (c *Client) RollbackWith(ctx context.Context, workspace, name string, version, expects int, renames Renames) (out Deployed, err error) {
 	req := apitype.RollbackRequest{WorkspaceID: workspace, Name: name, Version: version, Expects: expects, RenameOptions: renames.options()}
-	err = c.changeBy(ctx, trying("/api/rollback"), req, &out)
+	err = c.changeWith(ctx, importCall("/api/rollback"), req, &out)
 	return out, err
 }
 

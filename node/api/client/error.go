@@ -13,7 +13,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/compat"
 )
 
-// Codes that a caller may want to act upon.
+// Error codes that a caller may want to handle.
 const (
 	CodeNotFound     = "not_found"
 	CodeBadRequest   = "bad_request"
@@ -36,7 +36,7 @@ type Error struct {
 	RetryAfter time.Duration   // from the header, or 0
 }
 
-// Error is "<code>: <message>", with the details behind it when there are any.
+// Error returns "<code>: <message>", followed by the details if there are any.
 func (e *Error) Error() string {
 	if e.Code == "" {
 		return fmt.Sprintf("HTTP %d: %s", e.Status, e.Message)
@@ -48,14 +48,14 @@ func (e *Error) Error() string {
 	return s
 }
 
-// SilentError means that a node did not answer a call in time.
+// SilentError reports that a node did not respond to a call in time.
 type SilentError struct {
 	Base string
 	For  time.Duration
 }
 
 func (e *SilentError) Error() string {
-	return fmt.Sprintf("the node at %s did not answer within %s: its process hangs, is suspended or is very busy", e.Base, e.For)
+	return fmt.Sprintf("the node at %s did not respond within %s: its process is hung, suspended or very busy", e.Base, e.For)
 }
 
 // IsCode reports whether err is a refusal with this code.
@@ -88,8 +88,8 @@ func decodeError(res *http.Response, body []byte) *Error {
 	} else {
 		e.Message = strings.TrimSpace(string(body))
 	}
-	if e.Message == "Client sent an HTTP request to an HTTPS server." { // as Go's server says it
-		e.Message, e.Hint = "the node speaks HTTPS, and was asked by plain HTTP", "log in: coflux login https://HOST:7777, with a token that 'coflux tokens create' makes"
+	if e.Message == "Client sent an HTTP request to an HTTPS server." { // the message of Go's HTTP server
+		e.Message, e.Hint = "the node uses HTTPS, but the request was sent over plain HTTP", "log in: coflux login https://HOST:7777, with a token from 'coflux tokens create'"
 	}
 	if e.Code == CodeNotFound && e.Hint == "" && strings.HasPrefix(e.Message, `path "/`) { // a route that the node lacks
 		e.Hint = "the node may run an older version without this feature: upgrade it, or use a node that is already upgraded"

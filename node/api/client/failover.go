@@ -12,19 +12,20 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/trust"
 )
 
-// Mesh is which nodes a client may call. The first is called until it does not answer, or cannot do
-// what another one may: then it is the next one's turn. Clients may share a Mesh.
+// Mesh is the set of nodes that a client may call. The client uses the first node until it stops
+// responding or fails a request that another node might serve, and then fails over to the next.
+// Clients may share a Mesh.
 type Mesh struct {
 	mu      sync.Mutex // guards the rest
 	nodes   []string   // base URLs
-	learned bool       // from a node
-	reached bool       // one has answered before
+	learned bool       // the node list has been requested from a node
+	reached bool       // a node has responded before
 }
 
-// NewMesh begins with the nodes that are known, at least one.
+// NewMesh returns a Mesh with the given nodes. There must be at least one.
 func NewMesh(nodes ...string) *Mesh { return &Mesh{nodes: nodes} }
 
-// node is the one to call now.
+// node returns the base URL of the node to call now.
 func (c *Client) node() string {
 	if c.Mesh == nil {
 		return c.Base
@@ -34,11 +35,11 @@ func (c *Client) node() string {
 	return c.Mesh.nodes[0]
 }
 
-// Node is the base URL of the node that has answered last, or is asked next.
+// Node returns the base URL of the node that responded last, or that will be tried next.
 func (c *Client) Node() string { return c.node() }
 
-// heard notes that a node has answered.
-func (m *Mesh) heard() {
+// markReached records that a node has responded.
+func (m *Mesh) markReached() {
 	if m != nil {
 		m.mu.Lock()
 		m.reached = true
@@ -55,9 +56,9 @@ func (m *Mesh) wasReached() bool {
 	return m.reached
 }
 
-// leave makes it another node's turn, unless that has happened already. It says how many nodes
-// there are.
-func (m *Mesh) leave(node string) int {
+// failOver switches from node to the next node, unless that has already happened. It returns the
+// number of nodes.
+func (m *Mesh) failOver(node string) int {
 	if m == nil {
 		return 1
 	}
@@ -69,8 +70,8 @@ func (m *Mesh) leave(node string) int {
 	return len(m.nodes)
 }
 
-// subdomain is the project that Base names, for the nodes that have other names; "" if Project
-// names it, or nothing does.
+// subdomain returns the project named in Base, for requests to nodes with other host names. It
+// returns "" if Project is set or Base names no project.
 func (c *Client) subdomain(node string) string {
 	at, err := url.Parse(c.Base)
 	if err != nil || c.Project != "" || node == c.Base {
@@ -83,13 +84,13 @@ func (c *Client) subdomain(node string) string {
 	return project
 }
 
-// elsewhere reports whether another node may do better.
-func elsewhere(ctx context.Context, err error) bool {
+// shouldFailOver reports whether another node might succeed after err.
+func shouldFailOver(ctx context.Context, err error) bool {
 	var refused *Error
 	if errors.As(err, &refused) {
 		switch refused.Status {
 		case http.StatusServiceUnavailable:
-			return refused.Code != CodeOverloaded && refused.Code != CodeImporting // which are the same for every node
+			return refused.Code != CodeOverloaded && refused.Code != CodeImporting // these are the same on every node
 		case http.StatusBadGateway, http.StatusGatewayTimeout, http.StatusInsufficientStorage, http.StatusMisdirectedRequest:
 			return true
 		}
@@ -98,15 +99,16 @@ func elsewhere(ctx context.Context, err error) bool {
 	return ctx.Err() == nil
 }
 
-// Learn asks the node for the others, once. It does nothing for a client without a Mesh. With HTTPS
-// it needs a token, which says whom to trust: otherwise only the given addresses are safe.
+// Learn discovers the other nodes of the mesh, once. It does nothing for a client without a Mesh.
+// With HTTPS it requires a token, which determines the servers to trust; otherwise only the given
+// addresses are safe.
 func (c *Client) Learn(ctx context.Context) {
-	if c.Mesh == nil || strings.HasPrefix(c.Base, "https:") && !strings.HasPrefix(c.Token, trust.APIPrefix) || !c.Mesh.begin() {
+	if c.Mesh == nil || strings.HasPrefix(c.Base, "https:") && !strings.HasPrefix(c.Token, trust.APIPrefix) || !c.Mesh.startDiscovery() {
 		return
 	}
 	found, err := c.Addresses(ctx)
 	if err != nil {
-		return // those that are known have to do
+		return // make do with the known nodes
 	}
 	c.Mesh.mu.Lock()
 	defer c.Mesh.mu.Unlock()
@@ -117,15 +119,15 @@ func (c *Client) Learn(ctx context.Context) {
 	}
 }
 
-// Addresses asks for the base URLs of the nodes: first that of the node that has answered, and last
-// those of nodes that are not alive.
+// Addresses returns the base URLs of the nodes. The node that responded comes first, and nodes that
+// are not alive come last.
 func (c *Client) Addresses(ctx context.Context) ([]string, error) {
 	doc, err := c.Nodes(ctx)
 	if err != nil {
 		return nil, err
 	}
 	scheme, _, _ := strings.Cut(c.Base, "://")
-	all, silent := []string{c.node()}, []string{}
+	all, notAlive := []string{c.node()}, []string{}
 	for _, n := range doc.Value.Nodes {
 		node := scheme + "://" + n.HTTP
 		switch {
@@ -133,13 +135,13 @@ func (c *Client) Addresses(ctx context.Context) ([]string, error) {
 		case n.State == "alive":
 			all = append(all, node)
 		default:
-			silent = append(silent, node)
+			notAlive = append(notAlive, node)
 		}
 	}
-	return append(all, silent...), nil
+	return append(all, notAlive...), nil
 }
 
-// Answered is the base URL of the node that has answered last, "" if none has.
+// Answered returns the base URL of the node that responded last, or "" if none has.
 func (c *Client) Answered() string {
 	if !c.Mesh.wasReached() {
 		return ""
@@ -147,8 +149,8 @@ func (c *Client) Answered() string {
 	return c.node()
 }
 
-// begin reports whether this is the first question.
-func (m *Mesh) begin() bool {
+// startDiscovery marks the node list as requested, and reports whether this is the first request.
+func (m *Mesh) startDiscovery() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	first := !m.learned

@@ -19,7 +19,7 @@ const threeNodes = `{"nodes":[{"http":"a:1","state":"alive","self":true},{"http"
 
 // One of three nodes answers a submission, however the others fail. The request ID is the same in
 // every attempt.
-func TestAnotherNodeIsAsked(t *testing.T) {
+func TestFailoverToAnotherNode(t *testing.T) {
 	for name, answers := range map[string]func(r *http.Request) (*http.Response, error){
 		"dead":      func(*http.Request) (*http.Response, error) { return nil, errRefused },
 		"cut":       func(*http.Request) (*http.Response, error) { return nil, io.ErrUnexpectedEOF },
@@ -65,7 +65,7 @@ func TestAnotherNodeIsAsked(t *testing.T) {
 }
 
 // The error of a node without a quorum is more informative than the others being unreachable.
-func TestTheRefusalOfTheOnlyNode(t *testing.T) {
+func TestRefusalOfOnlyReachableNodeIsReturned(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		rt := &roundTrips{f: func(_ int, r *http.Request) (*http.Response, error) {
 			switch {
@@ -83,21 +83,21 @@ func TestTheRefusalOfTheOnlyNode(t *testing.T) {
 		c := rt.client()
 		c.Base, c.Mesh = "http://a:1", NewMesh("http://a:1")
 		c.Learn(t.Context())
-		var told []string
-		c.OnRetry = func(err error) { told = append(told, err.Error()) }
+		var retryErrors []string
+		c.OnRetry = func(err error) { retryErrors = append(retryErrors, err.Error()) }
 		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 		defer cancel()
 		if _, err := c.Submit(ctx, SubmitRequest{}); !IsCode(err, CodeNoQuorum) {
 			t.Errorf("the last error is %v", err)
 		}
-		if len(told) == 0 || !strings.Contains(told[0], "no_quorum") {
-			t.Errorf("told %q", told)
+		if len(retryErrors) == 0 || !strings.Contains(retryErrors[0], "no_quorum") {
+			t.Errorf("OnRetry got %q", retryErrors)
 		}
 	})
 }
 
 // A non-idempotent request is sent to another node only if the first cannot have received it.
-func TestWhatIsNotRepeated(t *testing.T) {
+func TestNonIdempotentRequestsAreNotResent(t *testing.T) {
 	for _, c := range []struct {
 		fails error
 		want  int
@@ -117,11 +117,11 @@ func TestWhatIsNotRepeated(t *testing.T) {
 }
 
 // The client waits for a mesh that has responded before, because it may be restarting.
-func TestAMeshThatAnswersLater(t *testing.T) {
+func TestClientWaitsForRestartingMesh(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		began := time.Now()
+		start := time.Now()
 		rt := &roundTrips{f: func(n int, _ *http.Request) (*http.Response, error) {
-			if n > 1 && time.Since(began) < 10*time.Second {
+			if n > 1 && time.Since(start) < 10*time.Second {
 				return nil, errRefused
 			}
 			return answer(200, "{}")
@@ -138,10 +138,10 @@ func TestAMeshThatAnswersLater(t *testing.T) {
 }
 
 // Reads and streams wait for a mesh that has responded before, but not forever.
-func TestPatience(t *testing.T) {
+func TestOutageTimeout(t *testing.T) {
 	for _, tt := range []struct {
-		away time.Duration
-		ok   bool
+		downtime time.Duration
+		ok       bool
 	}{{20 * time.Second, true}, {time.Minute, false}} {
 		for name, ask := range map[string]func(context.Context, *Client) error{
 			"read": func(ctx context.Context, c *Client) error {
@@ -153,9 +153,9 @@ func TestPatience(t *testing.T) {
 			},
 		} {
 			synctest.Test(t, func(t *testing.T) {
-				began := time.Now()
+				start := time.Now()
 				rt := &roundTrips{f: func(n int, _ *http.Request) (*http.Response, error) {
-					if n > 1 && time.Since(began) < tt.away {
+					if n > 1 && time.Since(start) < tt.downtime {
 						return nil, errRefused
 					}
 					return answer(200, map[bool]string{true: "{}", false: "data: {}\n\n"}[n == 1 || name == "read"])
@@ -166,7 +166,7 @@ func TestPatience(t *testing.T) {
 					t.Fatal(err)
 				}
 				if err := ask(t.Context(), c); (err == nil) != tt.ok {
-					t.Errorf("%s after %s: %v", name, tt.away, err)
+					t.Errorf("%s after %s: %v", name, tt.downtime, err)
 				}
 			})
 		}
@@ -174,7 +174,7 @@ func TestPatience(t *testing.T) {
 }
 
 // An event stream resumes on another node.
-func TestStreamsMove(t *testing.T) {
+func TestStreamsFailOver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		rt := &roundTrips{f: func(n int, r *http.Request) (*http.Response, error) {
 			switch {

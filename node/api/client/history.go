@@ -8,8 +8,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 )
 
-// HistoryChange says what is to hold from now on: fields that are nil stay. Without a workspace it
-// is the mesh's, ArchiveAfterMs in any case.
+// HistoryChange is a change to the archiving and retention settings. Nil fields are left unchanged.
+// Without a workspace, the change applies to the whole mesh; ArchiveAfterMs always does.
 type HistoryChange struct {
 	Workspace, Workflow                         string // id; module/target
 	ArchiveAfterMs, KeepMs, KeepRuns, KeepBytes *int64
@@ -17,20 +17,20 @@ type HistoryChange struct {
 	PackAfterMs *int64
 }
 
-// History reads how much is archived.
+// History returns statistics about archived runs.
 func (c *Client) History(ctx context.Context) (Document[History], error) {
 	doc, err := read[History](ctx, c, "/api/history", nil)
 	if err != nil {
 		return doc, err
 	}
-	var former struct{ PackAfterMs int64 } // as the oldest nodes name it
+	var former struct{ PackAfterMs int64 } // the name used by the oldest nodes
 	err = json.Unmarshal(doc.Raw, &former)
 	doc.Value.ArchiveAfterMs = cmp.Or(doc.Value.ArchiveAfterMs, former.PackAfterMs)
 	doc.Value.PackAfterMs = doc.Value.ArchiveAfterMs
 	return doc, err
 }
 
-// SetHistory changes how long finished runs stay in memory, and what is kept of them.
+// SetHistory changes how long finished runs stay in memory, and their retention.
 func (c *Client) SetHistory(ctx context.Context, h HistoryChange) error {
 	req := apitype.SetHistoryRequest{WorkspaceID: h.Workspace, Workflow: h.Workflow, ArchiveAfterMs: cmp.Or(h.ArchiveAfterMs, h.PackAfterMs),
 		KeepMs: h.KeepMs, KeepRuns: h.KeepRuns, KeepBytes: h.KeepBytes}

@@ -8,18 +8,18 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 )
 
-// Inputs lists by id the open inputs of a workspace that an execution waits for.
+// Inputs lists, by id, the open inputs of a workspace that an execution is waiting for.
 func (c *Client) Inputs(ctx context.Context, workspace string) (Document[map[string]InputSummary], error) {
 	return read[map[string]InputSummary](ctx, c, topic("workspaces", workspace, "inputs"), nil)
 }
 
-// Input reads one input, of whatever workspace.
+// Input returns an input from any workspace.
 func (c *Client) Input(ctx context.Context, id string) (Document[Input], error) {
 	return readCall[Input](ctx, c, call{method: http.MethodPost, path: "/api/get_input", body: apitype.GetInputRequest{InputID: id}, idempotent: true}, nil)
 }
 
-// RespondInput answers an input with a JSON text. This and DismissInput are repeated as a
-// submission is, until they are answered or the context ends.
+// RespondInput answers an input with a JSON value. Like Submit, RespondInput and DismissInput retry
+// until they get a response or the context is done.
 func (c *Client) RespondInput(ctx context.Context, id string, value json.RawMessage) error {
 	return c.change(ctx, "/api/respond_input", apitype.RespondInputRequest{InputID: id, Value: value}, nil)
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 )
 
-// NewIssuer describes an issuer. Without Keys, the node asks the provider for them.
+// NewIssuer describes an issuer to add. If Keys is empty, the node fetches them from the provider.
 type NewIssuer struct {
 	URL          string          `json:"url"`
 	Audiences    []string        `json:"audiences,omitempty"`
@@ -17,17 +17,17 @@ type NewIssuer struct {
 	Keys         json.RawMessage `json:"keys,omitempty"`
 }
 
-// Issuers lists them.
+// Issuers lists the OpenID providers whose tokens are accepted.
 func (c *Client) Issuers(ctx context.Context) (Document[[]Issuer], error) {
 	return read[[]Issuer](ctx, c, topic("issuers"), nil)
 }
 
-// AddIssuer returns the users of a provider access.
+// AddIssuer grants access to the users of a provider.
 func (c *Client) AddIssuer(ctx context.Context, i NewIssuer) error {
 	return c.post(ctx, call{path: "/api/add_issuer", body: apitype.AddIssuerRequest(i)}, nil)
 }
 
-// RemoveIssuer ends it.
+// RemoveIssuer revokes the access of a provider's users.
 func (c *Client) RemoveIssuer(ctx context.Context, url string) error {
 	return c.post(ctx, call{path: "/api/remove_issuer", body: apitype.RemoveIssuerRequest{URL: url}}, nil)
 }

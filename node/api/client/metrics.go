@@ -35,13 +35,13 @@ func (c *Client) Metrics(ctx context.Context, q MetricQuery) (Document[MetricPag
 	return read[MetricPage](ctx, c, q.path(), nil)
 }
 
-// FollowMetrics calls f with the points that exist and then with those that arrive. After a broken
-// connection all come again.
+// FollowMetrics calls f with the existing points and then with new ones. After a broken connection,
+// all points are delivered again.
 func (c *Client) FollowMetrics(ctx context.Context, q MetricQuery, f func([]MetricPoint) error) error {
 	return c.follow(ctx, q.path(), func(data []byte) error {
 		var points []MetricPoint
 		if err := json.Unmarshal(data, &points); err != nil {
-			return fmt.Errorf("decode points of metrics: %w", err)
+			return fmt.Errorf("decode metric points: %w", err)
 		}
 		return f(points)
 	})

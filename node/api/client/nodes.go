@@ -16,23 +16,23 @@ func (c *Client) Nodes(ctx context.Context) (Document[Nodes], error) {
 	return read[Nodes](ctx, c, "/api/nodes", nil)
 }
 
-// LoseNode states that the machine of a node, which is out of contact, is off.
+// LoseNode declares that the machine of an unreachable node is off.
 func (c *Client) LoseNode(ctx context.Context, node string) error {
 	return c.change(ctx, "/api/lose_node", apitype.LoseNodeRequest{Node: node}, nil)
 }
 
-// DrainNode keeps new work away from a node or worker, named by its id or name. With back, it takes
-// work again.
+// DrainNode stops the assignment of new work to a node or worker, identified by id or name. If back
+// is true, it ends the drain instead.
 func (c *Client) DrainNode(ctx context.Context, node string, back bool) error {
 	return c.change(ctx, "/api/drain_node", apitype.DrainNodeRequest{Node: node, Back: back}, nil)
 }
 
-// SetLease changes how long work may be out of contact, unless its task says otherwise.
+// SetLease changes how long work may be out of contact, unless its task overrides that.
 func (c *Client) SetLease(ctx context.Context, lease time.Duration) error {
 	return c.change(ctx, "/api/set_lease", apitype.SetLeaseRequest{Lease: lease.Milliseconds()}, nil)
 }
 
-// CreateJoinToken makes a token with which so many machines can join the mesh.
+// CreateJoinToken creates a token with which up to uses machines can join the mesh.
 func (c *Client) CreateJoinToken(ctx context.Context, uses int, ttl time.Duration) (doc Document[JoinToken], err error) {
 	reply, err := c.withRetries(ctx, call{method: http.MethodPost, path: "/api/create_join_token", idempotent: true, body: apitype.CreateJoinTokenRequest{Uses: &uses, TTL: new(int64(ttl / time.Second))}})
 	if err != nil {
@@ -47,13 +47,13 @@ func (c *Client) Resume(ctx context.Context) error {
 	return c.change(ctx, "/api/resume", struct{}{}, nil)
 }
 
-// RemoveNode begins the removal of a node, named by its id or name. destroyed states that its data
-// is lost.
+// RemoveNode starts the removal of a node, identified by id or name. destroyed declares that its
+// data is lost.
 func (c *Client) RemoveNode(ctx context.Context, node string, destroyed bool) (Document[Removal], error) {
 	return c.removal(ctx, apitype.RemoveNodeRequest{Node: node, Destroyed: destroyed})
 }
 
-// RemovalOf tells how far the removal of a node is.
+// RemovalOf returns the progress of a node's removal.
 func (c *Client) RemovalOf(ctx context.Context, node string) (Document[Removal], error) {
 	return c.removal(ctx, apitype.RemoveNodeRequest{Node: node, Action: "look"})
 }
@@ -72,18 +72,18 @@ func (c *Client) removal(ctx context.Context, body apitype.RemoveNodeRequest) (d
 	return doc, json.Unmarshal(reply.body, &doc.Value)
 }
 
-// Discover asks for the node's version.
+// Discover returns the node's version.
 func (c *Client) Discover(ctx context.Context) (Document[Discovery], error) {
 	return read[Discovery](ctx, c, "/api/discover", nil)
 }
 
-// Healthz is nil while the node's process answers.
+// Healthz returns nil if the node's process responds.
 func (c *Client) Healthz(ctx context.Context) error {
 	_, err := c.withRetries(ctx, call{method: http.MethodGet, path: "/healthz"})
 	return err
 }
 
-// Readyz is nil once a leader is known and the node's copy has caught up. It is sent once.
+// Readyz returns nil if a leader is known and the node's replica has caught up. It does not retry.
 func (c *Client) Readyz(ctx context.Context) error {
 	_, err := c.withRetries(ctx, call{method: http.MethodGet, path: "/readyz"})
 	var refused *Error
@@ -94,7 +94,7 @@ func (c *Client) Readyz(ctx context.Context) error {
 	return err
 }
 
-// Trace reads what this node remembers of an execution's way.
+// Trace returns the stages of an execution that this node has recorded.
 func (c *Client) Trace(ctx context.Context, execution string) (Document[struct {
 	Events []TraceEvent `json:"events"`
 }], error) {

@@ -6,21 +6,21 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 )
 
-// StepObservations reads what a step has observed. The step is given by its number.
+// StepObservations returns the observations of a step, which is identified by its number.
 func (c *Client) StepObservations(ctx context.Context, workspace, run, step string) (Document[StepObservations], error) {
 	return read[StepObservations](ctx, c, topic("workspaces", workspace, "runs", run, "steps", step, "observations"), nil)
 }
 
 // RerunOptions are the options of RerunWith.
 type RerunOptions struct {
-	// SameVersion uses the version of deployed code that the latest attempt had.
+	// SameVersion uses the same version of the deployed code as the latest attempt.
 	SameVersion bool
-	// KeepFailures says whether failures that a durable workflow has handled stay failures. If it
-	// is nil, they stay only in a strict run.
+	// KeepFailures controls whether failures that a durable workflow has handled remain failures.
+	// If it is nil, they do only in a strict run.
 	KeepFailures *bool
 }
 
-// RerunWith is RerunStep with options.
+// RerunWith is like RerunStep, with options.
 func (c *Client) RerunWith(ctx context.Context, workspace, step string, o RerunOptions) (out Rerun, err error) {
 	req := apitype.RerunStepRequest{WorkspaceID: workspace, StepID: step, SameVersion: o.SameVersion, KeepFailures: o.KeepFailures}
 	return out, c.change(ctx, "/api/rerun_step", req, &out)

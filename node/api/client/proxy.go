@@ -9,9 +9,8 @@ import (
 	"golang.org/x/net/http/httpproxy"
 )
 
-// proxyFor chooses the proxy of requests as the environment says (HTTP_PROXY, HTTPS_PROXY,
-// NO_PROXY). Private addresses are reached without one, because a proxy leads out of the network
-// that they belong to.
+// proxyFor selects the proxy for a request from the environment (HTTP_PROXY, HTTPS_PROXY,
+// NO_PROXY). Private addresses bypass the proxy, because it leads out of their network.
 func proxyFor(env *httpproxy.Config) func(*http.Request) (*url.URL, error) {
 	choose := env.ProxyFunc()
 	return func(req *http.Request) (*url.URL, error) {
@@ -22,11 +21,11 @@ func proxyFor(env *httpproxy.Config) func(*http.Request) (*url.URL, error) {
 	}
 }
 
-// sharedSpace is used like private addresses, by VPNs for example.
+// sharedSpace is the shared address space, which VPNs and others use like private addresses.
 var sharedSpace = netip.MustParsePrefix("100.64.0.0/10")
 
-// isPrivate reports whether a host is this machine, or an address that means something in its own
-// network only.
+// isPrivate reports whether a host is this machine, or an address that is valid only within its own
+// network.
 func isPrivate(host string) bool {
 	if IsLocalhost(host) {
 		return true
@@ -36,9 +35,9 @@ func isPrivate(host string) bool {
 	return err == nil && (ip.IsPrivate() || ip.IsLoopback() || ip.IsLinkLocalUnicast() || sharedSpace.Contains(ip))
 }
 
-// throughProxy says which proxy a failed request went through, and how to do without it; "" if it
-// needed none.
-func throughProxy(transport http.RoundTripper, req *http.Request) string {
+// proxyHint describes the proxy that a failed request went through, and how to bypass it. It
+// returns "" if no proxy was used.
+func proxyHint(transport http.RoundTripper, req *http.Request) string {
 	t, ok := transport.(*http.Transport)
 	if !ok || t.Proxy == nil {
 		return ""
@@ -47,5 +46,5 @@ func throughProxy(transport http.RoundTripper, req *http.Request) string {
 	if err != nil || proxy == nil {
 		return ""
 	}
-	return fmt.Sprintf(" (through the proxy %s that the environment names: add %s to NO_PROXY to reach the node directly)", proxy.Redacted(), req.URL.Hostname())
+	return fmt.Sprintf(" (through the proxy %s set in the environment: add %s to NO_PROXY to reach the node directly)", proxy.Redacted(), req.URL.Hostname())
 }

@@ -24,9 +24,9 @@ func TestProxyFor(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			said := throughProxy(transport, req)
-			if (said != "") != proxied || strings.Contains(said, "secret") {
-				t.Errorf("%s%s: %q, through a proxy: want %v", scheme, host, said, proxied)
+			proxy := proxyHint(transport, req)
+			if (proxy != "") != proxied || strings.Contains(proxy, "secret") {
+				t.Errorf("%s%s: %q, through a proxy: want %v", scheme, host, proxy, proxied)
 			}
 		}
 	}

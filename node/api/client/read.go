@@ -10,21 +10,22 @@ import (
 	"time"
 )
 
-// Document is a read: the decoded value, the text it came as, and how fresh it is.
+// Document is the result of a read: the decoded value, the raw JSON, and its freshness.
 type Document[T any] struct {
 	Value    T
 	Raw      json.RawMessage
-	Index    uint64        // of the state it was read from
-	Stale    bool          // read without asking the leader
-	StaleFor time.Duration // time since the node last heard from a leader, negative: never; meant only if Stale
+	Index    uint64        // log index of the state that was read
+	Stale    bool          // read without contacting the leader
+	StaleFor time.Duration // time since the node last heard from a leader, negative if never; valid only if Stale
 }
 
-// read fetches a document, from the node's own copy if there is no quorum and the client allows it.
+// read fetches a document. It falls back to the node's local replica if there is no quorum and the
+// client allows it.
 func read[T any](ctx context.Context, c *Client, path string, query url.Values) (Document[T], error) {
 	return readCall[T](ctx, c, call{method: http.MethodGet, path: path, idempotent: true}, query)
 }
 
-// readCall is read for a call that is not a plain GET; the query is added to its path.
+// readCall is like read, for a call that is not a plain GET. The query is appended to its path.
 func readCall[T any](ctx context.Context, c *Client, cl call, query url.Values) (Document[T], error) {
 	path := cl.path
 	var doc Document[T]

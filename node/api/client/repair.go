@@ -6,11 +6,11 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 )
 
-// CodeWouldRepeat refuses a repair that would run steps again which have succeeded. The message
-// names them.
+// CodeWouldRepeat is the error code for a repair that would rerun successful steps. The message
+// lists them.
 const CodeWouldRepeat = "would_repeat"
 
-// RepairStep mends a step, and lets its callers go on. It is repeated as a submission is.
+// RepairStep repairs a step and resumes its callers. It retries like Submit.
 func (c *Client) RepairStep(ctx context.Context, workspace string, r RepairRequest) (out Repaired, err error) {
 	err = c.change(ctx, "/api/repair_step", apitype.RepairStepRequest{WorkspaceID: workspace, RepairRequest: r}, &out)
 	return out, err

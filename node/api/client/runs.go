@@ -15,22 +15,22 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 )
 
-// SubmitRequest starts a run. Options is passed through as it is: waitFor, cache, delay and so on
-// with their names in the interface.
+// SubmitRequest describes a run to start. Options is passed through unchanged, keyed by API field
+// name: waitFor, cache, delay and so on.
 type SubmitRequest struct {
 	WorkspaceID    string
-	Workspace      string // its name, if the id is not known
+	Workspace      string // workspace name, if the id is not known
 	Module, Target string
-	Arguments      []string          // JSON texts
-	Named          map[string]string // JSON texts by the name of the parameter
-	Typed          bool              // they are as on a command line: the node knows what the parameters make of them
+	Arguments      []string          // JSON-encoded
+	Named          map[string]string // JSON-encoded, by parameter name
+	Typed          bool              // the arguments are command-line strings, which the node converts by parameter type
 	Options        map[string]json.RawMessage
 	IdempotencyKey string
 	RequestID      string // empty = a new ULID
 }
 
-// Submit starts a run. It is sent again with the same request id until it is answered or the
-// context ends, so that a lost connection or a lost leader never starts the run twice.
+// Submit starts a run. It retries with the same request id until it gets a response or the context
+// is done, so that a lost connection or a lost leader never starts the run twice.
 func (c *Client) Submit(ctx context.Context, r SubmitRequest) (Submitted, error) {
 	req := apitype.SubmitWorkflowRequest{WorkspaceID: r.WorkspaceID, Module: r.Module, Target: r.Target, IdempotencyKey: r.IdempotencyKey}
 	req.RequestID = r.RequestID
@@ -63,19 +63,19 @@ func newArguments(kind string, texts []string, byName map[string]string) (positi
 	return positional, named
 }
 
-// RerunStep runs a step once more, in its own workspace or one that inherits from it. It is
-// repeated as a submission is.
+// RerunStep reruns a step, in its own workspace or one that inherits from it. It retries like
+// Submit.
 func (c *Client) RerunStep(ctx context.Context, workspace, step string) (out Rerun, err error) {
 	return out, c.change(ctx, "/api/rerun_step", apitype.RerunStepRequest{WorkspaceID: workspace, StepID: step}, &out)
 }
 
-// RerunSameVersion is RerunStep with the version of deployed code that the latest attempt had,
-// instead of the current one.
+// RerunSameVersion is like RerunStep, but uses the same version of the deployed code as the latest
+// attempt instead of the current version.
 func (c *Client) RerunSameVersion(ctx context.Context, workspace, step string) (out Rerun, err error) {
 	return out, c.change(ctx, "/api/rerun_step", apitype.RerunStepRequest{WorkspaceID: workspace, StepID: step, SameVersion: true}, &out)
 }
 
-// CancelExecution cancels an execution and all that descends from it.
+// CancelExecution cancels an execution and all of its descendants.
 func (c *Client) CancelExecution(ctx context.Context, workspace, execution string) error {
 	body := apitype.CancelExecutionRequest{WorkspaceID: workspace, ExecutionID: execution}
 	return c.post(ctx, call{path: "/api/cancel_execution", body: body, idempotent: true}, nil)
@@ -89,10 +89,10 @@ func (c *Client) Run(ctx context.Context, workspace, run string) (Document[Run],
 // RunQuery selects runs. The zero value selects all.
 type RunQuery struct {
 	Statuses     []string
-	Workflow     string // its name, or module/name
-	Search       string // words that they must have in their arguments, errors and so on: `4711 by:ann`
-	Since, Until int64  // when they were created, ms
-	Limit        int    // of a page
+	Workflow     string // workflow name, or module/name
+	Search       string // words that must appear in the arguments, errors and so on: `4711 by:ann`
+	Since, Until int64  // creation time range, ms
+	Limit        int    // page size
 	Before       string // the cursor of an earlier page
 }
 
@@ -102,7 +102,7 @@ func (c *Client) Runs(ctx context.Context, workspace string, query RunQuery) (Do
 	// Package compat cannot see that a 9a33083f node has forwarded the request to an older one.
 	// That node lists all runs, and the caller may be about to cancel them.
 	if err == nil && query.Search != "" && !page.Value.Searched {
-		err = errors.New("the node runs an older version, which cannot search for words: upgrade it, or ask another one")
+		err = errors.New("the node runs an older version that cannot search for words: upgrade it, or use another node")
 	}
 	return page, err
 }
@@ -122,7 +122,7 @@ func (query RunQuery) values(workspace string) url.Values {
 	return q
 }
 
-// AwaitRun waits for the final outcome of a run's root, at most for wait.
+// AwaitRun waits up to wait for the final outcome of a run's root step.
 func (c *Client) AwaitRun(ctx context.Context, workspace, run string, wait time.Duration) (Awaited, error) {
 	q := url.Values{"workspaceId": {workspace}, "runId": {run},
 		"timeoutMs": {strconv.FormatInt(wait.Milliseconds(), 10)}}

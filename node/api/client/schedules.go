@@ -13,19 +13,19 @@ func (c *Client) Schedules(ctx context.Context, workspace string) (Document[map[
 	return read[map[string]Schedule](ctx, c, topic("workspaces", workspace, "schedules"), nil)
 }
 
-// Schedule reads one schedule, with the status of all its runs. The document has no schedule if
-// there is none with this name; nodes of earlier builds list all.
+// Schedule returns one schedule, with the status of all its runs. The document is empty if no
+// schedule has this name. Older nodes list all schedules.
 func (c *Client) Schedule(ctx context.Context, workspace, name string) (Document[map[string]Schedule], error) {
 	return read[map[string]Schedule](ctx, c, topic("workspaces", workspace, "schedules"), url.Values{"name": {name}})
 }
 
-// ScheduleRequest makes or changes a schedule. Options are passed through as they are: cron, every,
-// timezone and so on with their names in the interface.
+// ScheduleRequest creates or updates a schedule. Options is passed through unchanged, keyed by API
+// field name: cron, every, timezone and so on.
 type ScheduleRequest struct {
 	WorkspaceID, Name string
-	Module, Target    string            // when it is made
-	Arguments         []string          // JSON texts; nil = as they are
-	Named             map[string]string // JSON texts by the name of the parameter
+	Module, Target    string            // only when creating
+	Arguments         []string          // JSON-encoded; nil = unchanged
+	Named             map[string]string // JSON-encoded, by parameter name
 	Options           map[string]any
 }
 
@@ -41,12 +41,13 @@ func (r ScheduleRequest) body() merged {
 	return merged{r.Options, apitype.CreateScheduleRequest{Module: r.Module, Target: r.Target, UpdateScheduleRequest: req}}
 }
 
-// CreateSchedule makes a schedule. This and the other changes are repeated as a submission is.
+// CreateSchedule creates a schedule. It and the other methods that change schedules retry like
+// Submit.
 func (c *Client) CreateSchedule(ctx context.Context, r ScheduleRequest) error {
 	return c.change(ctx, "/api/create_schedule", r.body(), nil)
 }
 
-// UpdateSchedule changes what the request names.
+// UpdateSchedule changes the fields that the request sets.
 func (c *Client) UpdateSchedule(ctx context.Context, r ScheduleRequest) error {
 	return c.change(ctx, "/api/update_schedule", r.body(), nil)
 }
@@ -56,7 +57,7 @@ func (c *Client) PauseSchedule(ctx context.Context, workspace, name string) erro
 	return c.change(ctx, "/api/pause_schedule", apitype.ScheduleRequest{WorkspaceID: workspace, Name: name}, nil)
 }
 
-// ResumeSchedule ends a pause.
+// ResumeSchedule resumes a paused schedule.
 func (c *Client) ResumeSchedule(ctx context.Context, workspace, name string) error {
 	return c.change(ctx, "/api/resume_schedule", apitype.ScheduleRequest{WorkspaceID: workspace, Name: name}, nil)
 }
@@ -66,14 +67,14 @@ func (c *Client) DeleteSchedule(ctx context.Context, workspace, name string) err
 	return c.change(ctx, "/api/delete_schedule", apitype.ScheduleRequest{WorkspaceID: workspace, Name: name}, nil)
 }
 
-// RunSchedule starts a run of a schedule at once and returns its id.
+// RunSchedule starts a run of a schedule immediately and returns its id.
 func (c *Client) RunSchedule(ctx context.Context, workspace, name string) (run string, err error) {
 	var out apitype.RunScheduleResponse
 	err = c.change(ctx, "/api/run_schedule", apitype.ScheduleRequest{WorkspaceID: workspace, Name: name}, &out)
 	return out.RunID, err
 }
 
-// ScheduleTimes are the next due times of a schedule, RFC 3339.
+// ScheduleTimes returns the next due times of a schedule, in RFC 3339 format.
 func (c *Client) ScheduleTimes(ctx context.Context, workspace, name string, count int) (Document[struct{ Times []string }], error) {
 	return read[struct{ Times []string }](ctx, c, "/api/schedule_times", url.Values{"workspaceId": {workspace}, "name": {name}, "count": {strconv.Itoa(count)}})
 }

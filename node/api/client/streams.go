@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// ReadStream waits for items of a stream from a number on, at most for wait.
+// ReadStream waits up to wait for the items of a stream, starting at index from.
 func (c *Client) ReadStream(ctx context.Context, workspace, stream string, from int64, wait time.Duration) (page StreamPage, err error) {
 	q := url.Values{"workspaceId": {workspace}, "streamId": {stream}, "from": {strconv.FormatInt(from, 10)},
 		"timeoutMs": {strconv.FormatInt(wait.Milliseconds(), 10)}}

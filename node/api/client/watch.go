@@ -15,15 +15,16 @@ import (
 	"time"
 )
 
-// streamSilence is how long a stream may be silent before it counts as broken; nodes send a comment
-// every 15 s.
-const streamSilence = 45 * time.Second
+// streamIdleTimeout is how long a stream may be idle before it is considered broken. Nodes send a
+// comment every 15 s.
+const streamIdleTimeout = 45 * time.Second
 
 // ErrStop, returned by a callback, ends a stream without error.
 var ErrStop = errors.New("stop the stream")
 
-// WatchRun calls f with the run document and then with each change. It returns when f does not
-// return nil, when the context ends, or when the node refuses; a broken connection is opened again.
+// WatchRun calls f with the run document and then with each change. It returns when f returns an
+// error, the context is done, or the node refuses the request. It reconnects if the connection
+// breaks.
 func (c *Client) WatchRun(ctx context.Context, workspace, run string, f func(RunEvent) error) error {
 	path := topic("workspaces", workspace, "runs", run)
 	return c.follow(ctx, path, func(data []byte) error {
@@ -42,12 +43,12 @@ type LogQuery struct {
 	Workspaces []string // or empty = all
 	After      string   // cursor
 	From       int64    // ms, or 0
-	Level      int      // lower ones are left out
+	Level      int      // minimum level
 	Grep       string   // regular expression (RE2) that lines match, or empty
-	Last       int      // only the newest so many, at most 1000; 0 = the first
-	Before     string   // with Last: LogPage.Earlier of the page behind them
-	// Patience is how long a search may take before it answers with More. Without it, a search that
-	// takes too long is refused.
+	Last       int      // only the last N lines, at most 1000; 0 = start from the first
+	Before     string   // with Last: LogPage.Earlier of the following page
+	// Patience is the search timeout, after which the node returns a partial page with More set. If
+	// it is zero, a search that takes too long is refused.
 	Patience time.Duration
 }
 
@@ -88,9 +89,9 @@ func (c *Client) Logs(ctx context.Context, q LogQuery) (Document[LogPage], error
 	return read[LogPage](ctx, c, q.path(), nil)
 }
 
-// FollowLogs calls f with the entries that exist and then with those that arrive, in pages whose
-// Cursor asks for what comes behind them. It begins behind q.After, and after a broken connection
-// behind the last page.
+// FollowLogs calls f with the existing entries and then with new ones, in pages whose Cursor
+// selects the entries that follow. It starts after q.After, and resumes after the last page if the
+// connection breaks.
 func (c *Client) FollowLogs(ctx context.Context, q LogQuery, f func(LogPage) error) error {
 	cursor := q.After
 	q.After = ""
@@ -107,7 +108,8 @@ func (c *Client) FollowLogs(ctx context.Context, q LogQuery, f func(LogPage) err
 	})
 }
 
-// event is a server-sent event. The cursor asks for what comes behind it; not every stream has one.
+// event is a server-sent event. Its cursor resumes the stream after the event; not every stream has
+// cursors.
 type event struct {
 	data   []byte
 	cursor string
@@ -117,8 +119,7 @@ func (c *Client) follow(ctx context.Context, path string, f func([]byte) error) 
 	return c.followFrom(ctx, func() string { return path }, func(e event) error { return f(e.data) })
 }
 
-// followFrom reads an event stream and opens it again when it breaks, each time at the path that it
-// is given then.
+// followFrom reads an event stream and reconnects when it breaks, calling path for each connection.
 func (c *Client) followFrom(ctx context.Context, path func() string, f func(event) error) error {
 	failures, since := 0, time.Time{}
 	for {
@@ -147,38 +148,39 @@ func (c *Client) followFrom(ctx context.Context, path func() string, f func(even
 		if errors.As(err, &refused) && refused.Status != http.StatusServiceUnavailable {
 			return err
 		}
-		if failures > 2*readAttempts && !c.patient(time.Since(since)) {
+		if failures > 2*readAttempts && !c.withinFailoverTimeout(time.Since(since)) {
 			return err
 		}
-		if !pause(ctx, backoff(failures, err)) {
+		if !sleepContext(ctx, backoff(failures, err)) {
 			return ctx.Err()
 		}
 	}
 }
 
-// callbackError tells an error of the reader's callback from one of the stream.
+// callbackError distinguishes an error of the reader's callback from an error of the stream.
 type callbackError struct{ err error }
 
 func (e *callbackError) Error() string { return e.err.Error() }
 func (e *callbackError) Unwrap() error { return e.err }
 
-// stream reads one connection's events until it ends; the end itself is io.ErrUnexpectedEOF.
+// stream reads the events of one connection until it ends, which is reported as
+// io.ErrUnexpectedEOF.
 func (c *Client) stream(ctx context.Context, path string, f func(event) error) error {
-	heard, cancel := context.WithCancelCause(ctx)
+	streamCtx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	watchdog := time.AfterFunc(streamSilence, func() {
-		cancel(fmt.Errorf("nothing heard on %s for %s", path, streamSilence))
+	watchdog := time.AfterFunc(streamIdleTimeout, func() {
+		cancel(fmt.Errorf("no data received on %s for %s", path, streamIdleTimeout))
 	})
 	defer watchdog.Stop()
 	node := c.node()
-	res, err := c.send(heard, call{node: node, method: http.MethodGet, path: path, accept: "text/event-stream"}, nil)
+	res, err := c.send(streamCtx, call{node: node, method: http.MethodGet, path: path, accept: "text/event-stream"}, nil)
 	if err == nil {
 		defer func() { _ = res.Body.Close() }()
-		err = readEvents(res.Body, func() { watchdog.Reset(streamSilence) }, f)
+		err = readEvents(res.Body, func() { watchdog.Reset(streamIdleTimeout) }, f)
 	}
 	var stopped *callbackError
-	if !errors.As(err, &stopped) && elsewhere(ctx, err) {
-		c.Mesh.leave(node)
+	if !errors.As(err, &stopped) && shouldFailOver(ctx, err) {
+		c.Mesh.failOver(node)
 	}
 	return err
 }
@@ -187,7 +189,7 @@ func (c *Client) stream(ctx context.Context, path string, f func(event) error) e
 func readEvents(r io.Reader, alive func(), f func(event) error) error {
 	br := bufio.NewReaderSize(r, 64<<10)
 	var e event
-	has := false
+	hasData := false
 	for {
 		line, err := br.ReadBytes('\n')
 		if err != nil {
@@ -200,20 +202,20 @@ func readEvents(r io.Reader, alive func(), f func(event) error) error {
 		line = bytes.TrimRight(line, "\r\n")
 		switch {
 		case len(line) == 0:
-			if has {
+			if hasData {
 				if err := f(e); err != nil {
 					return &callbackError{err}
 				}
 			}
-			e, has = event{}, false
+			e, hasData = event{}, false
 		case bytes.HasPrefix(line, []byte("cursor:")):
 			e.cursor = string(bytes.TrimSpace(line[len("cursor:"):]))
 		case bytes.HasPrefix(line, []byte("data:")):
 			part := bytes.TrimPrefix(line[len("data:"):], []byte(" "))
-			if has {
+			if hasData {
 				e.data = append(e.data, '\n')
 			}
-			e.data, has = append(e.data, part...), true
+			e.data, hasData = append(e.data, part...), true
 		}
 	}
 }

@@ -6,21 +6,20 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 )
 
-// Webhooks lists those of a workspace by name.
+// Webhooks lists the webhooks of a workspace by name.
 func (c *Client) Webhooks(ctx context.Context, workspace string) (Document[[]Webhook], error) {
 	return read[[]Webhook](ctx, c, topic("workspaces", workspace, "webhooks"), nil)
 }
 
-// ChangeWebhook sends one of the requests add_webhook, update_webhook, renew_webhook,
-// pause_webhook, resume_webhook and remove_webhook, by its first word. fields are those beside the
-// workspace and the name, such as sender, signature and deliveryId. Only add and renew give a
-// secret.
-func (c *Client) ChangeWebhook(ctx context.Context, how, workspace, name string, fields map[string]any) (out WebhookSecret, err error) {
+// ChangeWebhook sends add_webhook, update_webhook, renew_webhook, pause_webhook, resume_webhook or
+// remove_webhook; verb is the first word. fields holds the fields other than the workspace and
+// name, such as sender, signature and deliveryId. Only add and renew return a secret.
+func (c *Client) ChangeWebhook(ctx context.Context, verb, workspace, name string, fields map[string]any) (out WebhookSecret, err error) {
 	body := merged{apitype.WebhookRequest{WorkspaceID: workspace, Name: name}, fields}
 	var into any
-	if how == "add" || how == "renew" {
+	if verb == "add" || verb == "renew" {
 		into = &out
 	}
-	err = c.change(ctx, "/api/"+how+"_webhook", body, into)
+	err = c.change(ctx, "/api/"+verb+"_webhook", body, into)
 	return out, err
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 )
 
-// WorkerStream says how to open the stream of a worker: the URL of the WebSocket, what to send
-// along, and with what. The header is the caller's.
+// WorkerStream returns what is needed to open a worker's stream: the WebSocket URL, the request
+// header and the HTTP client. The caller owns the header.
 func (c *Client) WorkerStream() (at string, header http.Header, hc *http.Client) {
 	header = http.Header{}
 	c.identify(header)
@@ -22,28 +22,27 @@ func (c *Client) WorkerStream() (at string, header http.Header, hc *http.Client)
 	return c.Base + "/api/worker", header, hc
 }
 
-// Refusal reads the node's reply to a request that was not made by a Client's own method. It closes
-// nothing.
+// Refusal decodes the node's error response to a request that was not sent by a Client method. It
+// does not close the body.
 func Refusal(res *http.Response) error {
-	body, _ := io.ReadAll(io.LimitReader(res.Body, 1<<20)) // what came says enough
+	body, _ := io.ReadAll(io.LimitReader(res.Body, 1<<20)) // a partial body is enough
 	return decodeError(res, body)
 }
 
-// PostLogs hands over log lines, encoded entries of journal. The batch's id makes a repeat
-// harmless.
+// PostLogs submits log lines, as encoded journal entries. The batch id makes retries idempotent.
 func (c *Client) PostLogs(ctx context.Context, batch string, messages []json.RawMessage) error {
 	_, err := c.withRetries(ctx, call{method: http.MethodPost, path: "/logs", body: apitype.PostLogsRequest{Batch: batch, Messages: messages}})
 	return err
 }
 
-// PostMetrics hands over points and definitions of metrics, encoded entries of journal, likewise.
+// PostMetrics is like PostLogs, for metric points and definitions.
 func (c *Client) PostMetrics(ctx context.Context, batch string, entries []json.RawMessage) error {
 	_, err := c.withRetries(ctx, call{method: http.MethodPost, path: "/metrics", body: apitype.PostMetricsRequest{Batch: batch, Entries: entries}})
 	return err
 }
 
-// UploadBlob stores a blob under its key, the SHA-256 of the content, as long as ctx allows. It
-// tries once.
+// UploadBlob stores a blob under its key, the SHA-256 of the content. It has no timeout other than
+// ctx, and does not retry.
 func (c *Client) UploadBlob(ctx context.Context, key string, content io.Reader) error {
 	node := c.node()
 	req, err := http.NewRequestWithContext(ctx, http.MethodPut, node+"/blobs/"+url.PathEscape(key), content)
@@ -71,16 +70,16 @@ func (c *Client) OpenBlob(ctx context.Context, key string) (io.ReadCloser, error
 	return res.Body, nil
 }
 
-// HoldBlobs keeps blobs from being collected for an hour, until a row refers to them. not_found for
-// one that the mesh does not have.
+// HoldBlobs protects blobs from garbage collection for an hour, until a row refers to them. It
+// returns a not_found error if the mesh does not have one of them.
 func (c *Client) HoldBlobs(ctx context.Context, keys []string) error {
 	_, err := c.withRetries(ctx, call{method: http.MethodPost, path: "/api/hold_blobs", body: apitype.HoldBlobsRequest{Keys: keys}, idempotent: true})
 	return err
 }
 
-// Backup reads a backup of the whole mesh as a stream; the caller closes it, and has to look
-// whether it is whole. Of what the backup base has, listed in the blob without, the contents are
-// left out; both may be "".
+// Backup streams a backup of the whole mesh. The caller must close it and check that it is
+// complete. The backup omits the blobs of the earlier backup base, which are listed in the blob
+// whose key is without. Both may be "".
 func (c *Client) Backup(ctx context.Context, base, baseName, without string) (io.ReadCloser, error) {
 	q := url.Values{}
 	for name, value := range map[string]string{"base": base, "baseName": baseName, "without": without} {

@@ -14,13 +14,13 @@ func (c *Client) Manifests(ctx context.Context, workspace string) (Document[map[
 	return read[map[string]map[string]Definition](ctx, c, topic("workspaces", workspace, "manifests"), nil)
 }
 
-// RegisterManifests makes known which workflows modules have: module -> name -> definition. Modules
-// that are not named stay as they are. It is repeated as a submission is.
+// RegisterManifests registers the workflows of modules: module -> name -> definition. Other modules
+// are unchanged. It retries like Submit.
 func (c *Client) RegisterManifests(ctx context.Context, workspace string, modules map[string]map[string]Definition) error {
 	return c.change(ctx, "/api/register_manifests", apitype.RegisterManifestsRequest{WorkspaceID: workspace, Manifests: modules}, nil)
 }
 
-// ArchiveModule makes the mesh forget the workflows of a module.
+// ArchiveModule unregisters the workflows of a module.
 func (c *Client) ArchiveModule(ctx context.Context, workspace, module string) error {
 	return c.change(ctx, "/api/archive_module", apitype.ArchiveModuleRequest{WorkspaceID: workspace, ModuleName: module}, nil)
 }
@@ -30,7 +30,7 @@ func (c *Client) Workflow(ctx context.Context, workspace, module, target string)
 	return read[Workflow](ctx, c, topic("workspaces", workspace, "workflows", module, target), nil)
 }
 
-// Workflows lists the registered workflows by MODULE/NAME, with how their latest runs went.
+// Workflows lists the registered workflows by MODULE/NAME, with the outcomes of their latest runs.
 func (c *Client) Workflows(ctx context.Context, workspace string) (Document[map[string]WorkflowSummary], error) {
 	return read[map[string]WorkflowSummary](ctx, c, topic("workspaces", workspace, "workflows"), nil)
 }

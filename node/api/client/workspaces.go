@@ -6,24 +6,24 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 )
 
-// Workspaces lists the workspaces by id, the archived ones too.
+// Workspaces lists the workspaces by id, including archived ones.
 func (c *Client) Workspaces(ctx context.Context) (Document[map[string]Workspace], error) {
 	return read[map[string]Workspace](ctx, c, topic("workspaces"), nil)
 }
 
-// CreateWorkspace creates a workspace, based on the one with the id base if that is not empty, and
-// returns its id. This and the other changes are repeated as a submission is, until they are
-// answered or the context ends.
+// CreateWorkspace creates a workspace and returns its id. If base is not empty, it is the id of the
+// base workspace. Like Submit, CreateWorkspace and the other methods that change workspaces retry
+// until they get a response or the context is done.
 func (c *Client) CreateWorkspace(ctx context.Context, name, base string) (string, error) {
 	var out apitype.IDResponse
 	err := c.change(ctx, "/api/create_workspace", apitype.CreateWorkspaceRequest{Name: name, BaseID: base}, &out)
 	return out.ID, err
 }
 
-// WorkspaceUpdate says what to change of a workspace.
+// WorkspaceUpdate describes a change to a workspace.
 type WorkspaceUpdate struct {
-	Name string  // "" = leave it
-	Base *string // id of the new base, "" for none; nil = leave it
+	Name string  // "" = unchanged
+	Base *string // id of the new base, "" for none; nil = unchanged
 }
 
 // UpdateWorkspace changes a workspace's name or base.
@@ -40,12 +40,12 @@ func (c *Client) PauseWorkspace(ctx context.Context, id string) error {
 	return c.change(ctx, "/api/pause_workspace", apitype.WorkspaceRequest{WorkspaceID: id}, nil)
 }
 
-// ResumeWorkspace ends a pause.
+// ResumeWorkspace resumes a paused workspace.
 func (c *Client) ResumeWorkspace(ctx context.Context, id string) error {
 	return c.change(ctx, "/api/resume_workspace", apitype.WorkspaceRequest{WorkspaceID: id}, nil)
 }
 
-// ArchiveWorkspace ends a workspace forever.
+// ArchiveWorkspace archives a workspace permanently.
 func (c *Client) ArchiveWorkspace(ctx context.Context, id string) error {
 	return c.change(ctx, "/api/archive_workspace", apitype.WorkspaceRequest{WorkspaceID: id}, nil)
 }

@@ -71,7 +71,7 @@ var Added = Table{
 		{Name: "archiveAfterMs", Flag: "--archive-after", Probe: since4ed3e10},
 	},
 	"POST /api/test_alert": {
-		{Name: "timeoutMs", Ignorable: true}, // older nodes answer at once, without an outcome
+		{Name: "timeoutMs", Ignorable: true}, // older nodes respond immediately, without an outcome
 	},
 	"GET /api/runs": {
 		{Name: "?hours", Probe: since4ed3e10},

@@ -44,7 +44,7 @@ func (e *Error) Details() map[string]string {
 const DetailsKey = "unsupportedFields"
 
 // Hint is the remedy for an [Error].
-const Hint = "upgrade that node, use a node that is already upgraded, or leave the option out"
+const Hint = "upgrade that node, use a node that is already upgraded, or omit the option"
 
 // Version returns the API version that a request asks for, or "" if it names none.
 func Version(r *http.Request) string {

@@ -89,9 +89,9 @@ func (x exchange) negotiate(belowAPI bool) (*http.Response, error) {
 	return nil, &Error{x.fields}
 }
 
-// probe returns the fields that a node which cannot check requests does not support. A GET of a
-// POST route needs no token, and is answered with 405 exactly if the node has the route. If a node
-// that checks requests answers instead, or a gateway fails, probe returns that response.
+// probe returns the fields that are unsupported by a node that cannot check requests. A GET of a
+// POST route needs no token, and gets a 405 if and only if the node has the route. If a node that
+// checks requests responds instead, or a gateway fails, probe returns that response.
 func (x exchange) probe() (missing []Field, other *http.Response, err error) {
 	has := map[string]bool{"": false}
 	for _, f := range x.fields {

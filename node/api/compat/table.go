@@ -22,8 +22,8 @@ type Field struct {
 	Flag string
 	// Ignorable means that no harm is done if a node ignores the field.
 	Ignorable bool
-	// Probe is a POST route that a node which cannot check requests has exactly if it supports the
-	// field. It is empty for every field that is newer than this package.
+	// Probe is a POST route that, on a node that cannot check requests, exists if and only if the
+	// node supports the field. It is empty for every field that is newer than this package.
 	Probe string
 }
 

@@ -5,9 +5,9 @@ import (
 	"net/http"
 )
 
-// DropsWorkerOptions reports whether the node at a base URL is of 5e4fd66, given its response to a
-// worker's handshake. That build ignores the options of workflows that it does not know. Later
-// builds refuse them by their schema number.
+// DropsWorkerOptions reports whether the node at a base URL runs build 5e4fd66, given its response
+// to a worker's handshake. That build ignores unknown workflow options. Later builds refuse them by
+// their schema number.
 func DropsWorkerOptions(ctx context.Context, client *http.Client, base string, handshake *http.Response) bool {
 	if checks(handshake) {
 		return false

@@ -33,7 +33,7 @@ func FuzzTokens(f *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
-	if claims, err := keys.Verify(f.Context(), "https://login.example.com", valid); err != nil || claims.Text("sub") != "ann" {
+	if claims, err := keys.Verify(f.Context(), "https://login.example.com", valid); err != nil || claims.Value("sub") != "ann" {
 		f.Fatal(claims, err)
 	}
 	parts := strings.Split(valid, ".")
@@ -42,8 +42,8 @@ func FuzzTokens(f *testing.F) {
 	f.Add(parts[0] + ".e30." + parts[2])
 	f.Fuzz(func(t *testing.T, text string) {
 		issuer := IssuerOf(text)
-		if claims, err := keys.Verify(t.Context(), issuer, text); IsJWT(text) && err == nil && (claims.Text("sub") != "ann" || issuer != "https://login.example.com") {
-			t.Errorf("%q is taken: %v", text, claims)
+		if claims, err := keys.Verify(t.Context(), issuer, text); IsJWT(text) && err == nil && (claims.Value("sub") != "ann" || issuer != "https://login.example.com") {
+			t.Errorf("%q was accepted: %v", text, claims)
 		}
 	})
 }
@@ -58,7 +58,7 @@ func FuzzKeys(f *testing.F) {
 			return
 		}
 		if again, err := ParseKeys(keys); err != nil || !bytes.Equal(keys, again) || bytes.Contains(keys, []byte(`"d":`)) {
-			t.Errorf("%s is read as %s and then %s, %v", text, keys, again, err)
+			t.Errorf("%s is parsed as %s and then %s, %v", text, keys, again, err)
 		}
 	})
 }

@@ -85,7 +85,7 @@ func (c safeTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 		return nil, err
 	}
 	if res.StatusCode >= http.StatusInternalServerError || res.StatusCode == http.StatusTooManyRequests {
-		return nil, errors.Join(fmt.Errorf("%s answers %s", r.URL.Redacted(), res.Status), res.Body.Close())
+		return nil, errors.Join(fmt.Errorf("%s returned %s", r.URL.Redacted(), res.Status), res.Body.Close())
 	}
 	res.Body = http.MaxBytesReader(nil, res.Body, maxResponseSize)
 	return res, nil
@@ -95,10 +95,10 @@ func (c safeTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 func CheckURL(text string) error {
 	at, err := url.Parse(text)
 	if err != nil || at.Host == "" || at.Scheme != "https" && at.Scheme != "http" || at.User != nil || at.Fragment != "" {
-		return fmt.Errorf("%.200q is no address of a provider: write it as in https://login.example.com/realms/team", text)
+		return fmt.Errorf("%.200q is not a valid provider URL: use the form https://login.example.com/realms/team", text)
 	}
 	if ip := net.ParseIP(at.Hostname()); at.Scheme == "http" && at.Hostname() != "localhost" && (ip == nil || !ip.IsLoopback()) {
-		return fmt.Errorf("%.200q is not encrypted, so anybody on the way could change the keys: use https", text)
+		return fmt.Errorf("%.200q is not encrypted, so the keys could be changed in transit: use https", text)
 	}
 	return nil
 }
@@ -154,7 +154,7 @@ func (p *Providers) discover(ctx context.Context, issuer string, maxAge time.Dur
 	case <-a.done:
 		return a, nil
 	case <-ctx.Done():
-		return nil, fmt.Errorf("%s has not answered yet", issuer)
+		return nil, fmt.Errorf("%s has not responded yet", issuer)
 	}
 }
 
@@ -167,19 +167,19 @@ func (p *Providers) fetch(issuer string, a *discovery) {
 		Keys string `json:"jwks_uri"`
 	}
 	provider, discoveryErr := oidc.NewProvider(ctx, issuer)
-	var other *oidc.IssuerMismatchError
-	var unanswered *url.Error
+	var mismatch *oidc.IssuerMismatchError
+	var urlErr *url.Error
 	switch {
 	case discoveryErr == nil:
 		if a.err = provider.Claims(&endpoints); a.err != nil {
 			return
 		}
 		a.provider = provider
-	case errors.As(discoveryErr, &other) && other.Discovered != "": // its tokens carry that name
-		a.err = fmt.Errorf("%s calls itself %s: use exactly that address", issuer, other.Discovered)
+	case errors.As(discoveryErr, &mismatch) && mismatch.Discovered != "": // its tokens carry that name
+		a.err = fmt.Errorf("%s identifies itself as %s: use exactly that URL", issuer, mismatch.Discovered)
 		return
-	case errors.As(discoveryErr, &unanswered):
-		a.err = fmt.Errorf("%s does not say where its keys are: %w", issuer, unanswered.Err)
+	case errors.As(discoveryErr, &urlErr):
+		a.err = fmt.Errorf("%s did not report the location of its keys: %w", issuer, urlErr.Err)
 		return
 	default: // an issuer publishes at least its keys
 		endpoints.Keys = strings.TrimSuffix(issuer, "/") + "/.well-known/jwks.json"
@@ -187,7 +187,7 @@ func (p *Providers) fetch(issuer string, a *discovery) {
 	a.keys, a.err = p.read(ctx, endpoints.Keys)
 	if a.err != nil && discoveryErr != nil {
 		text, _, _ := strings.Cut(strings.TrimPrefix(discoveryErr.Error(), "oidc: "), "\n")
-		a.err = fmt.Errorf("%s does not say where its keys are: %.200s", issuer, text)
+		a.err = fmt.Errorf("%s did not report the location of its keys: %.200s", issuer, text)
 	}
 }
 
@@ -202,7 +202,7 @@ func (p *Providers) read(ctx context.Context, from string) (Keys, error) {
 	}
 	defer res.Body.Close()
 	if res.StatusCode != http.StatusOK {
-		return nil, fmt.Errorf("%s answers %s", from, res.Status)
+		return nil, fmt.Errorf("%s returned %s", from, res.Status)
 	}
 	text, err := io.ReadAll(res.Body)
 	if err != nil {
@@ -218,8 +218,8 @@ func (p *Providers) read(ctx context.Context, from string) (Keys, error) {
 // Login is one user's login at a provider (authorization code flow with PKCE).
 type Login struct {
 	Issuer, ClientID, ClientSecret string
-	// Return is the URL to which the provider redirects the browser.
-	Return string
+	// RedirectURL is the URL to which the provider redirects the browser.
+	RedirectURL string
 	// Secret is shared only by the browser and the node. All values that the provider must echo are
 	// derived from it.
 	Secret string
@@ -246,14 +246,14 @@ func (p *Providers) Token(ctx context.Context, l Login, code string) (token stri
 	got, err := config.Exchange(ctx, code, oauth2.VerifierOption(l.derived("verifier")))
 	var refused *oauth2.RetrieveError
 	if errors.As(err, &refused) && refused.ErrorCode != "" {
-		return "", nil, fmt.Errorf("%s refuses the login: %s %s", l.Issuer, refused.ErrorCode, refused.ErrorDescription)
+		return "", nil, fmt.Errorf("%s refused the login: %s %s", l.Issuer, refused.ErrorCode, refused.ErrorDescription)
 	}
 	if err != nil {
-		return "", nil, fmt.Errorf("%s does not complete the login: %w", l.Issuer, err)
+		return "", nil, fmt.Errorf("%s did not complete the login: %w", l.Issuer, err)
 	}
 	token, _ = got.Extra("id_token").(string)
 	if token == "" {
-		return "", nil, fmt.Errorf("%s does not say who logged in: its answer has no id_token", l.Issuer)
+		return "", nil, fmt.Errorf("%s did not identify the user: its response has no id_token", l.Issuer)
 	}
 	if provider.UserInfoEndpoint() == "" {
 		return token, nil, nil
@@ -263,7 +263,7 @@ func (p *Providers) Token(ctx context.Context, l Login, code string) (token stri
 		err = user.Claims(&more)
 	}
 	if err != nil {
-		return "", nil, fmt.Errorf("%s does not say more about who logged in: %w", l.Issuer, err)
+		return "", nil, fmt.Errorf("%s did not return the user's details: %w", l.Issuer, err)
 	}
 	return token, more, nil
 }
@@ -276,7 +276,7 @@ func (p *Providers) config(ctx context.Context, l Login) (*oauth2.Config, *oidc.
 	case a.provider == nil && a.err != nil:
 		return nil, nil, a.err
 	case a.provider == nil:
-		return nil, nil, fmt.Errorf("%s publishes no page for logins", l.Issuer)
+		return nil, nil, fmt.Errorf("%s does not publish a login page", l.Issuer)
 	}
 	scopes := []string{oidc.ScopeOpenID, "profile", "email"}
 	var offers struct {
@@ -285,14 +285,14 @@ func (p *Providers) config(ctx context.Context, l Login) (*oauth2.Config, *oidc.
 	if err := a.provider.Claims(&offers); err == nil && slices.Contains(offers.Scopes, "groups") {
 		scopes = append(scopes, "groups")
 	}
-	return &oauth2.Config{ClientID: l.ClientID, ClientSecret: l.ClientSecret, Endpoint: a.provider.Endpoint(), RedirectURL: l.Return, Scopes: scopes}, a.provider, nil
+	return &oauth2.Config{ClientID: l.ClientID, ClientSecret: l.ClientSecret, Endpoint: a.provider.Endpoint(), RedirectURL: l.RedirectURL, Scopes: scopes}, a.provider, nil
 }
 
 // State returns the state parameter that the browser must return.
 func (l Login) State() string { return l.derived("state") }
 
 // MatchesNonce reports whether a token was issued for this login.
-func (l Login) MatchesNonce(c Claims) bool { return c.Text("nonce") == l.derived("nonce") }
+func (l Login) MatchesNonce(c Claims) bool { return c.Value("nonce") == l.derived("nonce") }
 
 func (l Login) derived(use string) string {
 	sum := sha256.Sum256([]byte(use + "\x00" + l.Secret))

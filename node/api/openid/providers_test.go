@@ -25,12 +25,12 @@ func TestDiscovery(t *testing.T) {
 		"keys and a page": {200, "<html>", ""},
 		"keys and JSON":   {200, `{"error":"no such page"}`, ""},
 		// Auth0's issuer URLs end with a slash.
-		"a missing slash": {200, `{"issuer":"%[1]s/","jwks_uri":"%[1]s/.well-known/jwks.json"}`, "calls itself %[1]s/: use exactly that address"},
-		"another name":    {200, `{"issuer":"https://login.example.com","jwks_uri":"%[1]s/.well-known/jwks.json"}`, "calls itself https://login.example.com: use"},
-		"out of order":    {503, "come back later", "/.well-known/openid-configuration answers 503 Service Unavailable"},
-		"too busy":        {429, "come back later", "429 Too Many Requests"},
+		"a missing slash": {200, `{"issuer":"%[1]s/","jwks_uri":"%[1]s/.well-known/jwks.json"}`, "identifies itself as %[1]s/: use exactly that URL"},
+		"another name":    {200, `{"issuer":"https://login.example.com","jwks_uri":"%[1]s/.well-known/jwks.json"}`, "identifies itself as https://login.example.com: use"},
+		"out of order":    {503, "unavailable", "/.well-known/openid-configuration answers 503 Service Unavailable"},
+		"too busy":        {429, "unavailable", "429 Too Many Requests"},
 	} {
-		var at string
+		var issuerURL string
 		srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if strings.HasSuffix(r.URL.Path, "/jwks.json") {
 				fmt.Fprint(w, published)
@@ -38,12 +38,12 @@ func TestDiscovery(t *testing.T) {
 			}
 			w.Header().Set("Content-Type", "application/json")
 			w.WriteHeader(tt.status)
-			fmt.Fprint(w, strings.ReplaceAll(tt.text, "%[1]s", at))
+			fmt.Fprint(w, strings.ReplaceAll(tt.text, "%[1]s", issuerURL))
 		}))
 		defer srv.Close()
-		at = srv.URL
-		keys, err := New(t.Context()).Keys(t.Context(), at)
-		switch want := strings.ReplaceAll(tt.want, "%[1]s", at); {
+		issuerURL = srv.URL
+		keys, err := New(t.Context()).Keys(t.Context(), issuerURL)
+		switch want := strings.ReplaceAll(tt.want, "%[1]s", issuerURL); {
 		case want == "" && (err != nil || !json.Valid(keys)):
 			t.Errorf("%s: %s, %v", name, keys, err)
 		case want != "" && (err == nil || !strings.Contains(err.Error(), want)):

@@ -52,7 +52,7 @@ const maxKeys = 32 << 10
 func ParseKeys(text []byte) (Keys, error) {
 	var set, kept jose.JSONWebKeySet
 	if err := json.Unmarshal(text, &set); err != nil {
-		return nil, fmt.Errorf("this is no set of keys in the form of JWKS: %w", err)
+		return nil, fmt.Errorf("this is not a valid JWKS key set: %w", err)
 	}
 	for _, key := range set.Keys {
 		if key = key.Public(); key.Valid() && key.Use != "enc" { // Public returns an empty key for symmetric keys
@@ -60,12 +60,12 @@ func ParseKeys(text []byte) (Keys, error) {
 		}
 	}
 	if len(kept.Keys) == 0 {
-		return nil, errors.New("there is no public key for signatures in it")
+		return nil, errors.New("the key set contains no public signing key")
 	}
 	slices.SortStableFunc(kept.Keys, func(a, b jose.JSONWebKey) int { return strings.Compare(a.KeyID, b.KeyID) })
 	out, err := json.Marshal(kept)
 	if err == nil && len(out) > maxKeys {
-		err = fmt.Errorf("the keys take more than %d KiB", maxKeys>>10)
+		err = fmt.Errorf("the keys are larger than %d KiB", maxKeys>>10)
 	}
 	return out, err
 }
@@ -83,7 +83,7 @@ func (k Keys) VerifySignature(_ context.Context, token string) ([]byte, error) {
 	var set jose.JSONWebKeySet
 	if len(k) > 0 {
 		if err := json.Unmarshal(k, &set); err != nil {
-			return nil, fmt.Errorf("the keys of the issuer cannot be read: %w", err)
+			return nil, fmt.Errorf("the issuer's keys cannot be read: %w", err)
 		}
 	}
 	failed := ErrUnknownKey
@@ -95,7 +95,7 @@ func (k Keys) VerifySignature(_ context.Context, token string) ([]byte, error) {
 		if err == nil {
 			return content, nil
 		}
-		failed = errors.New("its signature is wrong")
+		failed = errors.New("its signature is invalid")
 	}
 	return nil, failed
 }
@@ -111,7 +111,7 @@ func (k Keys) Verify(ctx context.Context, issuer, token string) (Claims, error) 
 	var expired *oidc.TokenExpiredError
 	switch {
 	case errors.As(err, &expired):
-		return nil, fmt.Errorf("it has expired, at %s", expired.Expiry.UTC().Format(time.RFC3339))
+		return nil, fmt.Errorf("it expired at %s", expired.Expiry.UTC().Format(time.RFC3339))
 	case err != nil && strings.Contains(err.Error(), ErrUnknownKey.Error()): // the library does not wrap it
 		return nil, ErrUnknownKey
 	case err != nil:
@@ -153,14 +153,14 @@ func (c Claims) Add(more Claims) {
 // Claims are the claims of a token.
 type Claims map[string]any
 
-// Texts returns the values of a claim as strings: the value itself, or the elements of a list.
+// Values returns the values of a claim as strings: the value itself, or the elements of a list.
 // found reports whether the token has the claim. A name that the token lacks is tried as a path:
 // realm_access.roles is the claim roles inside realm_access.
-func (c Claims) Texts(name string) (values []string, found bool) {
+func (c Claims) Values(name string) (values []string, found bool) {
 	value, found := c[name]
 	if outer, inner, nested := strings.Cut(name, "."); !found && nested {
 		if within, ok := c[outer].(map[string]any); ok {
-			return Claims(within).Texts(inner)
+			return Claims(within).Values(inner)
 		}
 	}
 	list, ok := value.([]any)
@@ -178,9 +178,9 @@ func (c Claims) Texts(name string) (values []string, found bool) {
 	return values, found
 }
 
-// Text returns the single value of a claim, or "" if it does not have exactly one.
-func (c Claims) Text(name string) string {
-	if values, _ := c.Texts(name); len(values) == 1 {
+// Value returns the single value of a claim, or "" if it does not have exactly one.
+func (c Claims) Value(name string) string {
+	if values, _ := c.Values(name); len(values) == 1 {
 		return values[0]
 	}
 	return ""

@@ -26,13 +26,13 @@ type Body struct {
 	Form url.Values
 }
 
-var errEncoding = errors.New("the body is not text in UTF-8, or in the charset that its Content-Type names")
+var errEncoding = errors.New("the body is not valid text in UTF-8 or in the charset of its Content-Type")
 
 // Parse reads a body according to its Content-Type. It also recognizes JSON that is labeled as a
 // form or not at all, because curl sends it that way.
 func (s Sender) Parse(h http.Header, data []byte) (Body, error) {
 	if coding := h.Get("Content-Encoding"); coding != "" && coding != "identity" {
-		return Body{}, errors.New("the body is compressed, and has to be sent as it is")
+		return Body{}, errors.New("the body is compressed, but must be sent uncompressed")
 	}
 	kind, options, _ := mime.ParseMediaType(h.Get("Content-Type")) // "" if it is missing or malformed
 	charset := options["charset"]
@@ -51,7 +51,7 @@ func (s Sender) Parse(h http.Header, data []byte) (Body, error) {
 	case isForm(h):
 		form, err := parseForm(data)
 		if err != nil {
-			return Body{}, errors.New("the body is not a form, although its Content-Type says so")
+			return Body{}, errors.New("the body is not a valid form, although its Content-Type declares one")
 		}
 		return decodeForm(form, charset)
 	}
@@ -109,7 +109,7 @@ func parseJSON(data []byte, charset string) (Body, error) {
 	}
 	var value json.RawMessage
 	if syntax, ok := errors.AsType[*json.SyntaxError](json.Unmarshal([]byte(text), &value)); ok {
-		return Body{}, fmt.Errorf("the body is not JSON: it goes wrong at byte %d", syntax.Offset)
+		return Body{}, fmt.Errorf("the body is not JSON: syntax error at byte %d", syntax.Offset)
 	}
 	return Body{JSON: value}, nil
 }
@@ -126,7 +126,7 @@ func parseParts(parts *multipart.Reader, charset string) (Body, error) {
 			value, err = io.ReadAll(part)
 		}
 		if err != nil {
-			return Body{}, errors.New("the body is not a whole form, although its Content-Type says so")
+			return Body{}, errors.New("the body is not a complete form, although its Content-Type declares one")
 		}
 		text := string(value)
 		if _, options, _ := mime.ParseMediaType(part.Header.Get("Content-Type")); options["charset"] != "" {

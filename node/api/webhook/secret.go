@@ -41,18 +41,18 @@ func checkSecret(r *http.Request, secret string) error {
 		token = strings.TrimLeft(rest, " ")
 	}
 	err := errNoSecret
-	for _, given := range []struct{ place, value string }{
-		{"the header Authorization", token},
-		{"the header Authorization", r.Header.Get("Authorization")},
+	for _, given := range []struct{ location, value string }{
+		{"the Authorization header", token},
+		{"the Authorization header", r.Header.Get("Authorization")},
 		{"the header " + gitLabToken, r.Header.Get(gitLabToken)},
-		{"the address", r.URL.Query().Get("secret")},
+		{"the URL", r.URL.Query().Get("secret")},
 	} {
 		switch {
 		case given.value == "":
 		case equal(given.value, secret):
 			return nil
 		default:
-			err = fmt.Errorf("the secret in %s is wrong", given.place)
+			err = fmt.Errorf("the secret in %s is wrong", given.location)
 		}
 	}
 	return err

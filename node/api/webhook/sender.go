@@ -51,8 +51,8 @@ var presets = map[string]preset{
 // Presets returns the names of the presets in alphabetical order.
 func Presets() []string { return slices.Sorted(maps.Keys(presets)) }
 
-// MakesSecret reports whether the sender generates the secret itself.
-func (s Sender) MakesSecret() bool { return presets[s.Preset].ownSecret }
+// GeneratesSecret reports whether the sender generates the secret itself.
+func (s Sender) GeneratesSecret() bool { return presets[s.Preset].ownSecret }
 
 var (
 	headerName = regexp.MustCompile(`^[A-Za-z0-9_-]{1,100}$`)
@@ -121,7 +121,7 @@ func (s Sender) explainUnsigned(h http.Header, expected scheme, cause error) err
 	}
 	for _, name := range Presets() {
 		if p := presets[name]; p.ownSecret && h.Get(p.header) != "" {
-			return fmt.Errorf("the request is signed in %s, which needs 'coflux webhooks update --sender %s'", p.header, name)
+			return fmt.Errorf("the request is signed in %s, which requires 'coflux webhooks update --sender %s'", p.header, name)
 		}
 	}
 	return cause
@@ -177,6 +177,6 @@ func (s Sender) IsCertificateCheck(h http.Header, body func() ([]byte, error)) b
 // NeedsOK reports whether the sender treats any status other than 200 as a failure.
 func (s Sender) NeedsOK() bool { return s.Preset == slack || s.Preset == "jira" }
 
-// ShowsResponse reports whether the sender shows the response to a person, as Slack does for slash
+// ShowsResponse reports whether the sender shows the response to a user, as Slack does for slash
 // commands and interactions.
 func (s Sender) ShowsResponse(h http.Header) bool { return s.Preset == slack && isForm(h) }

@@ -20,17 +20,17 @@ func headerOf(pairs ...string) http.Header {
 
 // The official SDKs generated the signatures for Stripe (stripe 17.2), Slack (slack_sdk 3.53) and
 // Svix (svix 2.9), and accepted the one for Shopify (@shopify/shopify-api 13.1).
-func TestSignaturesOfPresets(t *testing.T) {
+func TestPresetSignatures(t *testing.T) {
 	t.Parallel()
 	const (
 		secret, body = "whsec_" + "YSBrZXkgZm9yIHRlc3RzLCBub3QgYSBzZWNyZXQ=", `{"id":"evt_1","event_id":"Ev1","name":"Zoë"}`
 		timestamp    = "1614265330"
-		ofStripe     = "v1=25a1b25994e0f0b27787096f0f9af1bb102082979e9fc956fbb592a3460996c1"
-		ofSlack      = "v0=8868292ddab9f9ca1171b5d99d85d1d415016ca34dce1182b9fd69e9858dde1b"
-		ofSvix       = "v1,z/btdXab0Z5YJAR/UqmWWHDzPdhiNtogVFlhWnd9GnE="
-		ofShopify    = "sSxYBsTLgWLsVt5DlrngJtdC/ShaWe7tNb3aGRPDSEQ="
+		stripeSig    = "v1=25a1b25994e0f0b27787096f0f9af1bb102082979e9fc956fbb592a3460996c1"
+		slackSig     = "v0=8868292ddab9f9ca1171b5d99d85d1d415016ca34dce1182b9fd69e9858dde1b"
+		svixSig      = "v1,z/btdXab0Z5YJAR/UqmWWHDzPdhiNtogVFlhWnd9GnE="
+		shopifySig   = "sSxYBsTLgWLsVt5DlrngJtdC/ShaWe7tNb3aGRPDSEQ="
 	)
-	inHex := hex.EncodeToString(sign([]byte(secret), "", []byte(body)))
+	hexSig := hex.EncodeToString(sign([]byte(secret), "", []byte(body)))
 	authenticate := func(s Sender, h http.Header, secret, body string, late time.Duration) error {
 		r := httptest.NewRequest("POST", "/hooks/H", nil)
 		r.Header = h
@@ -41,23 +41,23 @@ func TestSignaturesOfPresets(t *testing.T) {
 		header  http.Header
 		expires bool
 	}{
-		{Sender{Preset: "stripe"}, headerOf("Stripe-Signature", "t="+timestamp+","+ofStripe), true},
-		{Sender{Preset: "stripe"}, headerOf("Stripe-Signature", "t="+timestamp+",v1=00,"+ofStripe+",v0=00"), true},
-		{Sender{Preset: "slack"}, headerOf("X-Slack-Signature", ofSlack, "X-Slack-Request-Timestamp", timestamp), true},
-		{Sender{Preset: "svix"}, headerOf("svix-signature", ofSvix, "svix-id", "msg_1", "svix-timestamp", timestamp), true},
-		{Sender{Preset: "gitlab"}, headerOf("webhook-signature", ofSvix, "webhook-id", "msg_1", "webhook-timestamp", timestamp), true},
-		{Sender{Preset: "shopify"}, headerOf("X-Shopify-Hmac-SHA256", ofShopify), false},
-		{Sender{Preset: "gitea"}, headerOf("X-Gitea-Signature", inHex), false},
-		{Sender{Preset: "github"}, headerOf("X-Hub-Signature-256", "sha256="+inHex), false},
-		{Sender{Preset: "jira"}, headerOf("X-Hub-Signature", "sha256="+inHex), false},
-		{Sender{Signature: "x-sig"}, headerOf("X-Sig", strings.ToUpper(inHex)), false},
-		{Sender{Preset: "jira", Signature: "X-Sig"}, headerOf("X-Sig", "sha256="+ofShopify), false},
+		{Sender{Preset: "stripe"}, headerOf("Stripe-Signature", "t="+timestamp+","+stripeSig), true},
+		{Sender{Preset: "stripe"}, headerOf("Stripe-Signature", "t="+timestamp+",v1=00,"+stripeSig+",v0=00"), true},
+		{Sender{Preset: "slack"}, headerOf("X-Slack-Signature", slackSig, "X-Slack-Request-Timestamp", timestamp), true},
+		{Sender{Preset: "svix"}, headerOf("svix-signature", svixSig, "svix-id", "msg_1", "svix-timestamp", timestamp), true},
+		{Sender{Preset: "gitlab"}, headerOf("webhook-signature", svixSig, "webhook-id", "msg_1", "webhook-timestamp", timestamp), true},
+		{Sender{Preset: "shopify"}, headerOf("X-Shopify-Hmac-SHA256", shopifySig), false},
+		{Sender{Preset: "gitea"}, headerOf("X-Gitea-Signature", hexSig), false},
+		{Sender{Preset: "github"}, headerOf("X-Hub-Signature-256", "sha256="+hexSig), false},
+		{Sender{Preset: "jira"}, headerOf("X-Hub-Signature", "sha256="+hexSig), false},
+		{Sender{Signature: "x-sig"}, headerOf("X-Sig", strings.ToUpper(hexSig)), false},
+		{Sender{Preset: "jira", Signature: "X-Sig"}, headerOf("X-Sig", "sha256="+shopifySig), false},
 	} {
 		if err := authenticate(c.sender, c.header, secret, body, 4*time.Minute); err != nil {
 			t.Errorf("%+v: %v", c.sender, err)
 		}
 		if authenticate(c.sender, c.header, secret, body+" ", 0) == nil || authenticate(c.sender, c.header, NewSecret(), body, 0) == nil {
-			t.Errorf("%+v accepts a changed body or another secret", c.sender)
+			t.Errorf("%+v accepts a changed body or a different secret", c.sender)
 		}
 		for _, late := range []time.Duration{6 * time.Minute, -6 * time.Minute} {
 			if err := authenticate(c.sender, c.header, secret, body, late); (err != nil) != c.expires {
@@ -71,12 +71,12 @@ func TestSignaturesOfPresets(t *testing.T) {
 
 	// An expired signature cannot be reused with a new timestamp or under another scheme.
 	stripe := Sender{Preset: "stripe"}
-	if authenticate(stripe, headerOf("Stripe-Signature", "t=1614268930,"+ofStripe), secret, body, time.Hour) == nil {
+	if authenticate(stripe, headerOf("Stripe-Signature", "t=1614268930,"+stripeSig), secret, body, time.Hour) == nil {
 		t.Error("the timestamp is not covered by the signature")
 	}
-	err := authenticate(stripe, headerOf("X-Hub-Signature-256", "sha256="+ofStripe[3:]), secret, timestamp+"."+body, time.Hour)
+	err := authenticate(stripe, headerOf("X-Hub-Signature-256", "sha256="+stripeSig[3:]), secret, timestamp+"."+body, time.Hour)
 	if err == nil || !strings.Contains(err.Error(), "Stripe-Signature") {
-		t.Errorf("under another scheme: %v", err)
+		t.Errorf("with a different scheme: %v", err)
 	}
 }
 
@@ -90,23 +90,23 @@ func TestIdentify(t *testing.T) {
 		want    Delivery
 		refusal string
 	}{
-		"as stored":         {header: headerOf("X-GitHub-Delivery", "abc"), want: Delivery{ID: "ungWv48Bz-pBQUDeXa4iIw"}},
-		"no preset":         {header: headerOf("X-Shopify-Webhook-Id", "a"), body: `{"id":1,"type":"url_verification"}`},
-		"Gitea":             {sender: Sender{Preset: "gitea"}, header: headerOf("X-Gitea-Delivery", "a"), want: id("a")},
-		"Jira":              {sender: Sender{Preset: "jira"}, header: headerOf("X-Atlassian-Webhook-Identifier", "a"), want: id("a")},
-		"Shopify":           {sender: Sender{Preset: "shopify"}, header: headerOf("X-Shopify-Webhook-Id", "a", "X-Shopify-Event-Id", "b"), want: id("a")},
-		"Svix":              {sender: Sender{Preset: "svix"}, header: headerOf("svix-id", "a"), want: id("a")},
-		"Stripe":            {sender: Sender{Preset: "stripe"}, header: headerOf("Idempotency-Key", "unsigned"), body: `{"data":{"id":"b"},"id":"a"}`, want: id("a")},
-		"Slack's event":     {sender: Sender{Preset: "slack"}, header: headerOf("X-Slack-Signature", "b"), body: `{"event_id":"a"}`, want: id("a")},
-		"Slack's command":   {sender: Sender{Preset: "slack"}, header: headerOf("X-Slack-Signature", "a"), body: `text=hi`, want: id("a")},
-		"Slack's challenge": {sender: Sender{Preset: "slack", ID: "body:x"}, body: `{"type":"url_verification","challenge":"c"}`, want: Delivery{Ping: true, Challenge: "c"}},
-		"ping":              {sender: Sender{ID: "body:x"}, header: headerOf("X-GitHub-Event", "ping"), want: Delivery{Ping: true}},
-		"header":            {sender: Sender{Preset: "stripe", ID: "header:x-id"}, header: headerOf("X-Id", "a"), body: `{"id":"b"}`, want: id("a")},
-		"large number":      {sender: Sender{ID: "body:order.id"}, body: `{"order":{"id":820982911946154508}}`, want: id("820982911946154508")},
-		"form":              {sender: Sender{ID: "body:sid"}, header: headerOf("Content-Type", "application/x-www-form-urlencoded"), body: `sid=a`, want: id("a")},
-		"missing":           {sender: Sender{ID: "body:order.id"}, header: headerOf("Idempotency-Key", "a"), body: `{"order":[]}`, refusal: "no delivery id in body:order.id"},
-		"null":              {sender: Sender{ID: "body:id"}, body: `{"id":null}`, refusal: "no delivery id"},
-		"broken body":       {sender: Sender{ID: "body:id"}, header: headerOf("Content-Type", "application/json"), body: `{`, refusal: "not JSON"},
+		"as stored":       {header: headerOf("X-GitHub-Delivery", "abc"), want: Delivery{ID: "ungWv48Bz-pBQUDeXa4iIw"}},
+		"no preset":       {header: headerOf("X-Shopify-Webhook-Id", "a"), body: `{"id":1,"type":"url_verification"}`},
+		"Gitea":           {sender: Sender{Preset: "gitea"}, header: headerOf("X-Gitea-Delivery", "a"), want: id("a")},
+		"Jira":            {sender: Sender{Preset: "jira"}, header: headerOf("X-Atlassian-Webhook-Identifier", "a"), want: id("a")},
+		"Shopify":         {sender: Sender{Preset: "shopify"}, header: headerOf("X-Shopify-Webhook-Id", "a", "X-Shopify-Event-Id", "b"), want: id("a")},
+		"Svix":            {sender: Sender{Preset: "svix"}, header: headerOf("svix-id", "a"), want: id("a")},
+		"Stripe":          {sender: Sender{Preset: "stripe"}, header: headerOf("Idempotency-Key", "unsigned"), body: `{"data":{"id":"b"},"id":"a"}`, want: id("a")},
+		"Slack event":     {sender: Sender{Preset: "slack"}, header: headerOf("X-Slack-Signature", "b"), body: `{"event_id":"a"}`, want: id("a")},
+		"Slack command":   {sender: Sender{Preset: "slack"}, header: headerOf("X-Slack-Signature", "a"), body: `text=hi`, want: id("a")},
+		"Slack challenge": {sender: Sender{Preset: "slack", ID: "body:x"}, body: `{"type":"url_verification","challenge":"c"}`, want: Delivery{Ping: true, Challenge: "c"}},
+		"ping":            {sender: Sender{ID: "body:x"}, header: headerOf("X-GitHub-Event", "ping"), want: Delivery{Ping: true}},
+		"header":          {sender: Sender{Preset: "stripe", ID: "header:x-id"}, header: headerOf("X-Id", "a"), body: `{"id":"b"}`, want: id("a")},
+		"large number":    {sender: Sender{ID: "body:order.id"}, body: `{"order":{"id":820982911946154508}}`, want: id("820982911946154508")},
+		"form":            {sender: Sender{ID: "body:sid"}, header: headerOf("Content-Type", "application/x-www-form-urlencoded"), body: `sid=a`, want: id("a")},
+		"missing":         {sender: Sender{ID: "body:order.id"}, header: headerOf("Idempotency-Key", "a"), body: `{"order":[]}`, refusal: "no delivery id in body:order.id"},
+		"null":            {sender: Sender{ID: "body:id"}, body: `{"id":null}`, refusal: "no delivery id"},
+		"broken body":     {sender: Sender{ID: "body:id"}, header: headerOf("Content-Type", "application/json"), body: `{`, refusal: "not JSON"},
 	} {
 		got, err := c.sender.Identify(c.header, []byte(c.body))
 		if got != c.want || (err == nil) != (c.refusal == "") || err != nil && !strings.Contains(err.Error(), c.refusal) {

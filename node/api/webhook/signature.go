@@ -26,7 +26,7 @@ type scheme struct {
 // signed is a request whose signature is to be verified.
 type signed struct {
 	http.Header
-	name, value string // of the header with the signature
+	name, value string // of the signature header
 	body        []byte
 	secret      string
 	now         time.Time
@@ -52,14 +52,14 @@ func verifyBody(s signed) error {
 	if payload, ok := formPayload(s.Header, s.body); ok && isGitForge(s.Header) && matches(payload) {
 		return nil
 	}
-	return fmt.Errorf("the signature in %s was made with another secret, or the body was changed on its way", s.name)
+	return fmt.Errorf("the signature in %s was created with a different secret, or the body was modified in transit", s.name)
 }
 
 // verifyStandard follows Standard Webhooks. Svix uses the same scheme with another header prefix.
 func verifyStandard(s signed) error {
 	key, err := base64.StdEncoding.DecodeString(strings.TrimPrefix(s.secret, keyPrefix))
 	if err != nil {
-		return fmt.Errorf("the request is signed in %s, which needs a secret that is whsec_ and a key in base64", s.name)
+		return fmt.Errorf("the request is signed in %s, which requires a secret that consists of whsec_ and a base64 key", s.name)
 	}
 	prefix := strings.TrimSuffix(s.name, "Signature")
 	timestamp := s.Get(prefix + "Timestamp")
@@ -91,11 +91,11 @@ func verifyStripe(s signed) error {
 // recent, which prevents a recorded request from being replayed later.
 func (s signed) check(signatures []string, want, timestamp, timestampHeader string) error {
 	if !slices.ContainsFunc(signatures, func(given string) bool { return equal(given, want) }) {
-		return fmt.Errorf("the signature in %s was made with another secret, or the request was changed on its way", s.name)
+		return fmt.Errorf("the signature in %s was created with a different secret, or the request was modified in transit", s.name)
 	}
 	seconds, err := strconv.ParseInt(timestamp, 10, 64)
 	if err != nil || s.now.Sub(time.Unix(seconds, 0)).Abs() > tolerance {
-		return fmt.Errorf("the time in %s is more than five minutes from the clock of this node", timestampHeader)
+		return fmt.Errorf("the timestamp in %s differs from this node's clock by more than five minutes", timestampHeader)
 	}
 	return nil
 }

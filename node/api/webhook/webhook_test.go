@@ -14,11 +14,11 @@ import (
 func TestAuthenticate(t *testing.T) {
 	t.Parallel()
 	const (
-		phrase, greeting, ofGitHub = "It's a Secret to Everybody", "Hello, World!", "sha256=757107ea0eb2509fc211221cce984b8a37570b6d7586c22c46f4379c8b043e17"
-		key, numbered, ofStandard  = "whsec_" + "MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw", `{"test": 2432232314}`, "v1,g0hM9SsE+OTPJTGt/tmIKtSyZlE3uFJELVlNIOLJ1OE="
+		phrase, greeting, githubSig = "It's a Secret to Everybody", "Hello, World!", "sha256=757107ea0eb2509fc211221cce984b8a37570b6d7586c22c46f4379c8b043e17"
+		key, payload, standardSig   = "whsec_" + "MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw", `{"test": 2432232314}`, "v1,g0hM9SsE+OTPJTGt/tmIKtSyZlE3uFJELVlNIOLJ1OE="
 	)
-	const ofJira = "sha256=a4771c39fbe90f317c7824e83ddef3caae9cb3d976c214ace1f2937e133263c9"
-	gitea := map[string]string{"X-Hub-Signature-256": ofGitHub, "X-GitHub-Event": "push", "Content-Type": "application/x-www-form-urlencoded"}
+	const jiraSig = "sha256=a4771c39fbe90f317c7824e83ddef3caae9cb3d976c214ace1f2937e133263c9"
+	gitea := map[string]string{"X-Hub-Signature-256": githubSig, "X-GitHub-Event": "push", "Content-Type": "application/x-www-form-urlencoded"}
 	standard := func(id, signature string) map[string]string {
 		return map[string]string{"webhook-id": "msg_p5jXN8AQM9LWM0D4loKWxJe" + id, "webhook-timestamp": "1614265330", "webhook-signature": signature}
 	}
@@ -28,31 +28,31 @@ func TestAuthenticate(t *testing.T) {
 		late                time.Duration
 		want                string
 	}{
-		"address":            {secret: phrase, query: phrase},
-		"wrong address":      {secret: phrase, query: phrase + "!", want: "in the address is wrong"},
-		"nothing":            {secret: phrase, want: "neither"},
-		"bearer":             {secret: phrase, header: map[string]string{"Authorization": "Bearer " + phrase}},
-		"lowercase scheme":   {secret: phrase, header: map[string]string{"Authorization": "bearer " + phrase}},
-		"no scheme":          {secret: phrase, header: map[string]string{"Authorization": phrase}},
-		"basic":              {secret: phrase, header: map[string]string{"Authorization": "Basic " + base64.StdEncoding.EncodeToString([]byte("any:"+phrase))}},
-		"wrong password":     {secret: phrase, header: map[string]string{"Authorization": "Basic eDp5"}, want: "Authorization is wrong"},
-		"Jira":               {secret: phrase, body: "Hello World!", header: map[string]string{"X-Hub-Signature": ofJira}},
-		"SHA-1 beside":       {secret: phrase, body: greeting, header: map[string]string{"X-Hub-Signature": "sha1=00", "X-Hub-Signature-256": ofGitHub}},
-		"Gitea's form":       {secret: phrase, body: "payload=" + url.QueryEscape(greeting), header: gitea},
-		"unsigned field":     {secret: phrase, body: "admin=1&payload=" + url.QueryEscape(greeting), header: gitea, want: "another secret"},
-		"needs a preset":     {secret: phrase, header: map[string]string{"Stripe-Signature": "t=1"}, want: "--sender stripe"},
-		"login of a proxy":   {secret: phrase, query: phrase, header: map[string]string{"Authorization": "Basic eDp5"}},
-		"GitLab's token":     {secret: phrase, header: map[string]string{"X-Gitlab-Token": phrase}},
-		"another token":      {secret: key, header: map[string]string{"X-Gitlab-Token": phrase}, want: "X-Gitlab-Token is wrong"},
-		"GitHub":             {secret: phrase, body: greeting, header: map[string]string{"X-Hub-Signature-256": ofGitHub}},
-		"changed body":       {secret: phrase, body: greeting + "\n", header: map[string]string{"X-Hub-Signature-256": ofGitHub}, want: "another secret"},
-		"standard":           {secret: key, body: numbered, header: standard("k", ofStandard)},
-		"one of several":     {secret: key, body: numbered, header: standard("k", "v1,eA== "+ofStandard+" v1a,eA==")},
-		"changed id":         {secret: key, body: numbered, header: standard("x", ofStandard), want: "another secret"},
-		"old":                {secret: key, body: numbered, header: standard("k", ofStandard), late: 6 * time.Minute, want: "five minutes"},
-		"early":              {secret: key, body: numbered, header: standard("k", ofStandard), late: -6 * time.Minute, want: "five minutes"},
-		"no key":             {secret: phrase, body: numbered, header: standard("k", ofStandard), want: "whsec_"},
-		"a key of their own": {secret: phrase, query: phrase, body: numbered, header: standard("k", ofStandard)},
+		"secret in URL":     {secret: phrase, query: phrase},
+		"wrong URL":         {secret: phrase, query: phrase + "!", want: "in the address is wrong"},
+		"nothing":           {secret: phrase, want: "neither"},
+		"bearer":            {secret: phrase, header: map[string]string{"Authorization": "Bearer " + phrase}},
+		"lowercase scheme":  {secret: phrase, header: map[string]string{"Authorization": "bearer " + phrase}},
+		"no scheme":         {secret: phrase, header: map[string]string{"Authorization": phrase}},
+		"basic":             {secret: phrase, header: map[string]string{"Authorization": "Basic " + base64.StdEncoding.EncodeToString([]byte("any:"+phrase))}},
+		"wrong password":    {secret: phrase, header: map[string]string{"Authorization": "Basic eDp5"}, want: "Authorization is wrong"},
+		"Jira":              {secret: phrase, body: "Hello World!", header: map[string]string{"X-Hub-Signature": jiraSig}},
+		"SHA-1 as well":     {secret: phrase, body: greeting, header: map[string]string{"X-Hub-Signature": "sha1=00", "X-Hub-Signature-256": githubSig}},
+		"Gitea form":        {secret: phrase, body: "payload=" + url.QueryEscape(greeting), header: gitea},
+		"unsigned field":    {secret: phrase, body: "admin=1&payload=" + url.QueryEscape(greeting), header: gitea, want: "a different secret"},
+		"needs a preset":    {secret: phrase, header: map[string]string{"Stripe-Signature": "t=1"}, want: "--sender stripe"},
+		"login for a proxy": {secret: phrase, query: phrase, header: map[string]string{"Authorization": "Basic eDp5"}},
+		"GitLab token":      {secret: phrase, header: map[string]string{"X-Gitlab-Token": phrase}},
+		"another token":     {secret: key, header: map[string]string{"X-Gitlab-Token": phrase}, want: "X-Gitlab-Token is wrong"},
+		"GitHub":            {secret: phrase, body: greeting, header: map[string]string{"X-Hub-Signature-256": githubSig}},
+		"changed body":      {secret: phrase, body: greeting + "\n", header: map[string]string{"X-Hub-Signature-256": githubSig}, want: "a different secret"},
+		"standard":          {secret: key, body: payload, header: standard("k", standardSig)},
+		"one of several":    {secret: key, body: payload, header: standard("k", "v1,eA== "+standardSig+" v1a,eA==")},
+		"changed id":        {secret: key, body: payload, header: standard("x", standardSig), want: "a different secret"},
+		"old":               {secret: key, body: payload, header: standard("k", standardSig), late: 6 * time.Minute, want: "five minutes"},
+		"early":             {secret: key, body: payload, header: standard("k", standardSig), late: -6 * time.Minute, want: "five minutes"},
+		"no key":            {secret: phrase, body: payload, header: standard("k", standardSig), want: "whsec_"},
+		"sender's own key":  {secret: phrase, query: phrase, body: payload, header: standard("k", standardSig)},
 	} {
 		r := httptest.NewRequest("POST", "/hooks/H?secret="+url.QueryEscape(c.query), nil)
 		for name, value := range c.header {
@@ -65,7 +65,7 @@ func TestAuthenticate(t *testing.T) {
 	}
 }
 
-func TestNewSecretsFitGitLabAndAddresses(t *testing.T) {
+func TestNewSecretsAreValidForGitLabAndURLs(t *testing.T) {
 	t.Parallel()
 	for range 20 {
 		secret := NewSecret()
@@ -84,7 +84,7 @@ func TestParse(t *testing.T) {
 		{"application/json; charset=utf-8", "", "\uFEFF{\"a\": 1.50}\n", `{"a": 1.50}`},
 		{"application/cloudevents+json", "", `[1]`, `[1]`},
 		{"application/json", "", " ", ""},
-		{"application/json", "", `{"a":`, "the body is not JSON: it goes wrong at byte 5"},
+		{"application/json", "", `{"a":`, "the body is not JSON: syntax error at byte 5"},
 		{form, "", `{"a":"b&c"}`, `{"a":"b&c"}`},
 		{"", "", `{"a":1}`, `{"a":1}`},
 		{"", "", `hello`, `"hello"`},
@@ -100,11 +100,11 @@ func TestParse(t *testing.T) {
 		{form, "", "_charset_=latin1&a=%EB", `{"_charset_":"latin1","a":"ë"}`},
 		{form, "", "text=a;b", `{"text":"a;b"}`},
 		{form, "", "a=%FF", errEncoding.Error()},
-		{form, "", "a=%", "the body is not a form, although its Content-Type says so"},
+		{form, "", "a=%", "the body is not a valid form, although its Content-Type declares one"},
 		{form, "push", "payload=%7B%22a%22%3A1%7D", `{"a":1}`},
 		{form, "", "payload=1", `{"payload":"1"}`},
 		{"multipart/form-data; boundary=b", "", parts + "--\r\n", `{"a":"1"}`},
-		{"multipart/form-data; boundary=b", "", strings.TrimSuffix(parts, "--b"), "the body is not a whole form, although its Content-Type says so"},
+		{"multipart/form-data; boundary=b", "", strings.TrimSuffix(parts, "--b"), "the body is not a complete form, although its Content-Type declares one"},
 	} {
 		body, err := Sender{}.Parse(http.Header{"Content-Type": {c.kind}, "X-Github-Event": {c.event}}, []byte(c.body))
 		got := string(body.JSON)

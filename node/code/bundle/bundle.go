@@ -35,7 +35,7 @@ type Bundle struct {
 	Key     string // hex SHA-256 of Content, which is its blob key
 	Files   []string
 	Size    int64 // total size of the files before packing, in bytes
-	Left    []Link
+	Skipped []Link
 
 	dir     string
 	outside map[string]bool // Files reached through symlinks that leave the project
@@ -55,7 +55,7 @@ type File struct {
 
 func (e *TooLargeError) Error() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "the project has %s, more than %s. Its largest files:", humanize.Bytes(uint64(e.Size)), humanize.Bytes(uint64(e.MaxSize)))
+	fmt.Fprintf(&b, "the project is %s, which exceeds %s. Its largest files:", humanize.Bytes(uint64(e.Size)), humanize.Bytes(uint64(e.MaxSize)))
 	for _, f := range e.Largest {
 		fmt.Fprintf(&b, "\n  %8s  %s", humanize.Bytes(uint64(f.Size)), f.Path)
 	}
@@ -78,7 +78,7 @@ func Pack(dir string, o Options) (*Bundle, error) {
 	}
 	maxSize := cmp.Or(o.MaxSize, DefaultMaxSize)
 	b := &Bundle{dir: dir}
-	if names, b.outside, b.Left, err = followLinks(dir, names, maxSize); err != nil {
+	if names, b.outside, b.Skipped, err = followLinks(dir, names, maxSize); err != nil {
 		return nil, err
 	}
 	if err := b.measure(root, names, maxSize); err != nil {

@@ -53,7 +53,7 @@ var shop = map[string]string{
 
 var shopFiles = []string{".gitignore", "data/keep.csv", "folder", "lib/.gitignore", "lib/a.py", "shop.py", "within"}
 
-func TestWhatBelongsIntoABundle(t *testing.T) {
+func TestBundleContents(t *testing.T) {
 	for _, withGit := range []bool{false, true} {
 		dir := project(t, shop)
 		if withGit {
@@ -91,8 +91,8 @@ func TestWhatBelongsIntoABundle(t *testing.T) {
 			if want = slices.Compact(want); !slices.Equal(b.Files, want) {
 				t.Errorf("with Git %v, include %q:\n got %q\nwant %q", withGit, c.include, b.Files, want)
 			}
-			if want := []Link{{"nowhere", "the link leads nowhere"}, {"up", "the link leads to a folder that has the project itself"}}; !slices.Equal(b.Left, want) {
-				t.Errorf("left out %q, want %q", b.Left, want)
+			if want := []Link{{"nowhere", "the link is broken"}, {"up", "the link points to a folder that contains the project itself"}}; !slices.Equal(b.Skipped, want) {
+				t.Errorf("skipped %q, want %q", b.Skipped, want)
 			}
 		}
 	}
@@ -103,7 +103,7 @@ func TestWhatBelongsIntoABundle(t *testing.T) {
 	}
 }
 
-func TestABundleComesBackAsItWas(t *testing.T) {
+func TestBundleRoundTrip(t *testing.T) {
 	dir := project(t, shop)
 	if err := os.Chmod(filepath.Join(dir, "shop.py"), 0o700); err != nil {
 		t.Fatal(err)
@@ -127,30 +127,30 @@ func TestABundleComesBackAsItWas(t *testing.T) {
 	}
 	two, err := Pack(to, Options{})
 	if err != nil || two.Key != one.Key {
-		t.Errorf("the same files give another bundle: %v\n%q\n%q", err, one.Files, two.Files)
+		t.Errorf("the same files produce a different bundle: %v\n%q\n%q", err, one.Files, two.Files)
 	}
-	var found *FaultError
-	for what, content := range map[string][]byte{"half of a bundle": one.Content[:len(one.Content)/2], "a text": []byte("import coflux")} {
-		if err := Unpack(bytes.NewReader(content), to+"2"); !errors.As(err, &found) {
+	var fault *FaultError
+	for what, content := range map[string][]byte{"half a bundle": one.Content[:len(one.Content)/2], "plain text": []byte("import coflux")} {
+		if err := Unpack(bytes.NewReader(content), to+"2"); !errors.As(err, &fault) {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
-	torn := io.MultiReader(bytes.NewReader(one.Content[:9]), iotest.ErrReader(syscall.EIO))
-	if err := Unpack(torn, to+"2"); !errors.Is(err, syscall.EIO) || errors.As(err, &found) {
-		t.Errorf("what the machine cannot read is blamed on the bundle: %v", err)
+	failing := io.MultiReader(bytes.NewReader(one.Content[:9]), iotest.ErrReader(syscall.EIO))
+	if err := Unpack(failing, to+"2"); !errors.Is(err, syscall.EIO) || errors.As(err, &fault) {
+		t.Errorf("a local read error is attributed to the bundle: %v", err)
 	}
 	left, err := os.ReadDir(filepath.Dir(to))
 	if err != nil || len(left) != 1 {
-		t.Errorf("beside it lie %v %v", left, err)
+		t.Errorf("the parent directory contains %v %v", left, err)
 	}
 }
 
 // Clients may create bundles with tar, which also writes entries for directories.
-func TestABundleOfTar(t *testing.T) {
+func TestBundleCreatedByTar(t *testing.T) {
 	dir := project(t, map[string]string{"shop.py": "import coflux", "lib/a.py": "a", "within": "-> lib/a.py"})
 	packed, err := exec.Command("tar", "-C", dir, "-c", ".").Output()
 	if err != nil {
-		t.Skip("there is no program tar: ", err)
+		t.Skip("tar is not available: ", err)
 	}
 	zip, err := zstd.NewWriter(nil)
 	if err != nil {
@@ -165,7 +165,7 @@ func TestABundleOfTar(t *testing.T) {
 	}
 }
 
-func TestALargeProjectIsRefusedWithItsLargestFiles(t *testing.T) {
+func TestTooLargeErrorListsLargestFiles(t *testing.T) {
 	files := map[string]string{"large.bin": strings.Repeat("x", 3000)}
 	for _, name := range strings.Split("abcdefghijkl", "") {
 		files[name] = "x"
@@ -181,26 +181,26 @@ func TestALargeProjectIsRefusedWithItsLargestFiles(t *testing.T) {
 	}
 }
 
-func TestNothingIsWrittenOutsideOfTheDirectory(t *testing.T) {
+func TestUnpackStaysInsideDirectory(t *testing.T) {
 	file := func(name string) tar.Header { return tar.Header{Typeflag: tar.TypeReg, Name: name, Mode: 0o644} }
 	link := func(name, to string) tar.Header {
 		return tar.Header{Typeflag: tar.TypeSymlink, Name: name, Linkname: to, Mode: 0o777}
 	}
-	for name, heads := range map[string][]tar.Header{
-		"parent":            {file("../victim")},
-		"parent within":     {file("a/../../victim")},
-		"absolute":          {file("/tmp/victim")},
-		"through a link":    {link("a", ".."), file("a/victim")},
-		"through two links": {link("a", "."), link("b", "a/.."), file("b/victim")},
-		"through a file":    {link("a", "../victim"), file("a")},
-		"a link alone":      {link("a", "/etc/passwd")},
-		"a link upwards":    {link("a", "..")},
-		"a hard link":       {{Typeflag: tar.TypeLink, Name: "a", Linkname: "/etc/passwd"}},
-		"a device":          {{Typeflag: tar.TypeChar, Name: "a", Devmajor: 1, Devminor: 3}},
-		"twice":             {file("a"), file("a")},
-		"within a file":     {file("a"), file("a/b")},
-		"a long name":       {file(strings.Repeat("a", 256))},
-		"a circle":          {link("a", "b"), link("b", "a")},
+	for name, headers := range map[string][]tar.Header{
+		"parent":               {file("../victim")},
+		"nested parent":        {file("a/../../victim")},
+		"absolute":             {file("/tmp/victim")},
+		"through a link":       {link("a", ".."), file("a/victim")},
+		"through two links":    {link("a", "."), link("b", "a/.."), file("b/victim")},
+		"through a file":       {link("a", "../victim"), file("a")},
+		"an absolute link":     {link("a", "/etc/passwd")},
+		"a link to the parent": {link("a", "..")},
+		"a hard link":          {{Typeflag: tar.TypeLink, Name: "a", Linkname: "/etc/passwd"}},
+		"a device":             {{Typeflag: tar.TypeChar, Name: "a", Devmajor: 1, Devminor: 3}},
+		"twice":                {file("a"), file("a")},
+		"within a file":        {file("a"), file("a/b")},
+		"a long name":          {file(strings.Repeat("a", 256))},
+		"a cycle":              {link("a", "b"), link("b", "a")},
 	} {
 		var packed bytes.Buffer
 		zip, err := zstd.NewWriter(&packed)
@@ -208,7 +208,7 @@ func TestNothingIsWrittenOutsideOfTheDirectory(t *testing.T) {
 			t.Fatal(err)
 		}
 		to := tar.NewWriter(zip)
-		for _, head := range heads {
+		for _, head := range headers {
 			if err := to.WriteHeader(&head); err != nil {
 				t.Fatal(err)
 			}
@@ -217,17 +217,17 @@ func TestNothingIsWrittenOutsideOfTheDirectory(t *testing.T) {
 			t.Fatal(err)
 		}
 		dir := t.TempDir()
-		var found *FaultError
-		if err := Unpack(&packed, filepath.Join(dir, "code")); !errors.As(err, &found) || strings.Contains(found.Reason, dir) {
+		var fault *FaultError
+		if err := Unpack(&packed, filepath.Join(dir, "code")); !errors.As(err, &fault) || strings.Contains(fault.Reason, dir) {
 			t.Errorf("%s: %v", name, err)
 		}
 		if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {
-			t.Errorf("%s: it left %v %v", name, left, err)
+			t.Errorf("%s: left behind %v %v", name, left, err)
 		}
 	}
 }
 
-func TestAStampChangesWithTheFiles(t *testing.T) {
+func TestStampChangesWithFiles(t *testing.T) {
 	dir, seen := project(t, shop), map[string]bool{}
 	for i, change := range []func() error{
 		func() error { return nil },
@@ -249,7 +249,7 @@ func TestAStampChangesWithTheFiles(t *testing.T) {
 	}
 }
 
-func TestAProjectInAnIgnoredDirectory(t *testing.T) {
+func TestProjectInIgnoredDirectory(t *testing.T) {
 	dir := project(t, map[string]string{".gitignore": "/work\n", "work/shop/a.py": "", "work/shop/.gitignore": "*.csv", "work/shop/b.csv": ""})
 	git(t, dir, "init", "-q")
 	b, err := Pack(filepath.Join(dir, "work", "shop"), Options{})
@@ -259,11 +259,11 @@ func TestAProjectInAnIgnoredDirectory(t *testing.T) {
 }
 
 // Nodes have no files from outside the project, so the targets of such links are packed.
-func TestLinksOutOfAProject(t *testing.T) {
+func TestSymlinksOutsideProject(t *testing.T) {
 	t.Parallel()
-	beside := project(t, map[string]string{"common/money.py": "m", "common/.env": "PASSWORD=x", "common/within": "-> money.py", "common/gone": "-> nothing", "common/more": "-> ../half", "one.py": "1", "a.pem": "", "data/big": strings.Repeat("x", 1000), "half/x": strings.Repeat("x", 600)})
-	dir := project(t, map[string]string{"shop.py": "", "common": "-> " + beside + "/common", "one.py": "-> " + beside + "/one.py", "cert": "-> " + beside + "/a.pem", "data": "-> " + beside + "/data",
-		"model.bin": "-> " + beside + "/data/big", "own.txt": strings.Repeat("x", 500), "half": "-> " + beside + "/half"})
+	outside := project(t, map[string]string{"common/money.py": "m", "common/.env": "PASSWORD=x", "common/within": "-> money.py", "common/gone": "-> nothing", "common/more": "-> ../half", "one.py": "1", "a.pem": "", "data/big": strings.Repeat("x", 1000), "half/x": strings.Repeat("x", 600)})
+	dir := project(t, map[string]string{"shop.py": "", "common": "-> " + outside + "/common", "one.py": "-> " + outside + "/one.py", "cert": "-> " + outside + "/a.pem", "data": "-> " + outside + "/data",
+		"model.bin": "-> " + outside + "/data/big", "own.txt": strings.Repeat("x", 500), "half": "-> " + outside + "/half"})
 	b, err := Pack(dir, Options{MaxSize: 999})
 	if err != nil {
 		t.Fatal(err)
@@ -271,9 +271,9 @@ func TestLinksOutOfAProject(t *testing.T) {
 	if want := []string{"common/money.py", "common/within", "one.py", "own.txt", "shop.py"}; !slices.Equal(b.Files, want) {
 		t.Errorf("got %q, want %q", b.Files, want)
 	}
-	const much = "the link leads to more than --max-size allows"
-	if want := []Link{{"cert", "the link leads to what may be a secret"}, {"common/gone", "the link leads nowhere"}, {"common/more", "the link leads to a folder, and lies behind another link"}, {"data", much}, {"half", much}, {"model.bin", much}}; !slices.Equal(b.Left, want) {
-		t.Errorf("left out %q, want %q", b.Left, want)
+	const tooLarge = "the link points to more data than --max-size allows"
+	if want := []Link{{"cert", "the link points to something that may be a secret"}, {"common/gone", "the link is broken"}, {"common/more", "the link points to a folder and is itself behind another link"}, {"data", tooLarge}, {"half", tooLarge}, {"model.bin", tooLarge}}; !slices.Equal(b.Skipped, want) {
+		t.Errorf("skipped %q, want %q", b.Skipped, want)
 	}
 	to := filepath.Join(t.TempDir(), "code")
 	if err := Unpack(bytes.NewReader(b.Content), to); err != nil {
@@ -281,14 +281,14 @@ func TestLinksOutOfAProject(t *testing.T) {
 	}
 	for name, want := range map[string]string{"common/money.py": "m", "common/within": "m", "one.py": "1"} {
 		if text, err := os.ReadFile(filepath.Join(to, name)); string(text) != want {
-			t.Errorf("%s has %q %v", name, text, err)
+			t.Errorf("%s contains %q %v", name, text, err)
 		}
 	}
 	before, err := Stamp(dir, Options{})
 	if err == nil {
-		err = os.WriteFile(filepath.Join(beside, "common", "money.py"), []byte("more"), 0o600)
+		err = os.WriteFile(filepath.Join(outside, "common", "money.py"), []byte("more"), 0o600)
 	}
 	if after, stampErr := Stamp(dir, Options{}); err != nil || stampErr != nil || before == after {
-		t.Errorf("a change behind a link goes unnoticed: %v %v", err, stampErr)
+		t.Errorf("a change to a link's target was not detected: %v %v", err, stampErr)
 	}
 }

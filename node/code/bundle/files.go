@@ -58,11 +58,11 @@ func excluded(name string, excludedDirs map[string]bool) bool {
 func included(dir, pattern string) ([]string, error) {
 	pattern = strings.TrimSuffix(pattern, "/")
 	if !doublestar.ValidatePattern(pattern) || !fs.ValidPath(pattern) {
-		return nil, fmt.Errorf("include %q is not a pattern of paths in the project: write data/*.csv, or models/**", pattern)
+		return nil, fmt.Errorf("include %q is not a valid path pattern within the project: use a form like data/*.csv or models/**", pattern)
 	}
 	found, err := doublestar.Glob(os.DirFS(dir), "{"+pattern+","+pattern+"/**}", doublestar.WithFilesOnly(), doublestar.WithNoFollow())
 	if err == nil && len(found) == 0 {
-		err = errors.New("no file fits it")
+		err = errors.New("no file matches it")
 	}
 	if err != nil {
 		return nil, fmt.Errorf("include %q: %w", pattern, err)

@@ -14,7 +14,7 @@ import (
 // FuzzUnpack unpacks arbitrary tar data. It is written completely or not at all, nothing is written
 // outside the directory, and errors are attributed to the bundle.
 func FuzzUnpack(f *testing.F) {
-	for _, heads := range [][]tar.Header{
+	for _, headers := range [][]tar.Header{
 		{{Typeflag: tar.TypeReg, Name: "a.py", Size: 3, Mode: 0o644}, {Typeflag: tar.TypeSymlink, Name: "b", Linkname: "a.py"}},
 		{{Typeflag: tar.TypeDir, Name: "./"}, {Typeflag: tar.TypeReg, Name: "./a/b", Size: 3}},
 		{{Typeflag: tar.TypeSymlink, Name: "a", Linkname: ".."}, {Typeflag: tar.TypeReg, Name: "a/victim"}},
@@ -22,7 +22,7 @@ func FuzzUnpack(f *testing.F) {
 	} {
 		var out bytes.Buffer
 		to := tar.NewWriter(&out)
-		for _, head := range heads {
+		for _, head := range headers {
 			if err := to.WriteHeader(&head); err != nil {
 				f.Fatal(err)
 			}
@@ -49,19 +49,19 @@ func FuzzUnpack(f *testing.F) {
 			t.Fatal(err)
 		}
 		err := Unpack(bytes.NewReader(zip.EncodeAll(packed, nil)), to)
-		var found *FaultError
-		if err != nil && !errors.As(err, &found) {
-			t.Errorf("the machine is blamed: %v", err)
+		var fault *FaultError
+		if err != nil && !errors.As(err, &fault) {
+			t.Errorf("the error is not attributed to the bundle: %v", err)
 		}
 		want := 1
 		if err != nil {
 			want = 0
 		}
 		if left, _ := os.ReadDir(filepath.Dir(to)); len(left) != want {
-			t.Errorf("it left %v, and the error %v", left, err)
+			t.Errorf("left behind %v, with error %v", left, err)
 		}
 		if left, _ := os.ReadDir(dir); len(left) != 1 {
-			t.Errorf("it has written beside its directory: %v", left)
+			t.Errorf("Unpack wrote outside its directory: %v", left)
 		}
 	})
 }

@@ -11,7 +11,7 @@ import (
 )
 
 // Link is a symlink that is not packed, and the reason.
-type Link struct{ Path, Why string }
+type Link struct{ Path, Reason string }
 
 // followLinks replaces symlinks that point outside the project with their target files, because the
 // nodes do not have those. outside holds the names of such files. A target that would make the
@@ -52,11 +52,11 @@ func followLinks(dir string, names []string, maxSize int64) (all []string, outsi
 			info, err := os.Stat(filepath.Join(dir, filepath.FromSlash(file)))
 			switch {
 			case errors.Is(err, fs.ErrNotExist):
-				skipped = append(skipped, Link{file, "the link leads nowhere"})
+				skipped = append(skipped, Link{file, "the link is broken"})
 			case err != nil:
 				return nil, nil, nil, err
 			case info.IsDir():
-				skipped = append(skipped, Link{file, "the link leads to a folder, and lies behind another link"})
+				skipped = append(skipped, Link{file, "the link points to a folder and is itself behind another link"})
 			default:
 				all, maxSize = append(all, file), maxSize-info.Size()
 				outside[file] = true
@@ -67,32 +67,32 @@ func followLinks(dir string, names []string, maxSize int64) (all []string, outsi
 	return all, outside, skipped, nil
 }
 
-const reasonTooLarge = "the link leads to more than --max-size allows"
+const reasonTooLarge = "the link points to more data than --max-size allows"
 
 // errTooLarge stops the walk of a directory.
-var errTooLarge = errors.New("it has too much")
+var errTooLarge = errors.New("too large")
 
 // linkTargets lists the files that a symlink points to, relative to the link, or returns the reason
 // why it is omitted.
 func linkTargets(home, link string, maxSize int64) (found []string, why string) {
 	target, err := filepath.EvalSymlinks(link)
 	if err != nil {
-		return nil, "the link leads nowhere"
+		return nil, "the link is broken"
 	}
 	info, err := os.Stat(target)
 	switch {
 	case err != nil:
-		return nil, "the link leads to what cannot be read"
+		return nil, "the link points to something that cannot be read"
 	case excluded(filepath.Base(target), nil):
-		return nil, "the link leads to what may be a secret"
+		return nil, "the link points to something that may be a secret"
 	case info.Mode().IsRegular() && info.Size() > maxSize:
 		return nil, reasonTooLarge
 	case info.Mode().IsRegular():
 		return []string{"."}, ""
 	case !info.IsDir():
-		return nil, "the link leads to no file"
+		return nil, "the link does not point to a regular file"
 	case strings.HasPrefix(home+string(filepath.Separator), strings.TrimSuffix(target, string(filepath.Separator))+string(filepath.Separator)):
-		return nil, "the link leads to a folder that has the project itself"
+		return nil, "the link points to a folder that contains the project itself"
 	}
 	size, count := int64(0), 0
 	err = filepath.WalkDir(target, func(_ string, e fs.DirEntry, err error) error {
@@ -114,7 +114,7 @@ func linkTargets(home, link string, maxSize int64) (found []string, why string) 
 		return nil, reasonTooLarge
 	}
 	if err != nil {
-		return nil, "the link leads to what cannot be read"
+		return nil, "the link points to something that cannot be read"
 	}
 	return found, ""
 }

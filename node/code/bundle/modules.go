@@ -16,8 +16,8 @@ import (
 // directory, and src if packages are located there.
 func SearchPath(dir string) []string {
 	src := filepath.Join(dir, "src")
-	_, isPackage := os.Stat(filepath.Join(src, "__init__.py"))
-	if info, err := os.Stat(src); err == nil && info.IsDir() && errors.Is(isPackage, fs.ErrNotExist) {
+	_, initErr := os.Stat(filepath.Join(src, "__init__.py"))
+	if info, err := os.Stat(src); err == nil && info.IsDir() && errors.Is(initErr, fs.ErrNotExist) {
 		return []string{dir, src}
 	}
 	return []string{dir}
@@ -32,8 +32,8 @@ var (
 
 // Misnamed is a file that imports coflux but whose path is not a valid module name.
 type Misnamed struct {
-	File   string
-	Better string // a path that is valid
+	File      string
+	Suggested string // a path that is valid
 }
 
 // Modules returns the modules among a project's files whose source imports coflux, excluding tests.
@@ -56,7 +56,7 @@ func Modules(dir string, files []string) (all []string, misnamed []Misnamed, err
 		}
 		text, err := os.ReadFile(filepath.Join(dir, filepath.FromSlash(file)))
 		if err != nil {
-			return nil, nil, fmt.Errorf("look for modules: %w", err)
+			return nil, nil, fmt.Errorf("search for modules: %w", err)
 		}
 		switch {
 		case !importsCoflux.Match(text):

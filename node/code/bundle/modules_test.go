@@ -28,6 +28,6 @@ func TestModulesThatImportCoflux(t *testing.T) {
 		t.Errorf("the search path is %v", path)
 	}
 	if dir := project(t, map[string]string{"src/__init__.py": "import coflux"}); len(SearchPath(dir)) != 1 {
-		t.Errorf("src is a package, not a place of packages: %v", SearchPath(dir))
+		t.Errorf("src is a package, not a source root: %v", SearchPath(dir))
 	}
 }

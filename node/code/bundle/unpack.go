@@ -93,11 +93,11 @@ func classifyError(err error) error {
 	case errors.As(err, &link):
 		name, cause = link.New, link.Err
 	default:
-		return fault("the bundle is damaged, or no tar that is compressed with zstd: %v", err)
+		return fault("the bundle is corrupt or is not a zstd-compressed tar: %v", err)
 	}
-	var number syscall.Errno
-	names := []syscall.Errno{syscall.EEXIST, syscall.ENOTDIR, syscall.EISDIR, syscall.ENAMETOOLONG, syscall.ELOOP, syscall.EINVAL}
-	if errors.As(cause, &number) && !slices.Contains(names, number) {
+	var errno syscall.Errno
+	pathErrnos := []syscall.Errno{syscall.EEXIST, syscall.ENOTDIR, syscall.EISDIR, syscall.ENAMETOOLONG, syscall.ELOOP, syscall.EINVAL}
+	if errors.As(cause, &errno) && !slices.Contains(pathErrnos, errno) {
 		return err
 	}
 	return fault("%q in the bundle cannot be written: %v", name, cause)
@@ -122,7 +122,7 @@ func extractAll(root *os.Root, r io.Reader) error {
 		}
 		name := path.Clean(head.Name) // tar itself writes ./shop.py and folder/
 		if !fs.ValidPath(name) {
-			return fault("the bundle has the path %q, which leads out of it", head.Name)
+			return fault("the bundle contains the path %q, which points outside it", head.Name)
 		}
 		if err := extract(root, head, name, from); err != nil {
 			return err
@@ -133,7 +133,7 @@ func extractAll(root *os.Root, r io.Reader) error {
 	}
 	for _, name := range links { // all their targets exist now
 		if _, err := root.Stat(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return fault("the link %q in the bundle leads out of it, or in a circle", name)
+			return fault("the link %q in the bundle points outside it or forms a loop", name)
 		}
 	}
 	return nil
@@ -161,5 +161,5 @@ func extract(root *os.Root, head *tar.Header, name string, content io.Reader) er
 		_, err = io.Copy(file, content)
 		return errors.Join(err, file.Chmod(mode), file.Close()) // regardless of the umask
 	}
-	return fault("%q in the bundle is neither a file nor a directory nor a symbolic link", head.Name)
+	return fault("%q in the bundle is not a file, directory or symbolic link", head.Name)
 }

@@ -64,10 +64,10 @@ type clientDefinition struct {
 func readDefinition(raw json.RawMessage) (d apitype.Definition, err error) {
 	var g clientDefinition
 	if err := json.Unmarshal(raw, &g); err != nil || bytes.Equal(raw, []byte("null")) {
-		return d, errors.New("its definition is not an object with the fields of a workflow, of their kinds")
+		return d, errors.New("its definition is not an object with the fields of a workflow and the correct types")
 	}
 	if d = g.Definition; g.Delay == nil || d.Parameters == nil || d.WaitFor == nil {
-		return d, errors.New("parameters, waitFor and delay must be there")
+		return d, errors.New("parameters, waitFor and delay are required")
 	}
 	d.Delay, d.Requires = *g.Delay, map[string][]string{}
 	for name, values := range g.Requires {
@@ -86,36 +86,36 @@ func readDefinition(raw json.RawMessage) (d apitype.Definition, err error) {
 func checkDefinition(d apitype.Definition) error {
 	switch {
 	case len(d.Parameters) > maxParameters:
-		return fmt.Errorf("it has %d parameters, more than the %d that are possible", len(d.Parameters), maxParameters)
+		return fmt.Errorf("it has %d parameters, more than the maximum of %d", len(d.Parameters), maxParameters)
 	case len(d.WaitFor) > maxWaitFor:
-		return fmt.Errorf("it waits for %d parameters, more than the %d that are possible", len(d.WaitFor), maxWaitFor)
+		return fmt.Errorf("it waits for %d parameters, more than the maximum of %d", len(d.WaitFor), maxWaitFor)
 	case !fields.IsMillis(d.Delay) || !fields.IsMillis(d.Timeout):
-		return errors.New("delay and timeout are milliseconds, not negative")
+		return errors.New("delay and timeout must be non-negative milliseconds")
 	case d.Instruction != nil && (len(*d.Instruction) > 4*maxInstruction || len([]rune(*d.Instruction)) > maxInstruction):
 		return fmt.Errorf("its instruction is longer than %d characters", maxInstruction)
 	case d.Cache != nil && (!validParams(d.Cache.Params) || d.Cache.MaxAge != nil && !fields.IsMillis(*d.Cache.MaxAge)):
-		return errors.New("cache needs params, true, false or a list of indexes, and maxAge in milliseconds if any")
+		return errors.New("cache requires params (true, false or a list of indexes), and maxAge must be in milliseconds if set")
 	case d.Defer != nil && !validParams(d.Defer.Params):
-		return errors.New("defer needs params, true, false or a list of indexes")
+		return errors.New("defer requires params (true, false or a list of indexes)")
 	}
 	if l := d.Limits; l != nil && (l.Memory < 0 || l.CPU < 0 || l.Files < 0) {
-		return errors.New("limits are memory in bytes, cpu in seconds and files, not negative")
+		return errors.New("limits must be non-negative: memory in bytes, cpu in seconds, and files")
 	}
 	if r := d.Retries; r != nil && (r.Limit != nil && *r.Limit < 0 || !fields.IsMillis(r.BackoffMin) || !fields.IsMillis(r.BackoffMax)) {
-		return errors.New("retries need a limit that is not negative, if any, and backoffs in milliseconds")
+		return errors.New("retries require a non-negative limit, if set, and backoffs in milliseconds")
 	}
 	for _, p := range d.Parameters {
 		if !fields.PlainText.MatchString(p.Name) {
-			return fmt.Errorf("%s cannot name a parameter", fields.Quote(p.Name))
+			return fmt.Errorf("%s is not a valid parameter name", fields.Quote(p.Name))
 		}
 		if len(p.Schema) > 0 {
 			if err := schema.Check(string(p.Schema)); err != nil {
-				return fmt.Errorf("the schema of the parameter %s cannot be used: %w", p.Name, err)
+				return fmt.Errorf("the schema of parameter %s cannot be used: %w", p.Name, err)
 			}
 		}
 	}
 	if slices.ContainsFunc(d.WaitFor, func(i int) bool { return i < 0 }) {
-		return errors.New("waitFor holds indexes of parameters from 0 on")
+		return errors.New("waitFor must contain zero-based parameter indexes")
 	}
 	return nil
 }

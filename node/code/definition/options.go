@@ -44,7 +44,8 @@ func newRetryOptions(b *fields.Object, r *apitype.Retries) *state.Retries {
 	return &state.Retries{Limit: r.Limit, BackoffMin: b.CheckMillis("retries.backoffMin", r.BackoffMin), BackoffMax: b.CheckMillis("retries.backoffMax", r.BackoffMax)}
 }
 
-// newDeferOptions returns the arguments by which later submissions replace this one, or nil.
+// newDeferOptions returns the arguments that must match for a later submission to replace this one,
+// or nil.
 func newDeferOptions(b *fields.Object, d *apitype.Defer) *state.Params {
 	if d == nil || string(d.Params) == "false" {
 		return nil
@@ -83,7 +84,7 @@ func parseParams(b *fields.Object, field string, raw json.RawMessage) *state.Par
 	}
 	if json.Unmarshal(raw, &p.Indexes) != nil || p.Indexes == nil || len(p.Indexes) > 20 ||
 		slices.ContainsFunc(p.Indexes, func(i int) bool { return i < 0 || i >= 100 }) {
-		b.Invalid(field, "true, or the places of arguments, counted from 0")
+		b.Invalid(field, "true, or zero-based argument indexes")
 	}
 	return p
 }
@@ -92,7 +93,7 @@ func parseParams(b *fields.Object, field string, raw json.RawMessage) *state.Par
 // before the run starts.
 func checkWaitFor(b *fields.Object, indexes []int) []int {
 	if len(indexes) > maxWaitFor || slices.ContainsFunc(indexes, func(i int) bool { return i < 0 || i >= 100 }) {
-		b.Invalid("waitFor", "the places of arguments, counted from 0")
+		b.Invalid("waitFor", "zero-based argument indexes")
 	}
 	return indexes
 }

@@ -23,17 +23,17 @@ func ParseSource(text json.RawMessage) (*state.Source, error) {
 	}
 	var given apitype.Source
 	if json.Unmarshal(text, &given) != nil || !slices.Contains([]string{state.SourceFiles, state.SourceFunction, state.SourceFinished}, given.Kind) {
-		return nil, errors.New("its trigger is not an object of the kind files, function or finished")
+		return nil, errors.New("its trigger is not an object of kind files, function or finished")
 	}
 	s := state.Source(given)
 	switch {
 	case len(s.Name) > fields.MaxName:
-		return nil, fmt.Errorf("the name of its trigger has more than %d bytes", fields.MaxName)
+		return nil, fmt.Errorf("the name of its trigger is longer than %d bytes", fields.MaxName)
 	case len(s.What) == 0 || len(s.What) > maxWatched || len(s.Exclude) > maxWatched ||
 		slices.ContainsFunc(slices.Concat(s.What, s.Exclude), func(w string) bool { return len(w) > 1024 }):
-		return nil, fmt.Errorf("its trigger names from 1 to %d patterns or workflows, of at most 1024 bytes", maxWatched)
+		return nil, fmt.Errorf("its trigger must list 1 to %d patterns or workflows, of at most 1024 bytes each", maxWatched)
 	case !fields.IsMillis(s.Every) || !fields.IsMillis(s.Timeout) || !fields.IsMillis(s.Rest) || s.Every < 1000 && s.Kind != state.SourceFinished || s.Batch < state.BatchAll:
-		return nil, errors.New("its trigger looks at most once a second, and has no negative numbers")
+		return nil, errors.New("its trigger must poll at most once a second, and must not have negative numbers")
 	}
 	for _, what := range s.What {
 		if _, err := filescan.Parse(what); err != nil && s.Kind == state.SourceFiles {

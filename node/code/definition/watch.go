@@ -10,7 +10,7 @@ import (
 )
 
 // parseWatch decodes the alert options of a definition. It returns nil if there are none.
-func parseWatch(text json.RawMessage) (*state.Watched, error) {
+func parseWatch(text json.RawMessage) (*state.AlertSettings, error) {
 	if len(text) == 0 || string(text) == "null" {
 		return nil, nil
 	}
@@ -23,5 +23,5 @@ func parseWatch(text json.RawMessage) (*state.Watched, error) {
 	if in.Err() != nil {
 		return nil, errors.New("its watch: " + in.Message())
 	}
-	return &state.Watched{LateAfter: o.LateAfter, Deadline: o.Deadline, OnFailure: o.OnFailure}, nil
+	return &state.AlertSettings{LateAfter: o.LateAfter, Deadline: o.Deadline, OnFailure: o.OnFailure}, nil
 }

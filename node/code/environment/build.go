@@ -98,23 +98,23 @@ func (t uvTool) build(ctx context.Context, folder, to string) (string, error) {
 		}
 		return err
 	})
-	if _, missing := os.Stat(filepath.Join(copied, "pyproject.toml")); err == nil && missing != nil { // also support projects with only setup.cfg
+	if _, statErr := os.Stat(filepath.Join(copied, "pyproject.toml")); err == nil && statErr != nil { // also support projects with only setup.cfg
 		err = os.WriteFile(filepath.Join(copied, "pyproject.toml"), []byte("[build-system]\nrequires = [\"setuptools\"]\nbuild-backend = \"setuptools.build_meta:__legacy__\"\n"), 0o600)
 	}
 	if err == nil {
 		_, err = t.run(ctx, "", "build", "--wheel", "--no-python-downloads", "--out-dir", out, copied)
 	}
 	if err != nil {
-		return "", fmt.Errorf("no wheel can be made of the folder %s, and 'uv build --wheel' there says more: %w", folder, err)
+		return "", fmt.Errorf("cannot build a wheel from folder %s (run 'uv build --wheel' there for details): %w", folder, err)
 	}
-	made, err := filepath.Glob(filepath.Join(out, "*.whl"))
-	if err == nil && len(made) != 1 {
-		err = fmt.Errorf("uv has made %d wheels of the folder %s", len(made), folder)
+	wheels, err := filepath.Glob(filepath.Join(out, "*.whl"))
+	if err == nil && len(wheels) != 1 {
+		err = fmt.Errorf("uv built %d wheels from folder %s", len(wheels), folder)
 	}
 	if err != nil {
 		return "", err
 	}
-	return made[0], nil
+	return wheels[0], nil
 }
 
 // walk visits the files of a directory that may be part of a package, skipping hidden directories
@@ -129,8 +129,8 @@ func walk(folder string, visit func(name string, info fs.FileInfo) error) error 
 			return err
 		}
 		if e.IsDir() {
-			_, notVirtual := os.Stat(filepath.Join(path, "pyvenv.cfg"))
-			if e.Name()[0] == '.' || notVirtual == nil || slices.Contains([]string{"__pycache__", "build", "dist", "node_modules"}, e.Name()) || strings.HasSuffix(name, ".egg-info") {
+			_, statErr := os.Stat(filepath.Join(path, "pyvenv.cfg"))
+			if e.Name()[0] == '.' || statErr == nil || slices.Contains([]string{"__pycache__", "build", "dist", "node_modules"}, e.Name()) || strings.HasSuffix(name, ".egg-info") {
 				return fs.SkipDir
 			}
 			return nil

@@ -32,7 +32,7 @@ func (t uvTool) run(ctx context.Context, input string, args ...string) ([]byte, 
 	cmd.Stderr = &errText
 	out, err := cmd.Output()
 	if errors.Is(err, exec.ErrNotFound) {
-		return nil, errors.New("uv is not installed on this machine, and it chooses the packages for the nodes: pip install uv")
+		return nil, errors.New("uv is not installed on this machine, but is required to resolve the packages for the nodes: pip install uv")
 	}
 	if err != nil {
 		return nil, errors.New(cmp.Or(strings.TrimPrefix(strings.TrimSpace(errText.String()), "error: "), err.Error()))
@@ -75,7 +75,7 @@ func (t uvTool) choose(ctx context.Context, kind Target, r request) ([]Wheel, er
 		}
 	}
 	if err := toml.Unmarshal(out, &lock); err != nil {
-		return nil, fmt.Errorf("uv has written what is no TOML: %w", err)
+		return nil, fmt.Errorf("uv produced invalid TOML: %w", err)
 	}
 	var all []Wheel
 	for _, p := range lock.Packages {
@@ -97,14 +97,14 @@ func (t uvTool) choose(ctx context.Context, kind Target, r request) ([]Wheel, er
 		}
 		var found []Wheel
 		for _, w := range p.Wheels {
-			address, err := url.Parse(w.URL)
+			wheelURL, err := url.Parse(w.URL)
 			if err != nil || w.URL == "" || w.Hashes.SHA256 == "" {
 				continue
 			}
-			found = append(found, Wheel{Name: path.Base(address.Path), Key: w.Hashes.SHA256, Sources: []string{w.URL}})
+			found = append(found, Wheel{Name: path.Base(wheelURL.Path), Key: w.Hashes.SHA256, Sources: []string{w.URL}})
 		}
 		if len(found) == 0 {
-			return nil, fmt.Errorf("no registry has a wheel of %s: build one with 'uv build', name its folder in UV_FIND_LINKS, and require the package by its name", strings.TrimSpace(p.Name+" "+p.Version))
+			return nil, fmt.Errorf("no registry has a wheel for %s: build one with 'uv build', list its folder in UV_FIND_LINKS, and require the package by name", strings.TrimSpace(p.Name+" "+p.Version))
 		}
 		all = append(all, bestWheel(found))
 	}
@@ -149,7 +149,7 @@ func platformOf(platform string) (string, error) {
 		i--
 	}
 	if i < 0 {
-		return "", fmt.Errorf("the C library %s is too old for packages: 2.17 is needed", library)
+		return "", fmt.Errorf("the C library %s is too old for packages: 2.17 is required", library)
 	}
 	return fmt.Sprintf("%s-manylinux_2_%d", machine, glibcs[i]), nil
 }

@@ -52,14 +52,14 @@ func findCredentials(t uvTool, packages []byte) *credentials {
 		l.addNamedIndexes(text)
 	}
 	for _, field := range strings.Fields(os.Getenv("UV_INDEX")) {
-		if name, address, named := strings.Cut(field, "="); named && !strings.Contains(name, "/") {
-			l.addFromEnv(name, address)
+		if name, indexURL, named := strings.Cut(field, "="); named && !strings.Contains(name, "/") {
+			l.addFromEnv(name, indexURL)
 		}
 	}
 	for _, text := range texts {
-		for _, address := range urlWithUserinfo.FindAllString(text, -1) {
-			address = variable.ReplaceAllStringFunc(address, func(v string) string { return os.Getenv(strings.Trim(v, "${}")) })
-			if u, err := url.Parse(address); err == nil && u.User != nil {
+		for _, indexURL := range urlWithUserinfo.FindAllString(text, -1) {
+			indexURL = variable.ReplaceAllStringFunc(indexURL, func(v string) string { return os.Getenv(strings.Trim(v, "${}")) })
+			if u, err := url.Parse(indexURL); err == nil && u.User != nil {
 				l.hosts[hostOf(u)] = u.User
 			}
 		}
@@ -98,10 +98,10 @@ func (l *credentials) addNamedIndexes(settings []byte) {
 }
 
 // addFromEnv adds the credentials in UV_INDEX_NAME_USERNAME and UV_INDEX_NAME_PASSWORD.
-func (l *credentials) addFromEnv(name, address string) {
+func (l *credentials) addFromEnv(name, indexURL string) {
 	prefix := "UV_INDEX_" + strings.ToUpper(notInEnvName.ReplaceAllString(name, "_"))
 	user, password := os.Getenv(prefix+"_USERNAME"), os.Getenv(prefix+"_PASSWORD")
-	if u, err := url.Parse(address); err == nil && name != "" && user+password != "" {
+	if u, err := url.Parse(indexURL); err == nil && name != "" && user+password != "" {
 		l.hosts[hostOf(u)] = url.UserPassword(user, password)
 	}
 }

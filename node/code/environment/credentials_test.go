@@ -13,7 +13,7 @@ import (
 
 // Wheels from a private registry are downloaded with the credentials that uv would use, wherever
 // they are configured. No other host receives them.
-func TestWheelsOfPrivateRegistries(t *testing.T) {
+func TestWheelsFromPrivateRegistries(t *testing.T) {
 	content := []byte("a wheel")
 	sum := sha256.Sum256(content)
 	registry := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -26,11 +26,11 @@ func TestWheelsOfPrivateRegistries(t *testing.T) {
 	defer registry.Close()
 	other := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		if r.Header.Get("Authorization") != "" {
-			t.Error("another host gets the login")
+			t.Error("another host received the credentials")
 		}
 	}))
 	defer other.Close()
-	address, withLogin := registry.URL+"/simple", strings.Replace(registry.URL, "://", "://joe:s%2Fecret@", 1)+"/simple"
+	indexURL, withCredentials := registry.URL+"/simple", strings.Replace(registry.URL, "://", "://joe:s%2Fecret@", 1)+"/simple"
 	netrc := "machine 127.0.0.1 login joe password s/ecret\n"
 	for _, c := range []struct {
 		what              string
@@ -38,12 +38,12 @@ func TestWheelsOfPrivateRegistries(t *testing.T) {
 		packages, refused string
 	}{
 		{what: "none", refused: "401"},
-		{what: "a variable", variables: map[string]string{"UV_INDEX": withLogin}},
-		{what: "requirements.txt", packages: "--extra-index-url " + withLogin + "\nshop\n"},
-		{what: "a variable in requirements.txt", packages: "-i " + strings.Replace(withLogin, "s%2Fecret", "${SHOP_PASSWORD}", 1), variables: map[string]string{"SHOP_PASSWORD": "s%2Fecret"}},
+		{what: "an environment variable", variables: map[string]string{"UV_INDEX": withCredentials}},
+		{what: "requirements.txt", packages: "--extra-index-url " + withCredentials + "\nshop\n"},
+		{what: "a variable in requirements.txt", packages: "-i " + strings.Replace(withCredentials, "s%2Fecret", "${SHOP_PASSWORD}", 1), variables: map[string]string{"SHOP_PASSWORD": "s%2Fecret"}},
 		{what: "a named index", variables: map[string]string{"UV_INDEX_MY_SHOP_USERNAME": "joe", "UV_INDEX_MY_SHOP_PASSWORD": "s/ecret"},
-			files: map[string]string{"pyproject.toml": "[[tool.uv.index]]\nname = \"my-shop\"\nurl = \"" + address + "\"\n"}},
-		{what: "an index that a variable names", variables: map[string]string{"UV_INDEX": "shop=" + address, "UV_INDEX_SHOP_USERNAME": "joe", "UV_INDEX_SHOP_PASSWORD": "s/ecret"}},
+			files: map[string]string{"pyproject.toml": "[[tool.uv.index]]\nname = \"my-shop\"\nurl = \"" + indexURL + "\"\n"}},
+		{what: "an index named in a variable", variables: map[string]string{"UV_INDEX": "shop=" + indexURL, "UV_INDEX_SHOP_USERNAME": "joe", "UV_INDEX_SHOP_PASSWORD": "s/ecret"}},
 		{what: ".netrc", files: map[string]string{"netrc": netrc}},
 	} {
 		t.Run(c.what, func(t *testing.T) {

@@ -57,10 +57,10 @@ func (w Wheel) download(ctx context.Context, source string, to *os.File) error {
 		}
 	}
 	if res.StatusCode == http.StatusUnauthorized {
-		return fmt.Errorf("%s answers %s: give the address of the index with name and password, or add them to .netrc", source, res.Status)
+		return fmt.Errorf("%s returned %s: include the username and password in the index URL, or add them to .netrc", source, res.Status)
 	}
 	if res.StatusCode != http.StatusOK {
-		return fmt.Errorf("%s answers %s", source, res.Status)
+		return fmt.Errorf("%s returned %s", source, res.Status)
 	}
 	if err := errors.Join(to.Truncate(0), rewind(to)); err != nil {
 		return err
@@ -70,7 +70,7 @@ func (w Wheel) download(ctx context.Context, source string, to *os.File) error {
 		return err
 	}
 	if got := hex.EncodeToString(sum.Sum(nil)); got != w.Key {
-		return fmt.Errorf("%s has the SHA-256 %s instead of %s", source, got, w.Key)
+		return fmt.Errorf("%s has SHA-256 %s instead of %s", source, got, w.Key)
 	}
 	return rewind(to)
 }

@@ -96,14 +96,14 @@ func Kinds(nodes []Target) (kinds []Target) {
 // Covers reports whether the environment can be built on all these kinds of nodes, except those
 // that the project excludes.
 func (s Spec) Covers(nodes []Target) bool {
-	some := false
+	anyFits := false
 	for _, n := range nodes {
 		fits := s.Fits(n.Python, n.Platform)
-		if some = some || fits; !fits && !slices.Contains(s.Excluded, release(n.Python)) {
+		if anyFits = anyFits || fits; !fits && !slices.Contains(s.Excluded, release(n.Python)) {
 			return false
 		}
 	}
-	return some
+	return anyFits
 }
 
 // Fits reports whether the environment can be built on a node.
@@ -124,7 +124,7 @@ func (s Spec) Packages() (n int) {
 func (s Spec) target(python, platform string) (Target, error) {
 	i := slices.IndexFunc(s.Targets, func(t Target) bool { return t.fits(python, platform) })
 	if i < 0 && slices.Contains(s.Excluded, release(python)) {
-		return Target{}, fmt.Errorf("requires-python of the project leaves out Python %s, which this node has", release(python))
+		return Target{}, fmt.Errorf("the project's requires-python excludes Python %s, which this node has", release(python))
 	}
 	if i < 0 {
 		return Target{}, fmt.Errorf("the deployment has no packages for Python %s on %s: deploy it again while this node is up", release(python), platform)
@@ -132,7 +132,7 @@ func (s Spec) target(python, platform string) (Target, error) {
 	t := s.Targets[i]
 	for _, index := range append(slices.Clone(t.Wheels), t.Tool) {
 		if index < 0 || index >= len(s.Blobs) || index >= len(s.Names) {
-			return Target{}, fmt.Errorf("the environment is damaged: it has no wheel %d", index)
+			return Target{}, fmt.Errorf("the environment is corrupt: it has no wheel %d", index)
 		}
 	}
 	return t, nil

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-func TestKindsAreTheFewestForAllNodes(t *testing.T) {
+func TestKindsIsMinimalSetForAllNodes(t *testing.T) {
 	node := func(python, platform string) Target { return Target{Python: python, Platform: platform} }
 	got := Kinds([]Target{
 		node("3.12.4", "x86_64 glibc 2.39"), node("3.12.10", "x86_64 glibc 2.4"), node("3.12.1", "x86_64 glibc 2.31"), node("3.11.2", "x86_64 glibc 2.36"),
@@ -21,7 +21,7 @@ func TestKindsAreTheFewestForAllNodes(t *testing.T) {
 	}
 }
 
-func TestWhichNodesAnEnvironmentIsFor(t *testing.T) {
+func TestSpecCoversNodes(t *testing.T) {
 	s := Spec{Blobs: []string{"a"}, Names: []string{"a.whl"}, Targets: []Target{{Python: "3.12.1", Platform: "x86_64 glibc 2.31"}, {Python: "3.12.1", Platform: "x86_64 musl"}}}
 	for node, want := range map[[2]string]bool{
 		{"3.12.0", "x86_64 glibc 2.31"}: true,
@@ -38,18 +38,18 @@ func TestWhichNodesAnEnvironmentIsFor(t *testing.T) {
 	s.Excluded = []string{"3.9"}
 	old, good := Target{Python: "3.9.2", Platform: "x86_64 musl"}, Target{Python: "3.12.1", Platform: "x86_64 musl"}
 	if !s.Covers([]Target{old, good}) || s.Covers([]Target{old}) || s.Covers([]Target{good, {Python: "3.10.2", Platform: "x86_64 musl"}}) {
-		t.Error("a Python that requires-python leaves out needs no packages as long as another node has some")
+		t.Error("a Python version that requires-python excludes should need no packages as long as another node is covered")
 	}
-	if _, err := s.target(old.Python, old.Platform); err == nil || !strings.Contains(err.Error(), "leaves out Python 3.9") {
-		t.Errorf("a node that is left out says %v", err)
+	if _, err := s.target(old.Python, old.Platform); err == nil || !strings.Contains(err.Error(), "excludes Python 3.9") {
+		t.Errorf("excluded node: got %v", err)
 	}
 	s.Targets[0].Wheels = []int{1}
 	if _, err := s.target("3.12.0", "x86_64 glibc 2.31"); err == nil || !strings.Contains(err.Error(), "damaged") {
-		t.Errorf("a wheel that is not there: %v", err)
+		t.Errorf("missing wheel: %v", err)
 	}
 }
 
-func TestPlatformsAsUvNamesThem(t *testing.T) {
+func TestUvPlatformNames(t *testing.T) {
 	for platform, want := range map[string]string{
 		"x86_64 glibc 2.36": "x86_64-manylinux_2_36", "x86_64 glibc 2.30": "x86_64-manylinux_2_28", "aarch64 glibc 2.99": "aarch64-manylinux_2_40",
 		"x86_64 musl": "x86_64-unknown-linux-musl", "x86_64 glibc 2.12": "the C library 2.12 is too old", "armv7l glibc 2.36": "machines of type armv7l", "": "of type unknown",
@@ -64,7 +64,7 @@ func TestPlatformsAsUvNamesThem(t *testing.T) {
 	}
 }
 
-func TestTheVersionOfPythonAsAMarker(t *testing.T) {
+func TestPythonVersionMarker(t *testing.T) {
 	for needs, want := range map[string]string{
 		"": "", ">=3.11": "; python_full_version >= '3.11'", ">= 3.10, <3.13,!=3.12.*": "; python_full_version >= '3.10' and python_full_version < '3.13' and python_full_version != '3.12.*'",
 	} {
@@ -74,29 +74,29 @@ func TestTheVersionOfPythonAsAMarker(t *testing.T) {
 	}
 }
 
-func TestWhereAProjectNamesItsPackages(t *testing.T) {
+func TestFindDependencyDeclarations(t *testing.T) {
 	const pyproject = "[project]\nname = 'x'\nrequires-python = '>=3.11'\n"
 	for name, c := range map[string]struct {
 		files map[string]string
 		want  string
 	}{
-		"nowhere":      {map[string]string{"pyproject.toml": pyproject}, "nil"},
-		"pyproject":    {map[string]string{"pyproject.toml": pyproject + "dependencies = ['six']"}, "pyproject.toml >=3.11"},
-		"requirements": {map[string]string{"pyproject.toml": pyproject + "dependencies = ['six']", "requirements.txt": "six"}, "requirements.txt >=3.11"},
-		"lock":         {map[string]string{"requirements.txt": "six", "uv.lock": "version = 1"}, "uv.lock "},
-		"poetry":       {map[string]string{"pyproject.toml": "[tool.poetry.dependencies]\npython = '^3.11'\nsix = '*'"}, "pyproject.toml "},
-		"bare poetry":  {map[string]string{"pyproject.toml": "[tool.poetry.dependencies]\npython = '^3.11'"}, "nil"},
-		"dynamic":      {map[string]string{"pyproject.toml": pyproject + "dynamic = ['version', 'dependencies']"}, "pyproject.toml >=3.11"},
-		"setup.py":     {map[string]string{"setup.py": "setup(\n  install_requires=['six'])"}, "setup.py "},
-		"setup.cfg":    {map[string]string{"setup.py": "setup()", "setup.cfg": "[options]\ninstall_requires =\n  six"}, "setup.cfg "},
-		"pipenv":       {map[string]string{"Pipfile": "", "Pipfile.lock": "{}"}, "Pipfile.lock "},
-		"not locked":   {map[string]string{"Pipfile": ""}, "Pipfile names the packages of the project, and is not read"},
-		"UTF-16":       {map[string]string{"requirements.txt": "\xff\xfes\x00i\x00x\x00"}, "read requirements.txt: it is in UTF-16: save it as UTF-8, or convert it with 'iconv -f UTF-16 -t UTF-8'"},
-		"conda":        {map[string]string{"environment.yml": ""}, "environment.yml names the packages of the project, and is not read"},
-		"on the nodes": {map[string]string{"environment.yml": "", "pyproject.toml": "[tool.coflux]\npackages = false"}, "nil"},
-		"a mark":       {map[string]string{"x.py": "\ufeff# /// script\r\n# dependencies = ['six']\r\n# ///\r\n"}, "x.py "},
-		"script":       {map[string]string{"x.py": "#!/usr/bin/python\n# /// script\n# requires-python = '>=3.12'\n# dependencies = [\n#   'six',\n# ]\n# ///\nimport six"}, "x.py >=3.12"},
-		"no script":    {map[string]string{"x.py": "# /// script\n# ///\n"}, "nil"},
+		"nowhere":         {map[string]string{"pyproject.toml": pyproject}, "nil"},
+		"pyproject":       {map[string]string{"pyproject.toml": pyproject + "dependencies = ['six']"}, "pyproject.toml >=3.11"},
+		"requirements":    {map[string]string{"pyproject.toml": pyproject + "dependencies = ['six']", "requirements.txt": "six"}, "requirements.txt >=3.11"},
+		"lock":            {map[string]string{"requirements.txt": "six", "uv.lock": "version = 1"}, "uv.lock "},
+		"poetry":          {map[string]string{"pyproject.toml": "[tool.poetry.dependencies]\npython = '^3.11'\nsix = '*'"}, "pyproject.toml "},
+		"bare poetry":     {map[string]string{"pyproject.toml": "[tool.poetry.dependencies]\npython = '^3.11'"}, "nil"},
+		"dynamic":         {map[string]string{"pyproject.toml": pyproject + "dynamic = ['version', 'dependencies']"}, "pyproject.toml >=3.11"},
+		"setup.py":        {map[string]string{"setup.py": "setup(\n  install_requires=['six'])"}, "setup.py "},
+		"setup.cfg":       {map[string]string{"setup.py": "setup()", "setup.cfg": "[options]\ninstall_requires =\n  six"}, "setup.cfg "},
+		"pipenv":          {map[string]string{"Pipfile": "", "Pipfile.lock": "{}"}, "Pipfile.lock "},
+		"not locked":      {map[string]string{"Pipfile": ""}, "Pipfile lists the project's packages, but its format is not supported"},
+		"UTF-16":          {map[string]string{"requirements.txt": "\xff\xfes\x00i\x00x\x00"}, "read requirements.txt: it is encoded as UTF-16: save it as UTF-8, or convert it with 'iconv -f UTF-16 -t UTF-8'"},
+		"conda":           {map[string]string{"environment.yml": ""}, "environment.yml lists the project's packages, but its format is not supported"},
+		"on the nodes":    {map[string]string{"environment.yml": "", "pyproject.toml": "[tool.coflux]\npackages = false"}, "nil"},
+		"byte order mark": {map[string]string{"x.py": "\ufeff# /// script\r\n# dependencies = ['six']\r\n# ///\r\n"}, "x.py "},
+		"script":          {map[string]string{"x.py": "#!/usr/bin/python\n# /// script\n# requires-python = '>=3.12'\n# dependencies = [\n#   'six',\n# ]\n# ///\nimport six"}, "x.py >=3.12"},
+		"no script":       {map[string]string{"x.py": "# /// script\n# ///\n"}, "nil"},
 	} {
 		dir := t.TempDir()
 		for file, text := range c.files {
@@ -121,7 +121,7 @@ func TestWhereAProjectNamesItsPackages(t *testing.T) {
 	}
 }
 
-func TestAFileThatRequirementsNameCounts(t *testing.T) {
+func TestFilesReferencedByRequirementsAffectLock(t *testing.T) {
 	for line, file := range map[string]string{"-r more.txt": "more.txt", "./lib": "lib/x.py", "-e ./lib ; python_version > '3'": "lib/x.py", "-e .": "pyproject.toml", ".[gpu]": "setup.py", "six": ""} {
 		dir, locks := t.TempDir(), map[string]bool{}
 		for _, more := range []string{"#1", "#2", "#2"} {
@@ -147,7 +147,7 @@ func TestAFileThatRequirementsNameCounts(t *testing.T) {
 
 // Dependencies that only a build can determine may be declared in other files, so a change to those
 // files counts as a change of the packages.
-func TestFilesThatABuildReadsCount(t *testing.T) {
+func TestBuildInputsAffectLock(t *testing.T) {
 	t.Parallel()
 	dir, locks := t.TempDir(), map[string]bool{}
 	for _, text := range []string{"six", "six", "humanize"} {
@@ -167,8 +167,8 @@ func TestFilesThatABuildReadsCount(t *testing.T) {
 	}
 }
 
-// Datasets beside the code are not copied before a build.
-func TestWhatABuildMayNeed(t *testing.T) {
+// Datasets next to the code are not copied before a build.
+func TestShouldCopy(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		name         string

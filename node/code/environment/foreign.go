@@ -55,7 +55,7 @@ var unsupportedFiles = []UnreadError{
 type UnreadError struct{ File, Command string }
 
 func (e *UnreadError) Error() string {
-	return e.File + " names the packages of the project, and is not read"
+	return e.File + " lists the project's packages, but its format is not supported"
 }
 
 // findForeign searches for dependencies in the files of other tools. It returns nil if there are
@@ -98,9 +98,9 @@ func findForeign(dir string, p pyproject) (*Source, error) {
 	case read("Pipfile.lock") != "":
 		return source("Pipfile.lock", byPipenv, "Pipfile.lock"), nil
 	}
-	for _, one := range unsupportedFiles {
-		if _, err := os.Stat(filepath.Join(dir, one.File)); err == nil {
-			return nil, &one
+	for _, file := range unsupportedFiles {
+		if _, err := os.Stat(filepath.Join(dir, file.File)); err == nil {
+			return nil, &file
 		}
 	}
 	return nil, nil
@@ -119,7 +119,7 @@ func (s *Source) foreign(ctx context.Context, t uvTool, to string) (r request, l
 	case byBuild:
 		wheel, err := t.build(ctx, s.dir, to)
 		if err != nil {
-			err = fmt.Errorf("the packages are known only when the project is built: %w; or write them to requirements.txt", err)
+			err = fmt.Errorf("the packages can be determined only by building the project: %w; or list them in requirements.txt", err)
 		}
 		return request{text: filepath.ToSlash(wheel), projectWheel: wheel}, nil, err
 	case byPipenv:
@@ -134,7 +134,7 @@ func (s *Source) foreign(ctx context.Context, t uvTool, to string) (r request, l
 		Python   string
 	}
 	if err := json.Unmarshal(out, &listed); err != nil {
-		return r, nil, fmt.Errorf("poetry-core has not listed the packages: %w", err)
+		return r, nil, fmt.Errorf("poetry-core did not list the packages: %w", err)
 	}
 	if listed.Python != "*" {
 		s.requiresPython = listed.Python
@@ -188,7 +188,7 @@ func (s *Source) pipenv() (r request, locked map[string]bool, err error) {
 	var lines strings.Builder
 	for name, p := range lock.Default {
 		if p.Version == "" {
-			return r, nil, fmt.Errorf("%s comes from %s, and only packages of a registry are read: build a wheel of it", name, cmp.Or(p.Path, p.Git, "elsewhere"))
+			return r, nil, fmt.Errorf("%s comes from %s, but only registry packages are supported: build a wheel for it", name, cmp.Or(p.Path, p.Git, "elsewhere"))
 		}
 		fmt.Fprintf(&lines, "%s[%s]%s ; %s\n", name, strings.Join(p.Extras, ","), p.Version, cmp.Or(p.Markers, "python_version >= '3'"))
 		for _, hash := range p.Hashes {

@@ -20,24 +20,24 @@ func FuzzSpec(f *testing.F) {
 		if json.Unmarshal([]byte(text), &s) != nil {
 			return
 		}
-		some := false
+		anyTarget := false
 		for _, n := range nodes {
 			chosen, err := s.target(n.Python, n.Platform)
-			if some = some || err == nil; err != nil {
+			if anyTarget = anyTarget || err == nil; err != nil {
 				continue
 			}
 			if id := s.id(chosen, interpreter.Probe{Executable: "python3"}); len(id) != 16 {
-				t.Errorf("an environment is called %q", id)
+				t.Errorf("invalid environment ID %q", id)
 			}
 			if len(chosen.Wheels) > s.Packages() {
-				t.Errorf("it has more than %d packages", s.Packages())
+				t.Errorf("the target has more than %d packages", s.Packages())
 			}
 		}
-		if !some && s.Covers(nodes) {
-			t.Error("it covers nodes on which it cannot be made")
+		if !anyTarget && s.Covers(nodes) {
+			t.Error("the spec covers nodes on which it cannot be built")
 		}
 		if kinds := Kinds(s.Targets); len(s.Targets) > 0 && len(kinds) == 0 || len(kinds) > len(s.Targets) || slices.ContainsFunc(kinds, func(k Target) bool { return k.Tool != 0 }) {
-			t.Errorf("%d targets are of %d kinds", len(s.Targets), len(kinds))
+			t.Errorf("%d targets yield %d kinds", len(s.Targets), len(kinds))
 		}
 	})
 }

@@ -58,14 +58,14 @@ func Prepare(ctx context.Context, base interpreter.Probe, as User, spec json.Raw
 		return "", fault("the description of the Python environment cannot be read: %v", err)
 	}
 	if base.Executable == "" {
-		return "", errors.New("the node runs an adapter and no Python of its own, so it has no environments")
+		return "", errors.New("the node runs an adapter instead of its own Python, so it does not support environments")
 	}
 	t, err := s.target(base.Release(), base.Platform)
 	if err != nil {
 		return "", fault("%v", err)
 	}
 	env := filepath.Join(dir, s.id(t, base))
-	python := interpreter.Of(filepath.Join(env, venvDir))
+	python := interpreter.VenvPython(filepath.Join(env, venvDir))
 	if _, err := os.Stat(filepath.Join(env, completeMarker)); err == nil {
 		return python, nil
 	}
@@ -73,10 +73,10 @@ func Prepare(ctx context.Context, base interpreter.Probe, as User, spec json.Raw
 		return "", fmt.Errorf("clear the environment: %w", err)
 	}
 	if err := os.MkdirAll(dir, 0o755); err != nil {
-		return "", fmt.Errorf("make the environment: %w", err)
+		return "", fmt.Errorf("create the environment: %w", err)
 	}
 	if err := s.install(ctx, t, base, as, env, fetch); err != nil {
-		return "", errors.Join(fmt.Errorf("make the environment of %s: %w", s.From, err), as.Remove(env))
+		return "", errors.Join(fmt.Errorf("create the environment for %s: %w", s.From, err), as.Remove(env))
 	}
 	return python, nil
 }
@@ -88,7 +88,7 @@ func Sweep(base interpreter.Probe, as User, used []json.RawMessage, dir string) 
 	for _, spec := range used {
 		var s Spec
 		if err := json.Unmarshal(spec, &s); err != nil {
-			return fmt.Errorf("read what an environment is made of: %w", err)
+			return fmt.Errorf("read an environment spec: %w", err)
 		}
 		if t, err := s.target(base.Release(), base.Platform); err == nil { // otherwise this node never built it
 			keep[s.id(t, base)] = true
@@ -108,12 +108,12 @@ func Sweep(base interpreter.Probe, as User, used []json.RawMessage, dir string) 
 
 // id returns an environment's name, a hash of all its inputs.
 func (s Spec) id(t Target, base interpreter.Probe) string {
-	of := []string{base.Executable, base.Release()}
+	inputs := []string{base.Executable, base.Release()}
 	for _, index := range t.Wheels {
-		of = append(of, s.Blobs[index])
+		inputs = append(inputs, s.Blobs[index])
 	}
-	slices.Sort(of)
-	sum := sha256.Sum256([]byte(strings.Join(of, "\n")))
+	slices.Sort(inputs)
+	sum := sha256.Sum256([]byte(strings.Join(inputs, "\n")))
 	return hex.EncodeToString(sum[:8])
 }
 
@@ -146,7 +146,7 @@ func (s Spec) install(ctx context.Context, t Target, base interpreter.Probe, as 
 	if err := extractTool(tool, uv); err != nil {
 		return err
 	}
-	install := []string{"pip", "install", "--no-deps", "--python", interpreter.Of(venv)}
+	install := []string{"pip", "install", "--no-deps", "--python", interpreter.VenvPython(venv)}
 	for _, index := range t.Wheels {
 		wheel, err := get(index)
 		if err != nil {
@@ -182,12 +182,12 @@ func (s Spec) install(ctx context.Context, t Target, base interpreter.Probe, as 
 func extractTool(wheel, to string) error {
 	files, err := zip.OpenReader(wheel)
 	if err != nil {
-		return fault("the wheel %s is damaged: %v", filepath.Base(wheel), err)
+		return fault("the wheel %s is corrupt: %v", filepath.Base(wheel), err)
 	}
 	defer files.Close()
 	i := slices.IndexFunc(files.File, func(f *zip.File) bool { return strings.HasSuffix(f.Name, ".data/scripts/uv") })
 	if i < 0 {
-		return fault("there is no program uv in %s", filepath.Base(wheel))
+		return fault("there is no uv binary in %s", filepath.Base(wheel))
 	}
 	from, err := files.File[i].Open()
 	if err != nil {

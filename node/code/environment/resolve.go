@@ -22,9 +22,9 @@ import (
 // Wheel is an installable package file.
 type Wheel struct {
 	Name    string       // file name
-	Key     string       // SHA-256, which is its key as a blob
+	Key     string       // SHA-256, also used as its blob key
 	Sources []string     // URLs, local ones first
-	Tool    bool         // it is uv, which installs the others
+	Tool    bool         // set for uv, which installs the other wheels
 	content []byte       // set if it was built for the deployment
 	creds   *credentials // for Sources
 }
@@ -39,7 +39,7 @@ type Source struct {
 }
 
 // Find locates the file that lists a project's dependencies: uv.lock, requirements.txt,
-// pyproject.toml, or that of another tool. It returns nil if there is none, or if the project
+// pyproject.toml, or another tool's equivalent. It returns nil if there is none, or if the project
 // declares that the nodes already have its packages.
 func Find(dir string) (*Source, error) {
 	var pyproject pyproject
@@ -65,7 +65,7 @@ func Find(dir string) (*Source, error) {
 		if err != nil {
 			return nil, fmt.Errorf("read %s: %w", name, err)
 		}
-		for _, folder := range slices.Concat(localDirs(dir, []byte(clean)), members(dir, text)) {
+		for _, folder := range slices.Concat(localDirs(dir, []byte(clean)), workspaceMemberDirs(dir, text)) {
 			text = append(text, digest(folder)...)
 		}
 		return newSource(dir, name, pyproject.Project.Python, text), nil
@@ -95,7 +95,7 @@ func FindInScript(dir, name string) (*Source, error) {
 		Python       string `toml:"requires-python"`
 	}
 	if err := toml.Unmarshal(regexp.MustCompile(`(?m)^# ?`).ReplaceAll(found[1], nil), &metadata); err != nil {
-		return nil, fmt.Errorf("read the packages of %s: %w", name, err)
+		return nil, fmt.Errorf("read the dependencies of %s: %w", name, err)
 	}
 	if len(metadata.Dependencies) == 0 {
 		return nil, nil
@@ -106,9 +106,9 @@ func FindInScript(dir, name string) (*Source, error) {
 // member matches the directory of a package in uv.lock that does not come from a registry.
 var member = regexp.MustCompile(`(?m)^source = \{ (?:editable|directory) = "([^"]+)" \}`)
 
-// members returns the directories of the packages in a uv.lock that are built from local source,
-// excluding the project itself.
-func members(dir string, lock []byte) (all []string) {
+// workspaceMemberDirs returns the directories of the packages in a uv.lock that are built from
+// local source, excluding the project itself.
+func workspaceMemberDirs(dir string, lock []byte) (all []string) {
 	for _, found := range member.FindAllSubmatch(lock, -1) {
 		if folder := absolute(dir, string(found[1])); folder != filepath.Clean(dir) {
 			all = append(all, folder)
@@ -153,7 +153,7 @@ func (s *Source) Resolve(ctx context.Context, kinds []Target) (*Spec, []Wheel, e
 	}
 	words := strings.Fields(string(version))
 	if len(words) < 2 {
-		return nil, nil, fmt.Errorf("uv does not say its version: %s", version)
+		return nil, nil, fmt.Errorf("cannot determine the uv version from its output: %s", version)
 	}
 	work, err := os.MkdirTemp("", "coflux-packages-*")
 	if err != nil {
@@ -182,7 +182,7 @@ func (s *Source) Resolve(ctx context.Context, kinds []Target) (*Spec, []Wheel, e
 			}
 			for _, w := range wheels {
 				if len(locked) > 0 && !locked[w.Key] && w.content == nil {
-					return fmt.Errorf("%s is not the file whose SHA-256 %s has: lock the project again, or find out who replaced the package", w.Name, s.From)
+					return fmt.Errorf("%s does not match the SHA-256 in %s: regenerate the lock file, or find out who replaced the package", w.Name, s.From)
 				}
 			}
 			chosen[i] = append(installer[:1], wheels...)
@@ -202,7 +202,7 @@ func (s *Source) Resolve(ctx context.Context, kinds []Target) (*Spec, []Wheel, e
 		all[i].creds = known
 	}
 	if len(spec.Targets) == 0 {
-		return nil, nil, fmt.Errorf("the project requires Python %s, and the nodes have Python %s", s.requiresPython, strings.Join(spec.Excluded, " and "))
+		return nil, nil, fmt.Errorf("the project requires Python %s, but the nodes have Python %s", s.requiresPython, strings.Join(spec.Excluded, " and "))
 	}
 	return spec, all, nil
 }
@@ -210,7 +210,7 @@ func (s *Source) Resolve(ctx context.Context, kinds []Target) (*Spec, []Wheel, e
 // advice returns a hint on how to exclude the nodes that block a deployment.
 func (s *Source) advice(kinds []Target) string {
 	if slices.ContainsFunc(kinds, func(t Target) bool { return release(t.Python) != release(kinds[0].Python) }) {
-		return "; nodes with a Python that requires-python in pyproject.toml leaves out need no packages"
+		return "; nodes whose Python version is excluded by requires-python in pyproject.toml need no packages"
 	}
 	return ""
 }

@@ -26,13 +26,13 @@ func wheel(t *testing.T, dir, name, version, tags, file string, content []byte) 
 	}
 	defer out.Close()
 	to := zip.NewWriter(out)
-	about := name + "-" + version + ".dist-info/"
+	distInfo := name + "-" + version + ".dist-info/"
 	python, rest, _ := strings.Cut(tags, "-")
 	for _, f := range []struct{ name, content string }{
 		{file, string(content)},
-		{about + "METADATA", fmt.Sprintf("Metadata-Version: 2.1\nName: %s\nVersion: %s\n", name, version)},
-		{about + "WHEEL", fmt.Sprintf("Wheel-Version: 1.0\nGenerator: test\nRoot-Is-Purelib: true\nTag: %s-%s\n", python, rest)},
-		{about + "RECORD", file + ",,\n" + about + "METADATA,,\n" + about + "WHEEL,,\n" + about + "RECORD,,\n"},
+		{distInfo + "METADATA", fmt.Sprintf("Metadata-Version: 2.1\nName: %s\nVersion: %s\n", name, version)},
+		{distInfo + "WHEEL", fmt.Sprintf("Wheel-Version: 1.0\nGenerator: test\nRoot-Is-Purelib: true\nTag: %s-%s\n", python, rest)},
+		{distInfo + "RECORD", file + ",,\n" + distInfo + "METADATA,,\n" + distInfo + "WHEEL,,\n" + distInfo + "RECORD,,\n"},
 	} {
 		w, err := to.Create(f.name)
 		if err == nil {
@@ -47,22 +47,22 @@ func wheel(t *testing.T, dir, name, version, tags, file string, content []byte) 
 	}
 }
 
-// TestTheRealToolsMakeEnvironments resolves packages with the real uv, from a directory instead of
-// a registry, and installs them as a node does.
-func TestTheRealToolsMakeEnvironments(t *testing.T) {
+// TestEnvironmentsWithRealTools resolves packages with the real uv, from a directory instead of a
+// registry, and installs them as a node does.
+func TestEnvironmentsWithRealTools(t *testing.T) {
 	tools := os.Getenv("COFLUX_TEST_TOOLS")
 	if tools == "" {
-		t.Skip("it needs uv: set COFLUX_TEST_TOOLS to its directory")
+		t.Skip("requires uv: set COFLUX_TEST_TOOLS to its directory")
 	}
 	uv, err := os.ReadFile(filepath.Join(tools, "uv"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	said, err := exec.Command(filepath.Join(tools, "uv"), "--version").Output()
+	versionOutput, err := exec.Command(filepath.Join(tools, "uv"), "--version").Output()
 	if err != nil {
 		t.Fatal(err)
 	}
-	wheels, version := t.TempDir(), strings.Fields(string(said))[1]
+	wheels, version := t.TempDir(), strings.Fields(string(versionOutput))[1]
 	wheel(t, wheels, "uv", version, "py3-none-any", "uv-"+version+".data/scripts/uv", uv)
 	wheel(t, wheels, "alpha", "1.0", "py3-none-any", "alpha.py", []byte("where = 'everywhere'"))
 	wheel(t, wheels, "alpha", "1.0", "cp311-cp311-manylinux_2_17_x86_64", "alpha.py", []byte("where = 'here'"))
@@ -102,10 +102,10 @@ func TestTheRealToolsMakeEnvironments(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	about := "[build-system]\nrequires = []\nbuild-backend = 'backend'\nbackend-path = ['.']\n[project]\nname = 'lib'\nversion = '1.0'\n"
+	libPyproject := "[build-system]\nrequires = []\nbuild-backend = 'backend'\nbackend-path = ['.']\n[project]\nname = 'lib'\nversion = '1.0'\n"
 	for _, files := range []map[string]string{
 		{"requirements.txt": "./sub/lib-1.0-py3-none-any.whl\nalpha\n", "sub/lib-1.0-py3-none-any.whl": string(lib)},
-		{"requirements.txt": "-e ./sub\nalpha\n", "sub/lib-1.0-py3-none-any.whl": string(lib), "sub/pyproject.toml": about, "sub/backend.py": backend},
+		{"requirements.txt": "-e ./sub\nalpha\n", "sub/lib-1.0-py3-none-any.whl": string(lib), "sub/pyproject.toml": libPyproject, "sub/backend.py": backend},
 		{"Pipfile.lock": `{"default": {"lib": {"version": "==1.0"}, "alpha": {"version": "==1.0", "markers": "python_version > '3'"}}}`},
 	} {
 		_, all, err := resolve(files)
@@ -118,10 +118,10 @@ func TestTheRealToolsMakeEnvironments(t *testing.T) {
 		}
 	}
 	for want, files := range map[string]map[string]string{
-		"beta":                          {"requirements.txt": "alpha==1.0\nbeta==1.0\n"},
-		"gamma":                         {"requirements.txt": "gamma\n"},
-		"requires Python >=3.99":        {"pyproject.toml": "[project]\nname='x'\nversion='1'\nrequires-python='>=3.99'\ndependencies=['alpha']"},
-		"is not the file whose SHA-256": {"requirements.txt": "alpha==1.0 --hash=sha256:" + strings.Repeat("ab", 32)},
+		"beta":                       {"requirements.txt": "alpha==1.0\nbeta==1.0\n"},
+		"gamma":                      {"requirements.txt": "gamma\n"},
+		"requires Python >=3.99":     {"pyproject.toml": "[project]\nname='x'\nversion='1'\nrequires-python='>=3.99'\ndependencies=['alpha']"},
+		"does not match the SHA-256": {"requirements.txt": "alpha==1.0 --hash=sha256:" + strings.Repeat("ab", 32)},
 	} {
 		if _, _, err := resolve(files); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v: %v, want %q", files, err, want)
@@ -132,7 +132,7 @@ func TestTheRealToolsMakeEnvironments(t *testing.T) {
 		t.Fatal(err)
 	}
 	if len(spec.Targets) != 1 || !slices.Equal(spec.Excluded, []string{"3.9"}) {
-		t.Errorf("with a node that requires-python leaves out: %+v", spec)
+		t.Errorf("with a node that requires-python excludes: %+v", spec)
 	}
 	text, err := json.Marshal(spec)
 	if err != nil {
@@ -175,7 +175,7 @@ func TestTheRealToolsMakeEnvironments(t *testing.T) {
 			t.Fatal(err)
 		}
 		if left, err := os.ReadDir(dir); err != nil || fetched != 2 || len(left) != len(used) {
-			t.Errorf("%d wheels were fetched, want 2: uv and alpha, once; %d environments are used, and there are %v %v", fetched, len(used), left, err)
+			t.Errorf("fetched %d wheels, want 2 (uv and alpha, once each); %d environments are in use, found %v %v", fetched, len(used), left, err)
 		}
 	}
 }

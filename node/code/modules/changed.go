@@ -18,7 +18,7 @@ const importTimeout = 10 * time.Second
 // Changed is called before a workflow of the module is submitted. If the module's files have
 // changed on this node's disk, the node imports them first, so that the run uses the code that its
 // author sees. If the run uses older code, why gives the reason.
-func (mods *Modules) Changed(ctx context.Context, v *state.View, workspace, module string) (now bool, why string) {
+func (mods *Modules) Changed(ctx context.Context, v *state.View, workspace, module string) (reloaded bool, why string) {
 	if len(mods.Repos) == 0 || mods.ServedWorkspace(v) != workspace || v.CodeFor(workspace, module) != "" {
 		return false, ""
 	}
@@ -31,7 +31,7 @@ func (mods *Modules) Changed(ctx context.Context, v *state.View, workspace, modu
 		return false, ""
 	}
 	if !mods.Reload {
-		return false, fmt.Sprintf("%s has changed since the node %s was started. This run has the code from then: restart the node, or start it with --reload", filepath.Base(file), mods.Name)
+		return false, fmt.Sprintf("%s has changed since node %s started. This run uses the old code: restart the node, or start it with --reload", filepath.Base(file), mods.Name)
 	}
 	saved := fileStamp(file)
 	if !mods.hasTried(file, saved) {
@@ -39,22 +39,22 @@ func (mods *Modules) Changed(ctx context.Context, v *state.View, workspace, modu
 		if mods.Pool.Outdated(module) == "" {
 			return true, ""
 		}
-		mods.offering.Lock()
+		mods.offerMu.Lock()
 		mods.tried[file] = saved
-		mods.offering.Unlock()
+		mods.offerMu.Unlock()
 	}
 	why = mods.importError(module)
 	if why == "" {
-		return false, fmt.Sprintf("%s has changed, and the node %s still imports it. This run has the code from before", filepath.Base(file), mods.Name)
+		return false, fmt.Sprintf("%s has changed, and node %s is still importing it. This run uses the previous code", filepath.Base(file), mods.Name)
 	}
-	return false, fmt.Sprintf("%s has changed, and cannot be imported as it is now: %s. This run has the code from before", filepath.Base(file), why)
+	return false, fmt.Sprintf("%s has changed, and the new version cannot be imported: %s. This run uses the previous code", filepath.Base(file), why)
 }
 
 // hasTried reports whether a submission has already waited for this version of a file. Later ones
 // do not wait, because the file would be just as broken and would be imported each time.
 func (mods *Modules) hasTried(file, saved string) bool {
-	mods.offering.Lock()
-	defer mods.offering.Unlock()
+	mods.offerMu.Lock()
+	defer mods.offerMu.Unlock()
 	return mods.tried[file] == saved
 }
 
@@ -72,7 +72,7 @@ func fileStamp(file string) string {
 func (mods *Modules) refresh(ctx context.Context, module string) {
 	ctx, cancel := context.WithTimeout(ctx, importTimeout)
 	defer cancel()
-	before, began, done := mods.declarationAcked(), time.Now(), make(chan struct{})
+	before, started, done := mods.declarationAcked(), time.Now(), make(chan struct{})
 	go func() {
 		defer close(done)
 		_ = mods.Pool.Refresh(ctx)
@@ -87,7 +87,7 @@ func (mods *Modules) refresh(ctx context.Context, module string) {
 			// A declaration may be for another module or from an earlier refresh, and have the old
 			// error.
 			current := mods.Pool.Serves(module) && mods.Pool.Outdated(module) == ""
-			imported = mods.declarationAcked() != before && (current || mods.importError(module) != "" && time.Since(began) > time.Second)
+			imported = mods.declarationAcked() != before && (current || mods.importError(module) != "" && time.Since(started) > time.Second)
 		}
 	}
 	select {
@@ -98,21 +98,21 @@ func (mods *Modules) refresh(ctx context.Context, module string) {
 
 // declarationAcked returns a channel that is closed when the leader has the latest declaration.
 func (mods *Modules) declarationAcked() <-chan struct{} {
-	mods.offering.Lock()
-	defer mods.offering.Unlock()
+	mods.offerMu.Lock()
+	defer mods.offerMu.Unlock()
 	return mods.acked
 }
 
 // importError returns why a module could not be imported, or "" if the import is still running.
 func (mods *Modules) importError(module string) string {
-	mods.offering.Lock()
-	defer mods.offering.Unlock()
-	has := func(name string) bool { return name == module || strings.HasPrefix(module, name+".") }
-	if slices.ContainsFunc(mods.own.Importing, has) {
+	mods.offerMu.Lock()
+	defer mods.offerMu.Unlock()
+	matches := func(name string) bool { return name == module || strings.HasPrefix(module, name+".") }
+	if slices.ContainsFunc(mods.own.Importing, matches) {
 		return ""
 	}
 	for _, m := range mods.own.Modules {
-		if m.Error != "" && has(m.Name) {
+		if m.Error != "" && matches(m.Name) {
 			return strings.TrimSuffix(m.Error, "; the last good code keeps serving")
 		}
 	}

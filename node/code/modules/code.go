@@ -13,11 +13,11 @@ import (
 // deployedCode is code that has been imported, or is being imported until ready is closed.
 type deployedCode struct {
 	ready       chan struct{}
-	environment []byte // of apitype.DeploymentCode
+	environment []byte // from apitype.DeploymentCode
 	users       int    // requests that test it, plus the node while it awaits the import
 	cancel      func() // cancels the import
-	abandoned   bool   // cancel was called because no one was waiting any more
-	// The rest is set before ready is closed.
+	abandoned   bool   // canceled because no waiters were left
+	// The remaining fields are set before ready is closed.
 	discovery pyexec.Discovery
 	size      int64
 	err       error
@@ -86,7 +86,7 @@ func (d *deployments) use(ctx context.Context, code apitype.DeploymentCode) (c *
 // load imports code and declares its targets.
 func (d *deployments) load(ctx context.Context, name string, code apitype.DeploymentCode, c *deployedCode) {
 	view := d.n.Store.View()
-	end, err := d.takeovers.begin(name, isNew(view, d.n.ServedWorkspace(view), name))
+	end, err := d.guard.begin(name, isNew(view, d.n.ServedWorkspace(view), name))
 	if err == nil {
 		defer end()
 		bug := panics.Call(d.n.Log, "the deployed code "+name, func() { c.discovery, c.size, err = d.fetchAndImport(ctx, name, code) })
@@ -100,8 +100,8 @@ func (d *deployments) load(ctx context.Context, name string, code apitype.Deploy
 	d.mu.Unlock()
 	close(c.ready)
 	if c.err == nil {
-		d.takeovers.prove(name)
-		d.n.Log.Info("deployed code is served", "code", name)
+		d.guard.markProven(name)
+		d.n.Log.Info("serving deployed code", "code", name)
 		d.n.declare()
 	}
 }

@@ -30,7 +30,7 @@ func Declared(d pyexec.Discovery) (targets []state.DeclaredTarget) {
 
 func declaredTarget(t pyexec.Target, files string) state.DeclaredTarget {
 	trigger := ""
-	if source, _ := definition.ParseSource(t.Trigger); source != nil { // registrable reports errors
+	if source, _ := definition.ParseSource(t.Trigger); source != nil { // checkRegistrable reports errors
 		trigger = source.Digest()
 	}
 	return state.DeclaredTarget{Module: t.Module, Name: t.Name, Type: state.TargetType(t.Type),
@@ -52,7 +52,7 @@ func needsOf(t pyexec.Target) state.Amounts {
 // limitsOf returns the limits that a target's executions count toward.
 func limitsOf(t pyexec.Target) (limits []state.DeclaredLimit) {
 	for _, l := range t.Concurrency {
-		limit := state.DeclaredLimit{Name: l.Name, Most: l.Limit}
+		limit := state.DeclaredLimit{Name: l.Name, Max: l.Limit}
 		if l.Rate != nil {
 			limit.Rate = &state.Rate{Count: l.Rate.Count, Period: int64(l.Rate.Period)}
 		}

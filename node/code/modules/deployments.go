@@ -30,20 +30,20 @@ const (
 // deployments serves the code deployed in the node's workspace.
 type deployments struct {
 	n   *Modules
-	dir string // contains one directory per code
+	dir string // one directory per code version
 
-	takeovers *takeovers
+	guard *importGuard
 
 	preparing sync.Mutex // serializes environment builds, since code may share one
 
-	mu         sync.Mutex // guards the rest
+	mu         sync.Mutex // guards the fields below
 	codes      map[string]*deployedCode
 	loadErrors map[string]*loadError // code that could not be imported
 }
 
 // loadError records why a node cannot serve some code.
 type loadError struct {
-	why     string
+	reason  string
 	retryAt time.Time
 	backoff time.Duration
 }
@@ -59,16 +59,16 @@ func (d *deployments) fetchAndImport(ctx context.Context, name string, code apit
 	}
 	content, size, err := d.n.Blobs.Open(ctx, code.Bundle)
 	if err != nil {
-		return found, 0, fmt.Errorf("the bundle cannot be read: %w", err)
+		return found, 0, fmt.Errorf("cannot read the bundle: %w", err)
 	}
 	defer content.Close()
 	dir := filepath.Join(d.dir, name)
 	// Other users of the machine cannot find it without its name.
 	if err := errors.Join(d.n.Disk.CheckSpace(true), os.RemoveAll(dir), os.MkdirAll(d.dir, 0o711)); err != nil {
-		return found, 0, fmt.Errorf("the bundle cannot be unpacked: %w", err)
+		return found, 0, fmt.Errorf("cannot unpack the bundle: %w", err)
 	}
 	if err := unpack(ctx, d.n.Disk, content, dir); err != nil {
-		return found, 0, fmt.Errorf("the bundle cannot be unpacked: %w", err)
+		return found, 0, fmt.Errorf("cannot unpack the bundle: %w", err)
 	}
 	found, err = d.n.Pool.Load(ctx, pyexec.Code{Name: name, Dir: dir, Path: bundle.SearchPath(dir), Python: python, Modules: code.Imports})
 	if err != nil {
@@ -92,7 +92,7 @@ func (d *deployments) environment(ctx context.Context, spec []byte) (python stri
 	defer d.preparing.Unlock()
 	ctx, done := d.n.Disk.CancelWhenFull(ctx)
 	defer done()
-	python, err = environment.Prepare(ctx, d.n.Pool.Interpreter(), d.n.Pool.User(), spec, d.environments(), d.fetchBlob)
+	python, err = environment.Prepare(ctx, d.n.Pool.Interpreter(), d.n.Pool.User(), spec, d.environmentsDir(), d.fetchBlob)
 	if why := context.Cause(ctx); err != nil && errors.Is(why, blob.ErrFull) {
 		err = why
 	}
@@ -200,7 +200,7 @@ func (d *deployments) try(ctx context.Context, name string, code apitype.Deploym
 	failed := before != nil && before.backoff > 0 // otherwise the node has not tried to import it
 	delete(d.loadErrors, name)
 	if err != nil {
-		t := &loadError{why: cannotServe + err.Error(), backoff: minRetryDelay}
+		t := &loadError{reason: cannotServe + err.Error(), backoff: minRetryDelay}
 		if failed {
 			t.backoff = min(2*before.backoff, maxRetryDelay)
 		}
@@ -209,7 +209,7 @@ func (d *deployments) try(ctx context.Context, name string, code apitype.Deploym
 	}
 	d.mu.Unlock()
 	if err != nil && !failed {
-		d.n.Log.Error("deployed code cannot be served here; it is tried again", "code", name, "reason", err)
+		d.n.Log.Error("cannot serve deployed code on this node; will retry", "code", name, "reason", err)
 	}
 	if err != nil || before != nil {
 		d.n.declare()
@@ -228,11 +228,11 @@ func (d *deployments) drop(workspace string) {
 		delete(d.codes, name)
 		dropped = true
 		if err := os.RemoveAll(filepath.Join(d.dir, name)); err != nil {
-			d.n.Log.Warn("deployed code that nothing needs cannot be removed", "code", name, "error", err)
+			d.n.Log.Warn("cannot remove unused deployed code", "code", name, "error", err)
 		}
 	}
 	d.mu.Unlock()
-	d.takeovers.drop(func(code string) bool { _, is := needed[code]; return is })
+	d.guard.drop(func(code string) bool { _, is := needed[code]; return is })
 	if dropped {
 		d.n.declare()
 		d.sweep()
@@ -253,12 +253,12 @@ func (d *deployments) sweep() {
 		}
 	}
 	d.mu.Unlock()
-	if err := environment.Sweep(d.n.Pool.Interpreter(), d.n.Pool.User(), used, d.environments()); err != nil {
-		d.n.Log.Warn("Python environments that nothing needs cannot be removed", "error", err)
+	if err := environment.Sweep(d.n.Pool.Interpreter(), d.n.Pool.User(), used, d.environmentsDir()); err != nil {
+		d.n.Log.Warn("cannot remove unused Python environments", "error", err)
 	}
 }
 
-func (d *deployments) environments() string {
+func (d *deployments) environmentsDir() string {
 	return filepath.Join(d.n.Dir, "scratch", "environments")
 }
 
@@ -286,9 +286,9 @@ func (d *deployments) addToManifest(m *manifest) {
 	defer d.mu.Unlock()
 	m.Errors = map[string]string{}
 	for name, t := range d.loadErrors {
-		m.Errors[name] = t.why
+		m.Errors[name] = t.reason
 	}
-	m.Suspects = d.takeovers.suspected(true)
+	m.Suspects = d.guard.suspected(true)
 	counts := map[string]int{}
 	for _, c := range d.codes {
 		if c.isReady() {

@@ -27,8 +27,8 @@ type manifest struct {
 	Deployed map[string]int `json:"deployed,omitempty"`
 	// Errors maps deployed code to the reason why it cannot be served.
 	Errors map[string]string `json:"troubles,omitempty"`
-	// Suspects maps the deployed code during whose import the node died to the time until which
-	// other nodes should not import it.
+	// Suspects maps deployed code that was being imported when the node died to the time until
+	// which other nodes should not import it.
 	Suspects map[string]time.Time `json:"suspects,omitempty"`
 }
 
@@ -102,7 +102,7 @@ func (mods *Modules) Missing(v *state.View, flow state.Class) (found apitype.Mis
 			}
 		}
 		if m.aboutToServe(flow, sessions) {
-			found.Importing = "the node " + member.Name
+			found.Importing = "node " + member.Name
 		}
 		m.explainMissing(flow, &found)
 	}

@@ -11,7 +11,7 @@ import (
 )
 
 // A workflow is pending while its module is being imported and until the session has declared it.
-func TestAboutToOffer(t *testing.T) {
+func TestAboutToServe(t *testing.T) {
 	t.Parallel()
 	flow := func(module, name string) state.Class {
 		return state.Class{Workspace: "W1", Module: module, Target: name, Type: state.TypeWorkflow}
@@ -56,14 +56,14 @@ func TestRegistrable(t *testing.T) {
 		{flow(`{"cron":"0 2 * * *","timezone":"Berlin"}`), "Berlin"},
 		{flow(`{"cron":"0 2 * * *"}`, pyexec.Parameter{Name: "day"}), "it has a schedule, so its parameter day needs a default"},
 	} {
-		if err := registrable(c.target); (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
+		if err := checkRegistrable(c.target); (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: %v, want %q", c.target.Schedule, err, c.want)
 		}
 	}
 }
 
 // Checks what nodes report about a workflow that they do not offer.
-func TestLacks(t *testing.T) {
+func TestExplainMissing(t *testing.T) {
 	t.Parallel()
 	d := pyexec.Discovery{Modules: []pyexec.Module{{Name: "jobs", Plain: []string{"jobs.deco/main"}}}}
 	for _, c := range []struct {

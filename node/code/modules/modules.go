@@ -23,7 +23,7 @@ import (
 type Modules struct {
 	Settings
 	Self    string // the id of the node
-	Dir     string // its data directory
+	Dir     string // the node's ID
 	Pool    *pyexec.Pool
 	Agent   *agent.Agent
 	Store   *state.Store
@@ -38,10 +38,10 @@ type Modules struct {
 	deployments *deployments
 	work        sync.WaitGroup
 
-	starting sync.Mutex // serializes the start of Pool and Agent; guards started
-	started  struct{ pool, agent bool }
+	startMu sync.Mutex // serializes the start of Pool and Agent; guards started
+	started struct{ pool, agent bool }
 
-	offering sync.Mutex // guards what follows
+	offerMu sync.Mutex // guards the fields below
 	// own holds the node's own modules, and registered their manifests.
 	own        pyexec.Discovery
 	registered []scheduler.ModuleManifest
@@ -56,21 +56,21 @@ type Blobs interface {
 	Open(ctx context.Context, key string) (io.ReadCloser, int64, error)
 }
 
-// Open reads what an earlier start recorded about deployed code.
+// Open loads the deployed-code records left by an earlier start.
 func (mods *Modules) Open() error {
-	t, err := openTakeovers(filepath.Join(mods.Dir, "takeovers"), machineBoot())
+	t, err := openImportGuard(filepath.Join(mods.Dir, "takeovers"), machineBoot())
 	if err != nil {
 		return err
 	}
 	mods.tried = map[string]string{}
-	mods.deployments = &deployments{n: mods, dir: filepath.Join(mods.Dir, "scratch", "deployed"), takeovers: t, codes: map[string]*deployedCode{}, loadErrors: map[string]*loadError{}}
+	mods.deployments = &deployments{n: mods, dir: filepath.Join(mods.Dir, "scratch", "deployed"), guard: t, codes: map[string]*deployedCode{}, loadErrors: map[string]*loadError{}}
 	return os.RemoveAll(mods.deployments.dir) // a power failure may have corrupted it, and unpacking is fast
 }
 
 // Announce publishes the modules that this node is about to import.
 func (mods *Modules) Announce() {
-	mods.offering.Lock()
-	defer mods.offering.Unlock()
+	mods.offerMu.Lock()
+	defer mods.offerMu.Unlock()
 	mods.own.Importing, _ = mods.names()
 	mods.publish()
 }
@@ -80,15 +80,15 @@ func (mods *Modules) Follow(ctx context.Context) { mods.deployments.follow(ctx) 
 
 // MarkCleanShutdown is called when the node begins a graceful shutdown, so that the next start
 // tries all code again.
-func (mods *Modules) MarkCleanShutdown() { mods.deployments.takeovers.markCleanShutdown() }
+func (mods *Modules) MarkCleanShutdown() { mods.deployments.guard.markCleanShutdown() }
 
 // stopTimeout is how long Python processes have to exit.
 const stopTimeout = 5 * time.Second
 
 // Stop stops the agent and Python. Life is already done, so nothing starts afterwards.
 func (mods *Modules) Stop(ctx context.Context) error {
-	mods.starting.Lock()
-	defer mods.starting.Unlock()
+	mods.startMu.Lock()
+	defer mods.startMu.Unlock()
 	mods.Agent.Stop()
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopTimeout)
 	defer cancel()
@@ -112,7 +112,7 @@ func (mods *Modules) Start(ctx, run context.Context, member bool) error {
 	if mods.Reload || member {
 		checkFatal = func(pyexec.Discovery) error { return nil }
 	}
-	s := Serving{Pool: mods.Pool, Reload: mods.Reload, Changed: mods.discovered, Hopeless: checkFatal, Halt: mods.Halt}
+	s := Serving{Pool: mods.Pool, Reload: mods.Reload, Changed: mods.discovered, CheckFatal: checkFatal, Halt: mods.Halt}
 	if err := s.Start(ctx, run, &mods.work); err != nil {
 		return err
 	}
@@ -122,8 +122,8 @@ func (mods *Modules) Start(ctx, run context.Context, member bool) error {
 
 // startPool starts Python, once.
 func (mods *Modules) startPool(ctx context.Context) error {
-	mods.starting.Lock()
-	defer mods.starting.Unlock()
+	mods.startMu.Lock()
+	defer mods.startMu.Unlock()
 	if mods.started.pool || mods.Life.Err() != nil {
 		return mods.Life.Err()
 	}
@@ -134,8 +134,8 @@ func (mods *Modules) startPool(ctx context.Context) error {
 
 // startAgent connects to the leader, once.
 func (mods *Modules) startAgent() {
-	mods.starting.Lock()
-	defer mods.starting.Unlock()
+	mods.startMu.Lock()
+	defer mods.startMu.Unlock()
 	if !mods.started.agent && mods.Life.Err() == nil {
 		mods.started.agent = true
 		mods.Agent.Start()
@@ -145,19 +145,19 @@ func (mods *Modules) startAgent() {
 // discovered is called with what the modules currently offer.
 func (mods *Modules) discovered(d pyexec.Discovery) {
 	Log(mods.Log, d)
-	mods.offering.Lock()
+	mods.offerMu.Lock()
 	mods.own = d
 	if mods.Register {
-		Registering(mods.Log, d, &mods.registered)
+		UpdateManifests(mods.Log, d, &mods.registered)
 	}
-	mods.offering.Unlock()
+	mods.offerMu.Unlock()
 	mods.declare()
 }
 
 // declare declares the targets of the node's own modules and of deployed code.
 func (mods *Modules) declare() {
-	mods.offering.Lock()
-	defer mods.offering.Unlock()
+	mods.offerMu.Lock()
+	defer mods.offerMu.Unlock()
 	deployed := mods.deployments.targets()
 	mods.acked = mods.Agent.Declare(append(Declared(mods.own), deployed...), mods.registered)
 	mods.publish()
@@ -166,7 +166,7 @@ func (mods *Modules) declare() {
 	}
 }
 
-// publish announces the node's manifest. The caller must hold offering.
+// publish announces the node's manifest. The caller must hold offerMu.
 func (mods *Modules) publish() {
 	m := newManifest(mods.Settings, mods.own)
 	mods.deployments.addToManifest(&m)
@@ -178,7 +178,7 @@ func (mods *Modules) publish() {
 		err = mods.Gossip.SetManifest(content)
 	}
 	if err != nil {
-		mods.Log.Error("other nodes do not learn of the modules", "error", err)
+		mods.Log.Error("cannot announce the modules to other nodes", "error", err)
 	}
 }
 

@@ -16,7 +16,7 @@ import (
 func (c Settings) Pool(dir, boot string, log hclog.Logger, written func(execution string)) (*pyexec.Pool, error) {
 	scratch := filepath.Join(dir, "scratch")
 	if err := os.MkdirAll(scratch, 0o700); err != nil {
-		return nil, fmt.Errorf("make the scratch directory: %w", err)
+		return nil, fmt.Errorf("create the scratch directory: %w", err)
 	}
 	limits, err := confine.ParseLimits(c.Limits)
 	if err != nil {
@@ -36,7 +36,7 @@ func (c Settings) Pool(dir, boot string, log hclog.Logger, written func(executio
 		c.Path = slices.DeleteFunc(slices.Clone(c.Path), func(dir string) bool {
 			_, err := os.Stat(dir)
 			if err != nil {
-				log.Warn("a directory of --path is left out", "reason", err)
+				log.Warn("skipping a --path directory", "reason", err)
 			}
 			return err != nil
 		})
@@ -44,7 +44,7 @@ func (c Settings) Pool(dir, boot string, log hclog.Logger, written func(executio
 	return pyexec.New(pyexec.Config{
 		Adapter: c.Adapter, Python: c.Python, Path: c.Path, Modules: modules, Environments: environments,
 		Warm: min(c.Concurrency, 4), Keep: c.Concurrency, Executor: c.Executor, User: user, Limits: limits, KillGrace: c.KillGrace, Linger: c.Linger,
-		Check: recoverCheck(log, registrable), Scratch: scratch, Boot: boot, Node: c.Name, Logger: log.Named("python"), Written: written,
+		Check: recoverCheck(log, checkRegistrable), Scratch: scratch, Boot: boot, Node: c.Name, Logger: log.Named("python"), Written: written,
 	})
 }
 
@@ -52,21 +52,21 @@ func (c Settings) Pool(dir, boot string, log hclog.Logger, written func(executio
 // nothing else in it.
 func restrictDataDir(u *confine.User, dir string) error {
 	if err := os.Chmod(dir, 0o711); err != nil {
-		return fmt.Errorf("the data directory cannot be closed to the user %s: %w", u.Name, err)
+		return fmt.Errorf("cannot restrict the data directory for user %s: %w", u.Name, err)
 	}
 	entries, err := os.ReadDir(dir)
 	if err != nil {
-		return fmt.Errorf("look into the data directory: %w", err)
+		return fmt.Errorf("list the data directory: %w", err)
 	}
 	return u.Do(func() error {
 		if _, err := os.ReadDir(dir); err == nil {
-			return fmt.Errorf("the user %s can read the data directory %s: take the user out of the groups and access lists that allow it, or name another one", u.Name, dir)
+			return fmt.Errorf("user %s can read the data directory %s: remove the user from the groups and ACLs that allow it, or choose a different user", u.Name, dir)
 		}
 		for _, e := range entries {
 			path := filepath.Join(dir, e.Name())
 			if f, err := os.Open(path); err == nil && e.Name() != "scratch" {
 				f.Close()
-				return fmt.Errorf("the user %s can read %s in the data directory: close it with 'chmod -R go= %s'", u.Name, path, path)
+				return fmt.Errorf("user %s can read %s in the data directory: restrict access with 'chmod -R go= %s'", u.Name, path, path)
 			}
 		}
 		return nil

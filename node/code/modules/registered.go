@@ -21,7 +21,7 @@ import (
 // Modules that cannot be imported are omitted.
 func Manifests(d pyexec.Discovery) map[string]map[string]apitype.Definition {
 	out := map[string]map[string]apitype.Definition{}
-	of := func(module string) map[string]apitype.Definition {
+	workflowsOf := func(module string) map[string]apitype.Definition {
 		if out[module] == nil {
 			out[module] = map[string]apitype.Definition{}
 		}
@@ -32,21 +32,21 @@ func Manifests(d pyexec.Discovery) map[string]map[string]apitype.Definition {
 			continue
 		}
 		if mod.Error == "" {
-			of(mod.Name)
+			workflowsOf(mod.Name)
 		}
 		for _, t := range mod.Targets {
 			if t.Type != string(state.TypeWorkflow) || t.IsStub {
 				continue
 			}
-			of(t.Module)[t.Name] = newDefinition(t)
+			workflowsOf(t.Module)[t.Name] = newDefinition(t)
 		}
 	}
 	return out
 }
 
 // manifests returns the manifests to register after a discovery. A module that cannot be imported
-// stays as it was registered. before is what this start has registered so far; some of its modules
-// may no longer exist.
+// keeps its existing registration. before holds the manifests registered since the node started;
+// some of those modules may no longer exist.
 func manifests(d pyexec.Discovery, before []scheduler.ModuleManifest) (out []scheduler.ModuleManifest, err error) {
 	modules, broken := Manifests(d), map[string]bool{}
 	for _, mod := range d.Modules {
@@ -79,15 +79,15 @@ func recoverCheck(log hclog.Logger, check func(pyexec.Target) error) func(pyexec
 	return func(t pyexec.Target) (err error) {
 		bug := panics.Call(log, "the definition of "+t.Module+"/"+t.Name, func() { err = check(t) })
 		if bug != nil {
-			return fmt.Errorf("the node cannot read its definition, which is a bug: %w", bug)
+			return fmt.Errorf("the node cannot read its definition (this is a bug): %w", bug)
 		}
 		return err
 	}
 }
 
-// registrable returns an error if a workflow cannot be registered, for example because its schedule
-// is never due.
-func registrable(t pyexec.Target) error {
+// checkRegistrable returns an error if a workflow cannot be registered, for example because its
+// schedule is never due.
+func checkRegistrable(t pyexec.Target) error {
 	_ = declaredTarget(t, "") // called later for each target, where a panic would not be recovered
 	if t.Type != string(state.TypeWorkflow) || t.IsStub {
 		return nil
@@ -101,7 +101,7 @@ func registrable(t pyexec.Target) error {
 	return err
 }
 
-// newDefinition is a workflow as the interface describes it.
+// newDefinition returns the API definition of a workflow.
 func newDefinition(t pyexec.Target) apitype.Definition {
 	w := apitype.Definition{Parameters: []apitype.Parameter{}, WaitFor: append([]int{}, t.WaitFor...), Delay: int64(t.Delay), Recurrent: t.Recurrent, Timeout: int64(t.Timeout),
 		Requires: map[string][]string{}, Memo: bytes.Equal(t.Memo, []byte("true")), Instruction: apitype.OrNil(t.Instruction), Share: t.Share, Durable: t.Durable, Lease: int64(t.Lease), Priority: t.Priority, Schedule: t.Schedule, Watch: t.Watch, Trigger: t.Trigger}
@@ -124,9 +124,9 @@ func newDefinition(t pyexec.Target) apitype.Definition {
 	return w
 }
 
-// Registering returns the manifests to register for what the modules currently offer, or nil if
-// there are none. last holds what this start has registered before, and is updated.
-func Registering(log hclog.Logger, d pyexec.Discovery, last *[]scheduler.ModuleManifest) []scheduler.ModuleManifest {
+// UpdateManifests returns the manifests to register for what the modules currently offer, or nil if
+// there are none. last holds the manifests registered since the node started, and is updated.
+func UpdateManifests(log hclog.Logger, d pyexec.Discovery, last *[]scheduler.ModuleManifest) []scheduler.ModuleManifest {
 	all, err := manifests(d, *last)
 	if err != nil {
 		log.Error("some workflows are not registered", "error", err)
@@ -187,14 +187,14 @@ func Log(log hclog.Logger, d pyexec.Discovery) {
 		if m.Error != "" {
 			log.Error("module cannot be imported", "module", m.Name, "reason", m.Error, "still-serving", len(m.Targets))
 			if m.Traceback != "" {
-				log.Debug("traceback of the import", "module", m.Name, "traceback", m.Traceback)
+				log.Debug("import traceback", "module", m.Name, "traceback", m.Traceback)
 			}
 			continue
 		}
 		if len(m.Targets) == 0 {
-			log.Warn("module has no tasks and no workflows: "+apitype.WithoutTargets(m.Plain), "module", m.Name)
+			log.Warn("module has no tasks or workflows: "+apitype.WithoutTargets(m.Plain), "module", m.Name)
 			continue
 		}
-		log.Info("module served", "module", m.Name, "targets", len(m.Targets), "generation", d.Generation)
+		log.Info("serving module", "module", m.Name, "targets", len(m.Targets), "generation", d.Generation)
 	}
 }

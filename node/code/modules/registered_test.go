@@ -16,7 +16,7 @@ func TestPanicAtADefinition(t *testing.T) {
 	log, logged := testkit.Logger()
 	err := recoverCheck(log, func(pyexec.Target) error { panic("planted") })(pyexec.Target{Module: "m", Name: "f"})
 	if err == nil || !strings.Contains(logged.String(), "m/f") || !strings.Contains(logged.String(), "TestPanicAtADefinition") {
-		t.Errorf("%v, the log has %s", err, logged)
+		t.Errorf("%v, log: %s", err, logged)
 	}
 }
 
@@ -34,10 +34,10 @@ func FuzzDefinition(f *testing.F) {
 		if json.Unmarshal(text, &target) != nil {
 			return
 		}
-		log, said := testkit.Logger()
-		_ = recoverCheck(log, registrable)(target)
-		if said.Len() > 0 {
-			t.Error(said)
+		log, logged := testkit.Logger()
+		_ = recoverCheck(log, checkRegistrable)(target)
+		if logged.Len() > 0 {
+			t.Error(logged)
 		}
 	})
 }
@@ -67,9 +67,9 @@ func TestAddOptions(t *testing.T) {
 	}
 	r := requests[0].(*scheduler.RegisterManifests)
 	if r.Workspace != "W1" || r.Modules[0].Module != "m" || len(r.Modules[0].Workflows) != 2 {
-		t.Fatalf("it registers %+v", r)
+		t.Fatalf("registered %+v", r)
 	}
 	if w := r.Modules[0].Workflows[1]; string(w.Definition) != durable || !w.Options.Durable || w.Options.Delay != 7 || w.Options.Requires.Text() != "gpu:yes;" {
-		t.Errorf("it registers %+v", w)
+		t.Errorf("registered %+v", w)
 	}
 }

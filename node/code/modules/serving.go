@@ -12,11 +12,11 @@ import (
 
 // Serving configures how a pool's modules are served.
 type Serving struct {
-	Pool     *pyexec.Pool
-	Reload   bool                         // re-import them whenever their files change
-	Changed  func(pyexec.Discovery)       // called with what they offer after each import
-	Hopeless func(pyexec.Discovery) error // returns an error if none can be served after the first full import
-	Halt     func(error)                  // called with that error if Start has already returned
+	Pool       *pyexec.Pool
+	Reload     bool                         // re-import them whenever their files change
+	Changed    func(pyexec.Discovery)       // called with what they offer after each import
+	CheckFatal func(pyexec.Discovery) error // returns an error if none can be served after the first full import
+	Halt       func(error)                  // called with that error if Start has already returned
 }
 
 // Start imports the modules, and continues in the background until run is done. It returns when
@@ -24,12 +24,12 @@ type Serving struct {
 func (s Serving) Start(ctx, run context.Context, wg *sync.WaitGroup) error {
 	first := make(chan error, 1)
 	complete := false
-	seen := func(d pyexec.Discovery) {
+	onDiscovery := func(d pyexec.Discovery) {
 		s.Changed(d)
 		var err error
 		if !complete && len(d.Importing) == 0 {
 			complete = true
-			err = s.Hopeless(d)
+			err = s.CheckFatal(d)
 		}
 		select {
 		case first <- err:
@@ -41,9 +41,9 @@ func (s Serving) Start(ctx, run context.Context, wg *sync.WaitGroup) error {
 	}
 	wg.Go(func() {
 		if s.Reload {
-			s.Pool.Watch(run, seen)
+			s.Pool.Watch(run, onDiscovery)
 		} else {
-			_ = s.Pool.DiscoverEach(run, seen) // fails only when run is done
+			_ = s.Pool.DiscoverEach(run, onDiscovery) // fails only when run is done
 		}
 	})
 	select {

@@ -47,10 +47,10 @@ type Settings struct {
 	// Linger is how long an execution's threads and exit handlers may keep running after it has
 	// returned a value. They keep its slot.
 	Linger time.Duration
-	// Concurrency is the number of slots: executions that run at once.
+	// Concurrency is the number of slots, that is, the maximum number of concurrent executions.
 	Concurrency int
 	// Workspace is the workspace that the node's agent serves. Project is the default for requests
-	// that name none.
+	// that do not specify a project.
 	Workspace, Project string
 	// Register registers the workflows of the repos at each start and reload, so that they can be
 	// submitted from then on, even while no node serves them.
@@ -108,19 +108,19 @@ func (c Settings) Validate() error {
 		}
 	}
 	if c.BlobThreshold < 0 || c.BlobThreshold > agent.MaxInline {
-		return fmt.Errorf("--blob-threshold %d is not possible: give 0 to %d bytes", c.BlobThreshold, agent.MaxInline)
+		return fmt.Errorf("--blob-threshold %d is out of range: use 0 to %d bytes", c.BlobThreshold, agent.MaxInline)
 	}
 	switch {
 	case !nodeName.MatchString(c.Name):
-		return fmt.Errorf("--name %q cannot name a node: use letters, digits, dots, _ and -, at most 63", c.Name)
+		return fmt.Errorf("--name %q is not a valid node name: use at most 63 letters, digits, dots, _ and -", c.Name)
 	case c.Concurrency < 1 || c.Concurrency > 10_000:
-		return fmt.Errorf("--concurrency %d is not possible: give 1 to 10000", c.Concurrency)
+		return fmt.Errorf("--concurrency %d is out of range: use 1 to 10000", c.Concurrency)
 	case c.KillGrace < 0 || c.KillGrace > maxKillGrace:
-		return fmt.Errorf("--kill-grace %s is not possible: give 0 to kill at once, or a duration up to %s, for example 5s", c.KillGrace, maxKillGrace)
+		return fmt.Errorf("--kill-grace %s is out of range: use 0 to kill immediately, or a duration up to %s, for example 5s", c.KillGrace, maxKillGrace)
 	case c.Linger < 5*time.Second || c.Linger > 24*time.Hour:
-		return fmt.Errorf("--linger %s is not possible: give a duration from 5s to 24h", c.Linger)
+		return fmt.Errorf("--linger %s is out of range: use a duration from 5s to 24h", c.Linger)
 	case !scheduler.ValidWorkspace(c.Workspace):
-		return fmt.Errorf("--workspace %q cannot name a workspace: use letters, digits, _ and - in segments between slashes", c.Workspace)
+		return fmt.Errorf("--workspace %q is not a valid workspace name: use letters, digits, _ and - in slash-separated segments", c.Workspace)
 	case strings.TrimSpace(c.Project) == "":
 		return errors.New("--project must not be empty")
 	}
@@ -134,13 +134,13 @@ func (c Settings) checkRepos() error {
 		module, env, own := strings.Cut(r, "@")
 		switch {
 		case !moduleName.MatchString(module):
-			return fmt.Errorf("--repo %q is not the name of a Python module: write it as in an import statement, for example example1.repo, or example1.repo@./envs/example1 with an environment of its own", r)
+			return fmt.Errorf("--repo %q is not a valid Python module name: write it as in an import statement, for example example1.repo, or example1.repo@./envs/example1 to use a separate environment", r)
 		case own && env == "":
-			return fmt.Errorf("--repo %q names no environment after the @: give an interpreter or the directory of a virtual environment", r)
+			return fmt.Errorf("--repo %q has no environment after the @: specify an interpreter or a virtual environment directory", r)
 		case own && len(c.Adapter) > 0:
-			return fmt.Errorf("--repo %q has an environment of its own, which --adapter does not allow: leave one of them out", r)
+			return fmt.Errorf("--repo %q has its own environment, which cannot be combined with --adapter: remove one or the other", r)
 		case seen[module]:
-			return fmt.Errorf("--repo %q: the module %s is given twice", r, module)
+			return fmt.Errorf("--repo %q: module %s is specified twice", r, module)
 		}
 		seen[module] = true
 	}

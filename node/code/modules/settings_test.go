@@ -10,7 +10,7 @@ import (
 )
 
 // A configurable size threshold determines which values are stored inline in the state.
-func TestTheThresholdOfBlobs(t *testing.T) {
+func TestBlobThreshold(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		config Settings
@@ -23,19 +23,19 @@ func TestTheThresholdOfBlobs(t *testing.T) {
 	for _, n := range []int{-1, agent.MaxInline + 1} {
 		c := Settings{Name: "n", Project: "p", Workspace: "w", Concurrency: 1, Linger: DefaultLinger, BlobThreshold: n}
 		if err := c.Validate(); err == nil || !strings.Contains(err.Error(), "--blob-threshold") {
-			t.Errorf("a threshold of %d is taken", n)
+			t.Errorf("a threshold of %d was accepted", n)
 		}
 	}
 }
 
 // Deployed code has its own path, so a missing --path directory blocks only a node with modules of
 // its own.
-func TestAMissingPath(t *testing.T) {
+func TestMissingPath(t *testing.T) {
 	t.Parallel()
 	for _, repos := range [][]string{nil, {"shop"}} {
 		s := Settings{Path: []string{"/no/such"}, Repos: repos, Concurrency: 1}
 		if _, err := s.Pool(t.TempDir(), "", hclog.NewNullLogger(), func(string) {}); (err != nil) != (repos != nil) {
-			t.Errorf("with the modules %v: %v", repos, err)
+			t.Errorf("with modules %v: %v", repos, err)
 		}
 	}
 }

@@ -35,13 +35,13 @@ const (
 	provenTTL = 24 * time.Hour
 )
 
-// takeovers records which deployed code this node is importing, so that code that crashes one node
-// does not crash all of them (node/RULES.md 12).
-type takeovers struct {
-	dir    string // has a file for each code that is being imported
-	proven string // a directory with an empty file for each code that this node has served
+// importGuard records which deployed code this node is importing, so that code that crashes one
+// node does not crash all of them (node/RULES.md 12).
+type importGuard struct {
+	dir    string // one file per import in progress
+	proven string // one empty file per code version this node has served
 
-	mu       sync.Mutex // guards the rest
+	mu       sync.Mutex // guards the fields below
 	stopping bool
 	served   map[string]bool // the names of the files in proven
 	suspects map[string]suspect
@@ -56,7 +56,7 @@ type suspect struct {
 }
 
 // until returns the time until which the node does not import the code. Code that was served before
-// is retried immediately for the first trustedStarts. Each further start that dies with it
+// is retried immediately for the first trustedStarts starts. Each further crash during its import
 // quadruples the wait.
 func (s suspect) until() time.Time {
 	times := s.Starts
@@ -72,7 +72,7 @@ func (s suspect) until() time.Time {
 // turn is a node's state while it waits for its turn to import code.
 type turn struct {
 	since time.Time
-	ahead map[string]string    // names of the nodes that come first, by id
+	ahead map[string]string    // names of the nodes that come first, by ID
 	gone  map[string]time.Time // when each was first seen missing
 }
 
@@ -82,10 +82,10 @@ func machineBoot() string {
 	return "boot-" + strings.TrimSpace(string(id))
 }
 
-// openTakeovers reads the records of an earlier start. boot identifies the machine's boot: if the
+// openImportGuard reads the records of an earlier start. boot identifies the machine's boot: if the
 // machine has rebooted since, the code is not suspected.
-func openTakeovers(dir, boot string) (*takeovers, error) {
-	t := &takeovers{dir: filepath.Join(dir, boot), proven: dir + "-proven", served: map[string]bool{}, suspects: map[string]suspect{}, turns: map[string]*turn{}}
+func openImportGuard(dir, boot string) (*importGuard, error) {
+	t := &importGuard{dir: filepath.Join(dir, boot), proven: dir + "-proven", served: map[string]bool{}, suspects: map[string]suspect{}, turns: map[string]*turn{}}
 	entries, err := os.ReadDir(t.dir)
 	if errors.Is(err, os.ErrNotExist) {
 		err = errors.Join(os.RemoveAll(dir), os.MkdirAll(t.dir, 0o700))
@@ -99,12 +99,12 @@ func openTakeovers(dir, boot string) (*takeovers, error) {
 		}
 	}
 	if err != nil {
-		return nil, fmt.Errorf("read which code this node was taking over: %w", err)
+		return nil, fmt.Errorf("read the records of interrupted imports: %w", err)
 	}
 	return t, nil
 }
 
-func (t *takeovers) readProven() error {
+func (t *importGuard) readProven() error {
 	if err := os.MkdirAll(t.proven, 0o700); err != nil {
 		return err
 	}
@@ -119,8 +119,8 @@ func (t *takeovers) readProven() error {
 	return err
 }
 
-// prove records that the node imported code and survived.
-func (t *takeovers) prove(code string) {
+// markProven records that the node imported code and survived.
+func (t *importGuard) markProven(code string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.served[code] = true
@@ -129,38 +129,38 @@ func (t *takeovers) prove(code string) {
 
 // isProven reports whether this node has served code before. If so, other nodes' suspicions of it
 // are ignored.
-func (t *takeovers) isProven(code string) bool {
+func (t *importGuard) isProven(code string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.served[code]
 }
 
 // begin records that the node is importing code, until end is called.
-func (t *takeovers) begin(code string, isNew bool) (end func(), err error) {
+func (t *importGuard) begin(code string, isNew bool) (end func(), err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.stopping {
 		return func() {}, nil
 	}
-	note := filepath.Join(t.dir, code)
+	marker := filepath.Join(t.dir, code)
 	text, err := json.Marshal(suspect{Starts: t.suspects[code].Starts + 1, New: isNew && !t.served[code], At: time.Now()})
 	if err == nil {
-		err = os.WriteFile(note, text, 0o600)
+		err = os.WriteFile(marker, text, 0o600)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("note that the code is taken over: %w", err)
+		return nil, fmt.Errorf("record the start of the import: %w", err)
 	}
 	return func() {
 		t.mu.Lock()
 		defer t.mu.Unlock()
 		delete(t.suspects, code)
-		_ = os.Remove(note) // if it remains, the next start may skip this code and logs why
+		_ = os.Remove(marker) // if it remains, the next start may skip this code and logs why
 	}, nil
 }
 
 // markCleanShutdown is called when the node begins a graceful shutdown, however long that takes, so
 // that the next start tries all code again.
-func (t *takeovers) markCleanShutdown() {
+func (t *importGuard) markCleanShutdown() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.stopping = true
@@ -169,7 +169,7 @@ func (t *takeovers) markCleanShutdown() {
 
 // suspected returns the code that this node does not import, and until when. Other nodes avoid only
 // new code, because they have already served the rest.
-func (t *takeovers) suspected(onlyNew bool) map[string]time.Time {
+func (t *importGuard) suspected(onlyNew bool) map[string]time.Time {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	all := map[string]time.Time{}
@@ -189,7 +189,7 @@ type servingNode struct {
 
 // isNext reports whether it is this node's turn to import new code. alive holds the nodes that
 // serve the workspace, by ID. lost names a node that disappeared before it had finished.
-func (t *takeovers) isNext(code, self string, alive map[string]servingNode, removed func(id string) bool, now time.Time) (yes bool, lost string) {
+func (t *importGuard) isNext(code, self string, alive map[string]servingNode, removed func(id string) bool, now time.Time) (ok bool, lost string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	mine := t.turns[code]
@@ -227,7 +227,7 @@ func (t *takeovers) isNext(code, self string, alive map[string]servingNode, remo
 }
 
 // drop discards the turns of code that is no longer needed.
-func (t *takeovers) drop(needed func(code string) bool) {
+func (t *importGuard) drop(needed func(code string) bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	maps.DeleteFunc(t.turns, func(code string, _ *turn) bool { return !needed(code) })
@@ -252,16 +252,16 @@ func (d *deployments) deferImport(v *state.View, workspace, code string, delay *
 		return true
 	}
 	*delay = min(*delay, minRetryDelay)
-	if t := d.loadErrors[code]; t == nil || t.why != cannotServe+reason {
-		d.n.Log.Error("deployed code is left alone", "code", code, "reason", reason)
-		d.loadErrors[code] = &loadError{why: cannotServe + reason}
+	if t := d.loadErrors[code]; t == nil || t.reason != cannotServe+reason {
+		d.n.Log.Error("skipping import of deployed code", "code", code, "reason", reason)
+		d.loadErrors[code] = &loadError{reason: cannotServe + reason}
 		*changed = true
 	}
 	return true
 }
 
-// cannotServe is the prefix of a node's message about code that it does not serve. The command line
-// matches on its first word.
+// cannotServe is the prefix of a node's message about code that it does not serve. The CLI matches
+// on its first word.
 const cannotServe = "cannot serve it: "
 
 // held reports whether this node must postpone importing code that its workspace needs. An empty
@@ -271,34 +271,34 @@ func (d *deployments) held(v *state.View, workspace, code string) (reason string
 		return why, true
 	}
 	row := v.Workspace(workspace)
-	if row == nil || !isNew(v, workspace, code) || d.takeovers.isProven(code) {
+	if row == nil || !isNew(v, workspace, code) || d.guard.isProven(code) {
 		return "", false
 	}
 	alive := map[string]servingNode{}
 	for member, m := range d.n.inWorkspace(row) { // including unresponsive ones
 		alive[member.ID] = servingNode{member.Name, m.Errors[code] == "" && !offers(v, member.ID, code)}
 	}
-	next, lost := d.takeovers.isNext(code, d.n.Self, alive, d.n.Members.Removed, time.Now())
+	next, lost := d.guard.isNext(code, d.n.Self, alive, d.n.Members.Removed, time.Now())
 	if lost != "" {
-		return "the node " + lost + " went away before it had this code, so this one waits until it is back", true
+		return "node " + lost + " disappeared before it had imported this code, so this node is waiting for it to return", true
 	}
 	return "", !next
 }
 
 // suspicion returns why no node should import code, or "" if the code is not suspected.
 func (d *deployments) suspicion(code string) string {
-	const after = " ended while it took this code over. Deploy other code. If this code was not the cause, stop and start "
-	if _, is := d.takeovers.suspected(false)[code]; is {
-		return "this node" + after + "the node, and it is tried again"
+	const after = " died while importing this code. Deploy different code. If this code was not the cause, stop and start "
+	if _, is := d.guard.suspected(false)[code]; is {
+		return "the node to retry" + after + "the node, and it is tried again"
 	}
-	if d.takeovers.isProven(code) {
+	if d.guard.isProven(code) {
 		return ""
 	}
 	manifests := d.n.Gossip.Manifests()
 	for _, member := range d.n.Gossip.Members() {
 		m, err := decodeManifest(manifests[member.ID])
 		if until, is := m.Suspects[code]; err == nil && is && until.After(time.Now()) {
-			return "the node " + member.Name + after + "that node, and it is tried again"
+			return "node " + member.Name + after + "that node to retry"
 		}
 	}
 	return ""

@@ -10,15 +10,15 @@ import (
 // after a second time. No code is suspect after a clean stop or a reboot.
 func TestSuspectCode(t *testing.T) {
 	dir := t.TempDir()
-	start := func(boot string) *takeovers {
+	start := func(boot string) *importGuard {
 		t.Helper()
-		s, err := openTakeovers(dir, boot)
+		s, err := openImportGuard(dir, boot)
 		if err != nil {
 			t.Fatal(err)
 		}
 		return s
 	}
-	crash := func(s *takeovers, code string, isNew bool) {
+	crash := func(s *importGuard, code string, isNew bool) {
 		t.Helper()
 		if _, err := s.begin(code, isNew); err != nil {
 			t.Fatal(err)
@@ -38,7 +38,7 @@ func TestSuspectCode(t *testing.T) {
 	}
 	for range trustedStarts {
 		if all := start("A").suspected(false); len(all) != 1 {
-			t.Errorf("old code is left alone: %v", all)
+			t.Errorf("old code should not be suspect: %v", all)
 		}
 		crash(start("A"), "old@1", false)
 	}
@@ -46,22 +46,22 @@ func TestSuspectCode(t *testing.T) {
 		t.Errorf("after too many crashes: %v", all)
 	}
 	if all := start("B").suspected(false); len(all) != 0 {
-		t.Errorf("after a start of the machine: %v", all)
+		t.Errorf("after a reboot: %v", all)
 	}
 	crash(start("B"), "new@1", true)
 	start("B").markCleanShutdown()
 	if all := start("B").suspected(false); len(all) != 0 {
-		t.Errorf("after an orderly stop: %v", all)
+		t.Errorf("after a clean shutdown: %v", all)
 	}
 }
 
 // A node that is killed during startup is taking over all code at that moment. Code that it has
 // served before is not suspect, however new it is.
-func TestCodeThatWasServedIsTrusted(t *testing.T) {
+func TestPreviouslyServedCodeIsTrusted(t *testing.T) {
 	dir := t.TempDir()
-	start := func() *takeovers {
+	start := func() *importGuard {
 		t.Helper()
-		s, err := openTakeovers(filepath.Join(dir, "takeovers"), "A")
+		s, err := openImportGuard(filepath.Join(dir, "takeovers"), "A")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -72,13 +72,13 @@ func TestCodeThatWasServedIsTrusted(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	first.prove("x@1")
+	first.markProven("x@1")
 	end()
 	if _, err := start().begin("x@1", true); err != nil {
 		t.Fatal(err)
 	}
 	if s := start(); !s.isProven("x@1") || len(s.suspected(false)) != 0 {
-		t.Errorf("after a kill during the start: %v", s.suspected(false))
+		t.Errorf("after a kill during startup: %v", s.suspected(false))
 	}
 	if s := start(); s.isProven("y@1") {
 		t.Error("other code counts as served")
@@ -87,35 +87,35 @@ func TestCodeThatWasServedIsTrusted(t *testing.T) {
 
 // A minority of the nodes takes over new code immediately. If one of them disappears, the next ones
 // wait.
-func TestTurns(t *testing.T) {
+func TestTakeoverOrder(t *testing.T) {
 	now, removed := time.Now(), ""
 	gone := func(id string) bool { return id == removed }
 	alive := map[string]servingNode{"a": {"first", false}, "b": {"second", true}, "c": {"third", true}}
-	of := func(self string) *takeovers {
-		s := &takeovers{turns: map[string]*turn{}}
+	takeoversFor := func(self string) *importGuard {
+		s := &importGuard{turns: map[string]*turn{}}
 		s.isNext("x@1", self, alive, gone, now)
 		return s
 	}
-	second, third := of("b"), of("c")
-	is := func(s *takeovers, self string, now time.Time, want bool, wantLost string) {
+	second, third := takeoversFor("b"), takeoversFor("c")
+	check := func(s *importGuard, self string, now time.Time, want bool, wantLost string) {
 		t.Helper()
 		if yes, lost := s.isNext("x@1", self, alive, gone, now); yes != want || lost != wantLost {
 			t.Errorf("%s: %v, lost %q", self, yes, lost)
 		}
 	}
-	is(second, "b", now, true, "")
-	is(third, "c", now, false, "")
-	is(third, "c", now.Add(2*turnTimeout), true, "") // the second is slow
+	check(second, "b", now, true, "")
+	check(third, "c", now, false, "")
+	check(third, "c", now.Add(2*turnTimeout), true, "") // the second is slow
 	delete(alive, "b")
-	is(third, "c", now.Add(2*turnTimeout), false, "") // the absence may be brief
-	is(third, "c", now.Add(2*turnTimeout+lostAfter), false, "second")
+	check(third, "c", now.Add(2*turnTimeout), false, "") // the absence may be brief
+	check(third, "c", now.Add(2*turnTimeout+lostAfter), false, "second")
 	removed = "b"
-	is(of("c"), "c", now, true, "")
+	check(takeoversFor("c"), "c", now, true, "")
 	alive["b"] = servingNode{"second", true}
-	is(third, "c", now, false, "")
+	check(third, "c", now, false, "")
 	alive["b"] = servingNode{"second", false}
-	is(third, "c", now, true, "")
+	check(third, "c", now, true, "")
 	alive["d"], alive["e"] = servingNode{"fourth", true}, servingNode{"fifth", true}
-	is(of("d"), "d", now, true, "") // two of five may: this one and c
-	is(of("e"), "e", now, false, "")
+	check(takeoversFor("d"), "d", now, true, "") // two of five may proceed: d and c
+	check(takeoversFor("e"), "e", now, false, "")
 }

@@ -18,7 +18,7 @@ import (
 
 // TryCode implements api.Modules.
 func (mods *Modules) TryCode(ctx context.Context, workspace *state.Workspace, code apitype.DeploymentCode) (modules []scheduler.ModuleManifest, size int64, release func(), err error) {
-	if err := mods.mayTry(workspace, code.Environment); err != nil {
+	if err := mods.checkCanServe(workspace, code.Environment); err != nil {
 		return nil, 0, nil, err
 	}
 	c, release, err := mods.deployments.use(ctx, code)
@@ -37,9 +37,9 @@ func (mods *Modules) TryCode(ctx context.Context, workspace *state.Workspace, co
 	return modules, c.size, release, nil
 }
 
-// mayTry refuses code that this node would not serve. The error names a node that would, if there
-// is one.
-func (mods *Modules) mayTry(workspace *state.Workspace, spec json.RawMessage) error {
+// checkCanServe refuses code that this node would not serve. The error names a node that would, if
+// there is one.
+func (mods *Modules) checkCanServe(workspace *state.Workspace, spec json.RawMessage) error {
 	serves := mods.Pool != nil && mods.Pool.Interpreter().Executable != "" && mods.Project == workspace.Project && mods.Workspace == workspace.Name
 	if serves && canInstall(spec, mods.Pool.Interpreter().Release(), mods.Pool.Interpreter().Platform) {
 		return nil
@@ -52,11 +52,11 @@ func (mods *Modules) mayTry(workspace *state.Workspace, spec json.RawMessage) er
 	}
 	switch {
 	case len(hosts) > 0:
-		return &apitype.Error{Code: apitype.CodeImportFailed, Message: "this node does not run this code in the workspace " + workspace.Name, Hint: "ask another node", Ask: hosts[rand.IntN(len(hosts))]}
+		return &apitype.Error{Code: apitype.CodeImportFailed, Message: "this node does not run this code in workspace " + workspace.Name, Hint: "try another node", ForwardTo: hosts[rand.IntN(len(hosts))]}
 	case serves:
 		return nil // the import will report why it cannot
 	}
-	return &apitype.Error{Code: apitype.CodeImportFailed, Message: "no node runs code of the workspace " + workspace.Name + " now, so nothing can try it",
+	return &apitype.Error{Code: apitype.CodeImportFailed, Message: "no node is running code for workspace " + workspace.Name + " right now, so the code cannot be tested",
 		Hint: "start a node with --workspace " + workspace.Name + " on a machine that has Python, or deploy to another workspace"}
 }
 
@@ -100,7 +100,7 @@ func deployable(d pyexec.Discovery) ([]scheduler.ModuleManifest, error) {
 		plain = append(plain, m.Plain...)
 	}
 	if len(Declared(d)) == 0 {
-		return nil, &apitype.Error{Code: apitype.CodeImportFailed, Message: "the modules have no tasks and no workflows", Hint: apitype.WithoutTargets(plain)}
+		return nil, &apitype.Error{Code: apitype.CodeImportFailed, Message: "the modules have no tasks or workflows", Hint: apitype.WithoutTargets(plain)}
 	}
 	modules, err := manifests(d, nil)
 	if err != nil {
@@ -117,7 +117,7 @@ func deployable(d pyexec.Discovery) ([]scheduler.ModuleManifest, error) {
 // CodeHosts implements api.Modules.
 func (mods *Modules) CodeHosts(workspace *state.Workspace, code string) (hosts []apitype.DeploymentHost) {
 	for member, m := range mods.serving(workspace) {
-		hosts = append(hosts, apitype.DeploymentHost{ID: member.ID, Name: member.Name, Trouble: m.Errors[code]})
+		hosts = append(hosts, apitype.DeploymentHost{ID: member.ID, Name: member.Name, ImportError: m.Errors[code]})
 	}
 	return hosts
 }

@@ -15,7 +15,7 @@ import (
 
 // A bundle of endless zeros is unpacked only until the disk is full, and is then removed
 // completely.
-func TestABundleCannotFillTheDisk(t *testing.T) {
+func TestBundleCannotFillDisk(t *testing.T) {
 	t.Parallel()
 	read, write := io.Pipe()
 	go func() {
@@ -32,7 +32,7 @@ func TestABundleCannotFillTheDisk(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "code")
 	d := &disk.Disk{Reserve: 80, Free: func() (int64, error) { return 0, nil }}
 	if err := unpack(t.Context(), d, read, dir); !errors.Is(err, blob.ErrFull) {
-		t.Errorf("it ended with %v", err)
+		t.Errorf("unpack returned %v", err)
 	}
 	read.Close()
 	if left, err := os.ReadDir(filepath.Dir(dir)); err != nil || len(left) > 0 {

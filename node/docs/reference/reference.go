@@ -14,9 +14,9 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// Current fails if a page in node/docs differs from the freshly generated text. If update is set,
-// it writes the page first. test names the test to run to update it.
-func Current(t testing.TB, page, text, test string, update bool) {
+// CheckUpToDate fails the test if a page in node/docs differs from the freshly generated text. If
+// update is set, it writes the page first. test names the test to run to update it.
+func CheckUpToDate(t testing.TB, page, text, test string, update bool) {
 	t.Helper()
 	path := filepath.Join("node", "docs", page)
 	for range 8 { // tests run in the directories of their packages
@@ -31,7 +31,7 @@ func Current(t testing.TB, page, text, test string, update bool) {
 		}
 	}
 	if old, _ := os.ReadFile(path); !bytes.Equal(old, []byte(text)) {
-		t.Errorf("node/docs/%s is out of date: run 'go test %s -update' and commit what it writes", page, test)
+		t.Errorf("node/docs/%s is out of date: run 'go test %s -update' and commit the result", page, test)
 	}
 }
 

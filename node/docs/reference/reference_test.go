@@ -12,7 +12,7 @@ func TestSentence(t *testing.T) {
 		"Python's own (--max=5)":                 "Python's own (`--max=5`)",
 	} {
 		if got := Sentence(in); got != want {
-			t.Errorf("%q became %q, not %q", in, got, want)
+			t.Errorf("%q became %q, want %q", in, got, want)
 		}
 	}
 }

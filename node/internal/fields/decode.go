@@ -25,7 +25,7 @@ var formats = map[string]Format{
 // field. A field is required unless its json tag has omitempty or omitzero. A pointer stays nil if
 // its field is absent, null or of the wrong type. Embedded structs are flattened.
 //
-// The tag check adds validation:
+// The check tag adds validation:
 //
 //	check:"FORMAT"      a string of one of the formats, of at most MaxName bytes
 //	check:"FORMAT,200"  the same, of at most 200 bytes
@@ -68,7 +68,7 @@ type field struct {
 	format      Format
 	maxBytes    int
 
-	min, max, fallback int64 // of an integer in a query
+	min, max, fallback int64 // for integer query parameters
 }
 
 // cache maps a struct type to its []field.

@@ -73,6 +73,6 @@ func TestRepeatedConstants(t *testing.T) {
 		t.Errorf("WorkerID does not match the prefix %q", scheduler.WorkerPrefix)
 	}
 	if apitype.CodeBadRequest != scheduler.CodeBadRequest {
-		t.Error("the two CodeBadRequest differ")
+		t.Error("the two CodeBadRequest constants differ")
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/text/truncate"
 )
 
-// MaxName is the maximum length of names and ids, in bytes.
+// MaxName is the maximum length of names and IDs, in bytes.
 const MaxName = 100
 
 // Format is a pattern for strings, with a description for error messages.
@@ -23,17 +23,17 @@ func newFormat(pattern, description string) Format {
 	return Format{regexp.MustCompile(pattern), description}
 }
 
-// The formats of strings in requests. PlainText is for keys and names, and has at most 200
-// characters. LongText has any number.
+// The formats of strings in requests. PlainText is for keys and names, and allows at most 200
+// characters. LongText has no length limit.
 var (
-	PlainText      = newFormat(`^[^\x00-\x1f\x7f]{1,200}$`, "a text without line breaks and other control characters")
+	PlainText      = newFormat(`^[^\x00-\x1f\x7f]{1,200}$`, "a string without line breaks or other control characters")
 	LongText       = newFormat(`^[^\x00-\x1f\x7f]+$`, PlainText.description)
-	ModuleName     = newFormat(`^[A-Za-z_][A-Za-z0-9_]*(\.[A-Za-z_][A-Za-z0-9_]*)*$`, "the name of a module, as in an import statement")
-	TargetName     = newFormat(`^[A-Za-z_][A-Za-z0-9_-]*$`, "a name of letters, digits, _ and -")
-	WorkflowName   = newFormat(`^[^/\s]+/[^/\s]+$`, "a workflow as module/name")
-	DeploymentName = newFormat(`^[A-Za-z0-9._-]+$`, "a name of letters, digits, dots, _ and -")
-	WorkerID       = newFormat(`^worker-[a-z0-9]+$`, "the id of a worker")
-	HeaderValue    = newFormat(`^[!-~]([ -~]*[!-~])?$`, "letters, digits and signs of ASCII, without spaces at the ends")
+	ModuleName     = newFormat(`^[A-Za-z_][A-Za-z0-9_]*(\.[A-Za-z_][A-Za-z0-9_]*)*$`, "a module name, as in an import statement")
+	TargetName     = newFormat(`^[A-Za-z_][A-Za-z0-9_-]*$`, "a name made of letters, digits, _ and -")
+	WorkflowName   = newFormat(`^[^/\s]+/[^/\s]+$`, "a workflow in the form module/name")
+	DeploymentName = newFormat(`^[A-Za-z0-9._-]+$`, "a name made of letters, digits, dots, _ and -")
+	WorkerID       = newFormat(`^worker-[a-z0-9]+$`, "a worker ID")
+	HeaderValue    = newFormat(`^[!-~]([ -~]*[!-~])?$`, "printable ASCII characters, without leading or trailing spaces")
 )
 
 // RequiredString is like String, but the field must be present. false counts as absent.
@@ -52,16 +52,16 @@ func (o *Object) String(field string, format Format, maxBytes int) (s string) {
 	}
 	o.Field(field, &s)
 	if !o.Failed(field) && (len(s) > maxBytes || !format.MatchString(s)) {
-		o.Invalid(field, fmt.Sprintf("%s, of 1 to %d bytes", format.description, maxBytes))
+		o.Invalid(field, fmt.Sprintf("%s, 1 to %d bytes long", format.description, maxBytes))
 	}
 	return s
 }
 
-// requestID returns the client's id of the request, or "" if it sent none.
+// requestID returns the client's request ID, or "" if it sent none.
 func (o *Object) requestID() (id string) {
 	o.Field("requestId", &id)
 	if _, err := ulid.ParseStrict(id); o.Has("requestId") && err != nil {
-		o.Invalid("requestId", "a ULID, such as "+ulid.Make().String()+"; make one for each change, and send the change again with the same one")
+		o.Invalid("requestId", "a ULID, such as "+ulid.Make().String()+"; generate one for each change, and reuse it when retrying that change")
 	}
 	return id
 }
@@ -81,7 +81,7 @@ func (o *Object) Millis(field string) (ms int64) {
 // CheckMillis returns ms, and records a problem with the field if it is out of range.
 func (o *Object) CheckMillis(field string, ms int64) int64 {
 	if !IsMillis(ms) {
-		o.Invalid(field, "milliseconds, from 0 to a hundred years")
+		o.Invalid(field, "milliseconds, from 0 to 100 years")
 	}
 	return ms
 }

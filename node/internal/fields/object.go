@@ -1,5 +1,5 @@
-// Package fields decodes a JSON object field by field and collects what is wrong with each field,
-// so that one refusal can name all of them.
+// Package fields decodes a JSON object field by field and collects the problems with each field, so
+// that a single error can report all of them.
 package fields
 
 import (
@@ -18,8 +18,8 @@ import (
 // Object is a JSON object and the problems that were found in its fields.
 type Object struct {
 	raw      map[string]json.RawMessage
-	codes    map[string]string // by field, for programs
-	messages map[string]string // by field, for people
+	codes    map[string]string // by field; machine-readable
+	messages map[string]string // by field; human-readable
 }
 
 // New returns an empty object, which only collects problems.
@@ -94,7 +94,7 @@ func describeType(t reflect.Type) string {
 	case reflect.Bool:
 		return "true or false"
 	case reflect.String:
-		return "a text"
+		return "a string"
 	case reflect.Float64:
 		return "a number"
 	case reflect.Slice:
@@ -102,13 +102,13 @@ func describeType(t reflect.Type) string {
 	case reflect.Map, reflect.Struct:
 		return "an object"
 	}
-	return "a whole number"
+	return "an integer"
 }
 
-// maxMessages is how many problems the message of a refusal describes.
+// maxMessages is the maximum number of problems that an error message describes.
 const maxMessages = 5
 
-// Err returns a bad_request refusal with all recorded problems, or nil if there are none.
+// Err returns a bad_request error with all recorded problems, or nil if there are none.
 func (o *Object) Err() error {
 	if len(o.codes) == 0 {
 		return nil
@@ -123,7 +123,7 @@ func (o *Object) Message() string {
 		messages = append(messages, o.messages[field])
 	}
 	if more := len(messages) - maxMessages; more > 0 {
-		messages = append(messages[:maxMessages], fmt.Sprintf("and %d more, which the details name", more))
+		messages = append(messages[:maxMessages], fmt.Sprintf("and %d more (see the details)", more))
 	}
 	return strings.Join(messages, "; ")
 }

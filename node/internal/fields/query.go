@@ -9,9 +9,9 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 )
 
-// DecodeQuery decodes query parameters into the struct that out points to, and returns a refusal
-// for the first invalid one. The json tags name the parameters, and say which are optional. Fields
-// are strings, or integers with the tags range:"MIN,MAX" and, unless it is 0, default:"N".
+// DecodeQuery decodes query parameters into the struct that out points to, and returns an error for
+// the first invalid one. The json tags name the parameters and mark the optional ones. Fields are
+// strings, or integers with the tags range:"MIN,MAX" and, unless it is 0, default:"N".
 func DecodeQuery(query url.Values, out any) error {
 	v := reflect.ValueOf(out).Elem()
 	for _, f := range fieldsOf(v.Type()) {
@@ -24,7 +24,7 @@ func DecodeQuery(query url.Values, out any) error {
 		case *int64:
 			*target, err = IntParam(query, f.name, f.fallback, f.min, f.max)
 		default:
-			panic(fmt.Sprintf("%s: the parameter %s has the type %T", v.Type(), f.name, target))
+			panic(fmt.Sprintf("%s: parameter %s has type %T", v.Type(), f.name, target))
 		}
 		if err != nil {
 			return err
@@ -50,7 +50,7 @@ func IntParam(query url.Values, name string, fallback, low, high int64) (int64, 
 	}
 	n, err := strconv.ParseInt(value, 10, 64)
 	if err != nil || n < low || n > high {
-		return 0, invalidParam(name, "invalid", fmt.Sprintf("takes a whole number of %d to %d", low, high))
+		return 0, invalidParam(name, "invalid", fmt.Sprintf("takes an integer from %d to %d", low, high))
 	}
 	return n, nil
 }

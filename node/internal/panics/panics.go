@@ -15,7 +15,7 @@ func Call(log hclog.Logger, what string, f func()) error {
 	err := state.Contain(func() error { f(); return nil })
 	var bug *state.Panic
 	if errors.As(err, &bug) {
-		log.Error("the node ran into a bug and goes on", "with", what, "panic", bug.Value, "stack", bug.Stack)
+		log.Error("recovered from a panic (this is a bug); the node keeps running", "with", what, "panic", bug.Value, "stack", bug.Stack)
 	}
 	return err
 }
@@ -26,7 +26,7 @@ func Call(log hclog.Logger, what string, f func()) error {
 func Handler(log hclog.Logger, h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		aborted := false
-		bug := Call(log, r.Method+" "+r.URL.Path+" of another node", func() {
+		bug := Call(log, r.Method+" "+r.URL.Path+" from another node", func() {
 			defer func() {
 				if p := recover(); p == http.ErrAbortHandler {
 					aborted = true

@@ -17,7 +17,7 @@ func TestPanicAtARequest(t *testing.T) {
 		with any
 		want bool
 	}{{"planted", true}, {http.ErrAbortHandler, false}} {
-		log, said := testkit.Logger()
+		log, logged := testkit.Logger()
 		server := httptest.NewServer(Handler(log, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 			_, _ = w.Write(make([]byte, 100_000)) // more than the write buffer holds
 			panic(c.with)
@@ -29,10 +29,10 @@ func TestPanicAtARequest(t *testing.T) {
 		}
 		server.Close()
 		if err == nil {
-			t.Errorf("%v: the answer looks whole", c.with)
+			t.Errorf("%v: the response appears complete", c.with)
 		}
-		if text := said.String(); strings.Contains(text, "TestPanicAtARequest") != c.want || strings.Contains(text, "/v1/load") != c.want {
-			t.Errorf("%v: the log has %s", c.with, text)
+		if text := logged.String(); strings.Contains(text, "TestPanicAtARequest") != c.want || strings.Contains(text, "/v1/load") != c.want {
+			t.Errorf("%v: log: %s", c.with, text)
 		}
 	}
 }

@@ -32,7 +32,7 @@ func Compile(text string, maxInsts int) (*Pattern, error) {
 		return nil, trimErrorPrefix(err)
 	}
 	if size := len(program.Inst); size > maxInsts {
-		return nil, fmt.Errorf("it is too large: it compiles to %d instructions, at most %d are allowed; use smaller or fewer repetitions like {1,30}",
+		return nil, fmt.Errorf("pattern is too large: it compiles to %d instructions, and the limit is %d; use smaller or fewer repetitions like {1,30}",
 			size, maxInsts)
 	}
 	compiled, err := regexp.Compile(text)

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestCompileBoundsTheSize(t *testing.T) {
+func TestCompileLimitsSize(t *testing.T) {
 	for _, text := range []string{`error|warning`, `(?i)^\w+@\w+\.(com|org)$`, `a{1,300}`, ``} {
 		if _, err := Compile(text, 1000); err != nil {
 			t.Errorf("%s: %v", text, err)
@@ -22,20 +22,20 @@ func TestCompileBoundsTheSize(t *testing.T) {
 	}
 }
 
-func TestMatchEndsWithItsRequest(t *testing.T) {
+func TestMatchStopsOnCancellation(t *testing.T) {
 	p, err := Compile(`(a{1,20}){1,20}b$`, 1000)
 	if err != nil {
 		t.Fatal(err)
 	}
 	long := strings.Repeat("a", 1<<20)
-	asked := 0
-	if p.Match(long+"b", func() bool { asked++; return asked == 3 }) || asked != 3 {
-		t.Errorf("it went on after it was over: asked %d times", asked)
+	checks := 0
+	if p.Match(long+"b", func() bool { checks++; return checks == 3 }) || checks != 3 {
+		t.Errorf("Match continued after cancellation: checked %d times", checks)
 	}
 	never := func() bool { return false }
 	end := strings.Repeat("é", 1<<12)
 	if !p.Match(end+"aab", never) || p.Match(end+"aac", never) || !p.Match("ab", never) {
-		t.Error("a long text is matched otherwise than a short one")
+		t.Error("a long string is matched differently from a short one")
 	}
 }
 

@@ -30,7 +30,7 @@ type ConflictError struct {
 
 // Error describes the conflict and how to resolve it.
 func (e *ConflictError) Error() string {
-	return fmt.Sprintf("two live nodes use the id %s, one at %s and one at %s: stop one of them, and give a copied node an empty data directory", e.ID, e.Addr, e.OtherAddr)
+	return fmt.Sprintf("two live nodes use the ID %s, one at %s and one at %s: stop one of them, and start a copied node with an empty data directory", e.ID, e.Addr, e.OtherAddr)
 }
 
 func conflictOf(existing, other *memberlist.Node, self string) *ConflictError {
@@ -56,8 +56,8 @@ func nodeAddr(n *memberlist.Node) string {
 // declared its previous incarnation dead, and do not query it again. A node therefore reasserts
 // that it is alive for a while after it starts and after each refusal.
 type conflicts struct {
-	seen     map[string]*sighting // by id and both addresses
-	reassert time.Time            // until when to reassert
+	seen     map[string]*sighting // by ID and both addresses
+	reassert time.Time            // reassert until this time
 }
 
 func (c *conflicts) due(now time.Time) bool { return now.Before(c.reassert) }

@@ -56,7 +56,7 @@ func (d delegate) LocalState(bool) []byte {
 }
 
 func (d delegate) MergeRemoteState(b []byte, _ bool) {
-	d.g.recoverCall("the state of a member", func() { d.merge(b) })
+	d.g.recoverCall("a member's state", func() { d.merge(b) })
 }
 
 func (d delegate) merge(b []byte) {
@@ -71,12 +71,12 @@ func (d delegate) merge(b []byte) {
 
 func (d delegate) NotifyJoin(n *memberlist.Node) { d.NotifyUpdate(n) }
 func (d delegate) NotifyUpdate(n *memberlist.Node) {
-	d.g.recoverCall("news of a member", func() { d.g.upsert(n) })
+	d.g.recoverCall("a member update", func() { d.g.upsert(n) })
 }
 func (d delegate) NotifyLeave(n *memberlist.Node) { d.g.markGone(n.Name) }
 
 func (d delegate) NotifyConflict(existing, other *memberlist.Node) {
-	d.g.recoverCall("a conflict of members", func() {
+	d.g.recoverCall("a member conflict", func() {
 		select {
 		case d.g.conflictC <- conflictOf(existing, other, d.g.cfg.NodeID):
 		default:
@@ -95,7 +95,7 @@ func (d delegate) NotifyPingComplete(n *memberlist.Node, _ time.Duration, _ []by
 func (g *Gossip) recoverCall(what string, f func()) {
 	defer func() {
 		if p := recover(); p != nil {
-			g.log.Error("the node ran into a bug and goes on", "with", what, "panic", p, "stack", string(debug.Stack()))
+			g.log.Error("recovered from a panic (this is a bug); the node keeps running", "with", what, "panic", p, "stack", string(debug.Stack()))
 		}
 	}()
 	f()

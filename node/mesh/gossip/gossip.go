@@ -25,7 +25,7 @@ type Config struct {
 	Boot    string // new at each start of the process
 	Version string
 	Schema  int    // the highest schema number that the program supports
-	Label   string // keeps foreign meshes apart; the same on all nodes
+	Label   string // isolates different meshes; the same on all nodes
 
 	BindAddr string // IP address
 	BindPort int    // 0: any free port
@@ -74,18 +74,18 @@ type Gossip struct {
 	lookup    func(ctx context.Context, host string) ([]string, error)
 	keyring   *memberlist.Keyring
 
-	life    sync.Mutex // serializes Start, Leave and Stop
-	ml      *memberlist.Memberlist
-	cancel  context.CancelFunc
-	stopped bool
-	wg      sync.WaitGroup
+	lifecycleMu sync.Mutex // serializes Start, Leave and Stop
+	ml          *memberlist.Memberlist
+	cancel      context.CancelFunc
+	stopped     bool
+	wg          sync.WaitGroup
 
-	mu       sync.Mutex // guards the rest; held briefly, never while calling memberlist
+	mu       sync.Mutex // guards the fields below; held briefly, never while calling memberlist
 	meta     meta
 	own      manifest
 	rows     map[string]*row
 	fetching map[string]bool
-	// vacant maps the Join addresses that have no node to the time since when.
+	// vacant maps each Join address that has no node to the time when that was first observed.
 	vacant  map[string]time.Time
 	subs    map[int]chan struct{}
 	nextSub int
@@ -94,17 +94,17 @@ type Gossip struct {
 // New validates the configuration and returns a Gossip.
 func New(cfg Config) (*Gossip, error) {
 	if cfg.NodeID == "" {
-		return nil, errors.New("gossip needs a node id, none was given")
+		return nil, errors.New("gossip requires a node ID")
 	}
 	if cfg.Logger == nil {
-		return nil, errors.New("gossip needs a logger, none was given")
+		return nil, errors.New("gossip requires a logger")
 	}
 	if err := checkText("id", cfg.NodeID, maxID); err != nil {
 		return nil, err
 	}
 	for _, p := range []int{cfg.BindPort, cfg.AdvertisePort, cfg.PeerPort, cfg.HTTPPort, cfg.BootstrapExpect, cfg.Schema} {
 		if p < 0 || p > 65535 {
-			return nil, fmt.Errorf("gossip cannot use %d as a port or a number of nodes or of a schema: give one from 0 to 65535", p)
+			return nil, fmt.Errorf("gossip cannot use %d as a port, node count or schema number: use a value from 0 to 65535", p)
 		}
 	}
 	g := &Gossip{
@@ -116,7 +116,7 @@ func New(cfg Config) (*Gossip, error) {
 	}
 	var err error
 	if g.keyring, err = memberlist.NewKeyring(cfg.SecretKeys, first(cfg.SecretKeys)); err != nil {
-		return nil, fmt.Errorf("gossip cannot use the secret of the mesh: %w", err)
+		return nil, fmt.Errorf("gossip cannot use the mesh secret: %w", err)
 	}
 	g.memberLog = newMemberLog(g.log)
 	g.hintSeq.Store(uint64(time.Now().UnixNano()))
@@ -165,12 +165,12 @@ func (g *Gossip) UseKeys(keys [][]byte) error {
 	return nil
 }
 
-// Start listens and begins to discover other nodes. ctx bounds only the start.
+// Start listens and starts discovering other nodes. ctx bounds only the startup.
 func (g *Gossip) Start(ctx context.Context) error {
-	g.life.Lock()
-	defer g.life.Unlock()
+	g.lifecycleMu.Lock()
+	defer g.lifecycleMu.Unlock()
 	if g.stopped || g.ml != nil {
-		return errors.New("gossip was started before: make a new one")
+		return errors.New("gossip has already been started: create a new instance")
 	}
 	run, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	mc, err := g.memberlistConfig(ctx, run)
@@ -195,21 +195,21 @@ func (g *Gossip) Start(ctx context.Context) error {
 // Leave announces that this node is leaving, and waits up to timeout for another node to receive
 // that. It does nothing else, so call Stop afterwards.
 func (g *Gossip) Leave(timeout time.Duration) {
-	g.life.Lock()
-	defer g.life.Unlock()
+	g.lifecycleMu.Lock()
+	defer g.lifecycleMu.Unlock()
 	if g.ml == nil || g.stopped {
 		return
 	}
 	if err := g.ml.Leave(timeout); err != nil {
-		g.log.Debug("no other node has confirmed yet that this one leaves", "error", err)
+		g.log.Debug("no other node has confirmed yet that this node is leaving", "error", err)
 	}
 }
 
 // Stop stops gossip without notifying other nodes, and waits for it to finish. It may be called
 // more than once.
 func (g *Gossip) Stop() {
-	g.life.Lock()
-	defer g.life.Unlock()
+	g.lifecycleMu.Lock()
+	defer g.lifecycleMu.Unlock()
 	if g.stopped {
 		return
 	}
@@ -240,7 +240,7 @@ func (g *Gossip) runLoop(ctx context.Context) {
 		case e := <-g.conflictC:
 			tick.Reset(reassertInterval)
 			if err := c.record(e, time.Now()); err != nil {
-				g.log.Error("two live nodes use one id", "node", e.ID, "error", err)
+				g.log.Error("two live nodes use the same ID", "node", e.ID, "error", err)
 				if g.cfg.OnConflict != nil {
 					g.cfg.OnConflict(err)
 				}
@@ -266,7 +266,7 @@ func (g *Gossip) currentMeta() meta {
 
 // SetMeta announces the node's cluster ID and whether it has state. It may be called before Start.
 func (g *Gossip) SetMeta(clusterID string, hasState bool) error {
-	if err := checkText("cluster id", clusterID, maxCluster); err != nil {
+	if err := checkText("cluster ID", clusterID, maxCluster); err != nil {
 		return err
 	}
 	g.mu.Lock()

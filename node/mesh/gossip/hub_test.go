@@ -14,13 +14,13 @@ import (
 
 // hub is an in-memory network with addresses, delays and partitions.
 type hub struct {
-	mu   sync.Mutex
-	at   map[string]*port
-	next int
-	cut  func(from, to string) bool // nil means no partition
+	mu    sync.Mutex
+	ports map[string]*port
+	next  int
+	cut   func(from, to string) bool // nil means no partition
 }
 
-func newHub() *hub { return &hub{at: map[string]*port{}} }
+func newHub() *hub { return &hub{ports: map[string]*port{}} }
 
 // port is one node's attachment to the hub.
 type port struct {
@@ -40,7 +40,7 @@ func (h *hub) port() *port {
 	h.next++
 	ip := net.IPv4(10, 0, 0, byte(h.next)).To4()
 	p := &port{h: h, ip: ip, addr: ip.String() + ":7946", packets: make(chan *memberlist.Packet, 1024), streams: make(chan net.Conn, 16)}
-	h.at[p.addr] = p
+	h.ports[p.addr] = p
 	return p
 }
 
@@ -53,7 +53,7 @@ func (h *hub) setCut(f func(from, to string) bool) {
 func (p *port) reach(addr string) *port {
 	p.h.mu.Lock()
 	defer p.h.mu.Unlock()
-	q := p.h.at[addr]
+	q := p.h.ports[addr]
 	if q == nil || q.down || p.down || (p.h.cut != nil && p.h.cut(p.addr, addr)) {
 		return nil
 	}
@@ -171,16 +171,16 @@ func (m *mesh) fetch(_ context.Context, from Member, hash string) ([]byte, error
 	return nil, errUnreachable
 }
 
-// within returns the virtual time that it takes until ok holds for every node.
+// within waits until ok is true for every node and returns the virtual time that this took.
 func (m *mesh) within(limit time.Duration, what string, ok func(*Gossip) bool) time.Duration {
 	m.t.Helper()
-	begin := time.Now()
+	start := time.Now()
 	for {
 		all := true
 		for _, g := range m.nodes {
 			all = all && ok(g)
 		}
-		took := time.Since(begin)
+		took := time.Since(start)
 		if all {
 			return took
 		}
@@ -188,7 +188,7 @@ func (m *mesh) within(limit time.Duration, what string, ok func(*Gossip) bool) t
 			for id, g := range m.nodes {
 				m.t.Logf("%s sees %+v", id, g.Members())
 			}
-			m.t.Fatalf("%s: not seen by all within %s", what, limit)
+			m.t.Fatalf("%s: not seen by all nodes within %s", what, limit)
 		}
 		time.Sleep(10 * time.Millisecond) // virtual
 	}

@@ -34,11 +34,11 @@ func (g *Gossip) joinLoop(ctx context.Context) {
 	wait := backoff.NewExponentialBackOff()
 	wait.InitialInterval, wait.MaxInterval = minJoinBackoff, maxJoinBackoff
 	answered, turn := false, 0
-	began := time.Now()
+	started := time.Now()
 	var lastLogged time.Time // when it was last logged that no node answers
 	for {
 		pause := lostProbeInterval
-		if time.Since(began) < startupPeriod {
+		if time.Since(started) < startupPeriod {
 			pause = startupProbeInterval
 		}
 		if !answered || g.alone() {
@@ -47,22 +47,22 @@ func (g *Gossip) joinLoop(ctx context.Context) {
 			switch {
 			case answered:
 				wait.Reset()
-			case errors.Is(err, errOtherSecret) && g.cfg.OnRefused != nil:
+			case errors.Is(err, errSecretMismatch) && g.cfg.OnRefused != nil:
 				pause = maxJoinBackoff
 				g.cfg.OnRefused(err)
 			default:
 				pause = wait.NextBackOff()
 				level, logInterval := hclog.Info, time.Duration(0)
-				if errors.Is(err, errOnlySelf) || errors.Is(err, errOtherPort) { // waiting does not help
+				if errors.Is(err, errOnlySelf) || errors.Is(err, errWrongPort) { // waiting does not help
 					level = hclog.Warn
-				} else if time.Since(began) > startupPeriod {
+				} else if time.Since(started) > startupPeriod {
 					level, logInterval = hclog.Warn, time.Minute
 				}
 				if time.Since(lastLogged) < logInterval {
 					break
 				}
 				lastLogged = time.Now()
-				g.log.Log(level, "no other node answers yet", "next_try_in", pause.Round(time.Millisecond), "reason", strings.ReplaceAll(err.Error(), "\n", "; "))
+				g.log.Log(level, "no other node has responded yet", "next_try_in", pause.Round(time.Millisecond), "reason", strings.ReplaceAll(err.Error(), "\n", "; "))
 			}
 		} else if peers := append(g.missingPeers(), g.lost()...); len(peers) > 0 {
 			turn++
@@ -104,8 +104,8 @@ func (g *Gossip) alone() bool { return len(g.Alive()) <= 1 }
 // missingPeers lists the configured peers at whose address there is no member. Host names are
 // always included, because they may resolve to other nodes by now.
 func (g *Gossip) missingPeers() []string {
-	here := g.liveAddrs()
-	return slices.DeleteFunc(slices.Clone(g.cfg.Join), func(peer string) bool { return here[peer] })
+	live := g.liveAddrs()
+	return slices.DeleteFunc(slices.Clone(g.cfg.Join), func(peer string) bool { return live[peer] })
 }
 
 // liveAddrs returns the gossip addresses of the members that are not gone.
@@ -177,12 +177,12 @@ func (g *Gossip) join(ctx context.Context, peers []string) error {
 		return errOnlySelf
 	}
 	if len(errs) == 0 {
-		return errors.New("no other node was found at the addresses to join")
+		return errors.New("no other node was found at the join addresses")
 	}
 	return errors.Join(errs...)
 }
 
-// recordVacancy records since when a Join address has matched no member, not even one that is gone.
+// recordVacancy records when a Join address first matched no member, not even one that is gone.
 func (g *Gossip) recordVacancy(peer string, addrs []string) {
 	if !slices.Contains(g.cfg.Join, peer) {
 		return
@@ -214,18 +214,18 @@ func (g *Gossip) Unanswered() (peers []string) {
 }
 
 var (
-	errOtherSecret = errors.New("its secret is not the one of this node")
-	errOtherPort   = errors.New("what listens there does not speak with nodes that join: give --join the --gossip-port of a node, which is 7946 if it was not set")
-	errOnlySelf    = errors.New("--join names only this node itself: give it the address and the --gossip-port of another one")
+	errSecretMismatch = errors.New("its secret does not match this node's")
+	errWrongPort      = errors.New("that address is not a gossip port: set --join to a node's --gossip-port, which defaults to 7946")
+	errOnlySelf       = errors.New("--join points only to this node: set it to the address and --gossip-port of another node")
 )
 
 // joinError explains why a node could not be joined. memberlist provides the reason only as text.
 func joinError(peer string, err error) error {
 	switch text := err.Error(); {
 	case strings.Contains(text, "no installed keys could decrypt the message"):
-		err = errOtherSecret
+		err = errSecretMismatch
 	case strings.Contains(text, "remote state is not encrypted"), strings.Contains(text, "connection reset by peer"), strings.HasSuffix(text, "EOF"):
-		err = errOtherPort
+		err = errWrongPort
 	}
 	// Unwrap the single-element error list, which prints on several lines.
 	if list, ok := err.(interface{ WrappedErrors() []error }); ok && len(list.WrappedErrors()) == 1 {
@@ -237,14 +237,14 @@ func joinError(peer string, err error) error {
 func (g *Gossip) resolve(ctx context.Context, peer string) ([]string, error) {
 	host, port, err := net.SplitHostPort(peer)
 	if err != nil {
-		return nil, fmt.Errorf("cannot join %q: write it as host:port: %w", peer, err)
+		return nil, fmt.Errorf("cannot join %q: use the form host:port: %w", peer, err)
 	}
 	if net.ParseIP(host) != nil {
 		return []string{peer}, nil
 	}
 	ips, err := g.lookup(ctx, host)
 	if err != nil {
-		return nil, fmt.Errorf("cannot join %s: the name has no address now: %w", peer, err)
+		return nil, fmt.Errorf("cannot join %s: the name does not currently resolve: %w", peer, err)
 	}
 	out := make([]string, 0, len(ips))
 	for _, ip := range ips {
@@ -265,6 +265,6 @@ func (g *Gossip) sync(ctx context.Context) {
 		return
 	}
 	if _, err := g.ml.Join([]string{peers[rand.IntN(len(peers))]}); err != nil {
-		g.log.Debug("a state sync failed, the next one may do better", "error", err)
+		g.log.Debug("state sync failed; will retry", "error", err)
 	}
 }

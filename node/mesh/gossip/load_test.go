@@ -31,7 +31,7 @@ func TestNoFalseDeathsUnderLoad(t *testing.T) {
 		defer g.Stop()
 		list = append(list, g)
 	}
-	until(t, "start", list, func(g *Gossip) bool { return len(g.Alive()) == 3 })
+	waitForAll(t, "start", list, func(g *Gossip) bool { return len(g.Alive()) == 3 })
 	for range 4 * runtime.NumCPU() {
 		spinner := exec.Command(os.Args[0])
 		spinner.Env = append(os.Environ(), "GOSSIP_TEST_SPIN=1")
@@ -58,7 +58,7 @@ func TestNoFalseDeathsUnderLoad(t *testing.T) {
 			}
 		}
 	}
-	t.Logf("%d of 13500 looks found a suspect", suspects)
+	t.Logf("%d of 13500 samples found a suspect", suspects)
 }
 
 // spin is the busy loop of the other processes. It exits on its own if it is not killed.

@@ -22,7 +22,7 @@ type memberLog struct {
 	log   hclog.Logger
 	lines io.Writer // writes to log at the level named in each line
 
-	mu    sync.Mutex // guards the rest
+	mu    sync.Mutex // guards the fields below
 	since time.Time
 	count int
 
@@ -62,7 +62,7 @@ func (l *memberLog) tally(now time.Time) {
 		return
 	}
 	if more := l.count - maxWarnings; more > 0 {
-		l.log.Warn("more messages like the last ones were left out", "count", more, "since", l.since.Format(time.TimeOnly))
+		l.log.Warn("suppressed similar messages", "count", more, "since", l.since.Format(time.TimeOnly))
 	}
 	l.count = 0
 }

@@ -24,7 +24,7 @@ const (
 	stateVersion = 1
 )
 
-var errState = errors.New("the gossip state of the other node is malformed or of another version")
+var errState = errors.New("the peer's gossip state is malformed or from a different version")
 
 // Hash returns the name by which a manifest's content is announced and fetched.
 func Hash(content []byte) string {
@@ -81,7 +81,7 @@ func compress(content []byte) ([]byte, error) {
 		return nil, fmt.Errorf("cannot compress the manifest: %w", err)
 	}
 	if len(content) > maxUncompressed || buf.Len() > MaxManifest {
-		return nil, fmt.Errorf("the manifest has %d bytes compressed, at most %d are carried: declare fewer targets on this node", buf.Len(), MaxManifest)
+		return nil, fmt.Errorf("the manifest is %d bytes compressed, and the limit is %d: declare fewer targets on this node", buf.Len(), MaxManifest)
 	}
 	return buf.Bytes(), nil
 }
@@ -90,11 +90,11 @@ func compress(content []byte) ([]byte, error) {
 func uncompress(b []byte, hash string) ([]byte, error) {
 	r, err := gzip.NewReader(bytes.NewReader(b))
 	if err != nil {
-		return nil, fmt.Errorf("cannot unfold manifest %s: %w", hash, err)
+		return nil, fmt.Errorf("cannot decompress manifest %s: %w", hash, err)
 	}
 	content, err := io.ReadAll(io.LimitReader(r, maxUncompressed+1))
 	if err != nil {
-		return nil, fmt.Errorf("cannot unfold manifest %s: %w", hash, err)
+		return nil, fmt.Errorf("cannot decompress manifest %s: %w", hash, err)
 	}
 	if err := verify(content, hash); err != nil {
 		return nil, err
@@ -104,10 +104,10 @@ func uncompress(b []byte, hash string) ([]byte, error) {
 
 func verify(content []byte, hash string) error {
 	if len(content) > maxUncompressed {
-		return fmt.Errorf("manifest %s unfolds to more than %d bytes", hash, maxUncompressed)
+		return fmt.Errorf("manifest %s decompresses to more than %d bytes", hash, maxUncompressed)
 	}
 	if got := Hash(content); got != hash {
-		return fmt.Errorf("manifest %s arrived with the content of %s", hash, got)
+		return fmt.Errorf("hash mismatch for manifest %s: received content has hash %s", hash, got)
 	}
 	return nil
 }

@@ -101,7 +101,7 @@ func hostPort(host string, port uint16) string {
 func (g *Gossip) upsert(n *memberlist.Node) {
 	m, err := memberOf(n, g.cfg.NodeID)
 	if err != nil {
-		g.log.Warn("a member's metadata cannot be read, it is listed by its address alone", "node", n.Name, "error", err)
+		g.log.Warn("cannot read a member's metadata; listing it by address only", "node", n.Name, "error", err)
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -225,7 +225,7 @@ func (g *Gossip) Members() []Member {
 	return out
 }
 
-// Lookup finds a member by its node id.
+// Lookup finds a member by its node ID.
 func (g *Gossip) Lookup(id string) (Member, bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -40,8 +40,8 @@ func hasCode(id, code string) func(*Gossip) bool {
 	return func(g *Gossip) bool { return string(g.Manifests()[id]) == code }
 }
 
-// All nodes see it when a node starts, reloads or dies.
-func TestSeenWithinTwoSeconds(t *testing.T) {
+// All nodes notice when a node starts, reloads or dies.
+func TestChangesPropagateWithinTwoSeconds(t *testing.T) {
 	t.Parallel()
 	for _, n := range []int{3, 5} {
 		t.Run(fmt.Sprint(n, " nodes"), func(t *testing.T) {
@@ -87,7 +87,7 @@ func startReloadDie(t *testing.T, n, trial int) {
 	t.Logf("trial %d: start %s, reload %s, death %s", trial, started, reloaded, died)
 }
 
-func TestLeaveIsSeenAtOnce(t *testing.T) {
+func TestLeaveIsSeenImmediately(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		m := newMesh(t)
@@ -127,7 +127,7 @@ func TestRestartOnAnotherAddress(t *testing.T) {
 			t.Logf("restart on another address seen after %s", took)
 			time.Sleep(20 * time.Second)
 			if len(conflicts) > 0 {
-				t.Errorf("a restart was told as a conflict: %v", conflicts)
+				t.Errorf("a restart was reported as a conflict: %v", conflicts)
 			}
 		})
 	}
@@ -141,20 +141,20 @@ func TestTwoLiveNodesWithOneID(t *testing.T) {
 		m.start("a", nil)
 		defer m.start("b", nil).Stop()
 		m.within(2*time.Second, "start", func(g *Gossip) bool { return len(g.Alive()) == 2 })
-		told := make(chan error, 8)
-		m.start("b", func(c *Config) { c.OnConflict = func(err error) { told <- err } })
+		conflicts := make(chan error, 8)
+		m.start("b", func(c *Config) { c.OnConflict = func(err error) { conflicts <- err } })
 		first := m.boots - 1
 		select {
-		case err := <-told:
+		case err := <-conflicts:
 			var conflict *ConflictError
 			if !errors.As(err, &conflict) || !conflict.Self || conflict.ID != "b" || conflict.OtherBoot != fmt.Sprintf("boot%03d", first) {
 				t.Errorf("got %#v", err)
 			}
-			if !strings.Contains(err.Error(), "two live nodes use the id b") {
-				t.Errorf("sentence: %s", err)
+			if !strings.Contains(err.Error(), "two live nodes use the ID b") {
+				t.Errorf("error message: %s", err)
 			}
 		case <-time.After(15 * time.Second):
-			t.Error("the conflict was not told")
+			t.Error("the conflict was not reported")
 		}
 	})
 }
@@ -210,7 +210,7 @@ func TestJoinNamesAreResolvedAtEveryDial(t *testing.T) {
 	})
 }
 
-func TestForeignLabelStaysOutside(t *testing.T) {
+func TestNodeWithDifferentLabelCannotJoin(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		m := newMesh(t)
@@ -260,7 +260,7 @@ func TestMetaChangeAndSubscription(t *testing.T) {
 		select {
 		case <-changed:
 		case <-time.After(2 * time.Second):
-			t.Fatal("no signal for a change of metadata")
+			t.Fatal("no signal for a metadata change")
 		}
 		got, _ := b.Lookup("a")
 		got.Since = time.Time{}
@@ -273,7 +273,7 @@ func TestMetaChangeAndSubscription(t *testing.T) {
 			t.Error(diff)
 		}
 		if err := a.SetMeta(strings.Repeat("x", maxCluster+1), true); err == nil {
-			t.Error("a cluster id that does not fit was taken")
+			t.Error("an oversized cluster ID was accepted")
 		}
 	})
 }
@@ -289,11 +289,11 @@ func TestGoneMembersAreKeptForADay(t *testing.T) {
 		g.rows["b"] = &row{Member: Member{ID: "b", State: Gone, Since: time.Now()}}
 		time.Sleep(keepGone - time.Minute)
 		if g.prune(); len(g.Members()) != 1 {
-			t.Error("a gone member was forgotten too early")
+			t.Error("a departed member was pruned too early")
 		}
 		time.Sleep(2 * time.Minute)
 		if g.prune(); len(g.Members()) != 0 {
-			t.Error("a gone member was not forgotten")
+			t.Error("a departed member was not pruned")
 		}
 	})
 }
@@ -309,7 +309,7 @@ func trials(all int) int {
 // The node that all others are configured to join restarts on a new address, and so does another
 // node at the same time. They use their saved peers to find the node that kept running, which was
 // never in their join list.
-func TestSeveralStartAgain(t *testing.T) {
+func TestSeveralNodesRestart(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		m := newMesh(t)
@@ -326,7 +326,7 @@ func TestSeveralStartAgain(t *testing.T) {
 		known := []string{"10.0.0.2:7946", c.GossipAddr}
 		first, _ := m.start("a", func(c *Config) { c.Join, c.Known = nil, known }).Lookup("a")
 		m.start("b", func(c *Config) { c.Join, c.Known = []string{first.GossipAddr}, known })
-		t.Logf("together after %s", m.within(3*time.Second, "all", all))
+		t.Logf("converged after %s", m.within(3*time.Second, "all", all))
 	})
 }
 
@@ -342,16 +342,16 @@ func TestLaterJoinAddressesAreTried(t *testing.T) {
 		m.within(2*time.Second, "start", func(g *Gossip) bool { return len(g.Alive()) == 2 })
 		time.Sleep(2 * time.Minute)
 		m.start("c", func(c *Config) { c.Join = []string{"10.0.0.8:7946"} })
-		m.within(time.Minute, "the third", func(g *Gossip) bool { return len(g.Alive()) == 3 })
+		m.within(time.Minute, "the third node", func(g *Gossip) bool { return len(g.Alive()) == 3 })
 		time.Sleep(time.Minute)
 		m.start("d", func(c *Config) { c.Join = nil })
-		m.within(time.Minute, "the fourth", func(g *Gossip) bool { return len(g.Alive()) == 4 })
+		m.within(time.Minute, "the fourth node", func(g *Gossip) bool { return len(g.Alive()) == 4 })
 	})
 }
 
 // A name resolves to one address per node, as for the pods of a service. The node uses it to find a
 // node that is added later, and sends no requests once all are members.
-func TestNamesLeadToSeveralPeers(t *testing.T) {
+func TestNamesResolveToSeveralPeers(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		m := newMesh(t)
@@ -371,6 +371,6 @@ func TestNamesLeadToSeveralPeers(t *testing.T) {
 		m.within(2*time.Second, "start", func(g *Gossip) bool { return len(g.Alive()) == 2 })
 		time.Sleep(2 * time.Minute)
 		m.start("c", func(c *Config) { c.Join = nil })
-		m.within(time.Minute, "the third", func(g *Gossip) bool { return len(g.Alive()) == 3 })
+		m.within(time.Minute, "the third node", func(g *Gossip) bool { return len(g.Alive()) == 3 })
 	})
 }

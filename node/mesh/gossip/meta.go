@@ -45,7 +45,7 @@ func (m meta) encode() ([]byte, error) {
 	enc := json.NewEncoder(&buf)
 	enc.SetEscapeHTML(false)
 	if err := enc.Encode(m); err != nil {
-		return nil, fmt.Errorf("cannot encode what this node says about itself: %w", err)
+		return nil, fmt.Errorf("cannot encode this node's metadata: %w", err)
 	}
 	return bytes.TrimRight(buf.Bytes(), "\n"), nil
 }
@@ -58,10 +58,10 @@ func (m meta) check() error {
 		max         int
 	}{
 		{"name", m.Name, maxName},
-		{"boot id", m.Boot, maxBoot},
+		{"boot ID", m.Boot, maxBoot},
 		{"version", m.Version, maxVersion},
 		{"advertised host", m.Host, maxHost},
-		{"cluster id", m.ClusterID, maxCluster},
+		{"cluster ID", m.ClusterID, maxCluster},
 		{"manifest hash", m.Manifest, hashLen},
 	} {
 		if err := checkText(f.what, f.value, f.max); err != nil {
@@ -73,11 +73,11 @@ func (m meta) check() error {
 
 func checkText(what, value string, limit int) error {
 	if len(value) > limit {
-		return fmt.Errorf("the node's %s has %d bytes, at most %d fit into gossip: use a shorter one", what, len(value), limit)
+		return fmt.Errorf("the node's %s is %d bytes long, and gossip allows at most %d: use a shorter one", what, len(value), limit)
 	}
 	if !utf8.ValidString(value) || strings.ContainsAny(value, `"\`) ||
 		strings.ContainsFunc(value, func(r rune) bool { return !unicode.IsPrint(r) }) {
-		return fmt.Errorf("the node's %s %q has a quote, a backslash or an unprintable character: use plain text", what, value)
+		return fmt.Errorf("the node's %s %q contains a quote, a backslash or an unprintable character: use plain text", what, value)
 	}
 	return nil
 }
@@ -86,10 +86,10 @@ func checkText(what, value string, limit int) error {
 func decodeMeta(b []byte) (meta, error) {
 	var m meta
 	if len(b) > memberlist.MetaMaxSize {
-		return meta{}, fmt.Errorf("the node's metadata has %d bytes, more than gossip allows", len(b))
+		return meta{}, fmt.Errorf("the node's metadata is %d bytes long, more than gossip allows", len(b))
 	}
 	if err := json.Unmarshal(b, &m); err != nil {
-		return meta{}, fmt.Errorf("cannot read the node's metadata (is it another version?): %w", err)
+		return meta{}, fmt.Errorf("cannot read the node's metadata (is it running a different version?): %w", err)
 	}
 	if err := m.check(); err != nil {
 		return meta{}, fmt.Errorf("cannot use the node's metadata: %w", err)

@@ -23,27 +23,27 @@ func key(b byte) func(*Config) {
 }
 
 // A node with a different secret joins no mesh, and OnRefused reports the reason.
-func TestAnotherSecret(t *testing.T) {
+func TestDifferentSecretIsRefused(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		m := newMesh(t)
 		defer m.stop()
 		m.start("a", key(1))
-		for _, stranger := range []struct {
+		for _, outsider := range []struct {
 			id   string
 			edit func(*Config)
 		}{{"b", key(2)}, {"c", func(*Config) {}}} {
-			var told atomic.Value
-			g := m.start(stranger.id, func(c *Config) {
-				stranger.edit(c)
-				c.OnRefused = func(err error) { told.Store(err.Error()) }
+			var refusal atomic.Value
+			g := m.start(outsider.id, func(c *Config) {
+				outsider.edit(c)
+				c.OnRefused = func(err error) { refusal.Store(err.Error()) }
 			})
 			time.Sleep(10 * time.Second)
-			if diff := cmp.Diff([]string{stranger.id}, g.Alive()); diff != "" {
+			if diff := cmp.Diff([]string{outsider.id}, g.Alive()); diff != "" {
 				t.Error(diff)
 			}
-			if got := fmt.Sprint(told.Load()); stranger.id == "b" && !strings.Contains(got, "10.0.0.1:7946: its secret is not the one of this node") {
-				t.Errorf("%s was told %s", stranger.id, got)
+			if got := fmt.Sprint(refusal.Load()); outsider.id == "b" && !strings.Contains(got, "10.0.0.1:7946: its secret does not match this node's") {
+				t.Errorf("%s got %s", outsider.id, got)
 			}
 		}
 		m.start("d", key(1))
@@ -57,32 +57,32 @@ func TestAnotherSecret(t *testing.T) {
 }
 
 // A node with a wrong --join appears to be waiting for others, so the log says how to correct it.
-func TestWrongAddressesToJoin(t *testing.T) {
+func TestWrongJoinAddresses(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		m := newMesh(t)
 		defer m.stop()
 		g := m.start("a", key(1))
 		if err := g.join(t.Context(), []string{"10.0.0.1:7946"}); !errors.Is(err, errOnlySelf) {
-			t.Errorf("alone with its own address: %v", err)
+			t.Errorf("joining only its own address: %v", err)
 		}
 	})
 	for text, want := range map[string]error{
-		"failed to join x: remote state is not encrypted and encryption is configured": errOtherPort, // an HTTP server
-		"read tcp: read: connection reset by peer":                                     errOtherPort, // a port for nodes that have joined
-		"failed to decrypt: no installed keys could decrypt the message":               errOtherSecret,
+		"failed to join x: remote state is not encrypted and encryption is configured": errWrongPort, // an HTTP server
+		"read tcp: read: connection reset by peer":                                     errWrongPort, // a port for nodes that have joined
+		"failed to decrypt: no installed keys could decrypt the message":               errSecretMismatch,
 		"dial tcp: connect: connection refused":                                        nil,
 	} {
 		err := joinError("x", errors.New(text))
-		if errors.Is(err, errOtherPort) != (want == errOtherPort) || errors.Is(err, errOtherSecret) != (want == errOtherSecret) {
-			t.Errorf("%s gives %v", text, err)
+		if errors.Is(err, errWrongPort) != (want == errWrongPort) || errors.Is(err, errSecretMismatch) != (want == errSecretMismatch) {
+			t.Errorf("%s: got %v", text, err)
 		}
 	}
 }
 
-// TestReplacedKeys rotates the keys of the members one after another. They stay connected
+// TestKeyRotation rotates the keys of the members one after another. They stay connected
 // throughout, and a node with the old key cannot join.
-func TestReplacedKeys(t *testing.T) {
+func TestKeyRotation(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		m := newMesh(t)
@@ -141,7 +141,7 @@ func TestForgedMessage(t *testing.T) {
 }
 
 // Any program can send garbage, which must not fill the disk with log lines.
-func TestComplaintsAreCounted(t *testing.T) {
+func TestWarningsAreRateLimited(t *testing.T) {
 	t.Parallel()
 	var out bytes.Buffer
 	l := newMemberLog(hclog.New(&hclog.LoggerOptions{Output: &out}))

@@ -38,11 +38,11 @@ func TestRealSockets(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	until(t, "start", list, func(g *Gossip) bool { return len(g.Alive()) == 3 })
+	waitForAll(t, "start", list, func(g *Gossip) bool { return len(g.Alive()) == 3 })
 	if err := list[1].SetManifest([]byte("code")); err != nil {
 		t.Fatal(err)
 	}
-	until(t, "reload", list, hasCode("n1", "code"))
+	waitForAll(t, "reload", list, hasCode("n1", "code"))
 
 	taken, err := New(Config{NodeID: "late", BindAddr: "127.0.0.1", BindPort: list[0].BoundPort(), Logger: testLogger(t)})
 	if err != nil {
@@ -50,18 +50,18 @@ func TestRealSockets(t *testing.T) {
 	}
 	defer taken.Stop()
 	if err := taken.Start(t.Context()); err == nil || !strings.Contains(err.Error(), "--gossip-port") {
-		t.Errorf("start on a taken port: %v", err)
+		t.Errorf("start on a port that is in use: %v", err)
 	}
 
 	list[2].Stop()
 	list[2].Stop() // a second Stop is harmless
-	until(t, "death", list[:2], sees("n2", Gone))
+	waitForAll(t, "death", list[:2], sees("n2", Gone))
 }
 
-// until polls with a deadline that leaves room for a busy machine.
-func until(t *testing.T, what string, nodes []*Gossip, ok func(*Gossip) bool) {
+// waitForAll polls with a deadline that leaves room for a busy machine.
+func waitForAll(t *testing.T, what string, nodes []*Gossip, ok func(*Gossip) bool) {
 	t.Helper()
-	begin := time.Now()
+	start := time.Now()
 	tick := time.NewTicker(5 * time.Millisecond)
 	defer tick.Stop()
 	for range tick.C {
@@ -70,11 +70,11 @@ func until(t *testing.T, what string, nodes []*Gossip, ok func(*Gossip) bool) {
 			all = all && ok(g)
 		}
 		if all {
-			t.Logf("%s seen by all after %s", what, time.Since(begin).Round(time.Millisecond))
+			t.Logf("%s seen by all nodes after %s", what, time.Since(start).Round(time.Millisecond))
 			return
 		}
-		if time.Since(begin) > 8*time.Second {
-			t.Fatalf("%s: not seen by all in 8 s", what)
+		if time.Since(start) > 8*time.Second {
+			t.Fatalf("%s: not seen by all nodes within 8 s", what)
 		}
 	}
 }

@@ -16,7 +16,7 @@ const firstByteTimeout = 5 * time.Second
 // 20 MB before it can verify that the sender has the key.
 const maxUnread = 32 << 20
 
-var errReceiveLimit = errors.New("too much is being received at once")
+var errReceiveLimit = errors.New("too much data is being received concurrently")
 
 // tlsMark is the first byte of a TLS handshake. No memberlist stream starts with it.
 const tlsMark = 0x16
@@ -71,8 +71,8 @@ func (t *transport) Shutdown() error {
 
 type countedConn struct {
 	net.Conn
-	held *atomic.Int64 // by all streams
-	read atomic.Int64  // by this one
+	held *atomic.Int64 // bytes read by all streams
+	read atomic.Int64  // bytes read by this stream
 	once sync.Once
 	// first is replayed by the next Read. It is owned by the single reader.
 	first []byte

@@ -83,7 +83,7 @@ func (g *Gossip) setAdvertise(ctx context.Context, c *memberlist.Config) error {
 	}
 	ips, err := g.lookup(ctx, c.AdvertiseAddr)
 	if err != nil {
-		return fmt.Errorf("the advertised name %q has no address, check --advertise: %w", c.AdvertiseAddr, err)
+		return fmt.Errorf("cannot resolve the advertised name %q; check --advertise: %w", c.AdvertiseAddr, err)
 	}
 	c.AdvertiseAddr = ips[0]
 	return nil
@@ -110,5 +110,5 @@ func listen(c *memberlist.Config) (*memberlist.NetTransport, error) {
 			return nt, nil
 		}
 	}
-	return nil, fmt.Errorf("gossip cannot listen on %s: choose another address or port with --bind, --gossip-port: %w", addr, err)
+	return nil, fmt.Errorf("gossip cannot listen on %s: choose a different address or port with --bind or --gossip-port: %w", addr, err)
 }

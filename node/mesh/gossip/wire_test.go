@@ -31,7 +31,7 @@ func TestLargestMetaFits(t *testing.T) {
 		t.Fatal(err)
 	}
 	if len(b) > memberlist.MetaMaxSize {
-		t.Errorf("the largest legal meta has %d bytes, %d fit", len(b), memberlist.MetaMaxSize)
+		t.Errorf("the largest valid meta has %d bytes, the limit is %d", len(b), memberlist.MetaMaxSize)
 	}
 	golden, err := os.ReadFile("testdata/meta.golden")
 	if err != nil {
@@ -40,13 +40,13 @@ func TestLargestMetaFits(t *testing.T) {
 	if diff := cmp.Diff(string(bytes.TrimSpace(golden)), string(b)); diff != "" {
 		t.Error(diff)
 	}
-	back, err := decodeMeta(b)
-	if diff := cmp.Diff(m, back); err != nil || diff != "" {
+	decoded, err := decodeMeta(b)
+	if diff := cmp.Diff(m, decoded); err != nil || diff != "" {
 		t.Error(err, diff)
 	}
 }
 
-func TestMetaOfAnotherVersion(t *testing.T) {
+func TestMetaFromOtherVersion(t *testing.T) {
 	t.Parallel()
 	got, err := decodeMeta([]byte(`{"n":"x","zz":[1,2],"p":7}`))
 	if diff := cmp.Diff(meta{Name: "x", PeerPort: 7}, got); err != nil || diff != "" {
@@ -54,12 +54,12 @@ func TestMetaOfAnotherVersion(t *testing.T) {
 	}
 	for _, bad := range []string{"", "null ", "[]", `{"p":70000}`, `{"n":"a\u001b[2J"}`, `{"n":1}`, `{"n":"` + strings.Repeat("x", 65) + `"}`} {
 		if m, err := decodeMeta([]byte(bad)); err == nil && bad != "null " {
-			t.Errorf("%q was taken as %+v", bad, m)
+			t.Errorf("%q was accepted as %+v", bad, m)
 		}
 	}
 }
 
-func TestConfigIsChecked(t *testing.T) {
+func TestConfigIsValidated(t *testing.T) {
 	t.Parallel()
 	for what, cfg := range map[string]Config{
 		"no id":      {Logger: testLogger(t)},
@@ -72,7 +72,7 @@ func TestConfigIsChecked(t *testing.T) {
 		"bad expect": {NodeID: "a", BootstrapExpect: -1, Logger: testLogger(t)},
 	} {
 		if _, err := New(cfg); err == nil {
-			t.Errorf("%s: was taken", what)
+			t.Errorf("%s: was accepted", what)
 		}
 	}
 }
@@ -87,23 +87,23 @@ func TestManifestLimits(t *testing.T) {
 	rng := rand.NewChaCha8([32]byte{1})
 	_, _ = rng.Read(noise)
 	if err := g.SetManifest(noise); err == nil {
-		t.Error("a manifest above the cap was taken")
+		t.Error("a manifest above the limit was accepted")
 	}
 	if err := g.SetManifest(make([]byte, maxUncompressed+1)); err == nil {
-		t.Error("a manifest that unfolds above the cap was taken")
+		t.Error("a manifest that decompresses beyond the limit was accepted")
 	}
 	if err := g.SetManifest(noise[:MaxManifest/2]); err != nil {
 		t.Error(err)
 	}
 	if b, ok := g.Manifest(Hash(noise[:MaxManifest/2])); !ok || len(b) != MaxManifest/2 {
-		t.Error("the own manifest is not found by its hash")
+		t.Error("the node's own manifest was not found by its hash")
 	}
 	bomb, err := compress(make([]byte, maxUncompressed))
 	if err != nil {
 		t.Fatal(err)
 	}
 	if _, err := uncompress(bomb, "0000000000000000"); err == nil {
-		t.Error("content under a wrong hash was taken")
+		t.Error("content with a wrong hash was accepted")
 	}
 }
 
@@ -126,8 +126,8 @@ func FuzzForeignBytes(f *testing.F) {
 			}
 		}
 		if m, err := decodeState(b); err == nil {
-			back, err := decodeState(encodeState(m))
-			if diff := cmp.Diff(m, back); err != nil || diff != "" {
+			decoded, err := decodeState(encodeState(m))
+			if diff := cmp.Diff(m, decoded); err != nil || diff != "" {
 				t.Error(err, diff)
 			}
 			_, _ = uncompress(m.Gzip, m.Hash)

@@ -24,7 +24,7 @@ func (r *Ring) ForClients(ln net.Listener, proxies []string, certFile, keyFile s
 	certs := &clientCertificates{mesh: r.identities, certFile: certFile, keyFile: keyFile, log: log}
 	if certFile != "" {
 		if err := certs.reload(); err != nil {
-			return nil, fmt.Errorf("the certificate for clients cannot be used: %w; check --tls-cert and --tls-key", err)
+			return nil, fmt.Errorf("cannot load the certificate for clients: %w; check --tls-cert and --tls-key", err)
 		}
 	}
 	return &securedListener{Listener: ln, proxies: proxies, config: certs.config()}, nil
@@ -77,9 +77,9 @@ type clientCertificates struct {
 	certFile, keyFile string
 	log               hclog.Logger
 
-	mu     sync.Mutex // guards the rest
+	mu     sync.Mutex // guards the fields below
 	loaded *tls.Certificate
-	stamp  string // of the files when they were read
+	stamp  string // modification times and sizes of the files when last read
 }
 
 // config also accepts TLS 1.2, because clients on older systems support nothing newer.
@@ -92,7 +92,7 @@ func (c *clientCertificates) get(hello *tls.ClientHelloInfo) (*tls.Certificate, 
 		return c.mesh.requestedCert(hello)
 	}
 	if err := c.reload(); err != nil {
-		c.log.Error("the changed certificate for clients cannot be used, and the old one stays in use", "file", c.certFile, "error", err)
+		c.log.Error("cannot load the updated certificate for clients; keeping the old one", "file", c.certFile, "error", err)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -70,13 +70,13 @@ func TestPlainHTTPOnlyFromProxies(t *testing.T) {
 	a := testAuthority(t)
 	certs := &clientCertificates{mesh: identitiesOf(a)}
 	if got, err := get(t, "http://"+serveSecured(t, certs, "10.0.0.1"), nil, "1.2.3.4"); err != nil || !strings.Contains(got, "HTTPS server") {
-		t.Errorf("plain HTTP is answered: %q, %v", got, err)
+		t.Errorf("plain HTTP was served: %q, %v", got, err)
 	}
 	if got, err := get(t, "https://"+serveSecured(t, certs, "10.0.0.1"), trust.Pinned(a.Fingerprint()), "1.2.3.4"); err != nil || !strings.HasPrefix(got, "127.0.0.1:") {
-		t.Errorf("a client that is no proxy: %q, %v", got, err)
+		t.Errorf("a client that is not a proxy: %q, %v", got, err)
 	}
 	if got, err := get(t, "http://"+serveSecured(t, certs, "127.0.0.1"), nil, "6.6.6.6, 5.5.5.5", "1.2.3.4"); err != nil || got != "1.2.3.4:0" {
-		t.Errorf("a client of the proxy: %q, %v", got, err)
+		t.Errorf("a client behind the proxy: %q, %v", got, err)
 	}
 }
 
@@ -93,9 +93,9 @@ func TestOlderClients(t *testing.T) {
 	}
 }
 
-// TestOperatorsCertificate replaces the certificate files of a running node, first with invalid
+// TestCustomCertificateReload replaces the certificate files of a running node, first with invalid
 // data.
-func TestOperatorsCertificate(t *testing.T) {
+func TestCustomCertificateReload(t *testing.T) {
 	t.Parallel()
 	dir, mesh := t.TempDir(), testAuthority(t)
 	certs := &clientCertificates{mesh: identitiesOf(mesh), certFile: filepath.Join(dir, "cert"), keyFile: filepath.Join(dir, "key"), log: hclog.NewNullLogger()}
@@ -130,23 +130,23 @@ func TestOperatorsCertificate(t *testing.T) {
 		pairs = append(pairs, [2][]byte{pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert.Certificate[0]}), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key})})
 	}
 	if err := certs.reload(); err == nil {
-		t.Error("missing files are taken")
+		t.Error("missing files were accepted")
 	}
 	write(pairs[0][0], pairs[0][1])
 	url := "https://" + serveSecured(t, certs)
 	for _, step := range []struct {
 		what      string
 		cert, key []byte
-		shown     int
+		served    int
 	}{{"the first", pairs[0][0], pairs[0][1], 0}, {"half written", pairs[1][0], pairs[0][1], 0}, {"the second", pairs[1][0], pairs[1][1], 1}} {
 		write(step.cert, step.key)
 		for i, trusted := range roots {
-			if _, err := get(t, url, trusted.Clone()); (err == nil) != (i == step.shown) {
-				t.Errorf("%s: a client that trusts the issuer %d: %v", step.what, i, err)
+			if _, err := get(t, url, trusted.Clone()); (err == nil) != (i == step.served) {
+				t.Errorf("%s: a client that trusts issuer %d: %v", step.what, i, err)
 			}
 		}
 		if _, err := get(t, url, trust.Pinned(mesh.Fingerprint())); err != nil {
-			t.Errorf("%s: a client that knows the mesh: %v", step.what, err)
+			t.Errorf("%s: a client that pins the mesh: %v", step.what, err)
 		}
 	}
 }

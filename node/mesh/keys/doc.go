@@ -1,25 +1,28 @@
-// Package keys has the secret of the mesh and what follows from it: tokens, certificates, and how
-// machines join.
+// Package keys manages the mesh secret and everything derived from it: tokens, certificates, and
+// the protocol for joining the mesh.
 //
-// Every node of a mesh knows one secret. The key of gossip, the certificate authority, the key of
-// the workspaces' secrets and the first token of people are derived from it. It lies in the data
-// directory, so that a node can be moved or started by another user. A node on loopback takes the
-// secret that all nodes of its user share. Beyond loopback, the node that creates the mesh makes
-// the secret, and the others get it by a join token.
+// All nodes of a mesh share one secret. The gossip key, the certificate authority, the key for
+// workspace secrets and the first user token are derived from it. It is stored in the data
+// directory, so that a node can be moved or started by another user. A node on loopback uses the
+// secret that all of its user's nodes share. Otherwise, the node that creates the mesh generates
+// the secret, and the other nodes obtain it with a join token.
 //
-// Joining: a machine connects with TLS to the gossip port, because people only know that address.
-// It recognises the mesh by the fingerprint in its token. The use of the token is committed before
-// the secret is sent. The token counts machines by the hash of a secret that each machine writes
-// down before it asks. So a machine whose answer is lost can ask again, and no other machine can
-// ask in its place.
+// Joining: a machine connects to the gossip port over TLS, because that is the only address that
+// users know. It authenticates the mesh by the fingerprint in its token. The use of the token is
+// committed before the secret is sent. The token counts machines by the hash of a secret that each
+// machine persists before sending its request. A machine whose response is lost can therefore
+// retry, and no other machine can take its place.
 //
-// Replacing the secret: the node that is asked tells all others to learn the next secret, then to
-// use it, then to refuse the last one. Nodes in neighbouring steps understand each other, so the
-// mesh works on, also if the asked node dies. A node that is away would be locked out, so all have
-// to be there.
+// Rotating the secret: the node that receives the request instructs all other nodes to learn the
+// next secret, then to use it, then to refuse the previous one. Nodes that are one step apart can
+// still communicate, so the mesh keeps working even if the coordinating node dies. A node that is
+// offline would be locked out, so all nodes must be online.
 //
-//   - Connections that the old secret has proved are closed three seconds after the last step. Raft and the agents open new ones.
-//   - Clients ask for the certificate of the authority that their token names, as a protocol of TLS, so older tokens still work.
-//   - What was encrypted with a past secret stays as it is, and past secrets open it.
-//   - The first token of people, tokens of "coflux-node admin-token" and join tokens end with the secret from which they follow.
+//   - Connections authenticated with the old secret are closed three seconds after the last step.
+//     Raft and the agents open new ones.
+//   - Clients request the certificate of the CA that their token names, as a TLS application
+//     protocol, so older tokens still work.
+//   - Data encrypted with a past secret stays unchanged, and past secrets decrypt it.
+//   - The first user token, tokens from "coflux-node admin-token" and join tokens expire with the
+//     secret that they are derived from.
 package keys

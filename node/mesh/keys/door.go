@@ -18,9 +18,9 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// Door serves machines that request to join the mesh. Any machine can connect, so a connection
-// takes a slot only once its request has arrived.
-type Door struct {
+// JoinServer serves machines that request to join the mesh. Any machine can connect, so a
+// connection takes a slot only once its request has arrived.
+type JoinServer struct {
 	ring    *Ring
 	decide  func(context.Context, scheduler.Request) (scheduler.Reply, error)
 	log     hclog.Logger
@@ -29,13 +29,13 @@ type Door struct {
 	waiting []net.Conn // connections without a request yet, oldest first
 }
 
-func NewDoor(ring *Ring, decide func(context.Context, scheduler.Request) (scheduler.Reply, error), log hclog.Logger) *Door {
-	return &Door{ring: ring, decide: decide, log: log, slots: make(chan struct{}, maxConcurrentJoins)}
+func NewJoinServer(ring *Ring, decide func(context.Context, scheduler.Request) (scheduler.Reply, error), log hclog.Logger) *JoinServer {
+	return &JoinServer{ring: ring, decide: decide, log: log, slots: make(chan struct{}, maxConcurrentJoins)}
 }
 
 // track registers a connection until done is called. If there are too many, it closes the oldest,
 // because a machine that is joining sends its request immediately.
-func (d *Door) track(conn net.Conn) (done func()) {
+func (d *JoinServer) track(conn net.Conn) (done func()) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if len(d.waiting) == maxPendingJoinConns {
@@ -50,8 +50,8 @@ func (d *Door) track(conn net.Conn) (done func()) {
 	}
 }
 
-// Welcome serves a machine's request to join.
-func (d *Door) Welcome(ctx context.Context, conn net.Conn) {
+// ServeConn serves a machine's request to join.
+func (d *JoinServer) ServeConn(ctx context.Context, conn net.Conn) {
 	defer conn.Close()
 	done := d.track(conn)
 	_ = conn.SetDeadline(time.Now().Add(joinReadTimeout))
@@ -61,7 +61,7 @@ func (d *Door) Welcome(ctx context.Context, conn net.Conn) {
 	err := json.NewDecoder(io.LimitReader(secure, 4<<10)).Decode(&request)
 	done()
 	if err != nil {
-		d.log.Debug("a machine did not ask to join", "remote", conn.RemoteAddr().String(), "error", err)
+		d.log.Debug("connection did not send a join request", "remote", conn.RemoteAddr().String(), "error", err)
 		return
 	}
 	select {
@@ -75,26 +75,26 @@ func (d *Door) Welcome(ctx context.Context, conn net.Conn) {
 	_ = conn.SetDeadline(time.Now().Add(joinExchangeTimeout))
 	answer := d.answer(ctx, request)
 	if answer.Secret != "" {
-		d.log.Info("a machine that showed a join token gets the secret of the mesh", "remote", conn.RemoteAddr().String())
+		d.log.Info("sending the mesh secret to a machine that presented a join token", "remote", conn.RemoteAddr().String())
 	} else {
-		d.log.Warn("a machine cannot join", "remote", conn.RemoteAddr().String(), "reason", answer.Refused+answer.Later)
+		d.log.Warn("join request rejected", "remote", conn.RemoteAddr().String(), "reason", answer.Refused+answer.Later)
 	}
 	_ = json.NewEncoder(secure).Encode(answer) // the machine retries if this is lost
 	_ = secure.Close()
 }
 
-func (d *Door) answer(ctx context.Context, request joinRequest) joinResponse {
+func (d *JoinServer) answer(ctx context.Context, request joinRequest) joinResponse {
 	token, err := trust.ParseToken(trust.JoinPrefix, request.Token)
 	machine, machineErr := transport.ParseSecret(request.Machine)
 	if err != nil || machineErr != nil {
-		return joinResponse{Refused: "it did not show a join token"}
+		return joinResponse{Refused: "no join token was presented"}
 	}
 	secrets := d.ring.Secrets()
 	switch {
 	case secrets.Also != (transport.Secret{}):
-		return joinResponse{Later: "the mesh is getting a new secret; if that takes longer than a minute, run 'coflux rotate-secret' again"}
+		return joinResponse{Later: "the mesh secret is being rotated; if that takes longer than a minute, run 'coflux rotate-secret' again"}
 	case token.Mesh != d.ring.identities.mesh():
-		return joinResponse{Refused: "it has got a new secret since the join token was made"}
+		return joinResponse{Refused: "the mesh secret has been rotated since the join token was created"}
 	}
 	machineHash := sha256.Sum256(machine[:])
 	reply, err := d.decide(ctx, &scheduler.UseJoinToken{Hash: token.Hash(), Machine: hex.EncodeToString(machineHash[:])})

@@ -16,8 +16,9 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// doorOf returns a mesh's Door on a loopback port, and a join token for one machine.
-func doorOf(t *testing.T, secret transport.Secret) (d *Door, addr string, token trust.Token) {
+// startJoinServer starts a mesh's join server on a loopback port, and returns it with a join token
+// for one machine.
+func startJoinServer(t *testing.T, secret transport.Secret) (d *JoinServer, addr string, token trust.Token) {
 	t.Helper()
 	ring, err := Open(t.TempDir(), "n1", []string{"127.0.0.1"}, transport.Only(secret))
 	if err != nil {
@@ -26,7 +27,7 @@ func doorOf(t *testing.T, secret transport.Secret) (d *Door, addr string, token 
 	store, _ := testkit.Store(t)
 	token = trust.NewToken(trust.JoinPrefix, ring.Mesh())
 	testkit.Decide(t, store, time.Now(), &scheduler.CreateJoinToken{Hash: token.Hash(), Uses: 1, For: 60_000})
-	d = NewDoor(ring, testkit.Decider(store), hclog.NewNullLogger())
+	d = NewJoinServer(ring, testkit.Decider(store), hclog.NewNullLogger())
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -38,18 +39,18 @@ func doorOf(t *testing.T, secret transport.Secret) (d *Door, addr string, token 
 			if err != nil {
 				return
 			}
-			go d.Welcome(t.Context(), conn)
+			go d.ServeConn(t.Context(), conn)
 		}
 	}()
 	return d, ln.Addr().String(), token
 }
 
-// TestLostJoinAnswer cuts the connection before the response arrives. The machine retries, and is
+// TestLostJoinResponse cuts the connection before the response arrives. The machine retries, and is
 // counted once.
-func TestLostJoinAnswer(t *testing.T) {
+func TestLostJoinResponse(t *testing.T) {
 	t.Parallel()
 	secret := transport.NewSecret()
-	_, addr, token := doorOf(t, secret)
+	_, addr, token := startJoinServer(t, secret)
 	dir := t.TempDir()
 	for range 2 {
 		machine, err := machineSecret(dir)
@@ -65,10 +66,10 @@ func TestLostJoinAnswer(t *testing.T) {
 	}
 }
 
-// TestJoiningNonsense sends malformed requests to the join port.
-func TestJoiningNonsense(t *testing.T) {
+// TestMalformedJoinRequests sends malformed requests to the join port.
+func TestMalformedJoinRequests(t *testing.T) {
 	t.Parallel()
-	_, addr, token := doorOf(t, transport.NewSecret())
+	_, addr, token := startJoinServer(t, transport.NewSecret())
 	for _, sent := range []string{"{", "[]", `{"token":"cflj_"}`, `{"token":5}`, strings.Repeat("x", 1<<16)} {
 		conn, err := tls.Dial("tcp", addr, trust.PinnedNode(token.Mesh))
 		if err != nil {
@@ -85,10 +86,10 @@ func TestJoiningNonsense(t *testing.T) {
 }
 
 // Connections that start TLS and then send nothing do not keep a machine from joining.
-func TestJoiningBesideSilentStrangers(t *testing.T) {
+func TestJoinDespiteIdleConnections(t *testing.T) {
 	t.Parallel()
-	d, addr, token := doorOf(t, transport.NewSecret())
-	asking := func() int {
+	d, addr, token := startJoinServer(t, transport.NewSecret())
+	pending := func() int {
 		d.mu.Lock()
 		defer d.mu.Unlock()
 		return len(d.waiting)
@@ -101,7 +102,7 @@ func TestJoiningBesideSilentStrangers(t *testing.T) {
 		defer conn.Close()
 		_, _ = conn.Write([]byte{0x16})
 	}
-	testkit.Eventually(t, joinReadTimeout, "there are more strangers than places", func() bool { return asking() > maxConcurrentJoins })
+	testkit.Eventually(t, joinReadTimeout, "there are more pending connections than slots", func() bool { return pending() > maxConcurrentJoins })
 	if answer, err := sendJoinRequest(t.Context(), addr, token, transport.NewSecret()); err != nil || answer.Secret == "" {
 		t.Errorf("%+v, %v", answer, err)
 	}

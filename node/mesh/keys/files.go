@@ -21,16 +21,16 @@ import (
 // and in the directory shared by the nodes of one user.
 const SecretFile = "mesh-secret"
 
-// SecretVariable is the environment variable that provides the mesh secret to a node.
-const SecretVariable = "COFLUX_MESH_SECRET"
+// SecretEnvVar is the environment variable that provides the mesh secret to a node.
+const SecretEnvVar = "COFLUX_MESH_SECRET"
 
 func readSecrets(file string) (s transport.Secrets, err error) {
 	text, err := decode.File(file)
 	if err != nil {
-		return s, fmt.Errorf("the secret of the mesh cannot be read: %w", err)
+		return s, fmt.Errorf("cannot read the mesh secret: %w", err)
 	}
 	if s, err = transport.ParseSecrets(text); err != nil {
-		err = fmt.Errorf("the file %s cannot be used: %w", file, err)
+		err = fmt.Errorf("cannot use file %s: %w", file, err)
 	}
 	return s, err
 }
@@ -42,7 +42,7 @@ func saveSecrets(file string, s transport.Secrets) error {
 	}
 	// Sync the directory too: a node that lost a rotation step could be locked out.
 	if err := atomicfile.Write(file, []byte(s.Text()), atomicfile.Options{Sync: atomicfile.SyncAll}); err != nil {
-		return fmt.Errorf("the secret of the mesh cannot be kept: %w", err)
+		return fmt.Errorf("cannot save the mesh secret: %w", err)
 	}
 	return nil
 }
@@ -66,7 +66,7 @@ func WriteKeys(out, dataDir string) (files []string, err error) {
 		return nil, err
 	}
 	if err := os.MkdirAll(out, 0o700); err != nil {
-		return nil, fmt.Errorf("the keys cannot be written: %w", err)
+		return nil, fmt.Errorf("cannot write the keys: %w", err)
 	}
 	for _, f := range []struct {
 		name string
@@ -80,7 +80,7 @@ func WriteKeys(out, dataDir string) (files []string, err error) {
 			err = errors.Join(err, file.Close())
 		}
 		if err != nil {
-			return nil, fmt.Errorf("the keys cannot be written: %w", err)
+			return nil, fmt.Errorf("cannot write the keys: %w", err)
 		}
 		files = append(files, path)
 	}
@@ -95,27 +95,27 @@ func Adopt(dataDir, file string) error {
 		return err
 	}
 	if _, err := os.Stat(filepath.Join(dataDir, "lineage")); err != nil {
-		return fmt.Errorf("%s is not the data directory of a node: check --data-dir", dataDir)
+		return fmt.Errorf("%s is not a node's data directory: check --data-dir", dataDir)
 	}
 	dir, err := consensus.OpenDir(dataDir)
 	if err != nil {
 		return err
 	}
 	defer dir.Close()
-	kept := filepath.Join(dir.Path(), SecretFile)
-	former, err := readSecrets(kept)
+	path := filepath.Join(dir.Path(), SecretFile)
+	former, err := readSecrets(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return saveSecrets(kept, given)
+		return saveSecrets(path, given)
 	}
 	if err != nil {
 		return err
 	}
-	for _, one := range former.All() {
-		if !slices.Contains(given.All(), one) {
-			given.Past = append(given.Past, one)
+	for _, secret := range former.All() {
+		if !slices.Contains(given.All(), secret) {
+			given.Past = append(given.Past, secret)
 		}
 	}
-	return saveSecrets(kept, given)
+	return saveSecrets(path, given)
 }
 
 // userSecretDirs returns the directories in which the current user's nodes search for their shared
@@ -151,7 +151,7 @@ func userSecret(dirs []string) (s transport.Secret, err error) {
 		found, err := readSecrets(file)
 		return found.Now, err
 	}
-	return s, fmt.Errorf("there is no place for the secret that the nodes of one user share on loopback; set %s to the output of 'openssl rand -hex 32' for all of them: %w", SecretVariable, err)
+	return s, fmt.Errorf("found no directory for the secret that this user's nodes share on loopback; set %s to the output of 'openssl rand -hex 32' for all of them: %w", SecretEnvVar, err)
 }
 
 // sharesUserSecret reports whether s is the secret that userSecret returns.
@@ -168,13 +168,13 @@ func checkPrivate(paths ...string) error {
 	for _, path := range paths {
 		link, err := os.Lstat(path) // it may be a symlink owned by this user
 		if err != nil {
-			return fmt.Errorf("the secret of the mesh cannot be read: %w", err)
+			return fmt.Errorf("cannot read the mesh secret: %w", err)
 		}
 		info, err := os.Stat(path)
 		if err != nil {
-			return fmt.Errorf("the secret of the mesh cannot be read: %w", err)
+			return fmt.Errorf("cannot read the mesh secret: %w", err)
 		}
-		mine := func(i fs.FileInfo) bool {
+		ownedByUser := func(i fs.FileInfo) bool {
 			owner, ok := i.Sys().(*syscall.Stat_t)
 			return ok && int(owner.Uid) == os.Geteuid()
 		}
@@ -182,8 +182,8 @@ func checkPrivate(paths ...string) error {
 		if info.IsDir() {
 			others = 0o022
 		}
-		if !mine(link) || !mine(info) || info.Mode()&others != 0 {
-			return fmt.Errorf("%s holds the secret of this user's nodes, but other users may change or read it, or it is not this user's: remove it, or set %s", path, SecretVariable)
+		if !ownedByUser(link) || !ownedByUser(info) || info.Mode()&others != 0 {
+			return fmt.Errorf("%s holds the secret for this user's nodes, but other users can modify or read it, or another user owns it: remove it, or set %s", path, SecretEnvVar)
 		}
 	}
 	return nil

@@ -74,6 +74,6 @@ func (i *identities) currentCert(*tls.ClientHelloInfo) (*tls.Certificate, error)
 
 // requestedCert returns the certificate that the client can verify.
 func (i *identities) requestedCert(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
-	f, _ := trust.Named(hello.SupportedProtos, i.meshes())
+	f, _ := trust.RequestedFingerprint(hello.SupportedProtos, i.meshes())
 	return i.byFingerprint(f).holder.Certificate(time.Now())
 }

@@ -26,12 +26,12 @@ import (
 // response contains the mesh secret, and is sent once a majority has committed that this machine
 // has used the token.
 
-// JoinVariable is the environment variable that holds a join token.
-const JoinVariable = "COFLUX_JOIN_TOKEN"
+// JoinEnvVar is the environment variable that holds a join token.
+const JoinEnvVar = "COFLUX_JOIN_TOKEN"
 
 type joinRequest struct {
 	Token string `json:"token"`
-	// Machine is a secret of the machine, by which the mesh recognizes a retry.
+	// Machine is a per-machine secret that lets the mesh recognize a retry.
 	Machine string `json:"machine"`
 }
 
@@ -64,12 +64,12 @@ func (c Settings) RequestJoin(ctx context.Context, log hclog.Logger) error {
 	if secrets, err := readSecrets(filepath.Join(c.DataDir, SecretFile)); err == nil {
 		known := &identities{}
 		if err := known.use(secrets); err != nil || !slices.Contains(known.meshes(), token.Mesh) {
-			return errors.Join(err, fmt.Errorf("the join token is for another mesh than the one that the data directory %s belongs to: leave it out, or name another --data-dir", c.DataDir))
+			return errors.Join(err, fmt.Errorf("the join token is for a different mesh than the data directory %s: omit the token, or use a different --data-dir", c.DataDir))
 		}
 		return nil
 	}
 	if len(c.Join) == 0 {
-		return errors.New("a join token needs --join, with the address of a node of the mesh")
+		return errors.New("a join token requires --join with the address of a node in the mesh")
 	}
 	dir, err := consensus.OpenDir(c.DataDir)
 	if err != nil {
@@ -87,7 +87,7 @@ func (c Settings) RequestJoin(ctx context.Context, log hclog.Logger) error {
 	if err := saveSecrets(filepath.Join(dir.Path(), SecretFile), secrets); err != nil {
 		return err
 	}
-	log.Info("this machine was taken into the mesh")
+	log.Info("this machine was admitted to the mesh")
 	return os.Remove(filepath.Join(dir.Path(), machineFile))
 }
 
@@ -111,36 +111,36 @@ func joinAny(ctx context.Context, nodes []string, token trust.Token, machine tra
 	lastLogged := ""
 	for {
 		var failures []error
-		for _, at := range nodes {
-			answer, err := sendJoinRequest(ctx, at, token, machine)
+		for _, addr := range nodes {
+			answer, err := sendJoinRequest(ctx, addr, token, machine)
 			switch {
 			case err == nil && answer.Secret != "":
 				return transport.ParseSecrets(answer.Secret)
 			case answer.Refused != "":
-				return transport.Secrets{}, fmt.Errorf("the mesh at %s does not take this machine in: %s; 'coflux join-token' makes another one", at, answer.Refused)
+				return transport.Secrets{}, fmt.Errorf("the mesh at %s refused to admit this machine: %s; create a new token with 'coflux join-token'", addr, answer.Refused)
 			case errors.Is(err, trust.ErrOtherMesh):
-				return transport.Secrets{}, fmt.Errorf("the node at %s belongs to another mesh than the join token, or the mesh got a new secret since: check --join, and make another token with 'coflux join-token'", at)
+				return transport.Secrets{}, fmt.Errorf("the node at %s belongs to a different mesh than the join token, or the mesh secret has since been rotated: check --join, and create a new token with 'coflux join-token'", addr)
 			case err == nil:
 				err = errors.New(answer.Later)
 			}
-			failures = append(failures, fmt.Errorf("%s: %w", at, err))
+			failures = append(failures, fmt.Errorf("%s: %w", addr, err))
 		}
 		why := errors.Join(failures...)
 		if text := why.Error(); text != lastLogged && ctx.Err() == nil {
 			lastLogged = text
-			log.Warn("this machine cannot join the mesh yet; it asks again every second", "error", why)
+			log.Warn("cannot join the mesh yet; retrying every second", "error", why)
 		}
 		if !clock.Pause(ctx, time.Second) {
-			return transport.Secrets{}, fmt.Errorf("no node answered this machine, which is to join the mesh: %s; check --join, and that the TCP port is open", lastLogged)
+			return transport.Secrets{}, fmt.Errorf("cannot join the mesh because no node responded: %s; check --join, and that the TCP port is open", lastLogged)
 		}
 	}
 }
 
-func sendJoinRequest(ctx context.Context, at string, token trust.Token, machine transport.Secret) (answer joinResponse, err error) {
+func sendJoinRequest(ctx context.Context, addr string, token trust.Token, machine transport.Secret) (answer joinResponse, err error) {
 	ctx, cancel := context.WithTimeout(ctx, joinExchangeTimeout)
 	defer cancel()
 	dialer := tls.Dialer{Config: trust.PinnedNode(token.Mesh)}
-	conn, err := dialer.DialContext(ctx, "tcp", at)
+	conn, err := dialer.DialContext(ctx, "tcp", addr)
 	if err != nil {
 		return answer, err
 	}
@@ -149,10 +149,10 @@ func sendJoinRequest(ctx context.Context, at string, token trust.Token, machine 
 	if err := json.NewEncoder(conn).Encode(joinRequest{Token: token.Text(), Machine: machine.Text()}); err != nil {
 		return answer, err
 	}
-	var other *json.SyntaxError
+	var syntaxErr *json.SyntaxError
 	err = json.NewDecoder(io.LimitReader(conn, maxSecretsBytes)).Decode(&answer)
-	if errors.As(err, &other) || err != nil && strings.Contains(err.Error(), "tls: certificate required") {
-		err = errors.New("a node of the mesh listens there, but machines join at its gossip port, which is 7946 unless it has another --gossip-port")
+	if errors.As(err, &syntaxErr) || err != nil && strings.Contains(err.Error(), "tls: certificate required") {
+		err = errors.New("a mesh node is listening there, but machines must join at its gossip port (--gossip-port, 7946 by default)")
 	}
 	return answer, err
 }

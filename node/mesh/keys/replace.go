@@ -41,14 +41,14 @@ type secretsDoc struct {
 	Uses string `json:"uses,omitempty"`
 }
 
-// Replacer rotates the mesh secret, and takes part in rotations coordinated by other nodes.
-type Replacer struct {
+// Rotator rotates the mesh secret, and takes part in rotations coordinated by other nodes.
+type Rotator struct {
 	*Ring
 	Self     string
 	Peers    *peers.Client
 	Router   *peers.Router
 	Store    *state.Store
-	Others   func() []string // the ids of the other live nodes
+	Others   func() []string // the IDs of the other live nodes
 	Loopback bool            // the node is reachable only from its own machine
 	Log      hclog.Logger
 }
@@ -56,12 +56,12 @@ type Replacer struct {
 const pathSecrets = "/v1/secrets" // POST a rotation step
 
 // Routes returns the routes called by the node that coordinates a rotation.
-func (rep *Replacer) Routes() peers.Routes {
-	return peers.Routes{"POST " + pathSecrets: peers.Answer(rep.handleStep)}
+func (rep *Rotator) Routes() peers.Routes {
+	return peers.Routes{"POST " + pathSecrets: peers.PostJSONHandler(rep.handleStep)}
 }
 
 // handleStep applies the step requested by the coordinating node.
-func (rep *Replacer) handleStep(_ context.Context, req secretsDoc) (any, error) {
+func (rep *Rotator) handleStep(_ context.Context, req secretsDoc) (any, error) {
 	if req.Secrets != "" {
 		s, err := transport.ParseSecrets(req.Secrets)
 		if err == nil {
@@ -81,20 +81,20 @@ func hashOf(s transport.Secret) string {
 
 // sendStep asks node id to apply the step s, and returns the hash of the secret that the node uses.
 // If s is nil, it only fetches the hash.
-func (rep *Replacer) sendStep(ctx context.Context, id string, s *transport.Secrets) (uses string, err error) {
-	var ask secretsDoc
+func (rep *Rotator) sendStep(ctx context.Context, id string, s *transport.Secrets) (uses string, err error) {
+	var doc secretsDoc
 	if s != nil {
-		ask.Secrets = s.Text()
+		doc.Secrets = s.Text()
 	}
-	err = rep.Peers.Ask(ctx, id, pathSecrets, ask, &ask)
-	return ask.Uses, err
+	err = rep.Peers.PostJSON(ctx, id, pathSecrets, doc, &doc)
+	return doc.Uses, err
 }
 
-// Replace rotates the mesh secret. If the mesh had a first token, that token expires with the old
-// secret, and Replace returns the new one.
-func (rep *Replacer) Replace(ctx context.Context) (first string, err error) {
+// Rotate rotates the mesh secret. If the mesh had a first token, that token expires with the old
+// secret, and Rotate returns the new one.
+func (rep *Rotator) Rotate(ctx context.Context) (first string, err error) {
 	if rep.Loopback && sharesUserSecret(rep.Current(), userSecretDirs()) {
-		return "", &apitype.Error{Code: scheduler.CodeBadRequest, Message: "the nodes of this mesh are on loopback and use the secret of their user, which others cannot reach"}
+		return "", &apitype.Error{Code: scheduler.CodeBadRequest, Message: "the nodes of this mesh are on loopback and use their user's secret, which other users cannot access"}
 	}
 	ctx, cancel := context.WithTimeout(ctx, rotationTimeout)
 	defer cancel()
@@ -119,53 +119,53 @@ func (rep *Replacer) Replace(ctx context.Context) (first string, err error) {
 		}
 		clock.Pause(ctx, stepDelay)
 	}
-	rep.Log.Info("the mesh has a new secret")
+	rep.Log.Info("rotated the mesh secret")
 	return first, ctx.Err()
 }
 
 // steps returns the rotation steps to apply. If an earlier rotation was interrupted between two
 // steps, they are the remainder of that rotation.
-func (rep *Replacer) steps(ctx context.Context) ([]transport.Secrets, error) {
+func (rep *Rotator) steps(ctx context.Context) ([]transport.Secrets, error) {
 	have := rep.Secrets()
-	var between atomic.Bool
+	var interrupted atomic.Bool
 	if err := rep.forEachNode(ctx, func(ctx context.Context, id string) error {
 		uses, err := rep.sendStep(ctx, id, nil)
 		if uses != hashOf(have.Now) {
-			between.Store(true)
+			interrupted.Store(true)
 		}
 		return err
 	}); err != nil {
 		return nil, err
 	}
 	switch {
-	case !between.Load():
-		next := have.Done().With(transport.NewSecret())
-		return []transport.Secrets{next, next.Using(), next.Using().Done()}, nil
-	case have.Replaced():
-		return []transport.Secrets{have, have.Done()}, nil
+	case !interrupted.Load():
+		next := have.FinishRotation().BeginRotation(transport.NewSecret())
+		return []transport.Secrets{next, next.Promote(), next.Promote().FinishRotation()}, nil
+	case have.Promoted():
+		return []transport.Secrets{have, have.FinishRotation()}, nil
 	}
-	return []transport.Secrets{have.Using(), have.Using().Done()}, nil
+	return []transport.Secrets{have.Promote(), have.Promote().FinishRotation()}, nil
 }
 
-// forEachNode calls ask concurrently for all other nodes of the mesh. It fails if any node is away,
-// because that node would be locked out.
-func (rep *Replacer) forEachNode(ctx context.Context, ask func(ctx context.Context, id string) error) error {
+// forEachNode runs call concurrently for all other nodes of the mesh. It fails if any node is
+// offline, because that node would be locked out.
+func (rep *Rotator) forEachNode(ctx context.Context, call func(ctx context.Context, id string) error) error {
 	view, alive := rep.Store.View(), rep.Others()
-	var away []string
+	var offline []string
 	for m := range view.Members() {
 		if !m.Removed && m.ID != rep.Self && !slices.Contains(alive, m.ID) {
-			away = append(away, m.Name)
+			offline = append(offline, m.Name)
 		}
 	}
-	if len(away) > 0 {
-		slices.Sort(away)
-		return &apitype.Error{Code: scheduler.CodeUnavailable, Message: fmt.Sprintf("every node has to learn the new secret, and these are away: %s", strings.Join(away, ", ")),
-			Hint: "start them, or remove them with 'coflux nodes remove'; then ask again"}
+	if len(offline) > 0 {
+		slices.Sort(offline)
+		return &apitype.Error{Code: scheduler.CodeUnavailable, Message: fmt.Sprintf("every node must receive the new secret, but these nodes are offline: %s", strings.Join(offline, ", ")),
+			Hint: "start them, or remove them with 'coflux nodes remove'; then try again"}
 	}
 	g, ctx := errgroup.WithContext(ctx)
 	for _, id := range alive {
 		if m := view.Member(id); m == nil || !m.Removed {
-			g.Go(func() error { return ask(ctx, id) })
+			g.Go(func() error { return call(ctx, id) })
 		}
 	}
 	return incompleteRotationError(g.Wait())
@@ -175,12 +175,12 @@ func incompleteRotationError(err error) error {
 	if err == nil {
 		return nil
 	}
-	return &apitype.Error{Code: scheduler.CodeUnavailable, Message: "a node did not take the new secret: " + err.Error(), Hint: "the mesh works on; ask again to finish it"}
+	return &apitype.Error{Code: scheduler.CodeUnavailable, Message: "a node did not accept the new secret: " + err.Error(), Hint: "the mesh keeps working; run the rotation again to finish it"}
 }
 
 // replaceFirstToken revokes the first tokens of earlier secrets. If there were any, it creates and
 // returns the first token of the current secret.
-func (rep *Replacer) replaceFirstToken(ctx context.Context) (string, error) {
+func (rep *Rotator) replaceFirstToken(ctx context.Context) (string, error) {
 	do := func(r scheduler.Request) error {
 		reply, err := rep.Router.Decide(ctx, r)
 		if err == nil && reply.Err != nil {
@@ -205,5 +205,5 @@ func (rep *Replacer) replaceFirstToken(ctx context.Context) (string, error) {
 	if err != nil || !had {
 		return "", err
 	}
-	return token.Text(), do(CreateFirst(token))
+	return token.Text(), do(FirstTokenRequest(token))
 }

@@ -62,8 +62,8 @@ func (r *Ring) Authority(f trust.Fingerprint) []byte { return r.identities.autho
 
 // GossipKeys returns the keys that encrypt gossip.
 func GossipKeys(s transport.Secrets) (keys [][]byte) {
-	for _, one := range s.Accepted() {
-		keys = append(keys, one.Key("gossip"))
+	for _, secret := range s.Accepted() {
+		keys = append(keys, secret.Key("gossip"))
 	}
 	return keys
 }
@@ -85,12 +85,12 @@ func (r *Ring) ApplyStep(s transport.Secrets) error {
 	r.stepMu.Lock()
 	defer r.stepMu.Unlock()
 	have := r.Secrets()
-	learning := have.Also != (transport.Secret{}) && !have.Replaced()
+	learning := have.Also != (transport.Secret{}) && !have.Promoted()
 	switch {
 	case !slices.Contains(have.Accepted(), s.Now):
-		return errors.New("it does not know the secret that it is to use")
+		return errors.New("the node has not received the secret that it was asked to use")
 	case learning && s.Now == have.Now && s.Also != have.Also && time.Since(r.learnedAt) < rotationTimeout:
-		return errors.New("the secret is being replaced by another request: try again in a minute")
+		return errors.New("another request is already rotating the secret: try again in a minute")
 	}
 	if s.Also != have.Also {
 		r.learnedAt = time.Now()

@@ -26,16 +26,16 @@ type Settings struct {
 }
 
 // Secrets returns the secrets of the node's mesh, from the settings or from an earlier start. If
-// there are none, nodes on loopback share one secret per user, and beyond loopback a node that
-// creates a mesh generates one. Other nodes obtain it with a join token (see Settings.RequestJoin).
+// there are none, nodes on loopback share one secret per user; otherwise, a node that creates a
+// mesh generates one. Other nodes obtain it with a join token (see Settings.RequestJoin).
 func (c Settings) Secrets() (s transport.Secrets, err error) {
 	file := filepath.Join(c.DataDir, SecretFile)
-	kept, err := readSecrets(file)
+	stored, err := readSecrets(file)
 	switch {
 	case c.Secret != "" || c.SecretFile != "":
-		return c.configuredSecrets(file, kept, err == nil)
+		return c.configuredSecrets(file, stored, err == nil)
 	case !errors.Is(err, fs.ErrNotExist):
-		return kept, err
+		return stored, err
 	case c.Loopback:
 		shared, err := userSecret(userSecretDirs())
 		return transport.Only(shared), err
@@ -44,32 +44,32 @@ func (c Settings) Secrets() (s transport.Secrets, err error) {
 	case c.NewMesh:
 		return transport.Only(transport.NewSecret()), nil
 	case c.BootstrapExpect > 0:
-		return s, errors.New("nodes that create a mesh together need a common secret: make it with 'coflux-node init --out DIRECTORY', and name its file mesh-secret with --secret-file on each machine")
+		return s, errors.New("nodes that create a mesh together need a shared secret: generate it with 'coflux-node init --out DIRECTORY', and pass the resulting mesh-secret file with --secret-file on each machine")
 	case len(c.Join) > 0:
-		return s, fmt.Errorf("this node needs a join token: run 'coflux join-token' on a machine of the mesh, and start this node with the variable %s, or --join-token-file", JoinVariable)
+		return s, fmt.Errorf("this node needs a join token: run 'coflux join-token' on a machine in the mesh, and start this node with the environment variable %s or with --join-token-file", JoinEnvVar)
 	}
-	return s, errors.New("this node belongs to no mesh: create one with --new-mesh, or join one with --join and a join token")
+	return s, errors.New("this node does not belong to a mesh: create one with --new-mesh, or join one with --join and a join token")
 }
 
 // configuredSecrets returns the secrets in the settings, unless the mesh secret has been rotated
 // since the settings were written.
-func (c Settings) configuredSecrets(file string, kept transport.Secrets, isKept bool) (s transport.Secrets, err error) {
+func (c Settings) configuredSecrets(file string, stored transport.Secrets, isStored bool) (s transport.Secrets, err error) {
 	from := c.SecretFile
 	if c.Secret != "" {
-		from = SecretVariable
+		from = SecretEnvVar
 		if s, err = transport.ParseSecrets(c.Secret); err != nil {
-			return s, fmt.Errorf("%s cannot be used: %w", SecretVariable, err)
+			return s, fmt.Errorf("%s cannot be used: %w", SecretEnvVar, err)
 		}
 	} else if s, err = readSecrets(c.SecretFile); err != nil {
 		return s, err
 	}
 	switch {
-	case !isKept || slices.Contains(s.Past, kept.Now):
+	case !isStored || slices.Contains(s.Past, stored.Now):
 		return s, nil
-	case slices.Contains(kept.All(), s.Now):
-		return kept, nil
+	case slices.Contains(stored.All(), s.Now):
+		return stored, nil
 	}
-	return s, fmt.Errorf("%s has another secret than the mesh of this node, which is in %s: leave it out, or run 'coflux-node init --data-dir %s --secret-file FILE' if all nodes of the mesh get the secret in FILE",
+	return s, fmt.Errorf("%s has a different secret than this node's mesh, whose secret is in %s: omit it, or run 'coflux-node init --data-dir %s --secret-file FILE' if all nodes of the mesh are switching to the secret in FILE",
 		from, file, c.DataDir)
 }
 
@@ -90,23 +90,23 @@ func (c Settings) firstSecret() (s transport.Secrets, err error) {
 		return s, err
 	}
 	if members > 1 {
-		return s, fmt.Errorf("the %d nodes of this mesh need a common secret, which they had not before: run 'coflux-node init --out keys' once, copy keys/mesh-secret to each machine, and start each node with --secret-file mesh-secret", members)
+		return s, fmt.Errorf("the %d nodes of this mesh need a shared secret and do not have one yet: run 'coflux-node init --out keys' once, copy keys/mesh-secret to each machine, and start each node with --secret-file mesh-secret", members)
 	}
 	return transport.Only(transport.NewSecret()), nil
 }
 
 func (c Settings) joinToken() (trust.Token, error) {
-	text, from := c.JoinToken, JoinVariable
+	text, from := c.JoinToken, JoinEnvVar
 	if text == "" {
 		from = c.JoinTokenFile
 		var err error
 		if text, err = decode.File(from); err != nil {
-			return trust.Token{}, fmt.Errorf("the join token cannot be read: %w", err)
+			return trust.Token{}, fmt.Errorf("cannot read the join token: %w", err)
 		}
 	}
 	token, err := trust.ParseToken(trust.JoinPrefix, text)
 	if err != nil {
-		err = fmt.Errorf("%s has no join token: %w; 'coflux join-token' makes one", from, err)
+		err = fmt.Errorf("%s does not contain a join token: %w; create one with 'coflux join-token'", from, err)
 	}
 	return token, err
 }

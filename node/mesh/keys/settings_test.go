@@ -36,7 +36,7 @@ func TestUserSecret(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := userSecret(dirs); err == nil || !strings.Contains(err.Error(), file) {
-		t.Errorf("a secret that all can read: %v", err)
+		t.Errorf("a world-readable secret: %v", err)
 	}
 }
 
@@ -44,7 +44,7 @@ func TestMeshSecret(t *testing.T) {
 	t.Parallel()
 	given := transport.NewSecret()
 	dir := t.TempDir()
-	kept := filepath.Join(dir, SecretFile)
+	saved := filepath.Join(dir, SecretFile)
 	remote := func(edit func(*Settings)) Settings {
 		c := Settings{DataDir: filepath.Join(dir, "none")}
 		edit(&c)
@@ -54,17 +54,17 @@ func TestMeshSecret(t *testing.T) {
 	if err != nil || first.Now == (transport.Secret{}) {
 		t.Fatalf("the first node: %v, %v", first, err)
 	}
-	if err := saveSecrets(kept, transport.Only(given)); err != nil {
+	if err := saveSecrets(saved, transport.Only(given)); err != nil {
 		t.Fatal(err)
 	}
-	if info, err := os.Stat(kept); err != nil || info.Mode().Perm() != 0o600 {
+	if info, err := os.Stat(saved); err != nil || info.Mode().Perm() != 0o600 {
 		t.Errorf("%v, %v", info.Mode(), err)
 	}
 	for name, c := range map[string]Settings{
-		"by its text":              remote(func(c *Settings) { c.Secret = given.Text() }),
-		"by a file":                remote(func(c *Settings) { c.SecretFile = kept }),
-		"by an earlier start":      remote(func(c *Settings) { c.DataDir, c.Join = dir, []string{"10.1.2.4:7946"} }),
-		"the text before the rest": remote(func(c *Settings) { c.Secret, c.SecretFile = given.Text(), "/nothing" }),
+		"from a string":               remote(func(c *Settings) { c.Secret = given.Text() }),
+		"from a file":                 remote(func(c *Settings) { c.SecretFile = saved }),
+		"from an earlier start":       remote(func(c *Settings) { c.DataDir, c.Join = dir, []string{"10.1.2.4:7946"} }),
+		"the string takes precedence": remote(func(c *Settings) { c.Secret, c.SecretFile = given.Text(), "/nothing" }),
 	} {
 		if got, err := c.Secrets(); err != nil || got.Now != given {
 			t.Errorf("%s: %v, %v", name, got, err)
@@ -72,11 +72,11 @@ func TestMeshSecret(t *testing.T) {
 	}
 	for want, c := range map[string]Settings{
 		"COFLUX_MESH_SECRET cannot be used": remote(func(c *Settings) { c.Secret = "password" }),
-		"has another secret than":           remote(func(c *Settings) { c.DataDir, c.Secret = dir, transport.NewSecret().Text() }),
+		"has a different secret than":       remote(func(c *Settings) { c.DataDir, c.Secret = dir, transport.NewSecret().Text() }),
 		"no such file":                      remote(func(c *Settings) { c.SecretFile = "/nothing" }),
 		"this node needs a join token":      remote(func(c *Settings) { c.Join = []string{"10.1.2.4:7946"} }),
-		"need a common secret":              remote(func(c *Settings) { c.Join, c.BootstrapExpect = []string{"10.1.2.4:7946"}, 3 }),
-		"belongs to no mesh":                remote(func(*Settings) {}),
+		"need a shared secret":              remote(func(c *Settings) { c.Join, c.BootstrapExpect = []string{"10.1.2.4:7946"}, 3 }),
+		"does not belong to a mesh":         remote(func(*Settings) {}),
 	} {
 		if _, err := c.Secrets(); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v, want %s", err, want)
@@ -85,7 +85,7 @@ func TestMeshSecret(t *testing.T) {
 }
 
 // A node that was refused by a mesh and then stopped may create its own mesh.
-func TestASecondTry(t *testing.T) {
+func TestNewMeshAfterRefusedJoin(t *testing.T) {
 	t.Parallel()
 	c := Settings{DataDir: t.TempDir(), NewMesh: true}
 	dir, err := consensus.OpenDir(c.DataDir)
@@ -115,7 +115,7 @@ func TestAdopt(t *testing.T) {
 	if err := os.WriteFile(file, []byte(common.Text()), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if err := Adopt(dir, file); err == nil || !strings.Contains(err.Error(), "is not the data directory of a node") {
+	if err := Adopt(dir, file); err == nil || !strings.Contains(err.Error(), "is not a node's data directory") {
 		t.Errorf("an empty directory: %v", err)
 	}
 	opened, err := consensus.OpenDir(dir)
@@ -123,7 +123,7 @@ func TestAdopt(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := Adopt(dir, file); err == nil {
-		t.Error("a running node got another secret")
+		t.Error("a running node adopted a different secret")
 	}
 	opened.Close()
 	own := transport.NewSecret()
@@ -132,7 +132,7 @@ func TestAdopt(t *testing.T) {
 	}
 	c := Settings{DataDir: dir, SecretFile: file}
 	if _, err := c.Secrets(); err == nil || !strings.Contains(err.Error(), "coflux-node init --data-dir "+dir+" --secret-file FILE") {
-		t.Errorf("a node with another secret: %v", err)
+		t.Errorf("a node with a different secret: %v", err)
 	}
 	for range 2 {
 		if err := Adopt(dir, file); err != nil {

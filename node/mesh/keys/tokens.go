@@ -20,7 +20,7 @@ const adminKey = "administrator"
 func AdminToken(dir string, until time.Time) (string, error) {
 	s, err := readSecrets(filepath.Join(dir, SecretFile))
 	if err != nil {
-		return "", fmt.Errorf("%s is not the data directory of a node, or belongs to another user: %w", dir, err)
+		return "", fmt.Errorf("%s is not a node's data directory, or belongs to another user: %w", dir, err)
 	}
 	return adminToken(s.Now, until)
 }
@@ -49,7 +49,7 @@ func FirstToken(secret transport.Secret) (trust.Token, error) {
 	return trust.Token{Prefix: trust.APIPrefix, Secret: [32]byte(secret.Key("admin token")), Mesh: authority.Fingerprint()}, nil
 }
 
-// CreateFirst returns the request that registers the first token for use by clients.
-func CreateFirst(t trust.Token) scheduler.Request {
-	return &scheduler.CreateToken{Name: "first", Hash: t.Hash(), Role: scheduler.RoleAdmin, Workspaces: []string{scheduler.Everywhere}}
+// FirstTokenRequest returns the request that registers the first token for use by clients.
+func FirstTokenRequest(t trust.Token) scheduler.Request {
+	return &scheduler.CreateToken{Name: "first", Hash: t.Hash(), Role: scheduler.RoleAdmin, Workspaces: []string{scheduler.AllWorkspaces}}
 }

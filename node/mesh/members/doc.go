@@ -1,23 +1,25 @@
-// Package members knows the nodes of a mesh: which of them are there, how many more the mesh may
-// lose, and which are being removed.
+// Package members tracks the nodes of a mesh: which are online, how many more the mesh can lose,
+// and which are being removed.
 //
-// The member table says which nodes belong to the mesh, also before they are in the configuration
-// of Raft. While a member is away, no blob is removed, because its log lines may refer to it. That
-// ends when the member is removed or has been away for a day.
+// The member table records which nodes belong to the mesh, even before they are in the Raft
+// configuration. While a member is away, no blob is removed, because the member's log lines may
+// refer to it. That ends when the member is removed or has been away for a day.
 //
-// "coflux nodes remove" writes into the member table that a node is to leave, so each later leader
-// continues with it. From then on:
+// "coflux nodes remove" marks a node as leaving in the member table, so that any later leader
+// resumes the removal. From then on:
 //
-//   - The node takes no new work, waits for its executions as at any stop, and copies log lines to other nodes that they lack.
-//   - The other nodes give it no copies of blobs, and at once make the copies that are missing without it.
+//   - The node accepts no new work, waits for its executions as in any shutdown, and copies log
+//     lines to the other nodes that lack them.
+//   - The other nodes stop replicating blobs to it, and immediately create the replicas that are
+//     missing without it.
 //   - Raft replaces it as a voter.
 //
-// The leader asks all live nodes twice a second what they still have to do, and removes the node
-// when there is nothing left. The node reads in its own copy of the state that it was removed, and
-// stops with exit status 31. Until then the removal can be cancelled.
+// The leader polls all live nodes twice a second for their remaining work, and removes the node
+// when there is none left. The node sees the removal in its own copy of the state, and exits with
+// status 31. Until then, the removal can be canceled.
 //
-// Removing a node that does not answer states that its machine is off, so its sessions end at once.
-// The leader then checks whether a live node or a bucket has every blob that the state and the logs
-// name. If one is missing, the node stays a member until it is back or a person says that its disk
-// is lost (--destroyed).
+// Removing an unresponsive node asserts that its machine is off, so its sessions end immediately.
+// The leader then checks that every blob referenced by the state and the logs is on a live node or
+// in a bucket. If one is missing, the node stays a member until it returns or an operator confirms
+// that its disk is lost (--destroyed).
 package members

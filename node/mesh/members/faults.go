@@ -34,7 +34,7 @@ type Faults struct {
 
 	mu                sync.Mutex           // guards list
 	list              []observedFault      // found by the last check
-	unresponsiveSince map[string]time.Time // by node id
+	unresponsiveSince map[string]time.Time // by node ID
 }
 
 // observedFault is a fault and the time when it was first observed.
@@ -100,12 +100,12 @@ func (f *Faults) probe(ctx context.Context) []probeResult {
 	var wg sync.WaitGroup
 	for i := range answers {
 		wg.Go(func() {
-			a, began := &answers[i], time.Now()
+			a, start := &answers[i], time.Now()
 			load, err := LoadOf(ctx, f.Peers, a.ID)
-			took := time.Since(began)
+			took := time.Since(start)
 			a.zones = load.TimeZones
 			if a.responded = err == nil; a.responded && load.Wall != 0 {
-				a.clockOffset = time.UnixMilli(load.Wall).Sub(began.Add(took / 2))
+				a.clockOffset = time.UnixMilli(load.Wall).Sub(start.Add(took / 2))
 			}
 		})
 	}
@@ -126,7 +126,7 @@ func (f *Faults) unreachablePeers(name string, answers []probeResult, now time.T
 		}
 		if now.Sub(unresponsive[a.ID]) >= faultGracePeriod {
 			found = append(found, wire.Fault{Kind: "peer port", Node: a.ID, Name: a.Name,
-				Text: fmt.Sprintf("%s gets no answer from %s at %s: let TCP through to that port", name, a.Name, a.PeerAddr)})
+				Text: fmt.Sprintf("%s gets no response from %s at %s: allow TCP traffic to that port", name, a.Name, a.PeerAddr)})
 		}
 	}
 	f.unresponsiveSince = unresponsive
@@ -139,7 +139,7 @@ func blockedUDP(answers []probeResult, now time.Time) (found []wire.Fault) {
 	for _, a := range answers {
 		if a.responded && a.State == gossip.Suspect && now.Sub(a.Since) >= faultGracePeriod {
 			found = append(found, wire.Fault{Kind: "UDP", Node: a.ID, Name: a.Name,
-				Text: fmt.Sprintf("%s answers, but not by UDP: let UDP through to %s, and from there to the other nodes", a.Name, a.GossipAddr)})
+				Text: fmt.Sprintf("%s responds, but not over UDP: allow UDP traffic to %s, and from there to the other nodes", a.Name, a.GossipAddr)})
 		}
 	}
 	return found
@@ -158,19 +158,19 @@ func skewedClocks(name, self string, answers []probeResult) (found []wire.Fault)
 	if len(answers) == 2 {
 		if apart := clocks[1] - clocks[0]; apart > maxClockSkew {
 			return []wire.Fault{{Kind: "clock", Node: answers[0].ID, Name: answers[0].Name,
-				Text: fmt.Sprintf("the clocks of %s and %s differ by %s: let both ask a time server", answers[0].Name, answers[1].Name, formatApproxDuration(apart))}}
+				Text: fmt.Sprintf("the clocks of %s and %s differ by %s: synchronize both with a time server", answers[0].Name, answers[1].Name, formatApproxDuration(apart))}}
 		}
 		return nil
 	}
-	middle := clocks[len(clocks)/2]
+	median := clocks[len(clocks)/2]
 	for _, a := range answers {
-		if apart := a.clockOffset - middle; apart.Abs() > maxClockSkew {
-			word := "ahead of"
+		if apart := a.clockOffset - median; apart.Abs() > maxClockSkew {
+			direction := "ahead of"
 			if apart < 0 {
-				word = "behind"
+				direction = "behind"
 			}
 			found = append(found, wire.Fault{Kind: "clock", Node: a.ID, Name: a.Name,
-				Text: fmt.Sprintf("the clock of %s is %s %s those of most nodes: let that machine ask a time server", a.Name, formatApproxDuration(apart.Abs()), word)})
+				Text: fmt.Sprintf("the clock of %s is %s %s most other nodes: synchronize that machine with a time server", a.Name, formatApproxDuration(apart.Abs()), direction)})
 		}
 	}
 	return found
@@ -188,7 +188,7 @@ func oldTimeZones(nodes []probeResult) (found []wire.Fault) {
 	for _, n := range nodes {
 		if n.zones != "" && n.zones != newest.zones {
 			found = append(found, wire.Fault{Kind: "time zones", Node: n.ID, Name: n.Name,
-				Text: fmt.Sprintf("%s has the time zone rules %s, but %s has %s, so they may disagree on when a schedule is due: update the package tzdata or coflux-node on %[1]s",
+				Text: fmt.Sprintf("%s has time zone rules %s, but %s has %s, so they may disagree on when a schedule is due: update the tzdata package or coflux-node on %[1]s",
 					n.Name, n.zones, newest.Name, newest.zones)})
 		}
 	}
@@ -204,7 +204,7 @@ func (f *Faults) logTimeAhead(now time.Time) []wire.Fault {
 		return nil
 	}
 	return []wire.Fault{{Kind: "time", Node: leader, Name: f.Name(leader),
-		Text: fmt.Sprintf("the time of the mesh is %s ahead of %s: it is set right a few minutes after the clocks of most voters are", formatApproxDuration(ahead), f.Name(f.Self))}}
+		Text: fmt.Sprintf("mesh time is %s ahead of %s: it is corrected a few minutes after the clocks of most voters are corrected", formatApproxDuration(ahead), f.Name(f.Self))}}
 }
 
 // formatApproxDuration formats d, rounded to whole seconds, minutes, hours or days.
@@ -228,13 +228,13 @@ func duplicateNames(members []gossip.Member) (found []wire.Fault) {
 			ids[m.Name] = append(ids[m.Name], m.ID)
 		}
 	}
-	for name, of := range ids {
-		if len(of) < 2 {
+	for name, nodeIDs := range ids {
+		if len(nodeIDs) < 2 {
 			continue
 		}
-		slices.Sort(of)
-		found = append(found, wire.Fault{Kind: "name", Node: of[0], Name: name,
-			Text: fmt.Sprintf("%d nodes are named %s (%s), and what requires node:%[2]s runs on any of them: give each a name of its own with --name", len(of), name, strings.Join(of, ", "))})
+		slices.Sort(nodeIDs)
+		found = append(found, wire.Fault{Kind: "name", Node: nodeIDs[0], Name: name,
+			Text: fmt.Sprintf("%d nodes are named %s (%s), so work that requires node:%[2]s can run on any of them: use --name to make the names unique", len(nodeIDs), name, strings.Join(nodeIDs, ", "))})
 	}
 	slices.SortFunc(found, func(a, b wire.Fault) int { return strings.Compare(a.Name, b.Name) })
 	return found
@@ -244,7 +244,7 @@ func duplicateNames(members []gossip.Member) (found []wire.Fault) {
 func (f *Faults) deadJoinAddresses() (found []wire.Fault) {
 	for _, address := range f.Gossip.Unanswered() {
 		found = append(found, wire.Fault{Kind: "join " + address, Node: f.Self, Name: f.Name(f.Self),
-			Text: fmt.Sprintf("%s was started with --join %s, where no node answers: if that machine is gone for good, name another one there", f.Name(f.Self), address)})
+			Text: fmt.Sprintf("%s was started with --join %s, but no node responds there: if that machine is permanently gone, replace it in --join", f.Name(f.Self), address)})
 	}
 	return found
 }

@@ -18,19 +18,19 @@ func textsOf(faults []wire.Fault) (texts []string) {
 	return texts
 }
 
-func TestWrongClocks(t *testing.T) {
+func TestSkewedClocks(t *testing.T) {
 	t.Parallel()
-	const ask = ": let that machine ask a time server"
+	const ask = ": synchronize that machine with a time server"
 	for name, tt := range map[string]struct {
 		ahead []time.Duration // of b, c, ...
 		want  []string
 	}{
-		"alone":                {},
-		"all right":            {ahead: []time.Duration{time.Second, -time.Second}},
-		"one is ahead":         {ahead: []time.Duration{2 * time.Hour, 0}, want: []string{"the clock of b is 2 hours ahead of those of most nodes" + ask}},
-		"this one is behind":   {ahead: []time.Duration{time.Minute, time.Minute}, want: []string{"the clock of a is 60 seconds behind those of most nodes" + ask}},
-		"two, so who is right": {ahead: []time.Duration{-5 * time.Minute}, want: []string{"the clocks of a and b differ by 5 minutes: let both ask a time server"}},
-		"a year":               {ahead: []time.Duration{400 * 24 * time.Hour, 0}, want: []string{"the clock of b is 400 days ahead of those of most nodes" + ask}},
+		"alone":              {},
+		"all in sync":        {ahead: []time.Duration{time.Second, -time.Second}},
+		"one is ahead":       {ahead: []time.Duration{2 * time.Hour, 0}, want: []string{"the clock of b is 2 hours ahead of most other nodes" + ask}},
+		"this one is behind": {ahead: []time.Duration{time.Minute, time.Minute}, want: []string{"the clock of a is 60 seconds behind most other nodes" + ask}},
+		"two nodes disagree": {ahead: []time.Duration{-5 * time.Minute}, want: []string{"the clocks of a and b differ by 5 minutes: synchronize both with a time server"}},
+		"a year":             {ahead: []time.Duration{400 * 24 * time.Hour, 0}, want: []string{"the clock of b is 400 days ahead of most other nodes" + ask}},
 	} {
 		answers := []probeResult{{Member: gossip.Member{ID: "z", Name: "z"}, clockOffset: time.Hour}} // did not answer
 		for i, ahead := range tt.ahead {
@@ -49,28 +49,28 @@ func TestBlockedPorts(t *testing.T) {
 	answers := func(state gossip.State, here bool) []probeResult {
 		return []probeResult{{responded: here, Member: gossip.Member{ID: "b", Name: "b", State: state, Since: now.Add(-faultGracePeriod), PeerAddr: "10.0.0.2:7947", GossipAddr: "10.0.0.2:7946"}}}
 	}
-	if found := blockedUDP(answers(gossip.Suspect, true), now); len(found) != 1 || !strings.Contains(found[0].Text, "let UDP through to 10.0.0.2:7946") {
-		t.Errorf("suspected, but there: %v", found)
+	if found := blockedUDP(answers(gossip.Suspect, true), now); len(found) != 1 || !strings.Contains(found[0].Text, "allow UDP traffic to 10.0.0.2:7946") {
+		t.Errorf("suspected, but responding: %v", found)
 	}
 	if found := append(blockedUDP(answers(gossip.Suspect, false), now), blockedUDP(answers(gossip.Alive, true), now)...); found != nil {
 		t.Errorf("silent, or alive: %v", found)
 	}
 	f := &Faults{}
 	for i, tt := range []struct {
-		after time.Duration
-		here  bool
-		want  []string
+		after     time.Duration
+		responded bool
+		want      []string
 	}{
-		{0, false, nil}, {faultGracePeriod, false, []string{"a gets no answer from b at 10.0.0.2:7947: let TCP through to that port"}}, {0, true, nil}, {faultGracePeriod, false, nil},
+		{0, false, nil}, {faultGracePeriod, false, []string{"a gets no response from b at 10.0.0.2:7947: allow TCP traffic to that port"}}, {0, true, nil}, {faultGracePeriod, false, nil},
 	} {
 		now = now.Add(tt.after)
-		if diff := cmp.Diff(tt.want, textsOf(f.unreachablePeers("a", answers(gossip.Alive, tt.here), now))); diff != "" {
-			t.Errorf("look %d: %s", i, diff)
+		if diff := cmp.Diff(tt.want, textsOf(f.unreachablePeers("a", answers(gossip.Alive, tt.responded), now))); diff != "" {
+			t.Errorf("check %d: %s", i, diff)
 		}
 	}
 }
 
-func TestSameNames(t *testing.T) {
+func TestDuplicateNames(t *testing.T) {
 	t.Parallel()
 	var members []gossip.Member
 	for i, name := range strings.Fields("db db web gone gone") {
@@ -81,7 +81,7 @@ func TestSameNames(t *testing.T) {
 		members = append(members, m)
 	}
 	found := duplicateNames(members)
-	if len(found) != 1 || !strings.Contains(found[0].Text, "2 nodes are named db (N0, N1), and what requires node:db runs") {
+	if len(found) != 1 || !strings.Contains(found[0].Text, "2 nodes are named db (N0, N1), so work that requires node:db can run") {
 		t.Errorf("%v", found)
 	}
 }

@@ -14,8 +14,8 @@ import (
 // may be stale or missing.
 const KnownFile = "gossip-peers.json"
 
-// Known returns the addresses saved by an earlier start.
-func Known(dir string) (addresses []string) {
+// KnownAddresses returns the addresses saved by an earlier start.
+func KnownAddresses(dir string) (addresses []string) {
 	text, err := os.ReadFile(filepath.Join(dir, KnownFile))
 	if err != nil || json.Unmarshal(text, &addresses) != nil {
 		return nil
@@ -39,7 +39,7 @@ func (t *Table) SaveAddresses() {
 		return
 	}
 	if t.known == nil {
-		t.known = Known(t.Dir)
+		t.known = KnownAddresses(t.Dir)
 	}
 	others := -1 // excludes this node
 	for m := range t.Store.View().Members() {
@@ -54,7 +54,7 @@ func (t *Table) SaveAddresses() {
 	t.known = addresses
 	text, _ := json.Marshal(addresses) // marshaling strings cannot fail
 	if err := atomicfile.Write(filepath.Join(t.Dir, KnownFile), text, atomicfile.Options{}); err != nil {
-		t.Log.Debug("the members' addresses were not written down", "error", err)
+		t.Log.Debug("cannot save member addresses", "error", err)
 	}
 }
 

@@ -7,7 +7,7 @@ import (
 
 // Regression test: two of three nodes that had each met only the third never found each other while
 // the third was down.
-func TestMembersThatAreAwayStayKnown(t *testing.T) {
+func TestAbsentMembersStayKnown(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		seen, before, want []string

@@ -12,10 +12,10 @@ const pathLoad = "/v1/load" // GET the node's load
 
 // ServeLoad returns the route that reports this node's load to other nodes.
 func ServeLoad(load func() wire.Load) peers.Routes {
-	return peers.Routes{"GET " + pathLoad: peers.JSON(func(*http.Request) (any, error) { return load(), nil })}
+	return peers.Routes{"GET " + pathLoad: peers.GetJSONHandler(func(*http.Request) (any, error) { return load(), nil })}
 }
 
 // LoadOf fetches the load of another node.
 func LoadOf(ctx context.Context, p *peers.Client, id string) (l wire.Load, err error) {
-	return l, p.JSON(ctx, id, pathLoad, &l)
+	return l, p.GetJSON(ctx, id, pathLoad, &l)
 }

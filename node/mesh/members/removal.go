@@ -33,15 +33,15 @@ const (
 // request itself is in the member table, so the next leader resumes the removal and recomputes this
 // state.
 type removals struct {
-	mu    sync.Mutex          // guards the rest
-	waits map[string]string   // by node id, what the removal is waiting for
-	scans map[string]lostScan // by node id, the last scan for values that only that dead node had
+	mu    sync.Mutex          // guards the fields below
+	waits map[string]string   // by node ID, what the removal is waiting for
+	scans map[string]lostScan // by node ID, the last scan for values that only that dead node had
 }
 
 // lostScan records why a dead node cannot be removed, and when that was determined.
 type lostScan struct {
-	why string
-	at  time.Time
+	reason string
+	at     time.Time
 }
 
 func (r *removals) setWaiting(waits map[string]string) {
@@ -66,10 +66,10 @@ type Removal struct {
 	Blobs  *blob.Mesh
 	Jobs   *maintenance.Jobs
 	Agent  func() *agent.Agent // nil on a machine without Python
-	// DrainTime returns a context that limits how long the node waits for its executions.
-	DrainTime func(context.Context) (context.Context, context.CancelFunc)
-	// HandOver copies log lines and metrics to other nodes.
-	HandOver func(context.Context) error
+	// DrainContext returns a context that limits how long the node waits for its executions.
+	DrainContext func(context.Context) (context.Context, context.CancelFunc)
+	// CopyLogs copies log lines and metrics to other nodes.
+	CopyLogs func(context.Context) error
 	Halt     func(error) // stops this node
 
 	removals  removals
@@ -82,7 +82,7 @@ const pathUnfinished = "/v1/left/" // GET the node's remaining work before a nod
 
 // Routes returns the routes that the leader calls while it removes nodes.
 func (rm *Removal) Routes() peers.Routes {
-	return peers.Routes{"GET " + pathUnfinished + "{id}": peers.JSON(func(r *http.Request) (any, error) { return rm.pendingWorkFor(r.PathValue("id")), nil })}
+	return peers.Routes{"GET " + pathUnfinished + "{id}": peers.GetJSONHandler(func(r *http.Request) (any, error) { return rm.pendingWorkFor(r.PathValue("id")), nil })}
 }
 
 // Follow performs this node's part in the removal of any node, including itself.
@@ -118,10 +118,10 @@ func (rm *Removal) Run(ctx context.Context) {
 				if waits[id] != "" {
 					continue
 				}
-				waits[id] = "the others are being told"
+				waits[id] = "the other nodes are being notified"
 				_ = l.Enqueue(&scheduler.RemoveMember{ID: id, Retired: true}, false, func(r scheduler.Reply, err error) {
 					if err == nil && r.Err == nil {
-						rm.Log.Info("a node was removed from the mesh", "node", rm.Name(id), "id", id)
+						rm.Log.Info("removed a node from the mesh", "node", rm.Name(id), "id", id)
 					}
 				})
 			}
@@ -130,7 +130,7 @@ func (rm *Removal) Run(ctx context.Context) {
 	}
 }
 
-// Waiting returns the reasons why nodes cannot be removed yet, by node id. They are available only
+// Waiting returns the reasons why nodes cannot be removed yet, by node ID. They are available only
 // on the leader.
 func (rm *Removal) Waiting() map[string]string { return rm.removals.waiting() }
 
@@ -151,29 +151,29 @@ func (rm *Removal) blockedReason(ctx context.Context, m *state.Member) string {
 	alive := m.ID == rm.Self || known && seen.State != gossip.Gone
 	all := rm.collectPendingWork(ctx, m.ID)
 	if own := all[m.ID]; alive && own.Running > 0 {
-		return "it still runs " + pluralize(own.Running, "execution")
+		return "it is still running " + pluralize(own.Running, "execution")
 	}
-	servers, ok := rm.Host.Standing()
+	servers, ok := rm.Host.Health()
 	if !ok {
 		return "a leader has only just been elected"
 	}
-	switch servers.Without(m.ID) {
+	switch servers.RemovalStatus(m.ID) {
 	case consensus.AwaitsReplacement:
 		if in := nextVote(servers, 1); in > 0 {
-			return "another node has to vote in its place first (" + formatETA(in) + ")"
+			return "another node must replace it as a voter first (" + formatETA(in) + ")"
 		}
-		return "another node has to vote in its place first"
+		return "another node must replace it as a voter first"
 	case consensus.AwaitsMajority:
-		return "the other voters are no healthy majority: start those that are missing, or another node with --join"
+		return "the other voters do not form a healthy majority: start the missing voters, or start another node with --join"
 	}
 	for _, id := range slices.Sorted(maps.Keys(all)) {
-		switch at := all[id]; {
-		case at.Unaware:
-			return rm.Name(id) + " has not heard of it yet"
-		case at.Values:
-			return rm.Name(id) + " is making copies of values"
-		case at.Lines:
-			return rm.Name(id) + " is making copies of log lines"
+		switch work := all[id]; {
+		case work.Unaware:
+			return rm.Name(id) + " has not seen the removal yet"
+		case work.Values:
+			return rm.Name(id) + " is replicating values"
+		case work.Lines:
+			return rm.Name(id) + " is replicating log lines"
 		}
 	}
 	if alive || m.Destroyed {
@@ -182,7 +182,7 @@ func (rm *Removal) blockedReason(ctx context.Context, m *state.Member) string {
 	return rm.checkLostValues(ctx, m.ID)
 }
 
-// liveOthers returns the ids of the other live members. It excludes removed nodes, which may have
+// liveOthers returns the IDs of the other live members. It excludes removed nodes, which may have
 // come back without having seen their removal yet.
 func (rm *Removal) liveOthers() []string {
 	view := rm.Store.View()
@@ -203,7 +203,7 @@ func (rm *Removal) collectPendingWork(ctx context.Context, leaver string) map[st
 	for _, id := range rm.liveOthers() {
 		wg.Go(func() {
 			var l pendingWork
-			if rm.Peers.JSON(ctx, id, pathUnfinished+leaver, &l) != nil {
+			if rm.Peers.GetJSON(ctx, id, pathUnfinished+leaver, &l) != nil {
 				l = pendingWork{Unaware: true}
 			}
 			mu.Lock()
@@ -222,15 +222,15 @@ func (rm *Removal) checkLostValues(ctx context.Context, id string) string {
 	last, known := rm.removals.scans[id]
 	rm.removals.mu.Unlock()
 	if known && time.Since(last.at) < lostScanInterval {
-		return last.why
+		return last.reason
 	}
 	lost, err := rm.lostBlobs(ctx)
 	why := ""
 	switch {
 	case err != nil:
-		why = "it is not known yet whether it has the only copy of a value: " + err.Error()
+		why = "cannot determine yet whether it has the only copy of a value: " + err.Error()
 	case len(lost) > 0:
-		why = fmt.Sprintf("no live node has a copy of %s that the history names: start the node once more, or repeat this with --destroyed if its disk is lost", pluralize(len(lost), "value"))
+		why = fmt.Sprintf("no live node has a copy of %s referenced by the history: restart the node, or rerun this command with --destroyed if its disk is lost", pluralize(len(lost), "value"))
 	default:
 		return ""
 	}
@@ -260,26 +260,26 @@ func (rm *Removal) lostBlobs(ctx context.Context) (keys []string, err error) {
 		return nil, err
 	}
 	nodes := append(rm.liveOthers(), rm.Self)
-	named, err := rm.Jobs.Referenced(ctx, view, nodes)
+	referenced, err := rm.Jobs.Referenced(ctx, view, nodes)
 	if err != nil {
 		return nil, err
 	}
-	for some := range slices.Chunk(slices.Sorted(maps.Keys(named)), maintenance.BatchSize) {
+	for batch := range slices.Chunk(slices.Sorted(maps.Keys(referenced)), maintenance.BatchSize) {
 		for _, node := range nodes {
-			if len(some) == 0 {
+			if len(batch) == 0 {
 				break
 			}
-			ask := rm.Jobs.Missing
+			findMissing := rm.Jobs.Missing
 			if node == rm.Self {
-				ask = func(ctx context.Context, _ string, keys []string) ([]string, error) {
+				findMissing = func(ctx context.Context, _ string, keys []string) ([]string, error) {
 					return rm.Local.Missing(ctx, keys)
 				}
 			}
-			if some, err = ask(ctx, node, some); err != nil {
+			if batch, err = findMissing(ctx, node, batch); err != nil {
 				return nil, err
 			}
 		}
-		for _, key := range some {
+		for _, key := range batch {
 			has, err := rm.Blobs.Has(ctx, key)
 			if err != nil {
 				return nil, err
@@ -294,15 +294,15 @@ func (rm *Removal) lostBlobs(ctx context.Context) (keys []string, err error) {
 
 // departure is the state of this node's own removal.
 type departure struct {
-	abort      context.CancelCauseFunc // called when the removal is cancelled
-	drained    atomic.Bool             // nothing runs here any more
-	handedOver atomic.Bool             // other nodes have this node's log lines
+	abort      context.CancelCauseFunc // called when the removal is canceled
+	drained    atomic.Bool             // no executions are left on this node
+	logsCopied atomic.Bool             // other nodes have this node's log lines
 }
 
 // Ready reports whether this node has finished preparing for its own removal.
 func (rm *Removal) Ready() bool {
 	d := rm.departure.Load()
-	return d != nil && d.handedOver.Load()
+	return d != nil && d.logsCopied.Load()
 }
 
 // pendingWorkFor returns what this node has to do before leaver can be removed.
@@ -314,7 +314,7 @@ func (rm *Removal) pendingWorkFor(leaver string) pendingWork {
 	l := pendingWork{Values: !rm.Jobs.CopiedWithout(leaver, row.LeavingAt)}
 	if leaver == rm.Self {
 		d := rm.departure.Load()
-		l.Lines = d == nil || !d.handedOver.Load()
+		l.Lines = d == nil || !d.logsCopied.Load()
 		if a := rm.Agent(); a != nil && (d == nil || !d.drained.Load()) {
 			l.Running = max(a.NumExecutions(), 1)
 		}
@@ -335,13 +335,13 @@ func (rm *Removal) depart(ctx context.Context, view *state.View) {
 			}
 		})
 	case self.LeavingAt > 0 && d == nil:
-		rm.Log.Info("this node is being removed from the mesh: it takes nothing new")
-		ctx, stay := context.WithCancelCause(ctx)
-		d = &departure{abort: stay}
+		rm.Log.Info("this node is being removed from the mesh: not accepting new work")
+		ctx, abort := context.WithCancelCause(ctx)
+		d = &departure{abort: abort}
 		rm.departure.Store(d)
 		rm.preparing.Go(func() { rm.prepare(ctx, d) })
 	case self.LeavingAt == 0 && d != nil:
-		rm.Log.Info("the removal of this node was cancelled: it takes work again")
+		rm.Log.Info("removal of this node was canceled: accepting work again")
 		d.abort(agent.ErrRemovalCancelled)
 		rm.departure.Store(nil)
 		if a := rm.Agent(); a != nil {
@@ -353,20 +353,20 @@ func (rm *Removal) depart(ctx context.Context, view *state.View) {
 // prepare waits for the local executions to finish, and copies log lines to other nodes.
 func (rm *Removal) prepare(ctx context.Context, d *departure) {
 	if a := rm.Agent(); a != nil {
-		drain, cancel := rm.DrainTime(ctx)
+		drain, cancel := rm.DrainContext(ctx)
 		a.Drain(drain, false)
 		cancel()
 	}
 	d.drained.Store(true)
 	lastLogged := ""
 	for delay := time.Duration(0); clock.Pause(ctx, delay); delay = time.Second {
-		err := rm.HandOver(ctx)
+		err := rm.CopyLogs(ctx)
 		if err == nil {
-			d.handedOver.Store(true)
+			d.logsCopied.Store(true)
 			return
 		}
 		if why := err.Error(); why != lastLogged && ctx.Err() == nil {
-			rm.Log.Warn("log lines are not copied to other nodes yet; it is tried every second", "error", err)
+			rm.Log.Warn("cannot copy log lines to other nodes yet; retrying every second", "error", err)
 			lastLogged = why
 		}
 	}

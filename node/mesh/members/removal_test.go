@@ -13,23 +13,23 @@ import (
 
 // The scan for values that only a dead node has does not run on every turn. Its result survives a
 // leader change.
-func TestAMissedValueIsNotForgotten(t *testing.T) {
+func TestLostValueScanSurvivesLeaderChange(t *testing.T) {
 	t.Parallel()
 	n := &Removal{}
 	n.removals.scans = map[string]lostScan{"N": {"a value is missing", time.Now()}}
 	n.removals.waits = map[string]string{} // this node briefly lost leadership
 	if why := n.checkLostValues(t.Context(), "N"); why != "a value is missing" {
-		t.Errorf("the node may go: %q", why)
+		t.Errorf("the node may be removed: %q", why)
 	}
 }
 
 // The member table determines which nodes hold data. Blobs that a node's logs may refer to are kept
 // until the node returns, is removed, or has been down for a day.
-func TestMembersThatBlobsWaitFor(t *testing.T) {
+func TestAwaitedMembers(t *testing.T) {
 	t.Parallel()
 	store := state.New()
 	now, since := time.UnixMilli(1_800_000_000_000), map[string]time.Time{}
-	look := func(alive ...string) []string {
+	update := func(alive ...string) []string {
 		t.Helper()
 		var members []gossip.Member
 		for _, id := range alive {
@@ -41,25 +41,25 @@ func TestMembersThatBlobsWaitFor(t *testing.T) {
 	want := func(what string, got []string, ids ...string) {
 		t.Helper()
 		if !slices.Equal(got, ids) {
-			t.Errorf("%s: %v are waited for, want %v", what, got, ids)
+			t.Errorf("%s: waiting for %v, want %v", what, got, ids)
 		}
 	}
-	want("all are there", look("a", "b", "c"))
-	want("one has just gone", look("a", "b"), "c")
+	want("all are up", update("a", "b", "c"))
+	want("one has just gone down", update("a", "b"), "c")
 	now = now.Add(awayAfter)
-	want("it is noted", look("a", "b"), "c")
+	want("the absence is recorded", update("a", "b"), "c")
 	if away := store.View().Member("c").AwaySince; away != now.UnixMilli() {
 		t.Errorf("away since %d", away)
 	}
 	now = now.Add(awayRetention - time.Second)
 	clear(since) // a new leader
-	want("not a day yet", look("a", "b"), "c")
+	want("not a day yet", update("a", "b"), "c")
 	now = now.Add(time.Second)
-	want("a day", look("a", "b"))
-	want("it is back", look("a", "b", "c"))
-	want("it has gone again", look("a", "b"), "c")
+	want("a day", update("a", "b"))
+	want("the node reconnects", update("a", "b", "c"))
+	want("the node has gone down again", update("a", "b"), "c")
 	now = now.Add(awayAfter)
-	look("a", "b")
+	update("a", "b")
 	testkit.Decide(t, store, now, &scheduler.RemoveMember{ID: "c"})
-	want("it was removed", look("a", "b"))
+	want("node was removed", update("a", "b"))
 }

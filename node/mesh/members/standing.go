@@ -28,14 +28,14 @@ const (
 	voterGracePeriod = 2 * time.Second
 )
 
-// Standings reports the failure tolerance of the mesh: how many more nodes it can lose.
-type Standings struct {
+// FaultTolerance reports how many more nodes the mesh can lose.
+type FaultTolerance struct {
 	*Table
 	Peers   *peers.Client
-	Load    func() wire.Load         // of this node
-	Waiting func() map[string]string // by id of a leaving node, what its removal is waiting for
+	Load    func() wire.Load         // this node's load
+	Waiting func() map[string]string // by ID of a leaving node, what its removal is waiting for
 
-	mu     sync.Mutex // guards the rest; held during a request to the leader, so that all callers share the result
+	mu     sync.Mutex // guards the fields below; held while querying the leader, so that callers share the result
 	last   apitype.Standing
 	at     time.Time
 	config []consensus.Server // the Raft configuration that last describes
@@ -44,13 +44,14 @@ type Standings struct {
 const pathStanding = "/v1/standing" // GET the mesh's failure tolerance from the leader
 
 // Routes returns the routes that the leader serves to other nodes.
-func (st *Standings) Routes() peers.Routes {
-	return peers.Routes{"GET " + pathStanding: peers.JSON(func(r *http.Request) (any, error) { return st.computeAsLeader(r.Context()) })}
+func (st *FaultTolerance) Routes() peers.Routes {
+	return peers.Routes{"GET " + pathStanding: peers.GetJSONHandler(func(r *http.Request) (any, error) { return st.computeAsLeader(r.Context()) })}
 }
 
-// Now returns how many more nodes the mesh can lose. The leader computes the result, because only
-// the leader tracks the health of the voters. Without a leader, the node reports its local view.
-func (st *Standings) Now(ctx context.Context) apitype.Standing {
+// Current returns how many more nodes the mesh can lose. The leader computes the result, because
+// only the leader tracks the health of the voters. Without a leader, the node reports its local
+// view.
+func (st *FaultTolerance) Current(ctx context.Context) apitype.Standing {
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	servers := st.Host.Servers()
@@ -78,14 +79,14 @@ func (st *Standings) Now(ctx context.Context) apitype.Standing {
 // only after a delay, and the dead node may be the leader.
 func withoutLeader(s apitype.Standing) apitype.Standing {
 	if s.Survives > 0 {
-		return apitype.Standing{Text: "may not survive a loss now: no leader has heard from all voters yet; ask again in a few seconds"}
+		return apitype.Standing{Text: "may not survive a loss right now: no leader has heard from all voters yet; try again in a few seconds"}
 	}
 	return s
 }
 
 // computeAsLeader computes the standing. It returns an error if this node is not the leader.
-func (st *Standings) computeAsLeader(ctx context.Context) (apitype.Standing, error) {
-	servers, ok := st.Host.Standing()
+func (st *FaultTolerance) computeAsLeader(ctx context.Context) (apitype.Standing, error) {
+	servers, ok := st.Host.Health()
 	if !ok {
 		return apitype.Standing{}, leader.ErrNotLeading
 	}
@@ -99,19 +100,19 @@ func (st *Standings) computeAsLeader(ctx context.Context) (apitype.Standing, err
 	return now, nil
 }
 
-func (st *Standings) askLeader(ctx context.Context, leader string) (now apitype.Standing, err error) {
+func (st *FaultTolerance) askLeader(ctx context.Context, leader string) (now apitype.Standing, err error) {
 	if leader == "" {
 		return now, peers.ErrNoQuorum
 	}
-	return now, st.Peers.JSON(ctx, leader, pathStanding, &now)
+	return now, st.Peers.GetJSON(ctx, leader, pathStanding, &now)
 }
 
 // localStanding returns the voters known to this node, with their gossip state. It is used when
 // there is no leader.
-func (st *Standings) localStanding() (s consensus.Standing) {
+func (st *FaultTolerance) localStanding() (s consensus.Health) {
 	for _, server := range st.Host.Servers() {
 		m, ok := st.Gossip.Lookup(server.ID)
-		s.Servers = append(s.Servers, consensus.ServerStanding{ID: server.ID, Voter: server.Voter, For: time.Hour,
+		s.Servers = append(s.Servers, consensus.ServerHealth{ID: server.ID, Voter: server.Voter, For: time.Hour,
 			Alive: true, Healthy: server.ID == st.Self || ok && m.State == gossip.Alive})
 	}
 	return s
@@ -120,13 +121,13 @@ func (st *Standings) localStanding() (s consensus.Standing) {
 // NodeReports is the status that nodes report about themselves.
 type NodeReports struct {
 	Copying bool            // a node still has blobs to replicate after a membership change
-	Full    map[string]bool // ids of nodes whose disks are full
-	// Stopping holds the ids of nodes that are finishing their work before they exit.
+	Full    map[string]bool // IDs of nodes whose disks are full
+	// Stopping holds the IDs of nodes that are finishing their work before they exit.
 	Stopping map[string]bool
 }
 
 // collectReports fetches the status of all nodes.
-func (st *Standings) collectReports(ctx context.Context) NodeReports {
+func (st *FaultTolerance) collectReports(ctx context.Context) NodeReports {
 	self := st.Load()
 	a := NodeReports{Copying: self.Copying, Full: map[string]bool{st.Self: self.Full}, Stopping: map[string]bool{st.Self: self.Stopping}}
 	ctx, cancel := context.WithTimeout(ctx, LeaderTimeout/3) // a hung node must not delay the result
@@ -147,39 +148,39 @@ func (st *Standings) collectReports(ctx context.Context) NodeReports {
 
 // Describe returns how many more node losses the mesh survives, and why. This is computed nowhere
 // else.
-func Describe(s consensus.Standing, name func(id string) string, around NodeReports) apitype.Standing {
-	voters, there, spare := 0, 0, 0
+func Describe(s consensus.Health, name func(id string) string, reports NodeReports) apitype.Standing {
+	voters, online, spare := 0, 0, 0
 	var stopping []string
-	var missing []consensus.ServerStanding
+	var missing []consensus.ServerHealth
 	for _, srv := range s.Servers {
 		switch {
 		case !srv.Voter:
 			if srv.Healthy && !srv.Leaving {
 				spare++
 			}
-		case srv.Alive && (srv.Healthy || srv.Heard && srv.For < voterGracePeriod): // a node that stops announces it through gossip
-			voters, there = voters+1, there+1
-			if around.Stopping[srv.ID] {
+		case srv.Alive && (srv.Healthy || srv.Responded && srv.For < voterGracePeriod): // a node that stops announces it through gossip
+			voters, online = voters+1, online+1
+			if reports.Stopping[srv.ID] {
 				stopping = append(stopping, name(srv.ID))
 			}
 		default:
 			voters, missing = voters+1, append(missing, srv)
 		}
 	}
-	out := apitype.Standing{Survives: there - (voters/2 + 1)}
+	out := apitype.Standing{Survives: online - (voters/2 + 1)}
 	spared := out.Survives
 	if spared > 0 {
 		out.Survives = max(0, spared-len(stopping))
 	}
-	count := fmt.Sprintf("%d of %d voters are there", there, voters)
-	if there == 1 {
-		count = fmt.Sprintf("1 of %d voters is there", voters)
+	count := fmt.Sprintf("%d of %d voters are online", online, voters)
+	if online == 1 {
+		count = fmt.Sprintf("1 of %d voters is online", voters)
 	}
 	switch {
 	case voters == 0:
-		out.Text = "has not begun: this node still looks for the others"
+		out.Text = "has not started: this node is still looking for the other nodes"
 	case out.Survives < 0:
-		out.Text = fmt.Sprintf("has no majority: %s; %s, or if they are lost for good see 'coflux-node recover --help'", count, restoreAdvice(missing, name, around.Full, " or "))
+		out.Text = fmt.Sprintf("has no majority: %s; %s, or if they are permanently lost, see 'coflux-node recover --help'", count, restoreAdvice(missing, name, reports.Full, " or "))
 	case out.Survives > 0:
 		out.Text = "survives the loss of any " + formatNodeCount(out.Survives)
 		if len(missing) > 0 {
@@ -197,10 +198,10 @@ func Describe(s consensus.Standing, name func(id string) string, around NodeRepo
 		if len(missing) == 0 {
 			count = "all " + fmt.Sprint(voters) + " voters are needed"
 		}
-		out.Text = fmt.Sprintf("does not survive the loss of a voter: %s; %s", count, remedy(s, missing, name, around.Full))
+		out.Text = fmt.Sprintf("does not survive the loss of a voter: %s; %s", count, remedy(s, missing, name, reports.Full))
 	}
-	if around.Copying && out.Survives >= 0 {
-		out.Text += "; copies of values are still being made, so wait before you take a node away"
+	if reports.Copying && out.Survives >= 0 {
+		out.Text += "; values are still being replicated, so wait before removing a node"
 	}
 	out.Survives = max(out.Survives, 0)
 	return out
@@ -214,27 +215,27 @@ func formatNodeCount(n int) string {
 }
 
 // describeSingleVoter describes a mesh with one voter.
-func describeSingleVoter(s consensus.Standing, name func(id string) string, spare int) string {
+func describeSingleVoter(s consensus.Health, name func(id string) string, spare int) string {
 	if len(s.Servers) == 1 {
 		return "does not survive the loss of its only node; start two more with --join"
 	}
-	i := slices.IndexFunc(s.Servers, func(srv consensus.ServerStanding) bool { return srv.Voter })
+	i := slices.IndexFunc(s.Servers, func(srv consensus.ServerHealth) bool { return srv.Voter })
 	text := fmt.Sprintf("does not survive the loss of %s, the only voter; ", name(s.Servers[i].ID))
 	if spare < 2 && s.Target >= 3 && len(s.Servers) >= 3 {
-		return text + "two more nodes will vote once they are in contact and have caught up"
+		return text + "two more nodes will become voters once they are reachable and have caught up"
 	}
 	if spare < 2 || s.Target < 3 {
-		return text + "with a third node it survives the loss of any one"
+		return text + "with a third node it survives the loss of any one node"
 	}
-	return text + "wait until two more vote (" + formatETA(nextVote(s, 2)) + ")"
+	return text + "wait until two more nodes become voters (" + formatETA(nextVote(s, 2)) + ")"
 }
 
 // remedy returns advice on how to get a spare voter again.
-func remedy(s consensus.Standing, missing []consensus.ServerStanding, name func(id string) string, full map[string]bool) string {
+func remedy(s consensus.Health, missing []consensus.ServerHealth, name func(id string) string, full map[string]bool) string {
 	if in := nextVote(s, 1); in >= 0 {
-		return "wait until a replacement votes (" + formatETA(in) + ")"
+		return "wait until a replacement becomes a voter (" + formatETA(in) + ")"
 	}
-	missing = slices.DeleteFunc(missing, func(srv consensus.ServerStanding) bool { return srv.Leaving })
+	missing = slices.DeleteFunc(missing, func(srv consensus.ServerHealth) bool { return srv.Leaving })
 	if len(missing) == 0 {
 		return "start another node with --join"
 	}
@@ -242,7 +243,7 @@ func remedy(s consensus.Standing, missing []consensus.ServerStanding, name func(
 }
 
 // restoreAdvice returns advice on how to bring back the missing voters.
-func restoreAdvice(missing []consensus.ServerStanding, name func(id string) string, full map[string]bool, conjunction string) string {
+func restoreAdvice(missing []consensus.ServerHealth, name func(id string) string, full map[string]bool, conjunction string) string {
 	var off, diskFull, parts []string
 	for _, srv := range missing {
 		if full[srv.ID] {
@@ -255,14 +256,14 @@ func restoreAdvice(missing []consensus.ServerStanding, name func(id string) stri
 		parts = append(parts, "start "+strings.Join(off, conjunction)+" again or check the network")
 	}
 	if len(diskFull) > 0 {
-		parts = append(parts, "make room on the disk of "+strings.Join(diskFull, conjunction))
+		parts = append(parts, "free up disk space on "+strings.Join(diskFull, conjunction))
 	}
 	return strings.Join(parts, conjunction)
 }
 
 // nextVote returns the time until count replicas can vote, or -1 if there are fewer replicas than
 // that.
-func nextVote(s consensus.Standing, count int) time.Duration {
+func nextVote(s consensus.Health, count int) time.Duration {
 	var replicas []time.Duration
 	replaced := time.Duration(-1) // until the first missing voter may be replaced
 	for _, srv := range s.Servers {

@@ -8,7 +8,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus"
 )
 
-func TestStandingInOneSentence(t *testing.T) {
+func TestFaultToleranceSummary(t *testing.T) {
 	t.Parallel()
 	// Capitals are voters; ! is unhealthy, # has a full disk, - is being removed, ~ is being
 	// stopped. A number is when a replica may vote or a voter may be replaced.
@@ -18,38 +18,38 @@ func TestStandingInOneSentence(t *testing.T) {
 		survives int
 		want     string
 	}{
-		{"", false, 0, "has not begun: this node still looks for the others"},
+		{"", false, 0, "has not started: this node is still looking for the other nodes"},
 		{"A", false, 0, "does not survive the loss of its only node; start two more with --join"},
 		{"A b", false, 0, "does not survive the loss of a, the only voter; with a third node it survives the loss of any one"},
-		{"A b1 c2", false, 0, "does not survive the loss of a, the only voter; wait until two more vote (about 2 s)"},
+		{"A b1 c2", false, 0, "does not survive the loss of a, the only voter; wait until two more nodes become voters (about 2 s)"},
 		{"A B C", false, 1, "survives the loss of any one node"},
-		{"A B C d", true, 1, "survives the loss of any one node; copies of values are still being made, so wait before you take a node away"},
+		{"A B C d", true, 1, "survives the loss of any one node; values are still being replicated, so wait before removing a node"},
 		{"A B C D", false, 1, "survives the loss of any one node"},
 		{"A B C D E", false, 2, "survives the loss of any two nodes"},
 		{"A B C~", false, 0, "does not survive the loss of a voter: c is being stopped; start another node with --join"},
 		{"A B C D E~", false, 1, "survives the loss of any one node"},
 		{"A~ B~ C~", false, 0, "does not survive the loss of a voter: a and b and c are being stopped; start another node with --join"},
-		{"A B C D E!", false, 1, "survives the loss of any one node: 4 of 5 voters are there"},
+		{"A B C D E!", false, 1, "survives the loss of any one node: 4 of 5 voters are online"},
 		{"A B", false, 0, "does not survive the loss of a voter: all 2 voters are needed; start another node with --join"},
-		{"A B C!", false, 0, "does not survive the loss of a voter: 2 of 3 voters are there; start c again or check the network, or start another node with --join"},
-		{"A B C!38 d", false, 0, "does not survive the loss of a voter: 2 of 3 voters are there; wait until a replacement votes (about 40 s)"},
-		{"A B C!- d7", false, 0, "does not survive the loss of a voter: 2 of 3 voters are there; wait until a replacement votes (about 7 s)"},
-		{"A B C!38 d!", false, 0, "does not survive the loss of a voter: 2 of 3 voters are there; start c again or check the network, or start another node with --join"},
-		{"A B C!38 d-", false, 0, "does not survive the loss of a voter: 2 of 3 voters are there; start c again or check the network, or start another node with --join"},
-		{"A B C!-", false, 0, "does not survive the loss of a voter: 2 of 3 voters are there; start another node with --join"},
-		{"A B C!#", false, 0, "does not survive the loss of a voter: 2 of 3 voters are there; make room on the disk of c, or start another node with --join"},
-		{"A B!# C!", false, 0, "has no majority: 1 of 3 voters is there; start c again or check the network or make room on the disk of b, or if they are lost for good see 'coflux-node recover --help'"},
-		{"A B! C! d", true, 0, "has no majority: 1 of 3 voters is there; start b or c again or check the network, or if they are lost for good see 'coflux-node recover --help'"},
+		{"A B C!", false, 0, "does not survive the loss of a voter: 2 of 3 voters are online; start c again or check the network, or start another node with --join"},
+		{"A B C!38 d", false, 0, "does not survive the loss of a voter: 2 of 3 voters are online; wait until a replacement becomes a voter (about 40 s)"},
+		{"A B C!- d7", false, 0, "does not survive the loss of a voter: 2 of 3 voters are online; wait until a replacement becomes a voter (about 7 s)"},
+		{"A B C!38 d!", false, 0, "does not survive the loss of a voter: 2 of 3 voters are online; start c again or check the network, or start another node with --join"},
+		{"A B C!38 d-", false, 0, "does not survive the loss of a voter: 2 of 3 voters are online; start c again or check the network, or start another node with --join"},
+		{"A B C!-", false, 0, "does not survive the loss of a voter: 2 of 3 voters are online; start another node with --join"},
+		{"A B C!#", false, 0, "does not survive the loss of a voter: 2 of 3 voters are online; free up disk space on c, or start another node with --join"},
+		{"A B!# C!", false, 0, "has no majority: 1 of 3 voters is online; start c again or check the network or free up disk space on b, or if they are permanently lost, see 'coflux-node recover --help'"},
+		{"A B! C! d", true, 0, "has no majority: 1 of 3 voters is online; start b or c again or check the network, or if they are permanently lost, see 'coflux-node recover --help'"},
 	} {
-		s, around := consensus.Standing{Target: 5}, NodeReports{Copying: c.copying, Full: map[string]bool{}, Stopping: map[string]bool{}}
+		s, reports := consensus.Health{Target: 5}, NodeReports{Copying: c.copying, Full: map[string]bool{}, Stopping: map[string]bool{}}
 		for _, word := range strings.Fields(c.servers) {
 			due, _ := time.ParseDuration("0" + strings.Trim(word[1:], "!#-~") + "s")
-			s.Servers = append(s.Servers, consensus.ServerStanding{ID: strings.ToLower(word[:1]), Voter: word[0] < 'a', For: time.Minute,
+			s.Servers = append(s.Servers, consensus.ServerHealth{ID: strings.ToLower(word[:1]), Voter: word[0] < 'a', For: time.Minute,
 				Leaving: strings.Contains(word, "-"), Alive: true, Healthy: !strings.Contains(word, "!"), Due: due})
-			around.Stopping[strings.ToLower(word[:1])] = strings.Contains(word, "~")
-			around.Full[strings.ToLower(word[:1])] = strings.Contains(word, "#")
+			reports.Stopping[strings.ToLower(word[:1])] = strings.Contains(word, "~")
+			reports.Full[strings.ToLower(word[:1])] = strings.Contains(word, "#")
 		}
-		got := Describe(s, func(id string) string { return id }, around)
+		got := Describe(s, func(id string) string { return id }, reports)
 		if got.Text != c.want || got.Survives != c.survives {
 			t.Errorf("%s: survives %d, want %d\n got %s\nwant %s", c.servers, got.Survives, c.survives, got.Text, c.want)
 		}
@@ -58,27 +58,27 @@ func TestStandingInOneSentence(t *testing.T) {
 
 // Just after the leader has died, its successor has received nothing from it. It counts as missing
 // immediately, although it has been silent only briefly.
-func TestStandingJustAfterTheLeaderDied(t *testing.T) {
+func TestFaultToleranceJustAfterLeaderDeath(t *testing.T) {
 	t.Parallel()
-	voter := func(id string, healthy, heard bool) consensus.ServerStanding {
-		return consensus.ServerStanding{ID: id, Voter: true, Alive: true, Healthy: healthy, Heard: heard}
+	voter := func(id string, healthy, heard bool) consensus.ServerHealth {
+		return consensus.ServerHealth{ID: id, Voter: true, Alive: true, Healthy: healthy, Responded: heard}
 	}
 	name := func(id string) string { return id }
 	for _, c := range []struct {
 		heard    bool
 		survives int
 	}{{false, 0}, {true, 1}} {
-		s := consensus.Standing{Target: 5, Servers: []consensus.ServerStanding{voter("a", true, true), voter("b", true, true), voter("c", false, c.heard)}}
+		s := consensus.Health{Target: 5, Servers: []consensus.ServerHealth{voter("a", true, true), voter("b", true, true), voter("c", false, c.heard)}}
 		if got := Describe(s, name, NodeReports{}); got.Survives != c.survives {
 			t.Errorf("heard %v: %+v", c.heard, got)
 		}
 	}
 	stopped := voter("c", true, true)
 	stopped.Alive = false
-	if got := Describe(consensus.Standing{Servers: []consensus.ServerStanding{voter("a", true, true), voter("b", true, true), stopped}}, name, NodeReports{}); got.Survives != 0 {
-		t.Errorf("after a goodbye: %+v", got)
+	if got := Describe(consensus.Health{Servers: []consensus.ServerHealth{voter("a", true, true), voter("b", true, true), stopped}}, name, NodeReports{}); got.Survives != 0 {
+		t.Errorf("after a graceful leave: %+v", got)
 	}
-	seen := consensus.Standing{Servers: []consensus.ServerStanding{voter("a", true, false), voter("b", true, false), voter("c", true, false)}}
+	seen := consensus.Health{Servers: []consensus.ServerHealth{voter("a", true, false), voter("b", true, false), voter("c", true, false)}}
 	if got := withoutLeader(Describe(seen, name, NodeReports{})); got.Survives != 0 || strings.Contains(got.Text, "survives the loss") {
 		t.Errorf("without a leader: %+v", got)
 	}

@@ -19,7 +19,7 @@ const awayAfter = scheduler.AwayAfter * time.Millisecond
 // Table is a node's view of mesh membership. Gossip determines which nodes are alive, Raft which of
 // them vote, and the state which belong to the mesh.
 type Table struct {
-	Self   string // the id of this node
+	Self   string // this node's ID
 	Dir    string // the data directory
 	Store  *state.Store
 	Gossip *gossip.Gossip
@@ -36,7 +36,7 @@ func (t *Table) PeerAddress(id string) (string, bool) {
 	return m.PeerAddr, ok
 }
 
-// Others returns the ids of the other live nodes.
+// Others returns the IDs of the other live nodes.
 func (t *Table) Others() (ids []string) {
 	self := t.Self
 	for _, id := range t.Gossip.Alive() {
@@ -63,14 +63,14 @@ func (t *Table) Removed(id string) bool {
 	return m != nil && m.Removed
 }
 
-// SameNode reports whether two ids belong to nodes with the same name.
+// SameNode reports whether two IDs belong to nodes with the same name.
 func (t *Table) SameNode(old, by string) bool {
 	row := t.Store.View().Member(old)
 	m, ok := t.Gossip.Lookup(by)
 	return ok && row != nil && m.Name != "" && m.Name == row.Name
 }
 
-// ReplaceID removes the id old from the member table after its node has come back under a new id.
+// ReplaceID removes the ID old from the member table after its node has come back under a new ID.
 func (t *Table) ReplaceID(old, by string) {
 	l := t.Coord.Leader()
 	if l == nil || t.Store.View().Member(old) == nil {
@@ -78,7 +78,7 @@ func (t *Table) ReplaceID(old, by string) {
 	}
 	_ = l.Enqueue(&scheduler.RemoveMember{ID: old}, false, func(r scheduler.Reply, err error) {
 		if err == nil && r.Err == nil {
-			t.Log.Info("an id was given up for good", "id", old, "node", by)
+			t.Log.Info("permanently retired a node ID", "id", old, "node", by)
 		}
 	})
 }
@@ -90,7 +90,7 @@ func (t *Table) Leaving(id string) bool {
 }
 
 // Leavers returns the time at which removal was requested for each node that is being removed, by
-// id. If a removal is cancelled and requested again, the time changes.
+// ID. If a removal is canceled and requested again, the time changes.
 func Leavers(v *state.View) map[string]int64 {
 	since := map[string]int64{}
 	for m := range v.Members() {
@@ -203,7 +203,7 @@ func awaitedMembers(v *state.View, alive []string, now int64) (ids []string) {
 	return ids
 }
 
-// Holders returns the sorted ids of the live nodes that should keep copies of blobs. It excludes
+// Holders returns the sorted IDs of the live nodes that should keep copies of blobs. It excludes
 // nodes that are being removed.
 func (t *Table) Holders() []string {
 	ids := slices.DeleteFunc(append(t.Others(), t.Self), t.Leaving)

@@ -16,7 +16,7 @@ const pathBlob = "/v1/blob/" // GET, PUT a blob by key
 
 // ServeBlobs returns the routes for the blobs on this node's disk.
 func ServeBlobs(local *blob.Local, jobs *maintenance.Jobs) Routes {
-	lacked := func(lacked func(context.Context, []string) ([]string, error)) http.HandlerFunc {
+	missingHandler := func(lacked func(context.Context, []string) ([]string, error)) http.HandlerFunc {
 		return func(w http.ResponseWriter, r *http.Request) {
 			var keys []string
 			if decode(w, r, 1<<20, &keys) {
@@ -41,8 +41,8 @@ func ServeBlobs(local *blob.Local, jobs *maintenance.Jobs) Routes {
 				blobError(w, err)
 			}
 		},
-		"POST " + maintenance.PathMissing: lacked(local.Missing),
-		"POST " + maintenance.PathHold:    lacked(local.Hold),
+		"POST " + maintenance.PathMissing: missingHandler(local.Missing),
+		"POST " + maintenance.PathHold:    missingHandler(local.Hold),
 		"GET " + maintenance.PathUnleased: jobs.ServeUnleased,
 		"GET " + maintenance.PathLogged:   jobs.ServeLogged,
 		"POST " + maintenance.PathCollect: func(w http.ResponseWriter, r *http.Request) {
@@ -72,13 +72,13 @@ func blobError(w http.ResponseWriter, err error) {
 type Blobs struct {
 	*Client
 	Self   string
-	Others func() []string // the ids of the other live nodes
+	Others func() []string // the IDs of the other live nodes
 	Voters func() int      // the number of voters
 }
 
 var _ blob.Peers = Blobs{}
 
-// Live returns the ids of the live nodes, including this one.
+// Live returns the IDs of the live nodes, including this one.
 func (b Blobs) Live() []string { return append(b.Others(), b.Self) }
 
 // VotersMajority returns the number of nodes that store a committed entry.
@@ -93,7 +93,7 @@ func (b Blobs) Put(ctx context.Context, node, key string, open func() (io.ReadCl
 	defer body.Close()
 	answer, err := b.do(ctx, http.MethodPut, node, pathBlob+key, nil, body)
 	if errors.Is(err, errPeerFull) {
-		return fmt.Errorf("%w there: %w", blob.ErrFull, err)
+		return fmt.Errorf("%w on the peer: %w", blob.ErrFull, err)
 	}
 	if err != nil {
 		return err

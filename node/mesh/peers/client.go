@@ -20,13 +20,13 @@ import (
 	"github.com/hashicorp/go-msgpack/v2/codec"
 )
 
-// Client sends requests to other nodes over the peer port. Nodes are addressed by id, and their
+// Client sends requests to other nodes over the peer port. Nodes are addressed by ID, and their
 // current address is looked up on each dial.
 type Client struct {
-	dialer  transport.Dialer
-	lookup  func(id string) (addr string, ok bool)
-	client  *http.Client
-	Patient *http.Transport // has no response header timeout
+	dialer      transport.Dialer
+	lookup      func(id string) (addr string, ok bool)
+	client      *http.Client
+	LongRunning *http.Transport // has no response header timeout
 }
 
 func NewClient(dialer transport.Dialer, lookup func(id string) (string, bool)) *Client {
@@ -38,16 +38,16 @@ func NewClient(dialer transport.Dialer, lookup func(id string) (string, bool)) *
 		},
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
-	p.Patient = &http.Transport{DialContext: p.dial, MaxIdleConnsPerHost: 32, IdleConnTimeout: time.Minute, DisableCompression: true}
+	p.LongRunning = &http.Transport{DialContext: p.dial, MaxIdleConnsPerHost: 32, IdleConnTimeout: time.Minute, DisableCompression: true}
 	return p
 }
 
 func (p *Client) Close() {
 	p.client.CloseIdleConnections()
-	p.Patient.CloseIdleConnections()
+	p.LongRunning.CloseIdleConnections()
 }
 
-// dial connects to the node whose id is the host of the URL.
+// dial connects to the node whose ID is the host of the URL.
 func (p *Client) dial(ctx context.Context, _, addr string) (net.Conn, error) {
 	id, _, err := net.SplitHostPort(addr)
 	if err != nil {
@@ -55,7 +55,7 @@ func (p *Client) dial(ctx context.Context, _, addr string) (net.Conn, error) {
 	}
 	at, ok := p.lookup(id)
 	if !ok {
-		return nil, fmt.Errorf("node %s is not known to gossip", id)
+		return nil, fmt.Errorf("node %s is not a known gossip member", id)
 	}
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
 	defer cancel()
@@ -68,7 +68,7 @@ func urlOf(id, path string, query url.Values) string {
 }
 
 // errPeerNotLeader is returned when the peer is not the leader.
-var errPeerNotLeader = errors.New("the node does not lead")
+var errPeerNotLeader = errors.New("the node is not the leader")
 
 // peerError is a refusal that a retry would not change.
 type peerError struct{ text string }
@@ -85,19 +85,19 @@ func (p *Client) Call(ctx context.Context, id, path string, body []byte, answer 
 	}
 	resp, err := p.client.Do(req)
 	if err != nil {
-		return fmt.Errorf("ask node %s: %w", id, err)
+		return fmt.Errorf("request to node %s: %w", id, err)
 	}
 	defer resp.Body.Close()
 	data, err := io.ReadAll(io.LimitReader(resp.Body, wire.MaxMessage))
 	switch {
 	case err != nil:
-		return fmt.Errorf("ask node %s: %w", id, err)
+		return fmt.Errorf("request to node %s: %w", id, err)
 	case resp.StatusCode == http.StatusMisdirectedRequest:
 		return errPeerNotLeader
 	case resp.StatusCode == http.StatusServiceUnavailable:
 		return leader.ErrOverloaded
 	case resp.StatusCode != http.StatusOK:
-		return &peerError{fmt.Sprintf("node %s answered %s: %s", id, resp.Status, bytes.TrimSpace(data))}
+		return &peerError{fmt.Sprintf("node %s returned %s: %s", id, resp.Status, bytes.TrimSpace(data))}
 	}
 	return codec.NewDecoderBytes(data, wire.FrameHandle).Decode(answer)
 }
@@ -112,9 +112,9 @@ func (p *Client) Post(ctx context.Context, id, path string, body []byte) (io.Rea
 	return p.do(ctx, http.MethodPost, id, path, nil, bytes.NewReader(body))
 }
 
-// Ask posts question as JSON and decodes the response. The server side is the function Answer.
-func (p *Client) Ask(ctx context.Context, id, path string, question, answer any) error {
-	body, err := json.Marshal(question)
+// PostJSON posts request as JSON and decodes the response. The server side is PostJSONHandler.
+func (p *Client) PostJSON(ctx context.Context, id, path string, request, response any) error {
+	body, err := json.Marshal(request)
 	if err != nil {
 		return err
 	}
@@ -123,14 +123,14 @@ func (p *Client) Ask(ctx context.Context, id, path string, question, answer any)
 		return err
 	}
 	defer text.Close()
-	if err := json.NewDecoder(io.LimitReader(text, wire.MaxMessage)).Decode(answer); err != nil {
-		return fmt.Errorf("read the answer of node %s: %w", id, err)
+	if err := json.NewDecoder(io.LimitReader(text, wire.MaxMessage)).Decode(response); err != nil {
+		return fmt.Errorf("read the response from node %s: %w", id, err)
 	}
 	return nil
 }
 
-// JSON fetches and decodes a small JSON response. The server side is the function JSON.
-func (p *Client) JSON(ctx context.Context, id, path string, v any) error {
+// GetJSON fetches and decodes a small JSON response. The server side is GetJSONHandler.
+func (p *Client) GetJSON(ctx context.Context, id, path string, v any) error {
 	body, err := p.Get(ctx, id, path, nil)
 	if err != nil {
 		return err
@@ -141,8 +141,8 @@ func (p *Client) JSON(ctx context.Context, id, path string, v any) error {
 
 // errPeerNotFound and errPeerFull represent a peer's 404 and 507 responses.
 var (
-	errPeerNotFound = errors.New("not found there")
-	errPeerFull     = errors.New("the node has no room")
+	errPeerNotFound = errors.New("not found on the peer")
+	errPeerFull     = errors.New("the node is out of disk space")
 )
 
 func (p *Client) do(ctx context.Context, method, id, path string, query url.Values, body io.Reader) (io.ReadCloser, error) {
@@ -152,7 +152,7 @@ func (p *Client) do(ctx context.Context, method, id, path string, query url.Valu
 	}
 	resp, err := p.client.Do(req)
 	if err != nil {
-		return nil, fmt.Errorf("ask node %s: %w", id, err)
+		return nil, fmt.Errorf("request to node %s: %w", id, err)
 	}
 	if resp.StatusCode/100 == 2 {
 		return resp.Body, nil
@@ -165,5 +165,5 @@ func (p *Client) do(ctx context.Context, method, id, path string, query url.Valu
 	if resp.StatusCode == http.StatusInsufficientStorage {
 		return nil, fmt.Errorf("%w: %s", errPeerFull, bytes.TrimSpace(text))
 	}
-	return nil, fmt.Errorf("ask node %s: it answered %s: %s", id, resp.Status, bytes.TrimSpace(text))
+	return nil, fmt.Errorf("request to node %s: received %s: %s", id, resp.Status, bytes.TrimSpace(text))
 }

@@ -51,7 +51,7 @@ func LeaderRoutes(local *leader.Coordinator, router *Router, log hclog.Logger) R
 				return // Accept has written the response
 			}
 			if err := local.ServeConn(r.Context(), wire.NewSocketConn(conn)); err != nil {
-				log.Debug("stream of an agent ended", "error", err)
+				log.Debug("agent stream ended", "error", err)
 			}
 		},
 		// Forward to the leader a supervisor's report that no process of the session is alive
@@ -68,8 +68,8 @@ func LeaderRoutes(local *leader.Coordinator, router *Router, log hclog.Logger) R
 // GoneResponsePrefix is the expected start of the response to GoneRequest.
 const GoneResponsePrefix = "HTTP/1.1 200"
 
-// GoneRequest returns the raw HTTP request by which a supervisor reports to a node that a session
-// is dead.
+// GoneRequest returns the raw HTTP request that a supervisor sends to a node to report that a
+// session is dead.
 func GoneRequest(node, session, name string) []byte {
 	body := "session=" + session + "&name=" + name
 	return []byte("POST " + pathGone + " HTTP/1.1\r\nHost: " + node + "\r\nConnection: close\r\n" +

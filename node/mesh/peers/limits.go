@@ -13,17 +13,17 @@ import (
 )
 
 // nodesOnly refuses requests from browsers, even with a valid certificate, and requests addressed
-// to another node. Nodes address each other by id.
+// to another node. Nodes address each other by ID.
 func nodesOnly(self string, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		for name := range r.Header {
 			if name == "Origin" || strings.HasPrefix(name, "Sec-Fetch-") {
-				http.Error(w, "this port is for nodes, not for web pages", http.StatusForbidden)
+				http.Error(w, "this port is for nodes, not for browsers", http.StatusForbidden)
 				return
 			}
 		}
 		if r.Host != self {
-			http.Error(w, "the request is for another node than this one", http.StatusForbidden)
+			http.Error(w, "the request is addressed to a different node", http.StatusForbidden)
 			return
 		}
 		next.ServeHTTP(w, r)
@@ -37,7 +37,7 @@ const (
 	maxInFlightBytes = 4 * wire.MaxMessage
 )
 
-var errTooManyBytes = errors.New("this node is reading too much from other nodes at once; ask again")
+var errTooManyBytes = errors.New("this node is receiving too much data from other nodes; try again")
 
 // limitBodies fails requests whose body stalls, and requests that together would use too much
 // memory. Blobs are streamed to disk, so only the idle timeout applies to them.

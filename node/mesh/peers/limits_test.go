@@ -59,7 +59,7 @@ func TestUnfinishedMessages(t *testing.T) {
 		return err == nil && strings.Contains(string(answer), want)
 	}
 	if !answered(send(serve(1000, 20*time.Millisecond), 10, "half"), "503") {
-		t.Error("a message that stops is waited for")
+		t.Error("the server kept waiting for a stalled message")
 	}
 	s := serve(1000, time.Hour)
 	open := send(s, 900, strings.Repeat("x", 800))
@@ -71,7 +71,7 @@ func TestUnfinishedMessages(t *testing.T) {
 			}
 		}
 	}
-	until("503", "messages of more bytes than there is room for are read")
+	until("503", "messages that exceed the memory limit are still read")
 	open.Close()
-	until("200 OK", "the bytes of a message that was given up still count")
+	until("200 OK", "the bytes of an abandoned message still count")
 }

@@ -38,7 +38,7 @@ func ServeLogs(m *logs.Journals, query, keep string) Routes {
 			if !decode(w, r, wire.MaxMessage, &b) {
 				return
 			}
-			if err := m.Keep(r.Context(), b); err != nil { // the lines are on disk before the response
+			if err := m.Store(r.Context(), b); err != nil { // the lines are on disk before the response
 				http.Error(w, err.Error(), http.StatusInsufficientStorage)
 			}
 		},

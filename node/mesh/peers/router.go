@@ -25,7 +25,7 @@ const requestTimeout = 10 * time.Second
 const leaderlessTimeout = 3 * time.Second
 
 // ErrNoQuorum is returned when no leader with a majority could be reached in time. The request may
-// or may not have been decided. Retrying it with the same id applies it only once.
+// or may not have been decided. Retrying it with the same ID applies it only once.
 var ErrNoQuorum error = apitype.NoQuorum()
 
 // Router sends requests and read index queries to the current leader.
@@ -105,8 +105,8 @@ func (r *Router) Linear(ctx context.Context) (*state.View, error) {
 	return r.Store.View(), nil
 }
 
-// retryOnLeader calls try with the leader's id until it succeeds. It retries errors that another
-// leader or a later attempt may not produce, and returns all others. An attempt is cancelled when
+// retryOnLeader calls try with the leader's ID until it succeeds. It retries errors that another
+// leader or a later attempt may not produce, and returns all others. An attempt is canceled when
 // the leader changes, so a hung leader does not block the caller.
 func (r *Router) retryOnLeader(ctx context.Context, try func(ctx context.Context, id string, self bool) error) error {
 	wait := 5 * time.Millisecond
@@ -162,7 +162,7 @@ func (r *Router) Open(ctx context.Context) (wire.Conn, error) {
 		if err != nil {
 			return nil, err
 		}
-		stop := context.AfterFunc(r.Host.LedBy(id), s.Cut) // a hung leader does not close its connections
+		stop := context.AfterFunc(r.Host.LedBy(id), s.Close) // a hung leader does not close its connections
 		r.open.Go(func() { <-s.Done(); stop() })
 		return s, nil
 	}
@@ -172,7 +172,7 @@ func (r *Router) Open(ctx context.Context) (wire.Conn, error) {
 	mine, theirs := wire.Pipe()
 	r.open.Go(func() {
 		if err := r.Local.ServeConn(context.WithoutCancel(ctx), theirs); err != nil {
-			r.Log.Debug("stream of the own agent ended", "error", err)
+			r.Log.Debug("local agent stream ended", "error", err)
 		}
 	})
 	return mine, nil

@@ -51,9 +51,9 @@ func writeResult(w http.ResponseWriter, v any, err error) {
 	}
 }
 
-// JSON returns a handler that responds with the result of f, in the format that Client.JSON reads.
-// An error from f means that another node can serve the request.
-func JSON(f func(*http.Request) (any, error)) http.HandlerFunc {
+// GetJSONHandler returns a handler that responds with the result of f, in the format that
+// Client.GetJSON reads. An error from f means that another node can serve the request.
+func GetJSONHandler(f func(*http.Request) (any, error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		v, err := f(r)
 		if err != nil {
@@ -64,8 +64,8 @@ func JSON(f func(*http.Request) (any, error)) http.HandlerFunc {
 	}
 }
 
-// Answer returns a handler that serves the requests of Client.Ask with f.
-func Answer[Question any](f func(context.Context, Question) (any, error)) http.HandlerFunc {
+// PostJSONHandler returns a handler that serves the requests of Client.PostJSON with f.
+func PostJSONHandler[Question any](f func(context.Context, Question) (any, error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		var q Question
 		if !decode(w, r, 1<<20, &q) {

@@ -66,19 +66,19 @@ func (o *Offline) Close() {
 // findBlobs separates the locally stored blobs from those that only other nodes had.
 func (o *Offline) findBlobs(ctx context.Context) error {
 	refs := maintenance.References{Archived: ignoreNotFound(archive.NewReader(o.blobs, "").References), Assets: ignoreNotFound(maintenance.AssetLists(o.blobs))}
-	named, err := refs.Referenced(ctx, o.tables.View(), nil)
+	referenced, err := refs.Referenced(ctx, o.tables.View(), nil)
 	if err != nil {
 		return err
 	}
-	missing, err := o.blobs.Missing(ctx, slices.Sorted(maps.Keys(named)))
+	missing, err := o.blobs.Missing(ctx, slices.Sorted(maps.Keys(referenced)))
 	if err != nil {
 		return err
 	}
-	o.Blobs, o.Missing = len(named), len(missing)
+	o.Blobs, o.Missing = len(referenced), len(missing)
 	for _, key := range missing {
-		delete(named, key)
+		delete(referenced, key)
 	}
-	o.keys = slices.Sorted(maps.Keys(named))
+	o.keys = slices.Sorted(maps.Keys(referenced))
 	return nil
 }
 
@@ -102,8 +102,8 @@ func (o *Offline) Backup(ctx context.Context, w io.Writer, version string) error
 	return writeBackup(ctx, w, backupParts{info: info, state: o.tables.Freeze(), keys: o.keys, includes: all, open: o.blobs.Open, scratch: o.dir})
 }
 
-// Answering returns the ids of the other voters that currently respond.
-func (o *Offline) Answering(ctx context.Context) []string {
+// RespondingVoters returns the IDs of the other voters that currently respond.
+func (o *Offline) RespondingVoters(ctx context.Context) []string {
 	secrets, err := keys.Settings{DataDir: o.dir, Loopback: true}.Secrets()
 	if err != nil {
 		return nil // no node would respond
@@ -117,7 +117,7 @@ func (o *Offline) Answering(ctx context.Context) []string {
 
 // Recover makes this node the first voter of a paused successor of its mesh. It returns the
 // directory in which the old state is kept.
-func (o *Offline) Recover() (kept string, err error) {
+func (o *Offline) Recover() (oldDir string, err error) {
 	if err := beginSuccessor(o.tables, "the mesh was recovered from another node"); err != nil {
 		return "", err
 	}

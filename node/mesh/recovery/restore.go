@@ -25,11 +25,11 @@ func Restore(ctx context.Context, file string, bases []string, dataDir string) (
 		return contents, err
 	}
 	if entries, err := os.ReadDir(dir); err == nil && len(entries) > 0 {
-		return contents, fmt.Errorf("%s is not empty: a backup is restored into a directory of its own", dataDir)
+		return contents, fmt.Errorf("%s is not empty: restore a backup into an empty or new directory", dataDir)
 	}
 	work := filepath.Join(filepath.Dir(dir), "."+filepath.Base(dir)+".restoring")
 	if err := os.RemoveAll(work); err != nil { // left by a restore that was killed
-		return contents, fmt.Errorf("cannot write beside %s: %w", dataDir, err)
+		return contents, fmt.Errorf("cannot create a temporary file next to %s: %w", dataDir, err)
 	}
 	defer os.RemoveAll(work) // already renamed, unless there was an error
 	r := &restorer{ctx: ctx, dir: work, missing: map[string]bool{}}
@@ -46,10 +46,10 @@ func Restore(ctx context.Context, file string, bases []string, dataDir string) (
 		return contents, err
 	}
 	if err := os.Remove(dir); err != nil && !errors.Is(err, os.ErrNotExist) {
-		return contents, fmt.Errorf("cannot take the place of %s: %w", dataDir, err)
+		return contents, fmt.Errorf("cannot replace %s: %w", dataDir, err)
 	}
 	if err := os.Rename(work, dir); err != nil {
-		return contents, fmt.Errorf("cannot put the data directory in its place: %w", err)
+		return contents, fmt.Errorf("cannot move the data directory into place: %w", err)
 	}
 	return contents, atomicfile.SyncDir(filepath.Dir(dir))
 }
@@ -131,7 +131,7 @@ func (r *restorer) readBases(c backup.Contents, files []string) error {
 	left := append([]string{}, files...)
 	for base, name := c.Base, c.BaseName; len(r.missing) > 0; {
 		if base == "" {
-			return fmt.Errorf("%w: the state names %d blobs that are in no backup", backup.ErrDamaged, len(r.missing))
+			return fmt.Errorf("%w: the state references %d blobs that are not in any backup", backup.ErrCorrupt, len(r.missing))
 		}
 		found := -1
 		for i, file := range left {
@@ -145,7 +145,7 @@ func (r *restorer) readBases(c backup.Contents, files []string) error {
 			}
 		}
 		if found < 0 {
-			return fmt.Errorf("%d blobs are in the backup %s that this one builds on, which was called %s: name it too", len(r.missing), base, name)
+			return fmt.Errorf("%d blobs are in the base backup %s, which was named %s: specify that backup too", len(r.missing), base, name)
 		}
 		info, err := r.read(left[found], backup.Parts{Blob: r.blob})
 		if err != nil {
@@ -157,7 +157,7 @@ func (r *restorer) readBases(c backup.Contents, files []string) error {
 }
 
 // errStopReading stops reading a backup once its Info has been read.
-var errStopReading = errors.New("enough was read")
+var errStopReading = errors.New("stop reading")
 
 func (r *restorer) info(file string) (info backup.Info, err error) {
 	_, err = r.read(file, backup.Parts{Info: func(i backup.Info) error { info = i; return errStopReading }})

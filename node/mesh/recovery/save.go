@@ -30,15 +30,15 @@ const (
 
 // Saver creates backups of a running mesh.
 type Saver struct {
-	Store   *state.Store
-	Router  *peers.Router
-	Blobs   Blobs
-	Named   func(ctx context.Context, v *state.View, nodes []string) (map[string]bool, error) // maintenance.Jobs.Named
-	Archive *archive.Reader
-	Cluster func() string // the id of the mesh
-	Version string        // of this program
-	Scratch string        // a directory for temporary files
-	Log     hclog.Logger
+	Store      *state.Store
+	Router     *peers.Router
+	Blobs      Blobs
+	Referenced func(ctx context.Context, v *state.View, nodes []string) (map[string]bool, error) // maintenance.Jobs.Referenced
+	Archive    *archive.Reader
+	Cluster    func() string // the mesh's ID
+	Version    string        // this program's version
+	Scratch    string        // a directory for temporary files
+	Log        hclog.Logger
 }
 
 // Blobs reads the blobs of the mesh, and leases them.
@@ -51,14 +51,14 @@ type Blobs interface {
 // references, except those in the base backup. The mesh keeps running, and removes none of these
 // blobs until they are written.
 func (s *Saver) Save(ctx context.Context, w io.Writer, q apitype.BackupQuery) error {
-	without := map[string]bool{}
+	excluded := map[string]bool{}
 	if q.Without != "" {
 		keys, err := s.Archive.References(ctx, q.Without)
 		if err != nil {
 			return err
 		}
 		for _, key := range keys {
-			without[key] = true
+			excluded[key] = true
 		}
 	}
 	frozen, view, keys, err := s.freezeAndLease(ctx)
@@ -70,13 +70,13 @@ func (s *Saver) Save(ctx context.Context, w io.Writer, q apitype.BackupQuery) er
 	go func() {
 		for clock.Pause(ctx, leaseRenewInterval) {
 			if err := s.Blobs.Hold(ctx, keys); err != nil && ctx.Err() == nil {
-				s.Log.Warn("blobs of a backup that is being written may go", "error", err)
+				s.Log.Warn("cannot renew the blob leases of a backup in progress; its blobs may be deleted", "error", err)
 			}
 		}
 	}()
 	info := infoOf(view)
 	info.Base, info.BaseName, info.ClusterID, info.Version = q.Base, q.BaseName, s.Cluster(), s.Version
-	keep := func(key string) bool { return !without[key] }
+	keep := func(key string) bool { return !excluded[key] }
 	return writeBackup(ctx, w, backupParts{info: info, state: frozen, keys: keys, includes: keep, open: s.Blobs.Open, scratch: s.Scratch})
 }
 
@@ -120,8 +120,8 @@ func (s *Saver) freezeAndLease(ctx context.Context) (*state.Frozen, *state.View,
 		}
 		frozen := s.Store.Freeze()
 		view := frozen.View()
-		named, err := s.Named(ctx, view, nil)
-		keys := slices.Sorted(maps.Keys(named))
+		referenced, err := s.Referenced(ctx, view, nil)
+		keys := slices.Sorted(maps.Keys(referenced))
 		if err == nil {
 			err = s.Blobs.Hold(ctx, keys)
 		}

@@ -9,7 +9,7 @@ import (
 )
 
 // beginSuccessor converts the state of a lost mesh into that of its successor, before the
-// successor's first node starts. The sessions of the old nodes are marked as lost, and their ids
+// successor's first node starts. The sessions of the old nodes are marked as lost, and their IDs
 // are never reused. The successor is paused until an operator resumes it; otherwise a backup
 // restored only for inspection would rerun last night's jobs.
 func beginSuccessor(tables *state.Store, reason string) error {
@@ -31,7 +31,7 @@ func beginSuccessor(tables *state.Store, reason string) error {
 			}
 		}
 		if len(out.Replies) == 0 {
-			return errors.New("the state cannot be prepared for a successor: a decision does not fit an entry")
+			return errors.New("cannot prepare the state for a successor mesh: a decision does not fit in a log entry")
 		}
 		requests = requests[len(out.Replies):]
 		entry, err := scratch.Entry(now).Encode()

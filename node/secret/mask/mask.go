@@ -11,8 +11,8 @@ import (
 	"unicode/utf8"
 )
 
-// Hidden is the placeholder that replaces a secret.
-const Hidden = "***"
+// Placeholder is the string that replaces a secret.
+const Placeholder = "***"
 
 // minSecretLen is the minimum length, in characters, of a secret that is masked. Shorter strings
 // occur in ordinary output.
@@ -44,7 +44,7 @@ func New(secrets ...string) *Masker {
 	})}
 	var pairs []string
 	for _, form := range m.forms {
-		pairs = append(pairs, form, Hidden)
+		pairs = append(pairs, form, Placeholder)
 	}
 	m.replacer = strings.NewReplacer(pairs...)
 	return m
@@ -87,16 +87,16 @@ func (m *Masker) JSON(text []byte) []byte {
 	if m == nil {
 		return text
 	}
-	hidden := []byte(m.Text(string(text)))
-	if len(text) > 0 && !json.Valid(hidden) {
-		return []byte(`"` + Hidden + `"`)
+	masked := []byte(m.Text(string(text)))
+	if len(text) > 0 && !json.Valid(masked) {
+		return []byte(`"` + Placeholder + `"`)
 	}
-	return hidden
+	return masked
 }
 
 const (
-	// splitLineLen is the length in bytes from which a line may be a fragment of a longer one:
-	// unterminated lines are split at 64 KiB.
+	// splitLineLen is the length in bytes at or above which a line may be a fragment of a longer
+	// one: unterminated lines are split at 64 KiB.
 	splitLineLen = 64<<10 - utf8.UTFMax
 	// minFragmentLen is the minimum number of bytes of a secret that are masked at the end of such
 	// a fragment.
@@ -119,7 +119,7 @@ func (l *Lines) Text(m *Masker, stream int, text string) string {
 	lead := ""
 	for _, rest := range l.remainders[stream] {
 		if after, found := strings.CutPrefix(text, rest); found {
-			lead, text = Hidden, after
+			lead, text = Placeholder, after
 			break
 		}
 	}
@@ -145,7 +145,7 @@ func (l *Lines) Text(m *Masker, stream int, text string) string {
 	}
 	slices.SortFunc(l.remainders[stream], func(a, b string) int { return len(b) - len(a) })
 	if hidden > 0 {
-		text = text[:len(text)-hidden] + Hidden
+		text = text[:len(text)-hidden] + Placeholder
 	}
 	return lead + text
 }

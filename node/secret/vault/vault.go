@@ -30,9 +30,9 @@ type key struct {
 	id   [4]byte
 }
 
-// ErrOtherKey is returned by Open if the value was sealed with another key, which means that the
-// mesh was restored without its old secret.
-var ErrOtherKey = errors.New("it was encrypted with the secret of another mesh")
+// ErrUnknownKey is returned by Open if the value was sealed with a different key, which means that
+// the mesh was restored without its old secret.
+var ErrUnknownKey = errors.New("it was encrypted with a different mesh's secret")
 
 // New returns a Vault with the given 32-byte keys. The first key seals, and any of them opens; the
 // others derive from earlier mesh secrets.
@@ -76,11 +76,11 @@ func (v *Vault) Open(workspace, name string, sealed []byte) (string, error) {
 		}
 		value, err := k.aead.Open(nil, nil, sealed[len(k.id):], additionalData(workspace, name))
 		if err != nil {
-			return "", errors.New("its encrypted value is damaged")
+			return "", errors.New("its encrypted value is corrupt")
 		}
 		return string(value), nil
 	}
-	return "", ErrOtherKey
+	return "", ErrUnknownKey
 }
 
 // CanOpen reports whether a value was sealed with one of v's keys.

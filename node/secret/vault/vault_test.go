@@ -24,8 +24,8 @@ func TestVault(t *testing.T) {
 	if got, err := one.Open("W1", "DB_URL", sealed); got != value || err != nil {
 		t.Errorf("%q, %v", got, err)
 	}
-	if got, err := two.Open("W1", "DB_URL", sealed); got != "" || !errors.Is(err, ErrOtherKey) {
-		t.Errorf("another key gives %q, %v", got, err)
+	if got, err := two.Open("W1", "DB_URL", sealed); got != "" || !errors.Is(err, ErrUnknownKey) {
+		t.Errorf("a different key: got %q, %v", got, err)
 	}
 	if d := one.Digest(value); d != one.Digest(value) || d == two.Digest(value) || len(d) != 64 {
 		t.Errorf("the digest is %s", d)
@@ -35,10 +35,10 @@ func TestVault(t *testing.T) {
 		"another workspace": func() (string, error) { return one.Open("W2", "DB_URL", sealed) },
 		"another name":      func() (string, error) { return one.Open("W1", "DB", sealed) },
 		"a changed byte":    func() (string, error) { return one.Open("W1", "DB_URL", damaged) },
-		"half of it":        func() (string, error) { return one.Open("W1", "DB_URL", sealed[:10]) },
+		"truncated":         func() (string, error) { return one.Open("W1", "DB_URL", sealed[:10]) },
 	} {
-		if got, err := open(); got != "" || err == nil || errors.Is(err, ErrOtherKey) {
-			t.Errorf("%s gives %q, %v", what, got, err)
+		if got, err := open(); got != "" || err == nil || errors.Is(err, ErrUnknownKey) {
+			t.Errorf("%s: got %q, %v", what, got, err)
 		}
 	}
 }

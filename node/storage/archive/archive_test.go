@@ -34,9 +34,9 @@ func newArchiveFixture(t *testing.T) *archiveFixture {
 	}
 	t.Cleanup(func() { _ = local.Close() })
 	k := &archiveFixture{T: t, store: state.New(), random: rand.New(rand.NewPCG(1, 2))}
-	began := time.Now()
+	start := time.Now()
 	k.p = NewArchiver(t.Context(), Config{Reader: NewReader(local, t.TempDir()), State: k.store, Do: k.decide, LogTime: func() int64 { return time.Now().UnixMilli() },
-		Clock: func() time.Duration { return time.Since(began) }, Logger: hclog.NewNullLogger()})
+		Clock: func() time.Duration { return time.Since(start) }, Logger: hclog.NewNullLogger()})
 	k.workspace = k.do(&scheduler.CreateWorkspace{Project: "default", Name: "default", Ensure: true}).WorkspaceID
 	return k
 }
@@ -74,7 +74,7 @@ func (k *archiveFixture) do(r scheduler.Request) scheduler.Answer {
 	return reply.Answer
 }
 
-// finished creates n finished runs of a workflow. They are cancelled, so that no Python is needed.
+// finished creates n finished runs of a workflow. They are canceled, so that no Python is needed.
 func (k *archiveFixture) finished(target string, n int) (runs []string) {
 	k.Helper()
 	for range n {
@@ -147,12 +147,12 @@ func TestSmallFilesAreMerged(t *testing.T) {
 		k.archive(some...)
 	}
 	k.expect("all", all, k.listed(""))
-	k.expect("of one workflow", b, k.listed("b"))
+	k.expect("one workflow", b, k.listed("b"))
 	if err := k.p.merge(k.Context()); err != nil || k.files() != 1 {
 		t.Fatalf("%d files: %v", k.files(), err)
 	}
 	k.expect("all, merged", all, k.listed(""))
-	k.expect("of one workflow, merged", b, k.listed("b"))
+	k.expect("one workflow, merged", b, k.listed("b"))
 	if err := k.p.merge(k.Context()); err != nil || k.files() != 1 {
 		t.Fatalf("%d files: %v", k.files(), err)
 	}
@@ -169,25 +169,25 @@ func TestSmallFilesAreMerged(t *testing.T) {
 	if again.ExecutionID != a[0]+":1:2" || k.store.View().Run(a[0]) == nil {
 		t.Errorf("%+v", again)
 	}
-	k.expect("without the one that was run again", all[1:], k.listed(""))
+	k.expect("without the run that was rerun", all[1:], k.listed(""))
 	if !k.p.justRestored(a[0]) {
-		t.Error("it may be archived again at once")
+		t.Error("the restored run may be archived again immediately")
 	}
-	view, err := k.p.Reader.Beside(k.Context(), k.store.View(), a[1])
+	view, err := k.p.Reader.WithRelated(k.Context(), k.store.View(), a[1])
 	if err != nil || view.Run(a[1]) == nil || view.LatestAttempt(state.StepID{Run: a[1], Number: 1}) == nil {
-		t.Errorf("an archived run is not seen: %v", err)
+		t.Errorf("an archived run is not visible: %v", err)
 	}
 	for range 2 { // the second read is cached
 		if view, err := k.p.Reader.WithRun(k.Context(), k.store.View(), a[1]); err != nil || view.Run(a[1]) == nil || view.Run(a[2]) != nil {
-			t.Errorf("an archived run is not seen alone: %v", err)
+			t.Errorf("an archived run is not visible on its own: %v", err)
 		}
 	}
 	if view, err := k.p.Reader.WithRun(k.Context(), k.store.View(), a[0]); err != nil || view.Run(a[0]) == nil || k.store.View().Run(a[1]) != nil {
-		t.Errorf("a run in the tables is not seen: %v", err)
+		t.Errorf("a run in the tables is not visible: %v", err)
 	}
 }
 
-func TestRetentionKeepsTheNewest(t *testing.T) {
+func TestRetentionKeepsNewestRuns(t *testing.T) {
 	t.Parallel()
 	k := newArchiveFixture(t)
 	var a, b []string
@@ -205,16 +205,16 @@ func TestRetentionKeepsTheNewest(t *testing.T) {
 	}
 	retain(state.SettingKeepRuns, "", 7)
 	if got := k.listed(""); len(got) != 7 {
-		t.Errorf("7 runs are kept: %v", got)
+		t.Errorf("want 7 runs kept, got %v", got)
 	}
 	retain(state.SettingKeepRuns, "m/b", 1)
 	if got := k.listed("b"); len(got) != 1 {
-		t.Errorf("one run of b is kept: %v", got)
+		t.Errorf("want one run of b kept, got %v", got)
 	}
 	left := k.listed("a")
 	retain(state.SettingKeepBytes, "", 0)
 	if got := k.listed(""); len(got) != 0 || len(left) < 3 {
-		t.Errorf("nothing is kept: %v", got)
+		t.Errorf("want nothing kept, got %v", got)
 	}
 	reply, err := k.decide(k.Context(), &scheduler.RerunStep{RequestID: ulid.Make().String(), Workspace: k.workspace, Step: a[0] + ":1"})
 	if err != nil || reply.Err == nil || reply.Err.Code != scheduler.CodeNotFound {
@@ -223,14 +223,14 @@ func TestRetentionKeepsTheNewest(t *testing.T) {
 }
 
 // After the term ends, no more runs are restored and callers get an error.
-func TestNothingIsRestoredAfterTheEnd(t *testing.T) {
+func TestNothingIsRestoredAfterTermEnds(t *testing.T) {
 	t.Parallel()
 	k := newArchiveFixture(t)
 	k.p.Close()
-	var told error
-	k.p.Restore("R", func(err error) { told = err })
-	if !errors.Is(told, errTermEnded) {
-		t.Errorf("told %v", told)
+	var got error
+	k.p.Restore("R", func(err error) { got = err })
+	if !errors.Is(got, errTermEnded) {
+		t.Errorf("got %v", got)
 	}
 }
 

@@ -56,7 +56,7 @@ type Config struct {
 // one. The leader has one for its term.
 type Archiver struct {
 	Config
-	ctx     context.Context  // cancelled when the term ends
+	ctx     context.Context  // canceled when the term ends
 	blocked map[string]int64 // runs that could not be archived, with the log time of their next check
 	restoring
 }
@@ -71,14 +71,14 @@ func NewArchiver(ctx context.Context, cfg Config) *Archiver {
 func (p *Archiver) Run() {
 	retained := p.Clock()
 	for clock.Pause(p.ctx, archiveInterval) {
-		p.try("items of streams cannot leave the memory now", func() error { return p.mergeItems(p.ctx) })
+		p.try("cannot move stream items out of memory right now", func() error { return p.mergeItems(p.ctx) })
 		if p.Clock()-retained >= retentionInterval {
 			retained = p.Clock()
-			p.try("the archive cannot be looked through now; all archived runs are kept", func() error { return cmp.Or(p.merge(p.ctx), p.applyRetention(p.ctx)) })
+			p.try("cannot scan the archive right now; keeping all archived runs", func() error { return cmp.Or(p.merge(p.ctx), p.applyRetention(p.ctx)) })
 		}
 		for more := true; more && p.ctx.Err() == nil; {
 			more = false
-			p.try("finished runs cannot be archived now; they stay in memory", func() (err error) {
+			p.try("cannot archive finished runs right now; keeping them in memory", func() (err error) {
 				more, err = p.Round(p.ctx)
 				return err
 			})
@@ -166,12 +166,12 @@ func (p *Archiver) packable(v *state.View, runs []readyRun, before int64) (out [
 	for _, r := range runs {
 		together[r.id] = true
 	}
-	for again := true; again; {
-		again = false
+	for changed := true; changed; {
+		changed = false
 		for id := range together {
 			if !scheduler.Packable(v, id, before, together) {
 				delete(together, id)
-				again = true
+				changed = true
 				p.blocked[id] = p.LogTime() + recheckDelay
 			}
 		}
@@ -205,7 +205,7 @@ func (p *Archiver) archive(ctx context.Context, v *state.View, workspace string,
 	for _, r := range runs {
 		rows, digest, err := state.EncodeRun(v, r.id)
 		if err == nil {
-			err = w.Add(ctx, summarise(v, v.Run(r.id)), rows)
+			err = w.Add(ctx, summarize(v, v.Run(r.id)), rows)
 		}
 		if err != nil {
 			return false, err
@@ -241,22 +241,22 @@ func (p *Archiver) submit(ctx context.Context, request scheduler.PackRuns, packe
 		}
 		from, request.Evict = to, 0
 	}
-	row, left := p.State.View().Pack(request.File.ID), 0
+	row, archived := p.State.View().Pack(request.File.ID), 0
 	if row != nil {
-		left = row.Count()
+		archived = row.Count()
 	}
 	for _, r := range packed {
 		if row == nil || !row.Has(r.ID) {
 			p.blocked[r.ID] = p.LogTime() + recheckDelay
 		}
 	}
-	p.Logger.Debug("finished runs were archived", "file", request.File.ID, "runs", left, "of", len(packed), "bytes", request.File.Size)
-	return left > 0, nil
+	p.Logger.Debug("archived finished runs", "file", request.File.ID, "runs", archived, "of", len(packed), "bytes", request.File.Size)
+	return archived > 0, nil
 }
 
-// summarise returns the Summary of a finished run: the final result of its root in its own
+// summarize returns the Summary of a finished run: the final result of its root in its own
 // workspace.
-func summarise(v *state.View, run *state.Run) Summary {
+func summarize(v *state.View, run *state.Run) Summary {
 	s := Summary{Run: run.ID, Module: run.Module, Target: run.Target, CreatedAt: run.CreatedAt, Steps: run.Steps, Costs: CostsOf(v, run.ID), Person: PersonOf(v, run)}
 	for e := range v.Attempts(state.StepID{Run: run.ID, Number: 1}) {
 		if last := scheduler.Last(v, e.ID()); e.Workspace == run.Workspace && last != nil && last.Result != nil {
@@ -281,7 +281,7 @@ func (p *Archiver) cacheableResults(ctx context.Context, v *state.View, run stri
 			value.Data, value.BlobKey, value.Size = nil, key, size
 		}
 		k := scheduler.KeptValue{Workspace: e.Workspace, Key: e.CacheKey, Execution: e.ID().String(), CreatedAt: e.CreatedAt, CompletedAt: e.CompletedAt, Value: value}
-		row, err := state.EncodeRow(&state.Kept{Value: value})
+		row, err := state.EncodeRow(&state.CachedValue{Value: value})
 		if err == nil && len(row.Row) <= maxKeptValue {
 			kept = append(kept, k)
 		}
@@ -292,7 +292,7 @@ func (p *Archiver) cacheableResults(ctx context.Context, v *state.View, run stri
 // evictCount returns how many kept results to evict now.
 func (p *Archiver) evictCount() int {
 	n := 0
-	for range p.State.View().OldestKept() {
+	for range p.State.View().OldestCachedValues() {
 		n++
 	}
 	return max(0, min(n-maxKept, maxRequestRows))

@@ -12,7 +12,7 @@ import (
 type Brief struct {
 	// Arguments is a preview of the workflow's arguments, such as `30, "eu"`.
 	Arguments string `json:"arguments,omitempty"`
-	// Error is the first line of the error, or the reason why the run was cancelled or abandoned.
+	// Error is the first line of the error, or the reason why the run was canceled or abandoned.
 	Error string `json:"error,omitempty"`
 	// Call is the task that raised the error, as in `read("b.csv")`, or "" if it was the workflow
 	// itself.
@@ -25,7 +25,7 @@ type Brief struct {
 	// By is the user and Schedule the schedule that started the run, or "" if there is none.
 	By       string `json:"by,omitempty"`
 	Schedule string `json:"schedule,omitempty"`
-	// Waited is how many milliseconds the run was idle (see WaitedOf).
+	// Waited is how many milliseconds the run was idle (see IdleTime).
 	Waited int64 `json:"waited,omitempty"`
 	// Labels are the labels of the run.
 	Labels state.Labels `json:"labels,omitempty"`
@@ -37,7 +37,7 @@ func BriefOf(v *state.View, run string, root, last *state.Execution) (b Brief) {
 	b.RerunAt = RerunAt(v, root)
 	if row := v.Run(run); row != nil {
 		b.Parent, b.By, b.Schedule = state.RunOf(row.Parent), Creator(v, row.CreatedBy), row.Schedule
-		b.Waited = WaitedOf(v, row, max(row.CreatedAt, b.RerunAt), last)
+		b.Waited = IdleTime(v, row, max(row.CreatedAt, b.RerunAt), last)
 		b.Labels = row.Labels
 	}
 	if step := v.Step(state.StepID{Run: run, Number: 1}); step != nil {

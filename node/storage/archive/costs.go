@@ -33,8 +33,8 @@ func (c *Cost) Add(o Cost) {
 	}
 }
 
-// PersonOf returns to whom a run's resource usage is attributed: the user or schedule that started
-// it, or its first caller.
+// PersonOf returns the owner to whom a run's resource usage is attributed: the user or schedule
+// that started it, or its first caller.
 func PersonOf(v *state.View, run *state.Run) string {
 	by := Creator(v, cmp.Or(run.CreatedBy, run.FirstBy))
 	if schedule := cmp.Or(run.Schedule, run.FirstSchedule); by == "" && schedule != "" {
@@ -57,11 +57,11 @@ func CostsOf(v *state.View, run string) (costs []Cost) {
 			i, indexOf[key] = len(costs), len(costs)
 			costs = append(costs, Cost{Task: e.Module + "/" + e.Target, Node: v.NodeName(e.Node)})
 		}
-		one := Cost{Attempts: 1, CPU: u.CPU, Read: u.Read, Written: u.Written, Memory: u.Memory, Exact: u.Exact, MemoryTime: u.Memory >> 20 * max(e.CompletedAt-e.AssignedAt, u.Took) / 1000}
+		cost := Cost{Attempts: 1, CPU: u.CPU, Read: u.Read, Written: u.Written, Memory: u.Memory, Exact: u.Exact, MemoryTime: u.Memory >> 20 * max(e.CompletedAt-e.AssignedAt, u.Took) / 1000}
 		if u.OOMKilled {
-			one.OOMKilled = 1
+			cost.OOMKilled = 1
 		}
-		costs[i].Add(one)
+		costs[i].Add(cost)
 	}
 	return costs
 }

@@ -14,19 +14,19 @@ import (
 	"github.com/klauspost/compress/zstd"
 )
 
-// An archive file holds the rows of finished runs, and a directory from which lists are made
-// without the rows:
+// An archive file holds the rows of finished runs, and a directory from which runs can be listed
+// without reading the rows:
 //
 //	"CFXPACK1"
-//	blocks      zstd frames; a block has the sections of some runs, a section the rows of one:
+//	blocks      zstd frames; a block holds several sections, each with the rows of one run:
 //	            table (uvarint) | length (uvarint) | row, as in a log entry
-//	directory   a zstd frame of JSON, an array of Summary in the order in which the runs were created
+//	directory   a zstd frame of JSON, an array of Summary in run creation order
 //	footer      offset of the directory (8, LE) | its length (8, LE) | "CFXPACK1"
 //
-// Rows are stored as in log entries, so a run that is restored is byte for byte the one that left,
-// with fields that only newer versions know. Runs are alike, so a block with several of them
-// compresses well, and reading one run takes one block. The directory comes last, so that a file is
-// written in one go.
+// Rows are stored as in log entries, so a restored run is byte-for-byte identical to the archived
+// one, including fields that only newer versions understand. Runs are similar, so a block with
+// several of them compresses well, and reading one run takes one block. The directory comes last,
+// so that a file can be written in a single pass.
 const magic = "CFXPACK1"
 
 const (
@@ -38,7 +38,7 @@ const (
 	maxMemory = 1 << 30
 )
 
-var errDamaged = errors.New("the archive file is damaged")
+var errCorrupt = errors.New("the archive file is corrupt")
 
 // Summary is a run's entry in the directory: its description for lists, and the location of its
 // rows.
@@ -163,14 +163,14 @@ type file struct {
 func openFile(r io.ReaderAt, size int64) (*file, error) {
 	footer := make([]byte, footerSize)
 	if size < int64(footerSize+len(magic)) {
-		return nil, fmt.Errorf("%w: it has %d bytes", errDamaged, size)
+		return nil, fmt.Errorf("%w: it is only %d bytes long", errCorrupt, size)
 	}
 	if _, err := r.ReadAt(footer, size-int64(footerSize)); err != nil {
 		return nil, fmt.Errorf("read the archive file: %w", err)
 	}
 	at, n := binary.LittleEndian.Uint64(footer), binary.LittleEndian.Uint64(footer[8:])
 	if string(footer[16:]) != magic || at > uint64(size) || n > uint64(size) || at+n != uint64(size)-uint64(footerSize) {
-		return nil, fmt.Errorf("%w: it does not end as an archive file does", errDamaged)
+		return nil, fmt.Errorf("%w: invalid footer", errCorrupt)
 	}
 	directory, err := readFrame(r, int64(at), int64(n))
 	if err != nil {
@@ -178,11 +178,11 @@ func openFile(r io.ReaderAt, size int64) (*file, error) {
 	}
 	p := &file{r: r, at: map[string]int{}}
 	if err := json.Unmarshal(directory, &p.runs); err != nil {
-		return nil, fmt.Errorf("%w: its directory: %w", errDamaged, err)
+		return nil, fmt.Errorf("%w: invalid directory: %w", errCorrupt, err)
 	}
 	for i, s := range p.runs {
 		if s.Block < 0 || s.BlockSize < 0 || s.Block > size || s.BlockSize > size-s.Block {
-			return nil, fmt.Errorf("%w: run %s lies outside", errDamaged, s.Run)
+			return nil, fmt.Errorf("%w: run %s is out of bounds", errCorrupt, s.Run)
 		}
 		p.at[s.Run] = i
 	}
@@ -202,7 +202,7 @@ func readFrame(r io.ReaderAt, at, size int64) ([]byte, error) {
 	defer dec.Close()
 	content, err := dec.DecodeAll(packed, nil)
 	if err != nil {
-		return nil, fmt.Errorf("%w: %w", errDamaged, err)
+		return nil, fmt.Errorf("%w: %w", errCorrupt, err)
 	}
 	return content, nil
 }
@@ -249,11 +249,11 @@ func (p *file) All(err *error) func(yield func(Summary, []state.Effect) bool) {
 // rows decodes the run's rows from its block.
 func (s *Summary) rows(block []byte) (rows []state.Effect, err error) {
 	if s.At < 0 || s.Size < 0 || s.At > len(block) || s.Size > len(block)-s.At {
-		return nil, fmt.Errorf("%w: run %s lies outside its block", errDamaged, s.Run)
+		return nil, fmt.Errorf("%w: run %s extends beyond its block", errCorrupt, s.Run)
 	}
 	rows, err = decode(block[s.At : s.At+s.Size])
 	if err == nil && state.RowsDigest(rows) != s.Digest {
-		err = fmt.Errorf("%w: the rows of run %s are not those that were written", errDamaged, s.Run)
+		err = fmt.Errorf("%w: checksum mismatch in the rows of run %s", errCorrupt, s.Run)
 	}
 	return rows, err
 }
@@ -263,11 +263,11 @@ func decode(section []byte) (rows []state.Effect, err error) {
 	for in.Len() > 0 {
 		table, err := binary.ReadUvarint(in)
 		if err != nil || table == 0 || table > 255 {
-			return nil, fmt.Errorf("%w: a row of no table", errDamaged)
+			return nil, fmt.Errorf("%w: a row has an invalid table number", errCorrupt)
 		}
 		n, err := binary.ReadUvarint(in)
 		if err != nil || n > uint64(in.Len()) {
-			return nil, fmt.Errorf("%w: a row ends too early", errDamaged)
+			return nil, fmt.Errorf("%w: a row is truncated", errCorrupt)
 		}
 		at := len(section) - in.Len()
 		rows = append(rows, state.Effect{Table: state.Table(table), Row: section[at : at+int(n)]})

@@ -40,7 +40,7 @@ func fileOf(t *testing.T, n int) []byte {
 	return file.Bytes()
 }
 
-func TestRunsAreReadAsTheyWereWritten(t *testing.T) {
+func TestRunsRoundTrip(t *testing.T) {
 	t.Parallel()
 	for _, n := range []int{0, 1, 60} {
 		file := fileOf(t, n)
@@ -58,7 +58,7 @@ func TestRunsAreReadAsTheyWereWritten(t *testing.T) {
 			}
 		}
 		if _, _, ok, err := r.Rows("Rnone"); ok || err != nil {
-			t.Errorf("a run that is not there: %v %v", ok, err)
+			t.Errorf("a missing run: %v %v", ok, err)
 		}
 		for i, s := range r.Runs() {
 			if s.Run != fmt.Sprintf("R%d", n-1-i) {
@@ -69,7 +69,7 @@ func TestRunsAreReadAsTheyWereWritten(t *testing.T) {
 }
 
 // After any bit flip, a read returns either the original data or an error.
-func TestDamageIsNoticed(t *testing.T) {
+func TestCorruptionIsDetected(t *testing.T) {
 	t.Parallel()
 	file := fileOf(t, 8)
 	rng := rand.New(rand.NewPCG(3, 4))
@@ -87,13 +87,13 @@ func TestDamageIsNoticed(t *testing.T) {
 		for i := range 8 {
 			rows, _, ok, err := r.Rows(fmt.Sprintf("R%d", i))
 			if err == nil && ok && !cmp.Equal(sampleRows(i), rows, encoded) {
-				t.Fatal("damaged rows were given out")
+				t.Fatal("corrupt rows were returned")
 			}
 		}
 	}
 }
 
-func TestAFullDiskIsAnError(t *testing.T) {
+func TestFullDiskIsAnError(t *testing.T) {
 	t.Parallel()
 	full := errors.New("no space left")
 	for left := range 40 {

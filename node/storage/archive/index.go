@@ -16,13 +16,13 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// An index file has what a search looks at of the runs in an archive file. Each node makes its own,
-// so they can be deleted at any time:
+// An index file holds the searchable text of the runs in an archive file. Each node builds its own
+// index files, so they can be deleted at any time:
 //
-//	id of the run | " " | outcome | "\n" | Words | "\x00"
+//	run ID | " " | outcome | "\n" | SearchText | "\x00"
 //
-// A search reads them from one end to the other. That takes less than a tenth of a second for
-// 100,000 runs, and no memory afterwards.
+// A search scans them sequentially. That takes less than a tenth of a second for 100,000 runs, and
+// retains no memory afterwards.
 const indexFormat = ".index4"
 
 // matching returns the runs of an archive file that match the outcomes and search terms of q.
@@ -88,7 +88,7 @@ const indexInterval = 30 * time.Second
 // list no archive files.
 func (p *Reader) Index(ctx context.Context, read func(context.Context) (*state.View, error)) error {
 	if err := os.MkdirAll(p.indexes, 0o700); err != nil {
-		return fmt.Errorf("the index of archived runs cannot be kept: %w", err)
+		return fmt.Errorf("cannot create the index directory for archived runs: %w", err)
 	}
 	for tick := time.NewTicker(indexInterval); ; {
 		short, cancel := context.WithTimeout(ctx, indexInterval)

@@ -23,11 +23,11 @@ import (
 func TestSearch(t *testing.T) {
 	t.Parallel()
 	k := newArchiveFixture(t)
-	of := map[string]string{}
+	nameByRun := map[string]string{}
 	for name, argument := range map[string]string{"ann": `{"type":"dict","items":["customer",4711]}`, "bob": `"Größe 4711x"`, "eve": `[12, "two  words"]`} {
 		run := k.do(&scheduler.SubmitRun{RequestID: ulid.Make().String(), Workspace: k.workspace, Module: "shop", Target: name, Arguments: []state.Value{{Data: []byte(argument)}}})
 		k.do(&scheduler.Cancel{Workspace: k.workspace, Execution: run.ExecutionID})
-		of[run.RunID] = name
+		nameByRun[run.RunID] = name
 	}
 	searches := map[string]string{"4711": "ann bob", "customer 4711": "ann", `"customer": 4711`: "ann", "GRÖSSE": "", "größe": "bob", `"two words" shop/`: "eve", `"words two"`: "", "items": "", "by:ann": ""}
 	check := func(when string) {
@@ -43,21 +43,21 @@ func TestSearch(t *testing.T) {
 				t.Fatal(err)
 			}
 			for _, r := range page {
-				got = append(got, of[r.Run])
+				got = append(got, nameByRun[r.Run])
 			}
 			for run := range k.store.View().RunsByWorkspace(k.workspace, 0, "") {
 				if MatchesSearch(SearchText(k.store.View(), k.store.View(), run.ID), search) {
-					got = append(got, of[run.ID])
+					got = append(got, nameByRun[run.ID])
 				}
 			}
 			if slices.Sort(got); strings.Join(got, " ") != want {
-				t.Errorf("%s: %s finds %v, not %q", when, text, got, want)
+				t.Errorf("%s: %s found %v, want %q", when, text, got, want)
 			}
 		}
 	}
 	check("in the tables")
 	var all []string
-	for run := range of {
+	for run := range nameByRun {
 		all = append(all, run)
 	}
 	k.archive(all...)
@@ -75,7 +75,7 @@ func TestSearch(t *testing.T) {
 		t.Fatal(err)
 	}
 	if entries, _ := os.ReadDir(k.p.Reader.indexes); len(entries) != 1 {
-		t.Errorf("%d index files after a start", len(entries))
+		t.Errorf("%d index files after a restart", len(entries))
 	}
 	k.do(&scheduler.PutSetting{Name: state.Scoped(state.SettingKeepRuns, k.workspace, ""), Value: 0})
 	if err := k.p.applyRetention(t.Context()); err != nil {
@@ -83,11 +83,11 @@ func TestSearch(t *testing.T) {
 	}
 	k.p.Reader.update(t.Context(), k.store.View())
 	if entries, _ := os.ReadDir(k.p.Reader.indexes); len(entries) != 0 {
-		t.Errorf("%d index files of runs that are gone", len(entries))
+		t.Errorf("%d index files for removed runs", len(entries))
 	}
 }
 
-func TestWordsOfASearch(t *testing.T) {
+func TestParseSearchTerms(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string][]string{
 		"": nil, ` 4711  By `: {"4711", "by"}, `"No  store" by:Ann`: {"no store", "\nby:ann\n"}, `by:"Ann Lee" x`: {"\nby:ann lee\n", "x"}, "http://shop": {"http://shop"},
@@ -105,7 +105,7 @@ func TestWordsOfASearch(t *testing.T) {
 }
 
 // Concurrent searches write the same index file. A concurrent reader always sees a complete file.
-func TestIndexFilesAreWhole(t *testing.T) {
+func TestIndexFilesAreWrittenAtomically(t *testing.T) {
 	t.Parallel()
 	p := NewReader(nil, t.TempDir())
 	path, index := filepath.Join(p.indexes, "key"+indexFormat), bytes.Repeat([]byte("word "), 1<<18)
@@ -121,7 +121,7 @@ func TestIndexFilesAreWhole(t *testing.T) {
 	go func() { writers.Wait(); close(done) }()
 	for {
 		if got, err := os.ReadFile(path); err == nil && len(got) != len(index) {
-			t.Errorf("a reader finds %d of %d bytes", len(got), len(index))
+			t.Errorf("a reader saw %d of %d bytes", len(got), len(index))
 			break
 		}
 		select {

@@ -17,13 +17,13 @@ import (
 	"github.com/klauspost/compress/zstd"
 )
 
-// A file of items holds a part of a stream that has left the tables:
+// An item file holds a part of a stream that has been moved out of the tables:
 //
 //	blocks      zstd frames, each a row of table chunks with at most blockItems items
 //	directory   for each block: the number of its first item (8, LE) | its offset (8, LE)
 //	footer      offset of the directory (8, LE)
 //
-// So a reader that wants some items reads one block, and a file is written in one go.
+// Reading a range of items therefore takes one block, and a file is written in a single pass.
 const blockItems = 256
 
 // itemWriter writes a file of stream items.
@@ -87,11 +87,11 @@ func (p *Reader) Items(ctx context.Context, v *state.View, id state.StreamID, it
 		}
 		path, err := p.blobs.Path(ctx, c.BlobKey)
 		if err != nil {
-			return nil, fmt.Errorf("items of stream %s cannot be read: %w", id, err)
+			return nil, fmt.Errorf("cannot read the items of stream %s: %w", id, err)
 		}
 		f, err := os.Open(path)
 		if err != nil {
-			return nil, fmt.Errorf("items of stream %s cannot be read: %w", id, err)
+			return nil, fmt.Errorf("cannot read the items of stream %s: %w", id, err)
 		}
 		defer f.Close()
 		var items []state.Value
@@ -100,7 +100,7 @@ func (p *Reader) Items(ctx context.Context, v *state.View, id state.StreamID, it
 			items, err = readItems(f, info.Size(), id, item)
 		}
 		if err != nil {
-			return nil, fmt.Errorf("items of stream %s cannot be read: blob %s: %w", id, c.BlobKey, err)
+			return nil, fmt.Errorf("cannot read the items of stream %s: blob %s: %w", id, c.BlobKey, err)
 		}
 		return items, nil
 	}
@@ -111,11 +111,11 @@ func (p *Reader) Items(ctx context.Context, v *state.View, id state.StreamID, it
 func readItems(f io.ReaderAt, size int64, id state.StreamID, item int64) ([]state.Value, error) {
 	footer, end := make([]byte, 8), size-8
 	if _, err := f.ReadAt(footer, end); err != nil {
-		return nil, errDamaged
+		return nil, errCorrupt
 	}
 	at := int64(binary.LittleEndian.Uint64(footer))
 	if at < 0 || at >= end || (end-at)%16 != 0 {
-		return nil, errDamaged
+		return nil, errCorrupt
 	}
 	directory := make([]byte, end-at)
 	if _, err := f.ReadAt(directory, at); err != nil {
@@ -125,14 +125,14 @@ func readItems(f io.ReaderAt, size int64, id state.StreamID, item int64) ([]stat
 	blocks := len(directory) / 16
 	block := sort.Search(blocks, func(i int) bool { return number(2*i) > item }) - 1
 	if block < 0 {
-		return nil, errDamaged
+		return nil, errCorrupt
 	}
 	from, to := number(2*block+1), at
 	if block+1 < blocks {
 		to = number(2*block + 3)
 	}
 	if from < 0 || from >= to || to > at {
-		return nil, errDamaged
+		return nil, errCorrupt
 	}
 	row, err := readFrame(f, from, to-from)
 	if err != nil {
@@ -145,7 +145,7 @@ func readItems(f io.ReaderAt, size int64, id state.StreamID, item int64) ([]stat
 	if c := view.ChunkBefore(id, item+1); c != nil && item < c.Next() {
 		return c.Items[item-c.First:], nil
 	}
-	return nil, errDamaged
+	return nil, errCorrupt
 }
 
 // mergeItems moves the items of long streams out of the tables, so that an endless stream needs
@@ -154,8 +154,8 @@ func readItems(f io.ReaderAt, size int64, id state.StreamID, item int64) ([]stat
 // work too.
 func (p *Archiver) mergeItems(ctx context.Context) error {
 	failed := map[string]error{} // by stream
-	began := p.Clock()
-	for again := true; again && ctx.Err() == nil && p.Clock()-began < archiveInterval; {
+	start := p.Clock()
+	for again := true; again && ctx.Err() == nil && p.Clock()-start < archiveInterval; {
 		again = false
 		v := p.State.View()
 		for last := range v.FullChunks() {

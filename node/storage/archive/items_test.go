@@ -14,7 +14,7 @@ import (
 
 // Individual items are merged out of the tables, eventually 64 times 64 of them into one row, and
 // all remain readable.
-func TestAnEndlessStreamTakesFewRows(t *testing.T) {
+func TestLongStreamUsesFewRows(t *testing.T) {
 	t.Parallel()
 	k := newArchiveFixture(t)
 	root := k.running()
@@ -44,7 +44,7 @@ func TestAnEndlessStreamTakesFewRows(t *testing.T) {
 	for from := int64(0); from < items; from += 7 {
 		got, err := k.p.Reader.Items(t.Context(), v, id, from)
 		if err != nil || len(got) == 0 {
-			t.Fatalf("items from %d on: %d, %v", from, len(got), err)
+			t.Fatalf("items starting at %d: %d, %v", from, len(got), err)
 		}
 		for n, item := range got {
 			if at := from + int64(n); string(item.Data) != fmt.Sprint(at) && item.BlobKey != key(at) {
@@ -65,7 +65,7 @@ func TestAnEndlessStreamTakesFewRows(t *testing.T) {
 }
 
 // A stream that cannot be merged now neither stops the leader nor blocks other streams.
-func TestMergingPassesOver(t *testing.T) {
+func TestMergingSkipsUnmergeableStreams(t *testing.T) {
 	t.Parallel()
 	k := newArchiveFixture(t)
 	write := func(root string, chunks int64) state.StreamID {
@@ -77,31 +77,31 @@ func TestMergingPassesOver(t *testing.T) {
 	}
 	// The first chunks of this run are missing, as while it is archived or restored.
 	root := k.running()
-	partly := write(root, state.MergedChunks)
+	partial := write(root, state.MergedChunks)
 	k.do(&scheduler.ReportResult{Session: "S", Execution: root, Result: state.Result{Type: state.ResultCancelled}})
-	rows, digest, err := state.EncodeRun(k.store.View(), partly.Run)
+	rows, digest, err := state.EncodeRun(k.store.View(), partial.Run)
 	if err != nil {
 		t.Fatal(err)
 	}
-	k.archive(partly.Run)
+	k.archive(partial.Run)
 	rows = slices.DeleteFunc(rows, func(e state.Effect) bool { return e.Table != state.TableChunks })
-	k.do(&scheduler.UnpackRuns{Runs: []scheduler.UnpackedRun{{Run: partly.Run, Pack: k.store.View().Packed(partly.Run).ID, Rows: rows[1:], More: true, Digest: digest}}})
+	k.do(&scheduler.UnpackRuns{Runs: []scheduler.UnpackedRun{{Run: partial.Run, Pack: k.store.View().Packed(partial.Run).ID, Rows: rows[1:], More: true, Digest: digest}}})
 	// The items of this stream are in lost blobs.
 	lost := write(k.running(), 2*state.MergedChunks)
 	for n := range int64(state.MergedChunks) {
 		k.do(&scheduler.MergeChunks{Stream: lost.String(), First: 2 * n, Next: 2*n + 2, BlobKey: fmt.Sprintf("%064x", 1)})
 	}
-	whole := write(k.running(), state.MergedChunks)
+	intact := write(k.running(), state.MergedChunks)
 	if err := k.p.mergeItems(t.Context()); err == nil {
-		t.Error("nothing is said about the lost blob")
+		t.Error("the lost blob was not reported")
 	}
-	if n := len(slices.Collect(k.store.View().Chunks(whole, 0))); n != 1 {
+	if n := len(slices.Collect(k.store.View().Chunks(intact, 0))); n != 1 {
 		t.Errorf("the stream that could be merged has %d chunks", n)
 	}
 }
 
 // Streams that are written as fast as they are merged do not starve the archiver's other work.
-func TestMergingEnds(t *testing.T) {
+func TestMergingTerminates(t *testing.T) {
 	t.Parallel()
 	k := newArchiveFixture(t)
 	root, next := k.running(), int64(0)
@@ -122,7 +122,7 @@ func TestMergingEnds(t *testing.T) {
 		return k.decide(ctx, r)
 	}
 	if k.merge(); merged == 0 || merged >= 30 {
-		t.Errorf("it ends after %d times", merged)
+		t.Errorf("merging stopped after %d merges", merged)
 	}
 }
 
@@ -144,14 +144,14 @@ func TestDamagedItems(t *testing.T) {
 	for n := range file.Len() {
 		for _, bad := range [][]byte{file.Bytes()[:n], append(slices.Clone(file.Bytes()[:n]), slices.Repeat([]byte{0xff}, file.Len()-n)...)} {
 			if items, err := readItems(bytes.NewReader(bad), int64(len(bad)), id, blockItems+3); err == nil && len(items) != blockItems-3 {
-				t.Fatalf("damaged from byte %d on, it gives %d items", n, len(items))
+				t.Fatalf("damaged starting at byte %d: got %d items", n, len(items))
 			}
 		}
 	}
 }
 
 // The first items are already gone from the tables, and the archive has all of them.
-func TestItemsOfARunThatIsJustBeingArchived(t *testing.T) {
+func TestItemsOfRunBeingArchived(t *testing.T) {
 	t.Parallel()
 	rows := func(from int64) (rows []state.Effect) {
 		for first := from; first < 6; first += 2 {
@@ -173,7 +173,7 @@ func TestItemsOfARunThatIsJustBeingArchived(t *testing.T) {
 	}
 	id, _ := state.ParseStreamID("R:1_0")
 	for item := range int64(6) {
-		got, err := (&Reader{}).Items(t.Context(), left.Beside(archived), id, item)
+		got, err := (&Reader{}).Items(t.Context(), left.WithFallback(archived), id, item)
 		if err != nil || len(got) == 0 || string(got[0].Data) != fmt.Sprint(item) {
 			t.Errorf("item %d is %v, %v", item, got, err)
 		}

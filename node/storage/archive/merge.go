@@ -13,7 +13,7 @@ const (
 	smallFileRuns = FileRuns / 4
 	minMergeFiles = 4
 	maxMergeFiles = 16
-	// maxMergeIDBytes limits the size of the ids of a file's current and removed runs. A file that
+	// maxMergeIDBytes limits the size of the IDs of a file's current and removed runs. A file that
 	// exceeds it is not merged further, because its row must fit in a log entry.
 	maxMergeIDBytes = 16 << 10
 )

@@ -34,7 +34,7 @@ type Reader struct {
 	// many parts.
 	runs *lru.Cache
 
-	mu     sync.Mutex   // guards the rest
+	mu     sync.Mutex   // guards the fields below
 	recent []recentFile // most recently read last
 	bytes  int
 }
@@ -103,10 +103,10 @@ func (p *Reader) References(ctx context.Context, key string) (keys []string, err
 		return nil, err
 	}
 	if len(data)%32 != 0 {
-		return nil, fmt.Errorf("blob %s is no list of keys", key)
+		return nil, fmt.Errorf("blob %s is not a valid key list", key)
 	}
-	for one := range slices.Chunk(data, 32) {
-		keys = append(keys, hex.EncodeToString(one))
+	for raw := range slices.Chunk(data, 32) {
+		keys = append(keys, hex.EncodeToString(raw))
 	}
 	return keys, nil
 }
@@ -137,7 +137,7 @@ func (p *Reader) read(ctx context.Context, v *state.View, run string) (*archived
 	}
 	rows, summary, ok, err := reader.Rows(run)
 	if err == nil && !ok {
-		err = fmt.Errorf("archive file %s has no run %s", at.ID, run)
+		err = fmt.Errorf("archive file %s does not contain run %s", at.ID, run)
 	}
 	if err != nil {
 		return nil, err
@@ -151,8 +151,8 @@ func (p *Reader) read(ctx context.Context, v *state.View, run string) (*archived
 	return found, nil
 }
 
-// WithRun returns a view that contains the rows of a run, even if it is archived. Unlike Beside, it
-// does not add the runs that the run mentions.
+// WithRun returns a view that contains the rows of a run, even if it is archived. Unlike
+// WithRelatedRuns, it does not add the runs that the run mentions.
 func (p *Reader) WithRun(ctx context.Context, v *state.View, run string) (*state.View, error) {
 	r, err := p.read(ctx, v, run)
 	if errors.Is(err, errNotArchived) {
@@ -161,7 +161,7 @@ func (p *Reader) WithRun(ctx context.Context, v *state.View, run string) (*state
 	if err != nil {
 		return v, err
 	}
-	return v.Beside(r.view), nil
+	return v.WithFallback(r.view), nil
 }
 
 // withLinked reads an archived run and the archived runs that its results link to, directly or not.
@@ -194,21 +194,22 @@ func (p *Reader) withLinked(ctx context.Context, v *state.View, run string) (out
 	return out, add(run)
 }
 
-// maxBeside limits the additional runs that are read for one document only to show their names.
-const maxBeside = 50
+// maxRelatedRuns limits the additional runs that are read for one document only to show their
+// names.
+const maxRelatedRuns = 50
 
-// Beside returns v extended with the archived runs that a run's document needs: the run itself, the
-// runs that its results link to, and, for their names, other runs that it mentions. It returns v
-// itself if nothing is missing.
-func (p *Reader) Beside(ctx context.Context, v *state.View, run string) (*state.View, error) {
-	if v.AnyPacks() == nil {
+// WithRelatedRuns returns v extended with the archived runs that a run's document needs: the run
+// itself, the runs that its results link to, and, for their names, other runs that it mentions. It
+// returns v itself if nothing is missing.
+func (p *Reader) WithRelated(ctx context.Context, v *state.View, run string) (*state.View, error) {
+	if v.AnyPack() == nil {
 		return v, nil
 	}
 	runs, err := p.withLinked(ctx, v, run)
 	if err != nil {
 		return v, err
 	}
-	seen, of := map[string]bool{}, v
+	seen, runView := map[string]bool{}, v
 	var rows []state.Effect
 	add := func(r *archivedRun) {
 		if !seen[r.run] {
@@ -220,10 +221,10 @@ func (p *Reader) Beside(ctx context.Context, v *state.View, run string) (*state.
 		add(r)
 	}
 	if len(runs) > 0 {
-		of = runs[len(runs)-1].view
+		runView = runs[len(runs)-1].view
 	}
-	left := maxBeside
-	for id := range mentioned(of, run) {
+	left := maxRelatedRuns
+	for id := range mentioned(runView, run) {
 		if left == 0 {
 			break
 		}
@@ -242,7 +243,7 @@ func (p *Reader) Beside(ctx context.Context, v *state.View, run string) (*state.
 	if err != nil {
 		return v, err
 	}
-	return v.Beside(other), nil
+	return v.WithFallback(other), nil
 }
 
 // mentioned returns an iterator over the runs that a run's document names: its caller, runs that

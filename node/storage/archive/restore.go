@@ -26,7 +26,7 @@ const (
 type restoring struct {
 	work sync.WaitGroup
 
-	mu      sync.Mutex // guards the rest
+	mu      sync.Mutex // guards the fields below
 	closed  bool       // the term has ended, so no new restore starts
 	waiting map[string][]func(error)
 	// restored records when runs were restored. They are not archived again immediately, because
@@ -35,19 +35,19 @@ type restoring struct {
 }
 
 // errTermEnded is the error that Restore reports after the term has ended.
-var errTermEnded = errors.New("this node no longer leads")
+var errTermEnded = errors.New("this node is no longer the leader")
 
-// Restore moves an archived run back into the tables, and calls then with the result.
-func (p *Archiver) Restore(run string, then func(error)) {
+// Restore moves an archived run back into the tables, and calls done with the result.
+func (p *Archiver) Restore(run string, done func(error)) {
 	b := &p.restoring
 	b.mu.Lock()
 	if b.closed {
 		b.mu.Unlock()
-		then(errTermEnded)
+		done(errTermEnded)
 		return
 	}
 	defer b.mu.Unlock()
-	b.waiting[run] = append(b.waiting[run], then)
+	b.waiting[run] = append(b.waiting[run], done)
 	if len(b.waiting[run]) > 1 {
 		return
 	}
@@ -57,8 +57,8 @@ func (p *Archiver) Restore(run string, then func(error)) {
 		waiting := b.waiting[run]
 		delete(b.waiting, run)
 		b.mu.Unlock()
-		for _, then := range waiting {
-			then(err)
+		for _, done := range waiting {
+			done(err)
 		}
 	})
 }
@@ -94,7 +94,7 @@ func (p *Archiver) restore(run string) error {
 				return err
 			}
 			if reply.Err != nil { // the state has changed, so read it again
-				p.Logger.Debug("a run cannot be restored yet", "run", run, "reason", reply.Err)
+				p.Logger.Debug("cannot restore a run yet", "run", run, "reason", reply.Err)
 				break
 			}
 		}

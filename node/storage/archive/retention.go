@@ -24,7 +24,7 @@ const retentionInterval = 30 * time.Second
 const forgetRunsBatchSize = 2000
 
 // applyRetention removes the runs that the retention settings do not keep: those that ended too
-// long ago, and the oldest ones if there are too many or their files are too large. Their ids are
+// long ago, and the oldest ones if there are too many or their files are too large. Their IDs are
 // remembered, so that they are not reused.
 func (p *Archiver) applyRetention(ctx context.Context) error {
 	v := p.State.View()
@@ -54,11 +54,11 @@ func (p *Archiver) applyRetentionIn(ctx context.Context, v *state.View, workspac
 		bytes += pack.Size
 		left := keepRuns - runs
 		runs += int64(pack.Count())
-		gone, err := p.expiredRuns(ctx, v, pack, left, bytes > keepBytes, counts)
+		expired, err := p.expiredRuns(ctx, v, pack, left, bytes > keepBytes, counts)
 		if err != nil {
 			return err
 		}
-		for batch := range slices.Chunk(gone, forgetRunsBatchSize) {
+		for batch := range slices.Chunk(expired, forgetRunsBatchSize) {
 			reply, err := p.Do(ctx, &scheduler.ForgetRuns{Pack: pack.ID, Runs: batch})
 			if err != nil {
 				return err
@@ -67,21 +67,21 @@ func (p *Archiver) applyRetentionIn(ctx context.Context, v *state.View, workspac
 				return reply.Err
 			}
 		}
-		if len(gone) > 0 {
-			p.Logger.Info("archived runs were removed, as they need not be kept any longer", "workspace", workspace, "runs", len(gone))
+		if len(expired) > 0 {
+			p.Logger.Info("removed archived runs that exceeded the retention limits", "workspace", workspace, "runs", len(expired))
 		}
 	}
 	return nil
 }
 
-// expiredRuns returns the runs of a file that are not retained: those after the newest left runs,
+// expiredRuns returns the runs of a file that are not retained: those beyond the newest quota runs,
 // those that ended too long ago, or all of them if the newer files have used up the size limit. It
 // reads the file only if necessary.
-func (p *Archiver) expiredRuns(ctx context.Context, v *state.View, pack *state.Pack, left int64, all bool, counts map[string]int64) (gone []string, err error) {
-	if all || left <= 0 {
+func (p *Archiver) expiredRuns(ctx context.Context, v *state.View, pack *state.Pack, quota int64, all bool, counts map[string]int64) (expired []string, err error) {
+	if all || quota <= 0 {
 		return slices.Collect(pack.List()), nil
 	}
-	if !p.needsScan(v, pack, left) {
+	if !p.needsScan(v, pack, quota) {
 		return nil, nil
 	}
 	reader, err := p.Reader.open(ctx, pack.BlobKey)
@@ -97,11 +97,11 @@ func (p *Archiver) expiredRuns(ctx context.Context, v *state.View, pack *state.P
 		age := v.ScopedSetting(state.SettingKeepAge, pack.Workspace, workflow, DefaultKeepAge)
 		own := v.Setting(state.Scoped(state.SettingKeepRuns, pack.Workspace, workflow), -1)
 		counts[workflow]++
-		if left--; left < 0 || s.CompletedAt+age < now || own >= 0 && counts[workflow] > own {
-			gone = append(gone, s.Run)
+		if quota--; quota < 0 || s.CompletedAt+age < now || own >= 0 && counts[workflow] > own {
+			expired = append(expired, s.Run)
 		}
 	}
-	return gone, nil
+	return expired, nil
 }
 
 // needsScan reports whether a file has to be read, because it may contain excess or expired runs,

@@ -32,8 +32,8 @@ func SearchText(names, v *state.View, run string) string {
 	w.line(row.Module + "/" + row.Target)
 	if name := Creator(names, row.CreatedBy); name != "" {
 		w.line("by:" + name)
-		if person, _, found := strings.Cut(name, "@"); found { // the local part of an email address also matches
-			w.line("by:" + person)
+		if localPart, _, found := strings.Cut(name, "@"); found { // the local part of an email address also matches
+			w.line("by:" + localPart)
 		}
 	}
 	if row.Schedule != "" {
@@ -144,13 +144,13 @@ func ParseSearch(text string) (search []string, err error) {
 		}
 		if quoted, found := strings.CutPrefix(text, `"`); found {
 			if word, rest, found = strings.Cut(quoted, `"`); !found {
-				return nil, fmt.Errorf("the quote before %s has no end", quoted)
+				return nil, fmt.Errorf("unterminated quote before %s", quoted)
 			}
 		}
 		text = rest
 		switch word = strings.ToLower(strings.Join(strings.Fields(word), " ")); {
 		case key != "" && word == "":
-			return nil, fmt.Errorf("%s has no value: write it like %s%s", key, key, example)
+			return nil, fmt.Errorf("%s has no value: write it as in %s%s", key, key, example)
 		case key != "":
 			search = append(search, "\n"+key+word+"\n")
 		case word != "":

@@ -11,10 +11,10 @@ import (
 // span is a time interval in milliseconds.
 type span struct{ from, to int64 }
 
-// WaitedOf returns how many milliseconds a run was idle since it started or its workflow was rerun:
+// IdleTime returns how many milliseconds a run was idle since it started or its workflow was rerun:
 // it was not due yet, no node accepted it, or it waited for user input. For a run in progress, it
-// returns the time before its workflow began.
-func WaitedOf(v *state.View, run *state.Run, start int64, last *state.Execution) int64 {
+// returns the time before its workflow started.
+func IdleTime(v *state.View, run *state.Run, start int64, last *state.Execution) int64 {
 	var root []span
 	simple := run.Inputs == 0
 	for e := range v.Attempts(state.StepID{Run: run.ID, Number: 1}) {

@@ -8,21 +8,21 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-func TestTogetherCountsEachMomentOnce(t *testing.T) {
+func TestCoveredTimeCountsOverlapsOnce(t *testing.T) {
 	t.Parallel()
 	random := rand.New(rand.NewPCG(1, 2))
 	for range 500 {
 		var spans []span
-		taken := map[int64]bool{}
+		covered := map[int64]bool{}
 		for range random.IntN(6) {
 			s := span{random.Int64N(50), random.Int64N(50)}
 			spans = append(spans, s)
 			for at := max(s.from, 10); at < min(s.to, 40); at++ {
-				taken[at] = true
+				covered[at] = true
 			}
 		}
-		if got := coveredTime(spans, 10, 40); got != int64(len(taken)) {
-			t.Fatalf("%v: %d, not %d", spans, got, len(taken))
+		if got := coveredTime(spans, 10, 40); got != int64(len(covered)) {
+			t.Fatalf("%v: got %d, want %d", spans, got, len(covered))
 		}
 	}
 }
@@ -63,7 +63,7 @@ func runOf(t *testing.T, inputs []span, steps map[int][]span) *state.View {
 	return v
 }
 
-func TestWaiting(t *testing.T) {
+func TestWaitTime(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		name   string
@@ -73,22 +73,22 @@ func TestWaiting(t *testing.T) {
 	}{
 		{"nothing", nil, map[int][]span{1: {{100, 200}}}, 0},
 		{"for a node", nil, map[int][]span{1: {{160, 200}}}, 60},
-		{"for a person, suspended", []span{{110, 180}}, map[int][]span{1: {{100, 112}, {180, 200}}}, 70},
-		{"for a person, in its process", []span{{110, 180}}, map[int][]span{1: {{100, 200}}}, 70},
-		{"for a person, while a step works", []span{{110, 180}}, map[int][]span{1: {{100, 200}}, 2: {{120, 150}}}, 40},
-		{"for several people, some at once", []span{{150, 170}, {110, 130}, {120, 125}, {180, 190}}, map[int][]span{1: {{100, 200}}, 2: {{160, 165}}}, 45},
-		{"suspended while a step works", nil, map[int][]span{1: {{100, 110}, {190, 200}}, 2: {{110, 190}}}, 0},
+		{"for input, suspended", []span{{110, 180}}, map[int][]span{1: {{100, 112}, {180, 200}}}, 70},
+		{"for input, in its process", []span{{110, 180}}, map[int][]span{1: {{100, 200}}}, 70},
+		{"for input, while a step runs", []span{{110, 180}}, map[int][]span{1: {{100, 200}}, 2: {{120, 150}}}, 40},
+		{"for several inputs, some overlapping", []span{{150, 170}, {110, 130}, {120, 125}, {180, 190}}, map[int][]span{1: {{100, 200}}, 2: {{160, 165}}}, 45},
+		{"suspended while a step runs", nil, map[int][]span{1: {{100, 110}, {190, 200}}, 2: {{110, 190}}}, 0},
 	} {
 		v := runOf(t, c.inputs, c.steps)
 		last := v.LatestAttempt(state.StepID{Run: "R", Number: 1})
-		if got := WaitedOf(v, v.Run("R"), 100, last); got != c.waited {
-			t.Errorf("%s: it waited for %d, not for %d", c.name, got, c.waited)
+		if got := IdleTime(v, v.Run("R"), 100, last); got != c.waited {
+			t.Errorf("%s: waited for %d, want %d", c.name, got, c.waited)
 		}
 	}
 }
 
 // Lists show the same details for an archived run as for other runs.
-func TestListsKeepTheWholeBrief(t *testing.T) {
+func TestListsKeepAllBriefFields(t *testing.T) {
 	t.Parallel()
 	k := newArchiveFixture(t)
 	want := Summary{Run: "R", Module: "m", Target: "flow", CreatedAt: 1, CompletedAt: 9, Outcome: "value", Steps: 1}
@@ -121,6 +121,6 @@ func TestListsKeepTheWholeBrief(t *testing.T) {
 	}
 	got, err := k.p.Reader.List(t.Context(), v, Query{Workspace: "W", Limit: 5})
 	if err != nil || len(got) != 1 || !reflect.DeepEqual(got[0].Brief, want.Brief) {
-		t.Errorf("%+v %v, not %+v", got, err, want.Brief)
+		t.Errorf("%+v %v, want %+v", got, err, want.Brief)
 	}
 }

@@ -24,7 +24,7 @@ type Writer struct {
 	row     scheduler.PackFile
 	refs    references
 	targets map[string]bool
-	bytes   int // of rows
+	bytes   int // total size of the rows
 }
 
 // NewWriter starts an archive file. lists is Reader.References.

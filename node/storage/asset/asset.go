@@ -46,7 +46,7 @@ func (e Entry) MarshalJSON() ([]byte, error) {
 func (e *Entry) UnmarshalJSON(text []byte) error {
 	var parts []json.RawMessage
 	if err := json.Unmarshal(text, &parts); err != nil || len(parts) < 2 || len(parts) > 3 {
-		return fmt.Errorf("an entry of an asset is [blob key, size, metadata], not %.100s", text)
+		return fmt.Errorf("an asset entry must be [blob key, size, metadata], not %.100s", text)
 	}
 	err := errors.Join(json.Unmarshal(parts[0], &e.BlobKey), json.Unmarshal(parts[1], &e.Size))
 	if len(parts) == 3 {
@@ -55,7 +55,7 @@ func (e *Entry) UnmarshalJSON(text []byte) error {
 		err = errors.Join(err, numbers.Decode(&e.Metadata))
 	}
 	if err != nil {
-		return fmt.Errorf("an entry of an asset is [blob key, size, metadata], not %.100s: %w", text, err)
+		return fmt.Errorf("an asset entry must be [blob key, size, metadata], not %.100s: %w", text, err)
 	}
 	return nil
 }
@@ -67,7 +67,7 @@ func Encode(l List) ([]byte, error) {
 	}
 	text, err := json.Marshal(l) // the keys of maps are sorted
 	if err == nil && len(text) > MaxList {
-		err = fmt.Errorf("the list of the asset's files has %d MiB: at most %d", len(text)>>20, MaxList>>20)
+		err = fmt.Errorf("the asset's file list is %d MiB, and the limit is %d", len(text)>>20, MaxList>>20)
 	}
 	return text, err
 }
@@ -75,7 +75,7 @@ func Encode(l List) ([]byte, error) {
 // Decode decodes and validates a list.
 func Decode(text []byte) (l List, err error) {
 	if err := json.Unmarshal(text, &l); err != nil {
-		return l, fmt.Errorf("this is not the list of an asset: %w", err)
+		return l, fmt.Errorf("not a valid asset file list: %w", err)
 	}
 	return l, l.check()
 }
@@ -101,11 +101,11 @@ func (l List) Only() (path string, e Entry, ok bool) {
 func (l List) check() error {
 	switch {
 	case len(l.Entries) == 0:
-		return errors.New("an asset needs a file")
+		return errors.New("an asset must contain at least one file")
 	case len(l.Entries) > MaxEntries:
-		return fmt.Errorf("an asset has at most %d files, not %d", MaxEntries, len(l.Entries))
+		return fmt.Errorf("an asset can have at most %d files, not %d", MaxEntries, len(l.Entries))
 	case l.Name != nil && len(*l.Name) > maxName:
-		return fmt.Errorf("the name of an asset has at most %d bytes, not %d", maxName, len(*l.Name))
+		return fmt.Errorf("an asset name can be at most %d bytes long, not %d", maxName, len(*l.Name))
 	}
 	paths := make([]string, 0, len(l.Entries))
 	for p, e := range l.Entries {
@@ -113,17 +113,17 @@ func (l List) check() error {
 			return err
 		}
 		if e.Size < 0 {
-			return fmt.Errorf("%s in the asset cannot have %d bytes", p, e.Size)
+			return fmt.Errorf("%s in the asset has an invalid size of %d bytes", p, e.Size)
 		}
 		if text, err := json.Marshal(e.Metadata); err != nil || len(text) > maxMetadata {
-			return fmt.Errorf("the metadata of %s has more than %d bytes", p, maxMetadata)
+			return fmt.Errorf("the metadata of %s exceeds %d bytes", p, maxMetadata)
 		}
 		paths = append(paths, p+"/")
 	}
 	slices.Sort(paths)
 	for i := 1; i < len(paths); i++ { // a path sorts directly before the paths below it
 		if strings.HasPrefix(paths[i], paths[i-1]) {
-			return fmt.Errorf("%s is a file in the asset, so %s cannot be in it", strings.TrimSuffix(paths[i-1], "/"), strings.TrimSuffix(paths[i], "/"))
+			return fmt.Errorf("%s is a file in the asset, so it cannot contain %s", strings.TrimSuffix(paths[i-1], "/"), strings.TrimSuffix(paths[i], "/"))
 		}
 	}
 	return nil
@@ -133,10 +133,10 @@ func (l List) check() error {
 // . or .. elements.
 func CheckPath(p string) error {
 	if p == "" || p == "." || path.IsAbs(p) || path.Clean(p) != p || p == ".." || strings.HasPrefix(p, "../") || strings.ContainsRune(p, 0) {
-		return fmt.Errorf("%q is not a path in an asset: it must be relative and plain, and must not lead out of it", p)
+		return fmt.Errorf("%q is not a valid asset path: it must be relative and normalized, and must not escape the asset", p)
 	}
 	if len(p) > maxPath {
-		return fmt.Errorf("a path in an asset has at most %d bytes: %.50q has %d", maxPath, p, len(p))
+		return fmt.Errorf("an asset path can be at most %d bytes long: %.50q is %d", maxPath, p, len(p))
 	}
 	return nil
 }

@@ -15,7 +15,7 @@ func list(paths ...string) List {
 	return l
 }
 
-func TestListsThatSayTheSameAreEncodedAlike(t *testing.T) {
+func TestEquivalentListsEncodeIdentically(t *testing.T) {
 	name := "n"
 	one := List{Name: &name, Entries: map[string]Entry{}}
 	err := json.Unmarshal([]byte(`{"b/x":["k",3,{"z":1.50,"a":"<"}],"a":["l",2]}`), &one.Entries)
@@ -31,28 +31,28 @@ func TestListsThatSayTheSameAreEncodedAlike(t *testing.T) {
 	if errA != nil || errB != nil || string(a) != string(b) {
 		t.Fatalf("%s %v\n%s %v", a, errA, b, errB)
 	}
-	back, err := Decode(a)
-	if err != nil || back.Size() != 5 || *back.Name != "n" || fmt.Sprint(back.Entries["b/x"].Metadata["z"]) != "1.50" {
-		t.Errorf("%+v %v", back, err)
+	decoded, err := Decode(a)
+	if err != nil || decoded.Size() != 5 || *decoded.Name != "n" || fmt.Sprint(decoded.Entries["b/x"].Metadata["z"]) != "1.50" {
+		t.Errorf("%+v %v", decoded, err)
 	}
 }
 
-func TestWhatIsNoAssetIsRefused(t *testing.T) {
+func TestInvalidAssetsAreRefused(t *testing.T) {
 	long := "x"
 	for name, l := range map[string]List{
-		"empty":             list(),
-		"absolute":          list("/a"),
-		"leads out":         list("a/../../b"),
-		"parent":            list(".."),
-		"not plain":         list("a//b"),
-		"dot":               list("./a"),
-		"nothing":           list(""),
-		"NUL":               list("a\x00b"),
-		"file as directory": list("a", "a/b"),
-		"the same, apart":   list("a", "a b", "a-", "a/b"),
-		"long path":         list(strings.Repeat(long, maxPath+1)),
-		"negative":          {Entries: map[string]Entry{"a": {Size: -1}}},
-		"metadata":          {Entries: map[string]Entry{"a": {Metadata: map[string]any{"m": strings.Repeat(long, maxMetadata)}}}},
+		"empty":                  list(),
+		"absolute":               list("/a"),
+		"leads outside":          list("a/../../b"),
+		"parent":                 list(".."),
+		"not clean":              list("a//b"),
+		"dot":                    list("./a"),
+		"nothing":                list(""),
+		"NUL":                    list("a\x00b"),
+		"file as directory":      list("a", "a/b"),
+		"the same, not adjacent": list("a", "a b", "a-", "a/b"),
+		"long path":              list(strings.Repeat(long, maxPath+1)),
+		"negative":               {Entries: map[string]Entry{"a": {Size: -1}}},
+		"metadata":               {Entries: map[string]Entry{"a": {Metadata: map[string]any{"m": strings.Repeat(long, maxMetadata)}}}},
 	} {
 		if text, err := Encode(l); err == nil {
 			t.Errorf("%s: encoded as %s", name, text)
@@ -75,7 +75,7 @@ func FuzzDecode(f *testing.F) {
 		}
 		again, err := Encode(l)
 		if err != nil {
-			t.Fatalf("what was read cannot be written: %v", err)
+			t.Fatalf("a decoded list cannot be encoded: %v", err)
 		}
 		if third, err := Decode(again); err != nil || len(third.Entries) != len(l.Entries) {
 			t.Fatalf("%s: %v", again, err)

@@ -22,9 +22,9 @@ import (
 //
 //	backup.json    Info
 //	state          the replicated tables, as a snapshot (consensus/state)
-//	blobs.txt      the keys of all blobs that the state names, in their order, a line each
-//	blobs/KEY      their contents, but for those that the base has
-//	end.json       the checksum of the first three and the number of contents: without it the file is not whole
+//	blobs.txt      the keys of all blobs that the state references, in order, one per line
+//	blobs/KEY      their contents, except for blobs that are in the base backup
+//	end.json       checksum of the first three and number of contents; absent if the file is incomplete
 const format = 1
 
 const (
@@ -35,19 +35,19 @@ const (
 	dirBlobs  = "blobs/"
 )
 
-// ErrDamaged means that the data is not a complete, intact backup.
-var ErrDamaged = errors.New("the backup is damaged")
+// ErrCorrupt means that the data is not a complete, intact backup.
+var ErrCorrupt = errors.New("the backup is corrupt")
 
 // Info describes a backup.
 type Info struct {
 	Format int    `json:"format"`
 	ID     string `json:"id"` // a ULID
-	// Base is the id of the backup that contains the blobs this one omits, and BaseName is its file
+	// Base is the ID of the backup that contains the blobs this one omits, and BaseName is its file
 	// name. Both are "" if there is no base.
 	Base      string `json:"base,omitempty"`
 	BaseName  string `json:"baseName,omitempty"`
 	ClusterID string `json:"clusterId"`
-	Index     uint64 `json:"index"`   // of the state
+	Index     uint64 `json:"index"`   // log index of the state
 	SavedAt   int64  `json:"savedAt"` // wall clock, ms
 	Version   string `json:"version"`
 	// Statistics of the state, for display.
@@ -102,7 +102,7 @@ func (b *Writer) Abort() {
 
 // gate forwards writes to w until it is shut, and then discards them.
 type gate struct {
-	mu     sync.Mutex // guards the rest
+	mu     sync.Mutex // guards the fields below
 	w      io.Writer
 	closed bool
 }
@@ -135,7 +135,7 @@ func (b *Writer) part(name string, size int64, r io.Reader, sum hash.Hash) error
 		err = io.ErrUnexpectedEOF
 	}
 	if err != nil {
-		return fmt.Errorf("write %s into the backup: %w", name, err)
+		return fmt.Errorf("write %s to the backup: %w", name, err)
 	}
 	return nil
 }

@@ -47,7 +47,7 @@ func sampleBackup(t testing.TB, close bool) []byte {
 	return out.Bytes()
 }
 
-func TestWhatIsWrittenIsRead(t *testing.T) {
+func TestRoundTrip(t *testing.T) {
 	t.Parallel()
 	var state, keys, blobs []string
 	text := func(r io.Reader) string {
@@ -72,14 +72,14 @@ func TestWhatIsWrittenIsRead(t *testing.T) {
 		t.Errorf("%s %+v", diff, info)
 	}
 	if len(state) != 1 || len(state[0]) != 250_000 || !cmp.Equal(keys, []string{keyOf("a"), keyOf("b")}) || !cmp.Equal(blobs, []string{keyOf("b"), "b"}) {
-		t.Errorf("%d parts of state, keys %v, blobs %v", len(state), keys, blobs)
+		t.Errorf("%d state parts, keys %v, blobs %v", len(state), keys, blobs)
 	}
 	if again, err := Read(bytes.NewReader(sampleBackup(t, true)), Parts{}); err != nil || !cmp.Equal(again, got) {
 		t.Errorf("without parts: %+v %v", again, err)
 	}
 	stop := errors.New("stop")
-	if _, err := Read(bytes.NewReader(sampleBackup(t, true)), Parts{State: func(int64, io.Reader) error { return stop }}); !errors.Is(err, stop) || errors.Is(err, ErrDamaged) {
-		t.Errorf("an error of a part: %v", err)
+	if _, err := Read(bytes.NewReader(sampleBackup(t, true)), Parts{State: func(int64, io.Reader) error { return stop }}); !errors.Is(err, stop) || errors.Is(err, ErrCorrupt) {
+		t.Errorf("an error from a callback: %v", err)
 	}
 }
 
@@ -102,24 +102,24 @@ func readContents(t *testing.T, data []byte) (all string, err error) {
 
 // Any changed or missing byte is either detected or has no effect on the contents (as with a few
 // bits of zstd's headers).
-func TestDamageIsNoticed(t *testing.T) {
+func TestCorruptionIsDetected(t *testing.T) {
 	t.Parallel()
-	whole := sampleBackup(t, true)
-	want, err := readContents(t, whole)
+	intact := sampleBackup(t, true)
+	want, err := readContents(t, intact)
 	if err != nil {
 		t.Fatal(err)
 	}
-	for i := range whole {
-		bad := bytes.Clone(whole)
+	for i := range intact {
+		bad := bytes.Clone(intact)
 		bad[i] ^= 1
 		if got, err := readContents(t, bad); err == nil && got != want {
-			t.Errorf("byte %d of %d is changed, and nobody notices", i, len(whole))
+			t.Errorf("a change to byte %d of %d was not detected", i, len(intact))
 		}
-		if _, err := Read(bytes.NewReader(whole[:i]), Parts{}); !errors.Is(err, ErrDamaged) && err == nil {
-			t.Errorf("cut to %d of %d bytes: %v", i, len(whole), err)
+		if _, err := Read(bytes.NewReader(intact[:i]), Parts{}); !errors.Is(err, ErrCorrupt) && err == nil {
+			t.Errorf("truncated to %d of %d bytes: %v", i, len(intact), err)
 		}
 	}
-	if _, err := Read(bytes.NewReader(sampleBackup(t, false)), Parts{}); !errors.Is(err, ErrDamaged) {
+	if _, err := Read(bytes.NewReader(sampleBackup(t, false)), Parts{}); !errors.Is(err, ErrCorrupt) {
 		t.Errorf("without its end: %v", err)
 	}
 	var out bytes.Buffer
@@ -128,17 +128,17 @@ func TestDamageIsNoticed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Read(&out, Parts{}); !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), "has the content of") {
-		t.Errorf("another content: %v", err)
+	if _, err := Read(&out, Parts{}); !errors.Is(err, ErrCorrupt) || !strings.Contains(err.Error(), "has hash") {
+		t.Errorf("mismatched content: %v", err)
 	}
 	for _, text := range []string{"", "no backup", strings.Repeat("x", 10_000)} {
-		if _, err := Read(strings.NewReader(text), Parts{}); !errors.Is(err, ErrDamaged) {
+		if _, err := Read(strings.NewReader(text), Parts{}); !errors.Is(err, ErrCorrupt) {
 			t.Errorf("%.10q: %v", text, err)
 		}
 	}
 }
 
-func TestAPartThatIsTooShortIsNoPart(t *testing.T) {
+func TestShortPartIsAnError(t *testing.T) {
 	t.Parallel()
 	w, err := NewWriter(io.Discard, Info{})
 	if err != nil {
@@ -150,7 +150,7 @@ func TestAPartThatIsTooShortIsNoPart(t *testing.T) {
 }
 
 // An aborted backup writes nothing more and is not a valid backup.
-func TestAnAbortedBackupWritesNothingMore(t *testing.T) {
+func TestAbortedBackupWritesNothingMore(t *testing.T) {
 	t.Parallel()
 	var out bytes.Buffer
 	w, err := NewWriter(&out, Info{})
@@ -164,12 +164,12 @@ func TestAnAbortedBackupWritesNothingMore(t *testing.T) {
 	}
 	w.Abort()
 	size := out.Len()
-	if _, err := Read(bytes.NewReader(out.Bytes()), Parts{}); !errors.Is(err, ErrDamaged) {
+	if _, err := Read(bytes.NewReader(out.Bytes()), Parts{}); !errors.Is(err, ErrCorrupt) {
 		t.Errorf("%v", err)
 	}
 	w.Abort()
 	if out.Len() != size {
-		t.Error("it was written to after its end")
+		t.Error("the backup was written to after Abort")
 	}
 }
 

@@ -57,7 +57,7 @@ func Upload(ctx context.Context, location string, r io.Reader) error {
 func objectAt(location string) (bucket *s3.Bucket, key string, err error) {
 	name, key, err := s3.Split(location)
 	if err == nil && (key == "" || strings.HasSuffix(key, "/")) {
-		err = fmt.Errorf("%s names no object: write it like s3://bucket/monday.backup", location)
+		err = fmt.Errorf("%s does not name an object: use a URL such as s3://bucket/monday.backup", location)
 	}
 	if err == nil {
 		bucket, err = s3.Open(name, "")

@@ -38,7 +38,7 @@ type Contents struct {
 const maxInfo = 1 << 20
 
 // Read reads a whole backup, and verifies the content of every blob against its key. If the backup
-// is corrupt or truncated, the error wraps ErrDamaged; some callbacks of p may have been called by
+// is corrupt or truncated, the error wraps ErrCorrupt; some callbacks of p may have been called by
 // then.
 func Read(r io.Reader, p Parts) (Contents, error) {
 	zip, err := zstd.NewReader(r, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(64<<20))
@@ -62,21 +62,21 @@ type reader struct {
 	sum   hash.Hash
 }
 
-func damaged(what string, err error) error {
+func corruptError(what string, err error) error {
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-		return fmt.Errorf("%w: it ends too early", ErrDamaged)
+		return fmt.Errorf("%w: it is truncated", ErrCorrupt)
 	}
-	return fmt.Errorf("%w: %s: %w", ErrDamaged, what, err)
+	return fmt.Errorf("%w: %s: %w", ErrCorrupt, what, err)
 }
 
 // entry advances to the next tar entry, which must have the given name.
 func (b *reader) entry(name string) (*tar.Header, error) {
 	head, err := b.tar.Next()
 	if err != nil {
-		return nil, damaged("its list of parts", err)
+		return nil, corruptError("tar header", err)
 	}
 	if head.Name != name {
-		return nil, fmt.Errorf("%w: it has %.80q where %s should be", ErrDamaged, head.Name, name)
+		return nil, fmt.Errorf("%w: found %.80q where %s was expected", ErrCorrupt, head.Name, name)
 	}
 	return head, nil
 }
@@ -90,10 +90,10 @@ func (b *reader) info() error {
 		err = json.Unmarshal(text, &b.Info)
 	}
 	if err != nil {
-		return damaged(nameInfo, err)
+		return corruptError(nameInfo, err)
 	}
 	if b.Format != format {
-		return fmt.Errorf("the backup has the format %d, which this version does not know: restore it with a newer one", b.Format)
+		return fmt.Errorf("the backup has format %d, which this version does not support: restore it with a newer version", b.Format)
 	}
 	if b.parts.Info == nil {
 		return nil
@@ -114,7 +114,7 @@ func (b *reader) state() error {
 		}
 	}
 	if _, err := io.Copy(io.Discard, in); err != nil {
-		return damaged(nameState, err)
+		return corruptError(nameState, err)
 	}
 	return nil
 }
@@ -129,7 +129,7 @@ func (b *reader) keys() error {
 		keys = append(keys, lines.Text())
 	}
 	if err := lines.Err(); err != nil {
-		return damaged(nameKeys, err)
+		return corruptError(nameKeys, err)
 	}
 	b.Blobs = len(keys)
 	if b.parts.Keys == nil {
@@ -143,7 +143,7 @@ func (b *reader) blobs() error {
 	for {
 		head, err := b.tar.Next()
 		if err != nil {
-			return damaged("its list of parts", err)
+			return corruptError("tar header", err)
 		}
 		key, blob := strings.CutPrefix(head.Name, dirBlobs)
 		if !blob {
@@ -159,10 +159,10 @@ func (b *reader) blobs() error {
 			}
 		}
 		if _, err := io.Copy(io.Discard, in); err != nil {
-			return damaged(head.Name, err)
+			return corruptError(head.Name, err)
 		}
 		if got := hex.EncodeToString(sum.Sum(nil)); got != key {
-			return fmt.Errorf("%w: the blob %.80s has the content of %s", ErrDamaged, key, got)
+			return fmt.Errorf("%w: the content of blob %.80s has hash %s", ErrCorrupt, key, got)
 		}
 	}
 }
@@ -175,16 +175,16 @@ func (b *reader) finish(head *tar.Header) error {
 	}
 	switch {
 	case err != nil:
-		return damaged(nameEnd, err)
+		return corruptError(nameEnd, err)
 	case head.Name != nameEnd:
-		return fmt.Errorf("%w: it has %.80q where %s should be", ErrDamaged, head.Name, nameEnd)
+		return fmt.Errorf("%w: found %.80q where %s was expected", ErrCorrupt, head.Name, nameEnd)
 	case e.SHA256 != hex.EncodeToString(b.sum.Sum(nil)):
-		return fmt.Errorf("%w: its checksum does not fit its content", ErrDamaged)
+		return fmt.Errorf("%w: its checksum does not match its content", ErrCorrupt)
 	case e.Contents != b.Stored:
-		return fmt.Errorf("%w: it has the contents of %d blobs, not of %d", ErrDamaged, b.Stored, e.Contents)
+		return fmt.Errorf("%w: it contains %d blobs instead of %d", ErrCorrupt, b.Stored, e.Contents)
 	}
 	if _, err := b.tar.Next(); !errors.Is(err, io.EOF) {
-		return fmt.Errorf("%w: it goes on behind its end", ErrDamaged)
+		return fmt.Errorf("%w: it has trailing data", ErrCorrupt)
 	}
 	return nil
 }

@@ -16,9 +16,9 @@ var (
 	// ErrNotFound means that all nodes responded and none has the blob.
 	ErrNotFound = errors.New("blob not found")
 	// ErrUnavailable means that no responding node has the blob, and some nodes did not respond.
-	ErrUnavailable = errors.New("blob cannot be fetched now")
+	ErrUnavailable = errors.New("blob is currently unavailable")
 	// ErrBadKey means that a key is not 64 lowercase hexadecimal digits.
-	ErrBadKey = errors.New("blob key is malformed, it must be 64 lower-case hexadecimal digits")
+	ErrBadKey = errors.New("blob key is malformed: it must be 64 lowercase hexadecimal digits")
 	// ErrHashMismatch means that the content does not match the key.
 	ErrHashMismatch = errors.New("blob content does not match its key")
 	// ErrUnderReplicated means that too few nodes hold a copy.
@@ -58,7 +58,7 @@ func KeyOf(content []byte) string {
 func notFound(key string) error { return fmt.Errorf("%w: %s", ErrNotFound, key) }
 
 func mismatch(key, got string) error {
-	return fmt.Errorf("%w: %s has the content of %s", ErrHashMismatch, key, got)
+	return fmt.Errorf("%w: the content of %s has hash %s", ErrHashMismatch, key, got)
 }
 
 // copyHash copies r to w until EOF or until ctx is done, and returns the key and size of the

@@ -12,14 +12,14 @@ const spaceCheckBytes = 4 << 20
 
 // spaceCheckReader is a reader that fails once the disk has no space for the content.
 type spaceCheckReader struct {
-	r    io.Reader
-	room func() error
-	left int // bytes until the next check
+	r          io.Reader
+	checkSpace func() error
+	left       int // bytes until the next check
 }
 
 func (r *spaceCheckReader) Read(b []byte) (int, error) {
 	if r.left <= 0 {
-		if err := r.room(); err != nil {
+		if err := r.checkSpace(); err != nil {
 			return 0, err
 		}
 		r.left = spaceCheckBytes
@@ -31,10 +31,10 @@ func (r *spaceCheckReader) Read(b []byte) (int, error) {
 
 // withSpaceCheck wraps r so that reads fail once the disk has no space.
 func (l *Local) withSpaceCheck(r io.Reader, own bool) io.Reader {
-	if l.room == nil {
+	if l.checkSpace == nil {
 		return r
 	}
-	return &spaceCheckReader{r: r, room: func() error { return l.room(own) }}
+	return &spaceCheckReader{r: r, checkSpace: func() error { return l.checkSpace(own) }}
 }
 
 // wrapDiskFull wraps err in ErrFull if a full disk caused it.

@@ -35,19 +35,19 @@ func (m *Mesh) fetchRound(ctx context.Context, key string) error {
 			nodes = append(nodes, node)
 		}
 	}
-	offers, asked, busy := make(chan offer, len(nodes)), 0, 0
-	defer func() { go discardOffers(offers, busy) }()
+	offers, asked, inFlight := make(chan offer, len(nodes)), 0, 0
+	defer func() { go discardOffers(offers, inFlight) }()
 	hedge := time.NewTicker(fetchHedgeDelay)
 	defer hedge.Stop()
 	var failed []error
-	for asked < len(nodes) || busy > 0 {
-		if busy == 0 {
+	for asked < len(nodes) || inFlight > 0 {
+		if inFlight == 0 {
 			m.startFetch(ctx, nodes[asked], key, offers)
-			asked, busy = asked+1, busy+1
+			asked, inFlight = asked+1, inFlight+1
 		}
 		select {
 		case o := <-offers:
-			busy--
+			inFlight--
 			err := o.err
 			if err == nil {
 				err = m.receive(ctx, key, o)
@@ -62,21 +62,21 @@ func (m *Mesh) fetchRound(ctx context.Context, key string) error {
 		case <-hedge.C:
 			if asked < len(nodes) {
 				m.startFetch(ctx, nodes[asked], key, offers)
-				asked, busy = asked+1, busy+1
+				asked, inFlight = asked+1, inFlight+1
 			}
 		}
 	}
 	return noCopyError(key, failed)
 }
 
-// startFetch requests a blob from a node, and sends the response to offers. The request is
-// cancelled if the response does not start within peerTimeout.
+// startFetch requests a blob from a node, and sends the response to offers. The request is canceled
+// if the response does not start within peerTimeout.
 func (m *Mesh) startFetch(ctx context.Context, node, key string, offers chan<- offer) {
 	ctx, stop := context.WithCancel(ctx)
-	late := time.AfterFunc(peerTimeout, stop)
+	watchdog := time.AfterFunc(peerTimeout, stop)
 	go func() {
 		r, err := m.Peers.Get(ctx, node, key)
-		late.Stop()
+		watchdog.Stop()
 		offers <- offer{node, r, err, stop}
 	}()
 }
@@ -94,27 +94,27 @@ func (m *Mesh) OpenRemote(ctx context.Context, key string) (io.ReadCloser, error
 	if err := CheckKey(key); err != nil {
 		return nil, err
 	}
-	var through *transfer
+	var download *transfer
 	err := m.tryEachPeer(key, func(node string) error {
 		ctx, stop := context.WithCancel(ctx)
-		late := time.AfterFunc(peerTimeout, stop)
+		watchdog := time.AfterFunc(peerTimeout, stop)
 		r, err := m.Peers.Get(ctx, node, key)
 		if err != nil {
-			late.Stop()
+			watchdog.Stop()
 			stop()
 			return err
 		}
-		late.Stop()
-		through = &transfer{r, late, stop}
+		watchdog.Stop()
+		download = &transfer{r, watchdog, stop}
 		return nil
 	})
 	if err != nil {
 		return nil, err
 	}
-	return through, nil
+	return download, nil
 }
 
-// transfer is a download that is cancelled when a single read takes too long. The caller may pause
+// transfer is a download that is canceled when a single read takes too long. The caller may pause
 // between reads indefinitely.
 type transfer struct {
 	r        io.ReadCloser
@@ -170,15 +170,15 @@ func discardOffers(offers <-chan offer, n int) {
 func (m *Mesh) fetchExternal(ctx context.Context, key string, cause error) error {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	late := time.AfterFunc(peerTimeout, stop)
-	r, err := m.Beyond.Get(ctx, key)
-	late.Stop()
+	watchdog := time.AfterFunc(peerTimeout, stop)
+	r, err := m.External.Get(ctx, key)
+	watchdog.Stop()
 	if err == nil {
 		err = m.receive(ctx, key, offer{node: "beyond", r: r, stop: stop})
 	}
 	switch {
 	case err == nil:
-		m.Log.Debug("a blob that no node has was read from a bucket", "blob", key)
+		m.Log.Debug("read a blob from a bucket because no node has it", "blob", key)
 		return nil
 	case errors.Is(err, ErrNotFound):
 		return cause

@@ -12,7 +12,7 @@ import (
 )
 
 // If a holder does not start responding, other holders are tried too.
-func TestASlowHolderIsNotWaitedFor(t *testing.T) {
+func TestFetchDoesNotWaitForSlowHolder(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		m := newMesh(t, 4)
@@ -29,25 +29,25 @@ func TestASlowHolderIsNotWaitedFor(t *testing.T) {
 		}
 		m.set(others[0], errHang)
 		m.set(others[1], errHang)
-		began := time.Now()
+		start := time.Now()
 		r, size, err := m.store("n0").Open(t.Context(), key)
 		if err != nil || size != int64(len("content")) {
 			t.Fatal(size, err)
 		}
 		_ = r.Close()
-		if took := time.Since(began); took > peerTimeout/2 || took < 2*fetchHedgeDelay {
-			t.Errorf("it took %s, with two holders that do not answer for %s each", took, fetchHedgeDelay)
+		if took := time.Since(start); took > peerTimeout/2 || took < 2*fetchHedgeDelay {
+			t.Errorf("the fetch took %s, with two holders that do not respond for %s each", took, fetchHedgeDelay)
 		}
 		has, err := m.stores["n0"].Has(t.Context(), key)
 		if !has || err != nil {
-			t.Errorf("what was fetched does not stay: %v", err)
+			t.Errorf("the fetched blob was not stored: %v", err)
 		}
 	})
 }
 
 // A holder starts sending a large blob without verifying it first, which could outlast the reader's
 // timeout. The reader detects corruption and tries the next holder.
-func TestALargeBlobIsCheckedByItsReader(t *testing.T) {
+func TestLargeBlobIsVerifiedByReader(t *testing.T) {
 	t.Parallel()
 	m := newMesh(t, 3)
 	content := strings.Repeat("x", maxOfferVerifySize+1)
@@ -74,7 +74,7 @@ func TestALargeBlobIsCheckedByItsReader(t *testing.T) {
 
 // A blob that is streamed through is not stored locally, and corruption in transit is detected at
 // its end.
-func TestThrough(t *testing.T) {
+func TestOpenRemoteStreamsWithoutStoring(t *testing.T) {
 	t.Parallel()
 	m := newMesh(t, 3)
 	key, _, err := m.store("n1").Put(t.Context(), strings.NewReader("content"))
@@ -95,7 +95,7 @@ func TestThrough(t *testing.T) {
 		t.Errorf("%q", got)
 	}
 	if has, err := m.stores[reader].Has(t.Context(), key); has || err != nil {
-		t.Errorf("it was kept: %t %v", has, err)
+		t.Errorf("the blob was stored: %t %v", has, err)
 	}
 	if _, err := io.ReadAll(Checked(key, strings.NewReader("Content"))); !errors.Is(err, ErrHashMismatch) {
 		t.Error(err)
@@ -103,9 +103,9 @@ func TestThrough(t *testing.T) {
 	if _, err := m.store(reader).OpenRemote(t.Context(), KeyOf([]byte("none"))); !errors.Is(err, ErrNotFound) {
 		t.Error(err)
 	}
-	m.set("n1", errAway)
+	m.set("n1", errNodeDown)
 	if _, err := m.store(reader).OpenRemote(t.Context(), key); errors.Is(err, ErrNotFound) || err == nil {
-		t.Errorf("a node that is away has nothing: %v", err)
+		t.Errorf("an unreachable node is treated as not having the blob: %v", err)
 	}
 }
 

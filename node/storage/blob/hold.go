@@ -12,7 +12,7 @@ import (
 // Hold leases blobs on enough nodes, as Put does, so that they are kept until a row references
 // them. It copies content only if a blob is under-replicated. ask leases blobs on another node. If
 // no node has a blob, the error wraps ErrNotFound.
-func (m *Mesh) Hold(ctx context.Context, ask Missing, keys []string) error {
+func (m *Mesh) Hold(ctx context.Context, ask MissingFunc, keys []string) error {
 	for _, key := range keys {
 		if err := CheckKey(key); err != nil {
 			return err
@@ -26,10 +26,10 @@ func (m *Mesh) Hold(ctx context.Context, ask Missing, keys []string) error {
 	return nil
 }
 
-func (m *Mesh) holdBatch(ctx context.Context, ask Missing, keys []string) error {
+func (m *Mesh) holdBatch(ctx context.Context, ask MissingFunc, keys []string) error {
 	live, _ := m.targets(keys[0])
-	var mu sync.Mutex // guards the next two
-	copies, away := map[string]int{}, false
+	var mu sync.Mutex // guards the next two variables
+	copies, anyFailed := map[string]int{}, false
 	var wg sync.WaitGroup
 	for _, node := range live {
 		wg.Go(func() {
@@ -37,8 +37,8 @@ func (m *Mesh) holdBatch(ctx context.Context, ask Missing, keys []string) error 
 			mu.Lock()
 			defer mu.Unlock()
 			if err != nil {
-				m.Log.Debug("a node does not say which blobs it has", "node", node, "error", err)
-				away = true
+				m.Log.Debug("cannot list a node's blobs", "node", node, "error", err)
+				anyFailed = true
 				return
 			}
 			for _, key := range keys {
@@ -56,7 +56,7 @@ func (m *Mesh) holdBatch(ctx context.Context, ask Missing, keys []string) error 
 		if _, need := m.targets(key); copies[key] >= need {
 			continue
 		}
-		group.Go(func() error { return m.rereplicate(ctx, key, copies[key] == 0 && !away) })
+		group.Go(func() error { return m.rereplicate(ctx, key, copies[key] == 0 && !anyFailed) })
 	}
 	return group.Wait()
 }
@@ -79,7 +79,7 @@ func (m *Mesh) rereplicate(ctx context.Context, key string, gone bool) error {
 	return m.replicate(ctx, key, size)
 }
 
-func (m *Mesh) holdOn(ctx context.Context, ask Missing, node string, keys []string) ([]string, error) {
+func (m *Mesh) holdOn(ctx context.Context, ask MissingFunc, node string, keys []string) ([]string, error) {
 	if node == m.Self {
 		return m.Local.Hold(ctx, keys)
 	}

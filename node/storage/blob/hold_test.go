@@ -29,7 +29,7 @@ func (l *Local) unleased(t *testing.T) (n int) {
 }
 
 // Holding a blob leases every copy, and replicates the blob if it has too few copies.
-func TestHoldingLeasesAndCopies(t *testing.T) {
+func TestHoldLeasesAndReplicates(t *testing.T) {
 	t.Parallel()
 	m := newMesh(t, 3)
 	var keys []string
@@ -46,7 +46,7 @@ func TestHoldingLeasesAndCopies(t *testing.T) {
 		l.Age(Lease)
 	}
 	if n := m.stores["n2"].unleased(t); n != 2 {
-		t.Fatalf("%d are not leased on n2", n)
+		t.Fatalf("%d blobs are not leased on n2", n)
 	}
 	if err := m.store("n0").Hold(t.Context(), m.hold, keys); err != nil {
 		t.Fatal(err)
@@ -58,21 +58,21 @@ func TestHoldingLeasesAndCopies(t *testing.T) {
 	}
 	for name, l := range m.stores {
 		if n := l.unleased(t); n != 0 {
-			t.Errorf("%d are not leased on %s", n, name)
+			t.Errorf("%d blobs are not leased on %s", n, name)
 		}
 	}
 }
 
-func TestHoldingFailsWhereThereIsNothing(t *testing.T) {
+func TestHoldFailsForMissingBlob(t *testing.T) {
 	t.Parallel()
 	m := newMesh(t, 3)
-	nothing := KeyOf([]byte("nothing"))
-	began := time.Now()
-	if err := m.store("n0").Hold(t.Context(), m.hold, []string{nothing}); !errors.Is(err, ErrNotFound) {
+	missing := KeyOf([]byte("nothing"))
+	start := time.Now()
+	if err := m.store("n0").Hold(t.Context(), m.hold, []string{missing}); !errors.Is(err, ErrNotFound) {
 		t.Errorf("%v", err)
 	}
-	if time.Since(began) > fetchTimeout/2 {
-		t.Error("it was waited for, although all nodes say that they have none")
+	if time.Since(start) > fetchTimeout/2 {
+		t.Error("Hold waited although all nodes reported the blob as missing")
 	}
 	if err := m.store("n0").Hold(t.Context(), m.hold, []string{"../x"}); !errors.Is(err, ErrBadKey) {
 		t.Errorf("%v", err)
@@ -80,10 +80,10 @@ func TestHoldingFailsWhereThereIsNothing(t *testing.T) {
 	if err := m.store("n0").Hold(t.Context(), m.hold, nil); err != nil {
 		t.Error(err)
 	}
-	m.set("n2", errAway)
+	m.set("n2", errNodeDown)
 	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 	defer cancel()
-	if err := m.store("n0").Hold(ctx, m.hold, []string{nothing}); err == nil || errors.Is(err, ErrNotFound) {
-		t.Errorf("a node that is away may have it: %v", err)
+	if err := m.store("n0").Hold(ctx, m.hold, []string{missing}); err == nil || errors.Is(err, ErrNotFound) {
+		t.Errorf("an unreachable node may have the blob: %v", err)
 	}
 }

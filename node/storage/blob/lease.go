@@ -18,7 +18,7 @@ const Lease = 2 * time.Hour
 // unknown, so all blobs are leased at startup. It uses monotonic time, so a clock jump expires no
 // lease.
 type leases struct {
-	mu      sync.Mutex // guards the rest, and is held while a blob is removed
+	mu      sync.Mutex // guards the fields below, and is held while a blob is removed
 	now     func() time.Time
 	start   time.Time
 	written map[string]time.Time

@@ -16,10 +16,10 @@ import (
 // Local stores blobs in one directory, as blobs/aa/bb/rest, with writes in progress in blobs/tmp.
 // All access is confined to that directory.
 type Local struct {
-	root   *os.Root
-	dir    string
-	leases *leases
-	room   Room
+	root       *os.Root
+	dir        string
+	leases     *leases
+	checkSpace SpaceCheck
 
 	mu    sync.Mutex      // guards known, and is held while directories are made durable
 	known map[string]bool // directories whose names are durable
@@ -32,20 +32,20 @@ const (
 	tmpDir  = blobDir + "/tmp" // cannot collide: the other directories have two-digit names
 )
 
-// Room returns an error that wraps ErrFull while the disk has no space, in which case nothing is
-// written. own indicates that the data is for this node's own work: values produced here, and
-// copies to be read here. A nil Room means that there is always space.
-type Room func(own bool) error
+// SpaceCheck returns an error that wraps ErrFull while the disk has no space, in which case nothing
+// is written. own indicates that the data is for this node's own work: values produced here, and
+// copies to be read here. A nil SpaceCheck means that there is always space.
+type SpaceCheck func(own bool) error
 
 // Open opens the store in dir, creating the directory if necessary, and removes partial writes left
 // by a killed process.
-func Open(dir string, room Room) (*Local, error) {
+func Open(dir string, checkSpace SpaceCheck) (*Local, error) {
 	abs, err := filepath.Abs(dir)
 	if err != nil {
 		return nil, fmt.Errorf("cannot find the blob directory: %w", err)
 	}
 	if err := os.MkdirAll(abs, 0o700); err != nil {
-		return nil, fmt.Errorf("cannot make the blob directory: %w", err)
+		return nil, fmt.Errorf("cannot create the blob directory: %w", err)
 	}
 	root, err := os.OpenRoot(abs)
 	if err != nil {
@@ -63,7 +63,7 @@ func Open(dir string, room Room) (*Local, error) {
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("cannot prepare the blob directory %s: %w", abs, err), root.Close())
 	}
-	return &Local{root: root, dir: abs, known: map[string]bool{}, leases: newLeases(), room: room}, nil
+	return &Local{root: root, dir: abs, known: map[string]bool{}, leases: newLeases(), checkSpace: checkSpace}, nil
 }
 
 // Close releases the directory.
@@ -96,7 +96,7 @@ func (l *Local) putFetched(ctx context.Context, key string, r io.Reader) error {
 }
 
 func (l *Local) put(ctx context.Context, want string, r io.Reader) (key string, size int64, err error) {
-	name, f, err := l.temp()
+	name, f, err := l.createTemp()
 	if err != nil {
 		return "", 0, wrapDiskFull(err)
 	}
@@ -129,15 +129,15 @@ func (l *Local) put(ctx context.Context, want string, r io.Reader) (key string, 
 	return key, size, l.syncRename(dir)
 }
 
-func (l *Local) temp() (string, *os.File, error) {
+func (l *Local) createTemp() (string, *os.File, error) {
 	raw := make([]byte, 12)
 	if _, err := rand.Read(raw); err != nil {
-		return "", nil, fmt.Errorf("cannot name a new blob: %w", err)
+		return "", nil, fmt.Errorf("cannot generate a temporary name for a blob: %w", err)
 	}
 	name := filepath.Join(tmpDir, hex.EncodeToString(raw))
 	f, err := l.root.OpenFile(name, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if err != nil {
-		return "", nil, fmt.Errorf("cannot begin a blob: %w", err)
+		return "", nil, fmt.Errorf("cannot create a temporary file for a blob: %w", err)
 	}
 	return name, f, nil
 }
@@ -165,7 +165,7 @@ func (l *Local) makeDir(dir string) error {
 // syncRename makes a rename into dir durable.
 func (l *Local) syncRename(dir string) error {
 	if err := syncDir(l.root, dir); err != nil {
-		return fmt.Errorf("cannot make a blob durable: %w", err)
+		return fmt.Errorf("cannot sync a blob to disk: %w", err)
 	}
 	return nil
 }
@@ -254,7 +254,7 @@ func (l *Local) Has(_ context.Context, key string) (bool, error) {
 		return false, nil
 	}
 	if err != nil {
-		return false, fmt.Errorf("cannot look for blob %s: %w", key, err)
+		return false, fmt.Errorf("cannot stat blob %s: %w", key, err)
 	}
 	return info.Mode().IsRegular(), nil
 }

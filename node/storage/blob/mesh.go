@@ -19,12 +19,12 @@ import (
 const (
 	replicationFactor = 3
 	fetchTimeout      = 30 * time.Second // limits the wait for a missing holder, not a transfer that is making progress
-	retryFirst        = 100 * time.Millisecond
-	retryMax          = 2 * time.Second
+	minRetryDelay     = 100 * time.Millisecond
+	maxRetryDelay     = 2 * time.Second
 	peerTimeout       = 5 * time.Second // a peer that transfers no bytes for this long is abandoned
 )
 
-// Peers is how a Mesh reaches the other nodes. Nodes are addressed by id, and a peer's handlers
+// Peers is how a Mesh reaches the other nodes. Nodes are addressed by ID, and a peer's handlers
 // operate on its Local store. All calls return when their context is done.
 type Peers interface {
 	// Live returns the members that are not gone, including this node.
@@ -50,12 +50,12 @@ type ExternalStore interface {
 
 // Config configures a Mesh.
 type Config struct {
-	Self  string // the id of this node
+	Self  string // this node's ID
 	Local *Local
 	Peers Peers
 	Log   hclog.Logger
-	// Beyond is the external storage that is read when no node has a blob. It may be nil.
-	Beyond ExternalStore
+	// External is the external storage that is read when no node has a blob. It may be nil.
+	External ExternalStore
 	// Leaving reports whether a node is being removed. Such a node receives no copies, but its
 	// blobs are still read and copied to other nodes. Leaving may be nil.
 	Leaving func(node string) bool
@@ -192,10 +192,10 @@ func (m *Mesh) Has(ctx context.Context, key string) (bool, error) {
 
 // hasExternal reports whether a blob is in external storage.
 func (m *Mesh) hasExternal(ctx context.Context, key string) (bool, error) {
-	if m.Beyond == nil {
+	if m.External == nil {
 		return false, nil
 	}
-	r, err := m.Beyond.Get(ctx, key)
+	r, err := m.External.Get(ctx, key)
 	if errors.Is(err, ErrNotFound) {
 		return false, nil
 	}
@@ -229,7 +229,7 @@ func (m *Mesh) fetchShared(ctx context.Context, key string, cause error) error {
 	m.fetching[key] = f
 	m.mu.Unlock()
 	if !errors.Is(cause, ErrNotFound) {
-		m.Log.Warn("a blob cannot be read here, another copy is fetched", "blob", key, "error", cause)
+		m.Log.Warn("cannot read the local copy of a blob; fetching another copy", "blob", key, "error", cause)
 	}
 	f.err = m.fetch(ctx, key)
 	m.mu.Lock()
@@ -242,9 +242,9 @@ func (m *Mesh) fetchShared(ctx context.Context, key string, cause error) error {
 func (m *Mesh) fetch(ctx context.Context, key string) error {
 	limit, cancel := context.WithTimeout(ctx, fetchTimeout)
 	defer cancel()
-	for wait := retryFirst; ; wait = min(2*wait, retryMax) {
+	for wait := minRetryDelay; ; wait = min(2*wait, maxRetryDelay) {
 		err := m.fetchRound(ctx, key)
-		if err != nil && m.Beyond != nil {
+		if err != nil && m.External != nil {
 			err = m.fetchExternal(ctx, key, err)
 		}
 		if err == nil {
@@ -293,7 +293,7 @@ func Content(ctx context.Context, s Store, key string, limit int64) ([]byte, err
 		return nil, err
 	}
 	if size > limit {
-		return nil, errors.Join(fmt.Errorf("blob %s has %d bytes, at most %d can be taken here", key, size, limit), r.Close())
+		return nil, errors.Join(fmt.Errorf("blob %s is %d bytes, and the limit here is %d", key, size, limit), r.Close())
 	}
 	var buf bytes.Buffer
 	_, err = buf.ReadFrom(&contextReader{ctx, r})

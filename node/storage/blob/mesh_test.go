@@ -20,11 +20,11 @@ import (
 )
 
 var (
-	errAway = errors.New("connection refused")
-	errHang = errors.New("does not answer")
-	errGone = errors.New("gone")
-	errEvil = errors.New("gives wrong bytes")
-	errSlow = errors.New("gives a byte every two seconds")
+	errNodeDown   = errors.New("connection refused")
+	errHang       = errors.New("does not answer")
+	errGone       = errors.New("gone")
+	errWrongBytes = errors.New("gives wrong bytes")
+	errSlow       = errors.New("gives a byte every two seconds")
 )
 
 // fakeMesh is a set of local stores whose nodes can be made to fail.
@@ -92,7 +92,7 @@ func (m *fakeMesh) reach(ctx context.Context, node string) (*Local, error) {
 	case fault == errHang:
 		<-ctx.Done()
 		return nil, ctx.Err()
-	case fault != nil && fault != errEvil && fault != errSlow:
+	case fault != nil && fault != errWrongBytes && fault != errSlow:
 		return nil, fault
 	}
 	return m.stores[node], nil
@@ -114,14 +114,14 @@ func (m *fakeMesh) Put(ctx context.Context, node, key string, open func() (io.Re
 func (m *fakeMesh) Get(ctx context.Context, node, key string) (io.ReadCloser, error) {
 	m.mu.Lock()
 	m.gets++
-	evil, slow := m.fault[node] == errEvil, m.fault[node] == errSlow
+	corrupt, slow := m.fault[node] == errWrongBytes, m.fault[node] == errSlow
 	m.mu.Unlock()
 	l, err := m.reach(ctx, node)
 	if err != nil {
 		return nil, err
 	}
 	r, _, err := l.Offer(ctx, key)
-	if evil && err == nil {
+	if corrupt && err == nil {
 		return io.NopCloser(io.MultiReader(strings.NewReader("!"), r)), nil
 	}
 	if slow && err == nil {
@@ -143,7 +143,7 @@ func (r trickle) Read(b []byte) (int, error) {
 }
 
 // A transfer that makes progress is not aborted, however long it takes.
-func TestTransferThatMovesIsNotCutOff(t *testing.T) {
+func TestProgressingTransferIsNotAborted(t *testing.T) {
 	t.Parallel()
 	m := newMesh(t, 2)
 	content := []byte("more than half a minute")
@@ -151,15 +151,15 @@ func TestTransferThatMovesIsNotCutOff(t *testing.T) {
 	must(t, m.stores["n1"].PutKey(t.Context(), key, bytes.NewReader(content)))
 	m.set("n1", errSlow)
 	synctest.Test(t, func(t *testing.T) {
-		begin := time.Now()
+		start := time.Now()
 		got, err := Content(t.Context(), m.store("n0"), key, 100)
-		if took := time.Since(begin); err != nil || !bytes.Equal(got, content) || took < fetchTimeout {
+		if took := time.Since(start); err != nil || !bytes.Equal(got, content) || took < fetchTimeout {
 			t.Errorf("%q %v after %s", got, err, took)
 		}
 	})
 }
 
-func TestCopiesAreOnTheHolders(t *testing.T) {
+func TestCopiesAreOnHolders(t *testing.T) {
 	t.Parallel()
 	m := newMesh(t, 6)
 	for i := range 20 {
@@ -188,7 +188,7 @@ func TestNumberOfCopies(t *testing.T) {
 }
 
 // Adding or removing a node moves only that node's share of the keys.
-func TestRankMovesLittle(t *testing.T) {
+func TestRankMovesFewKeys(t *testing.T) {
 	t.Parallel()
 	nodes := []string{"a", "b", "c", "d", "e"}
 	first := map[string]int{}
@@ -222,26 +222,26 @@ func TestDeadNodeDoesNotStopWrites(t *testing.T) {
 }
 
 // Without a majority, a write waits and reports why. It continues when a node returns.
-func TestBelowMajorityWaitsAndSaysWhy(t *testing.T) {
+func TestPutWithoutMajorityWaitsAndReportsWhy(t *testing.T) {
 	t.Parallel()
 	m := newMesh(t, 3)
 	m.voters = 2
 	m.set("n1", errGone)
-	m.set("n2", errAway)
+	m.set("n2", errNodeDown)
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		_, _, err := m.store("n0").Put(ctx, strings.NewReader("content"))
-		if !errors.Is(err, ErrUnderReplicated) || !errors.Is(err, context.DeadlineExceeded) || !errors.Is(err, errAway) ||
+		if !errors.Is(err, ErrUnderReplicated) || !errors.Is(err, context.DeadlineExceeded) || !errors.Is(err, errNodeDown) ||
 			!strings.Contains(err.Error(), "is on 1 of 2 nodes") || !strings.Contains(err.Error(), "node n2") {
 			t.Errorf("got %v", err)
 		}
 		time.AfterFunc(time.Hour, func() { m.set("n2", nil) })
-		begin := time.Now()
+		start := time.Now()
 		key, _, err := m.store("n0").Put(t.Context(), strings.NewReader("content"))
 		must(t, err)
-		if took := time.Since(begin); took < time.Hour || took > time.Hour+5*time.Second {
-			t.Errorf("went on after %s", took)
+		if took := time.Since(start); took < time.Hour || took > time.Hour+5*time.Second {
+			t.Errorf("continued after %s", took)
 		}
 		if diff := cmp.Diff([]string{"n0", "n2"}, m.nodesWith(key)); diff != "" {
 			t.Error(diff)
@@ -251,7 +251,7 @@ func TestBelowMajorityWaitsAndSaysWhy(t *testing.T) {
 
 // A holder hangs. With more than three nodes, another node takes the copy; with three, the wait
 // ends when the holder dies.
-func TestSlowNodeIsNotWaitedFor(t *testing.T) {
+func TestPutDoesNotWaitForSlowNode(t *testing.T) {
 	t.Parallel()
 	for _, n := range []int{3, 6} {
 		m := newMesh(t, n)
@@ -263,10 +263,10 @@ func TestSlowNodeIsNotWaitedFor(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			gone := time.AfterFunc(1200*time.Millisecond, func() { m.set(hanging, errGone) })
 			defer gone.Stop()
-			begin := time.Now()
+			start := time.Now()
 			key, _, err := m.store(writer).Put(t.Context(), strings.NewReader(content))
 			must(t, err)
-			if took := time.Since(begin); took > 2*time.Second {
+			if took := time.Since(start); took > 2*time.Second {
 				t.Errorf("%d nodes: put took %s", n, took)
 			}
 			if got := m.nodesWith(key); len(got) != min(3, n-1) {
@@ -277,7 +277,7 @@ func TestSlowNodeIsNotWaitedFor(t *testing.T) {
 }
 
 // The holders are unreachable, hang or return wrong data, and a low-ranked node has the copy.
-func TestReadFromWhoeverHasIt(t *testing.T) {
+func TestReadFromAnyNodeWithCopy(t *testing.T) {
 	t.Parallel()
 	m := newMesh(t, 6)
 	content := []byte("content")
@@ -286,16 +286,16 @@ func TestReadFromWhoeverHasIt(t *testing.T) {
 	last, reader := order[5], order[4]
 	must(t, m.stores[last].PutKey(t.Context(), key, bytes.NewReader(content)))
 	must(t, m.stores[order[2]].PutKey(t.Context(), key, bytes.NewReader(content)))
-	m.set(order[0], errAway)
+	m.set(order[0], errNodeDown)
 	m.set(order[1], errHang)
-	m.set(order[2], errEvil)
+	m.set(order[2], errWrongBytes)
 	synctest.Test(t, func(t *testing.T) {
-		begin := time.Now()
+		start := time.Now()
 		got, err := Content(t.Context(), m.store(reader), key, 100)
 		if err != nil || !bytes.Equal(got, content) {
 			t.Errorf("%q %v", got, err)
 		}
-		if took := time.Since(begin); took > peerTimeout+time.Second {
+		if took := time.Since(start); took > peerTimeout+time.Second {
 			t.Errorf("read after %s", took)
 		}
 		if !slices.Contains(m.nodesWith(key), reader) {
@@ -310,26 +310,26 @@ func TestReadFromWhoeverHasIt(t *testing.T) {
 }
 
 // A missing holder is retried for half a minute before the operation gives up.
-func TestMissingHolderIsTriedForHalfAMinute(t *testing.T) {
+func TestMissingHolderIsRetriedUntilTimeout(t *testing.T) {
 	t.Parallel()
 	m := newMesh(t, 3)
 	content := []byte("content")
 	key := KeyOf(content)
 	synctest.Test(t, func(t *testing.T) {
-		begin := time.Now()
+		start := time.Now()
 		_, _, err := m.store("n0").Open(t.Context(), key)
-		if took := time.Since(begin); !errors.Is(err, ErrNotFound) || took != fetchTimeout || !strings.Contains(err.Error(), "blob not found: "+key) {
+		if took := time.Since(start); !errors.Is(err, ErrNotFound) || took != fetchTimeout || !strings.Contains(err.Error(), "blob not found: "+key) {
 			t.Errorf("%v after %s", err, took)
 		}
-		m.set("n1", errAway)
+		m.set("n1", errNodeDown)
 		if _, _, err = m.store("n0").Open(t.Context(), key); !errors.Is(err, ErrUnavailable) || errors.Is(err, ErrNotFound) {
-			t.Errorf("with a node away: %v", err)
+			t.Errorf("with a node down: %v", err)
 		}
 		must(t, m.stores["n1"].PutKey(t.Context(), key, bytes.NewReader(content)))
 		time.AfterFunc(20*time.Second, func() { m.set("n1", nil) })
-		begin = time.Now()
+		start = time.Now()
 		got, err := Content(t.Context(), m.store("n0"), key, 100)
-		if took := time.Since(begin); err != nil || !bytes.Equal(got, content) || took < 20*time.Second || took > 23*time.Second {
+		if took := time.Since(start); err != nil || !bytes.Equal(got, content) || took < 20*time.Second || took > 23*time.Second {
 			t.Errorf("%q %v after %s", got, err, took)
 		}
 	})
@@ -343,14 +343,14 @@ func TestOneFetchForManyReaders(t *testing.T) {
 	key := KeyOf(content)
 	must(t, m.stores["n1"].PutKey(t.Context(), key, bytes.NewReader(content)))
 	synctest.Test(t, func(t *testing.T) {
-		m.set("n1", errAway)
+		m.set("n1", errNodeDown)
 		s := m.store("n0")
 		short, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		var wg sync.WaitGroup
 		wg.Go(func() {
 			if _, _, err := s.Open(short, key); !errors.Is(err, context.DeadlineExceeded) {
-				t.Errorf("the impatient one: %v", err)
+				t.Errorf("the reader with a short timeout: %v", err)
 			}
 		})
 		synctest.Wait()
@@ -370,7 +370,7 @@ func TestOneFetchForManyReaders(t *testing.T) {
 }
 
 // A read repairs a damaged copy from the other nodes.
-func TestDamagedCopyIsHealedFromOthers(t *testing.T) {
+func TestDamagedCopyIsRepairedFromPeers(t *testing.T) {
 	t.Parallel()
 	m := newMesh(t, 3)
 	content := []byte("content")

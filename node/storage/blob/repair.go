@@ -49,20 +49,20 @@ func (l *Local) Keys() iter.Seq2[string, error] {
 
 // RepairResult is the result of Repair.
 type RepairResult struct {
-	Looked int   // local blobs examined
-	Copied int   // copies made on other nodes
-	Failed int   // copies that could not be made
-	Err    error // the last failure
+	Examined int   // local blobs examined
+	Copied   int   // copies made on other nodes
+	Failed   int   // copies that could not be made
+	Err      error // the last failure
 }
 
-// Missing asks a node which of the keys it does not have.
-type Missing func(ctx context.Context, node string, keys []string) ([]string, error)
+// MissingFunc asks a node which of the keys it does not have.
+type MissingFunc func(ctx context.Context, node string, keys []string) ([]string, error)
 
 // Repair checks which nodes have copies of the local blobs, and creates the missing copies on the
 // blobs' holders. Copies are missing after nodes have left or joined. Of the nodes that have a
 // blob, the highest-ranked one makes the copies. A blob that is kept in external storage and is not
 // leased needs none.
-func (m *Mesh) Repair(ctx context.Context, ask Missing) (r RepairResult, err error) {
+func (m *Mesh) Repair(ctx context.Context, ask MissingFunc) (r RepairResult, err error) {
 	var batch []string
 	for key, err := range m.Local.Keys() {
 		if err != nil {
@@ -80,8 +80,8 @@ func (m *Mesh) Repair(ctx context.Context, ask Missing) (r RepairResult, err err
 	return r, ctx.Err()
 }
 
-func (m *Mesh) repairBatch(ctx context.Context, ask Missing, keys []string, r *RepairResult) {
-	r.Looked += len(keys)
+func (m *Mesh) repairBatch(ctx context.Context, ask MissingFunc, keys []string, r *RepairResult) {
+	r.Examined += len(keys)
 	asked, holders := map[string][]string{}, map[string][]string{}
 	for _, key := range keys {
 		live, need := m.targets(key)
@@ -143,41 +143,41 @@ func (m *Mesh) repairOne(ctx context.Context, key string, holders []string, lack
 // keptExternally reports whether a blob needs no copies on nodes, because it is in external storage
 // and not leased.
 func (m *Mesh) keptExternally(ctx context.Context, key string) bool {
-	if m.Beyond == nil || m.Local.leased(key) {
+	if m.External == nil || m.Local.leased(key) {
 		return false
 	}
-	keeps, err := m.Beyond.Keeps(ctx, key)
+	keeps, err := m.External.Keeps(ctx, key)
 	return err == nil && keeps
 }
 
 // Scrub reads all local blobs once, at a limited rate, and refetches the corrupt ones. It returns
 // how many were corrupt, and for how many of those no other node has an intact copy.
-func (m *Mesh) Scrub(ctx context.Context) (damaged, lost int, err error) {
+func (m *Mesh) Scrub(ctx context.Context) (corrupt, lost int, err error) {
 	for key, err := range m.Local.Keys() {
 		if err != nil {
-			return damaged, lost, err
+			return corrupt, lost, err
 		}
-		began := time.Now()
+		start := time.Now()
 		r, size, err := m.Local.Open(ctx, key)
 		switch {
 		case err == nil:
 			_ = r.Close()
 		case ctx.Err() != nil:
-			return damaged, lost, ctx.Err()
+			return corrupt, lost, ctx.Err()
 		case errors.Is(err, ErrNotFound):
 		default:
-			damaged++
-			m.Log.Error("a blob is damaged on this node's disk", "blob", key, "error", err)
+			corrupt++
+			m.Log.Error("blob is corrupt on this node's disk", "blob", key, "error", err)
 			if err := m.fetchShared(ctx, key, err); err != nil {
 				lost++
-				m.Log.Error("no whole copy of a damaged blob was found", "blob", key, "error", err)
+				m.Log.Error("found no intact copy of a corrupt blob", "blob", key, "error", err)
 			}
 		}
-		if !clock.Pause(ctx, time.Duration(size)*time.Second/scrubRate-time.Since(began)) {
-			return damaged, lost, ctx.Err()
+		if !clock.Pause(ctx, time.Duration(size)*time.Second/scrubRate-time.Since(start)) {
+			return corrupt, lost, ctx.Err()
 		}
 	}
-	return damaged, lost, nil
+	return corrupt, lost, nil
 }
 
 // Missing returns the keys whose blobs are not stored locally.

@@ -30,7 +30,7 @@ func (m *fakeMesh) holders(key string) []string {
 	return out
 }
 
-func TestCopiesAreMadeAnew(t *testing.T) {
+func TestRepairRestoresCopies(t *testing.T) {
 	t.Parallel()
 	m := newMesh(t, 4)
 	var keys []string
@@ -43,9 +43,9 @@ func TestCopiesAreMadeAnew(t *testing.T) {
 	}
 	m.set("n1", errGone)
 	m.stores["n4"] = local(t) // replaces n1
-	m.set("n3", errAway)      // does not answer
+	m.set("n3", errNodeDown)  // does not answer
 	first, err := m.store("n0").Repair(t.Context(), m.Missing)
-	if err != nil || first.Looked == 0 || first.Failed == 0 {
+	if err != nil || first.Examined == 0 || first.Failed == 0 {
 		t.Fatalf("%+v %v", first, err)
 	}
 	m.set("n3", nil)
@@ -75,7 +75,7 @@ func TestCopiesAreMadeAnew(t *testing.T) {
 	}
 }
 
-func TestOneHolderMakesTheCopies(t *testing.T) {
+func TestOnlyOneHolderRepairs(t *testing.T) {
 	t.Parallel()
 	m := newMesh(t, 3)
 	key, _, err := m.store("n0").Put(t.Context(), bytes.NewReader([]byte("value")))
@@ -86,9 +86,9 @@ func TestOneHolderMakesTheCopies(t *testing.T) {
 	m.set("n1", errGone)
 	made := 0
 	for _, n := range []string{"n0", "n2"} { // both see that it is missing
-		asked := map[string]bool{"n3": true}
+		missing := map[string]bool{"n3": true}
 		var r RepairResult
-		m.store(n).repairOne(t.Context(), key, Rank(key, []string{"n0", "n2", "n3"}), func(node string) (bool, bool) { return asked[node], true }, &r)
+		m.store(n).repairOne(t.Context(), key, Rank(key, []string{"n0", "n2", "n3"}), func(node string) (bool, bool) { return missing[node], true }, &r)
 		made += r.Copied
 	}
 	if made != 1 {
@@ -96,7 +96,7 @@ func TestOneHolderMakesTheCopies(t *testing.T) {
 	}
 }
 
-func TestScrubReplacesWhatIsDamaged(t *testing.T) {
+func TestScrubReplacesDamagedBlobs(t *testing.T) {
 	t.Parallel()
 	m := newMesh(t, 3)
 	var keys []string
@@ -107,7 +107,7 @@ func TestScrubReplacesWhatIsDamaged(t *testing.T) {
 		}
 		keys = append(keys, key)
 	}
-	rot := func(node, key string) {
+	corrupt := func(node, key string) {
 		_, file := blobPath(key)
 		at := filepath.Join(m.stores[node].dir, file)
 		if err := os.Chmod(at, 0o600); err != nil {
@@ -117,7 +117,7 @@ func TestScrubReplacesWhatIsDamaged(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	rot("n0", keys[1])
+	corrupt("n0", keys[1])
 	damaged, lost, err := m.store("n0").Scrub(t.Context())
 	if damaged != 1 || lost != 0 || err != nil {
 		t.Errorf("%d damaged, %d lost, %v", damaged, lost, err)
@@ -137,10 +137,10 @@ func TestScrubReplacesWhatIsDamaged(t *testing.T) {
 	}
 }
 
-// fakeBeyond is an external store that maps keys to contents.
-type fakeBeyond map[string]string
+// fakeExternal is an external store that maps keys to contents.
+type fakeExternal map[string]string
 
-func (f fakeBeyond) Get(_ context.Context, key string) (io.ReadCloser, error) {
+func (f fakeExternal) Get(_ context.Context, key string) (io.ReadCloser, error) {
 	text, ok := f[key]
 	if !ok {
 		return nil, notFound(key)
@@ -148,13 +148,13 @@ func (f fakeBeyond) Get(_ context.Context, key string) (io.ReadCloser, error) {
 	return io.NopCloser(strings.NewReader(text)), nil
 }
 
-func (f fakeBeyond) Keeps(_ context.Context, key string) (bool, error) {
+func (f fakeExternal) Keeps(_ context.Context, key string) (bool, error) {
 	_, ok := f[key]
 	return ok, nil
 }
 
 // A blob that is in an external store needs no copies on the nodes, unless it is leased.
-func TestWhatIsKeptBeyondIsNotCopiedAnew(t *testing.T) {
+func TestExternallyStoredBlobIsNotReplicated(t *testing.T) {
 	t.Parallel()
 	m := newMesh(t, 3)
 	for i := range 3 {
@@ -162,7 +162,7 @@ func TestWhatIsKeptBeyondIsNotCopiedAnew(t *testing.T) {
 	}
 	n0 := m.store("n0")
 	kept, alone := KeyOf([]byte("kept")), KeyOf([]byte("alone"))
-	n0.Beyond = fakeBeyond{kept: "kept"}
+	n0.External = fakeExternal{kept: "kept"}
 	for _, text := range []string{"kept", "alone"} {
 		must(t, m.stores["n0"].PutKey(t.Context(), KeyOf([]byte(text)), strings.NewReader(text)))
 	}

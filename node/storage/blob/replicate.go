@@ -16,13 +16,13 @@ import (
 func (m *Mesh) replicate(ctx context.Context, key string, size int64) error {
 	have := map[string]bool{m.Self: true}
 	warned := false
-	for wait := retryFirst; ; wait = min(2*wait, retryMax) {
+	for wait := minRetryDelay; ; wait = min(2*wait, maxRetryDelay) {
 		roundErr := m.replicateRound(ctx, key, size, have)
 		if roundErr == nil || errors.Is(roundErr, ErrFull) {
 			return roundErr // full disks may stay full for a long time
 		}
 		if !warned && ctx.Err() == nil {
-			m.Log.Warn("a blob waits for more copies", "blob", key, "error", roundErr)
+			m.Log.Warn("blob is waiting for more copies", "blob", key, "error", roundErr)
 			warned = true
 		}
 		if !clock.Pause(ctx, wait) {
@@ -56,25 +56,25 @@ func (m *Mesh) replicateRound(ctx context.Context, key string, size int64, have 
 	defer hedge.Stop()
 	live, need := m.targets(key)
 	answers := make(chan copyResult, len(live))
-	next, busy, good, slow := 0, 0, 0, 0
+	next, inFlight, good, slow := 0, 0, 0, 0
 	var failed, fullErrs []error
 	for good < need {
-		for next < len(live) && good+busy < need+slow {
+		for next < len(live) && good+inFlight < need+slow {
 			node := live[next]
 			next++
 			if have[node] {
 				good++
 				continue
 			}
-			busy++
+			inFlight++
 			go func() { answers <- copyResult{node, m.copyTo(ctx, node, key)} }()
 		}
-		if busy == 0 {
+		if inFlight == 0 {
 			break
 		}
 		select {
 		case a := <-answers:
-			busy--
+			inFlight--
 			if a.err != nil {
 				err := fmt.Errorf("node %s: %w", a.node, a.err)
 				if errors.Is(err, ErrFull) { // a full node counts as gone
@@ -96,7 +96,7 @@ func (m *Mesh) replicateRound(ctx context.Context, key string, size int64, have 
 	if good >= need {
 		return nil
 	}
-	why := fmt.Errorf("%w: %s is on %d of %d nodes, %d are live", ErrUnderReplicated, key, good, need, len(live))
+	why := fmt.Errorf("%w: %s is on %d of %d required nodes; %d are live", ErrUnderReplicated, key, good, need, len(live))
 	switch {
 	case len(failed) > 0: // these failures may be transient
 		for _, err := range fullErrs {

@@ -44,12 +44,12 @@ func TestConformance(t *testing.T) {
 		"mesh of one":     func(t *testing.T) Store { return newMesh(t, 1).store("n0") },
 		"mesh of five":    func(t *testing.T) Store { return newMesh(t, 5).store("n0") },
 		"read elsewhere":  func(t *testing.T) Store { m := newMesh(t, 5); return split{m.store("n1"), m.store("n4")} },
-		"kept beyond":     func(t *testing.T) Store { return newDropped(t) },
-		"one of six away": func(t *testing.T) Store { m := newMesh(t, 6); m.set("n3", errAway); return m.store("n0") },
+		"kept externally": func(t *testing.T) Store { return newDropped(t) },
+		"one of six down": func(t *testing.T) Store { m := newMesh(t, 6); m.set("n3", errNodeDown); return m.store("n0") },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			conform(t, make(t))
+			checkConformance(t, make(t))
 		})
 	}
 }
@@ -57,29 +57,29 @@ func TestConformance(t *testing.T) {
 // dropped is a mesh whose nodes keep no blobs: all blobs are in the external store.
 type dropped struct {
 	*Mesh
-	beyond fakeBeyond
-	mu     *sync.Mutex // guards beyond
+	external fakeExternal
+	mu       *sync.Mutex // guards external
 }
 
 func newDropped(t *testing.T) *dropped {
-	d := &dropped{newMesh(t, 1).store("n0"), fakeBeyond{}, &sync.Mutex{}}
-	d.Beyond = lockedBeyond{d}
+	d := &dropped{newMesh(t, 1).store("n0"), fakeExternal{}, &sync.Mutex{}}
+	d.External = lockedExternal{d}
 	return d
 }
 
-// lockedBeyond accesses the external store of d under its mutex.
-type lockedBeyond struct{ d *dropped }
+// lockedExternal accesses the external store of d under its mutex.
+type lockedExternal struct{ d *dropped }
 
-func (l lockedBeyond) Get(ctx context.Context, key string) (io.ReadCloser, error) {
+func (l lockedExternal) Get(ctx context.Context, key string) (io.ReadCloser, error) {
 	l.d.mu.Lock()
 	defer l.d.mu.Unlock()
-	return l.d.beyond.Get(ctx, key)
+	return l.d.external.Get(ctx, key)
 }
 
-func (l lockedBeyond) Keeps(ctx context.Context, key string) (bool, error) {
+func (l lockedExternal) Keeps(ctx context.Context, key string) (bool, error) {
 	l.d.mu.Lock()
 	defer l.d.mu.Unlock()
-	return l.d.beyond.Keeps(ctx, key)
+	return l.d.external.Keeps(ctx, key)
 }
 
 func (d *dropped) Put(ctx context.Context, r io.Reader) (string, int64, error) {
@@ -107,7 +107,7 @@ func (d *dropped) drop(ctx context.Context, key string) error {
 	if err != nil {
 		return err
 	}
-	d.beyond[key] = string(content)
+	d.external[key] = string(content)
 	return d.Local.root.Remove(fileOf(key))
 }
 
@@ -123,7 +123,7 @@ func (s split) Open(ctx context.Context, key string) (io.ReadCloser, int64, erro
 }
 func (s split) Has(ctx context.Context, key string) (bool, error) { return s.r.Has(ctx, key) }
 
-func conform(t *testing.T, s Store) {
+func checkConformance(t *testing.T, s Store) {
 	ctx := t.Context()
 	for _, content := range [][]byte{nil, []byte("x"), []byte("hello"), bytes.Repeat([]byte("0123456789abcdef"), 1<<15)} {
 		for range 2 { // Put is idempotent
@@ -138,7 +138,7 @@ func conform(t *testing.T, s Store) {
 			}
 			got, err := Content(ctx, s, key, 1<<20)
 			if err != nil || !bytes.Equal(got, content) {
-				t.Errorf("%d bytes came back as %d: %v", len(content), len(got), err)
+				t.Errorf("%d bytes were read back as %d: %v", len(content), len(got), err)
 			}
 		}
 	}
@@ -147,19 +147,19 @@ func conform(t *testing.T, s Store) {
 	}
 	absent := KeyOf([]byte("absent"))
 	if err := s.PutKey(ctx, absent, strings.NewReader("other")); !errors.Is(err, ErrHashMismatch) {
-		t.Errorf("put under a wrong key: %v", err)
+		t.Errorf("put with a wrong key: %v", err)
 	}
 	if ok, err := s.Has(ctx, absent); ok || (err != nil && !errors.Is(err, ErrUnavailable)) {
-		t.Errorf("has of what is absent: %v %v", ok, err)
+		t.Errorf("Has for an absent blob: %v %v", ok, err)
 	}
-	broken := io.MultiReader(strings.NewReader("half"), failing{})
+	broken := io.MultiReader(strings.NewReader("half"), failingReader{})
 	if _, _, err := s.Put(ctx, broken); !errors.Is(err, errBroken) {
 		t.Errorf("put from a broken reader: %v", err)
 	}
-	over, cancel := context.WithCancel(ctx)
+	canceled, cancel := context.WithCancel(ctx)
 	cancel()
-	if _, _, err := s.Put(over, strings.NewReader("late")); !errors.Is(err, context.Canceled) {
-		t.Errorf("put after the context ended: %v", err)
+	if _, _, err := s.Put(canceled, strings.NewReader("late")); !errors.Is(err, context.Canceled) {
+		t.Errorf("put after the context was canceled: %v", err)
 	}
 	for _, key := range badKeys() {
 		_, _, open := s.Open(ctx, key)
@@ -175,9 +175,9 @@ func conform(t *testing.T, s Store) {
 
 var errBroken = errors.New("broken")
 
-type failing struct{}
+type failingReader struct{}
 
-func (failing) Read([]byte) (int, error) { return 0, errBroken }
+func (failingReader) Read([]byte) (int, error) { return 0, errBroken }
 
 func badKeys() []string {
 	good := KeyOf(nil)
@@ -205,7 +205,7 @@ func FuzzKeys(f *testing.F) {
 }
 
 // No operation escapes the directory, even if it contains symbolic links.
-func TestNothingLeavesTheDirectory(t *testing.T) {
+func TestNothingEscapesDirectory(t *testing.T) {
 	t.Parallel()
 	outside := t.TempDir()
 	l := local(t)
@@ -215,10 +215,10 @@ func TestNothingLeavesTheDirectory(t *testing.T) {
 	must(t, os.WriteFile(filepath.Join(outside, key[2:4], key[4:]), content, 0o600))
 	must(t, os.Symlink(outside, filepath.Join(l.dir, blobDir, key[:2])))
 	if _, _, err := l.Open(t.Context(), key); err == nil {
-		t.Error("a blob outside of the directory was read")
+		t.Error("a blob outside the directory was read")
 	}
 	if _, err := l.Path(t.Context(), key); err == nil {
-		t.Error("a path outside of the directory was given")
+		t.Error("a path outside the directory was returned")
 	}
 	must(t, os.RemoveAll(filepath.Join(outside, key[2:4])))
 	if _, _, err := l.Put(t.Context(), bytes.NewReader(content)); err == nil {
@@ -231,7 +231,7 @@ func TestNothingLeavesTheDirectory(t *testing.T) {
 }
 
 // Every flipped or missing byte is detected, and another Put repairs the blob.
-func TestDamageIsNeverServed(t *testing.T) {
+func TestDamagedBlobIsNeverServed(t *testing.T) {
 	t.Parallel()
 	l := local(t)
 	content := []byte("some content")
@@ -257,7 +257,7 @@ func TestDamageIsNeverServed(t *testing.T) {
 	}
 }
 
-func TestHalfWrittenFilesAreRemovedAtOpen(t *testing.T) {
+func TestPartialFilesAreRemovedOnOpen(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	for range 2 {
@@ -267,7 +267,7 @@ func TestHalfWrittenFilesAreRemovedAtOpen(t *testing.T) {
 		if err != nil || len(left) != 0 {
 			t.Errorf("left: %v %v", left, err)
 		}
-		_, f, err := l.temp()
+		_, f, err := l.createTemp()
 		must(t, err)
 		must(t, f.Close())
 		key, _, err := l.Put(t.Context(), strings.NewReader("kept"))
@@ -278,7 +278,7 @@ func TestHalfWrittenFilesAreRemovedAtOpen(t *testing.T) {
 	}
 }
 
-func TestManyWritersOfOneBlob(t *testing.T) {
+func TestConcurrentWritersOfOneBlob(t *testing.T) {
 	t.Parallel()
 	l := local(t)
 	var wg sync.WaitGroup

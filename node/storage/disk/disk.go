@@ -23,7 +23,7 @@ type Disk struct {
 	Reserve   int64                 // bytes that stay free for the state
 	Free      func() (int64, error) // free bytes; uses statfs except in tests
 
-	mu         sync.Mutex // guards the next two
+	mu         sync.Mutex // guards the next two fields
 	left       int64
 	measuredAt time.Time
 }
@@ -33,7 +33,7 @@ func New(node, dir string, reserve int64) *Disk {
 	return &Disk{node: node, dir: dir, Reserve: reserve, Free: func() (int64, error) {
 		var s unix.Statfs_t
 		if err := unix.Statfs(dir, &s); err != nil {
-			return 0, fmt.Errorf("cannot look at the disk of %s: %w", dir, err)
+			return 0, fmt.Errorf("cannot check free disk space in %s: %w", dir, err)
 		}
 		return int64(s.Bavail) * s.Bsize, nil
 	}}
@@ -45,7 +45,7 @@ func Unsafe(dir, kind string) string {
 	if kind != "NFS" && kind != "SMB" {
 		return ""
 	}
-	return fmt.Sprintf("the data directory %s is on %s, where locks and written data may get lost: name one on a local disk with --data-dir", dir, kind)
+	return fmt.Sprintf("the data directory %s is on %s, where locks and written data can be lost: use --data-dir to choose a directory on a local disk", dir, kind)
 }
 
 // CheckSpace returns blob.ErrFull if no space is free beyond the reserve. This node's own work may
@@ -56,19 +56,19 @@ func (d *Disk) CheckSpace(own bool) error {
 	if time.Since(d.measuredAt) >= freeSpaceTTL {
 		left, err := d.Free()
 		if err != nil {
-			return nil // the write will give the error
+			return nil // the write will report the error
 		}
 		d.left, d.measuredAt = left, time.Now()
 	}
 	if d.left >= d.Reserve || own && d.left >= d.Reserve/2 {
 		return nil
 	}
-	return fmt.Errorf("%w: node %s has %s left in %s and keeps %s (--disk-reserve) for the state", blob.ErrFull, d.node,
+	return fmt.Errorf("%w: node %s has %s free in %s and reserves %s (--disk-reserve) for the state", blob.ErrFull, d.node,
 		humanize.IBytes(uint64(d.left)), d.dir, humanize.IBytes(uint64(d.Reserve)))
 }
 
-// CancelWhenFull returns a context that is cancelled when there is no space left for this node's
-// own work. The caller must call done.
+// CancelWhenFull returns a context that is canceled when there is no space left for this node's own
+// work. The caller must call done.
 func (d *Disk) CancelWhenFull(ctx context.Context) (watched context.Context, done func()) {
 	watched, cancel := context.WithCancelCause(ctx)
 	go func() {

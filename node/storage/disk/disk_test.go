@@ -19,7 +19,7 @@ func TestUnsafeDisks(t *testing.T) {
 	}
 }
 
-func TestTheReserveIsKept(t *testing.T) {
+func TestReserveIsKeptFree(t *testing.T) {
 	t.Parallel()
 	left, failed := int64(100), error(nil)
 	d := &Disk{node: "n1", dir: "/data", Reserve: 80, Free: func() (int64, error) { return left, failed }}
@@ -32,21 +32,21 @@ func TestTheReserveIsKept(t *testing.T) {
 			t.Errorf("%d left: %v, %v", c.left, others, own)
 		}
 	}
-	if err := d.CheckSpace(false); !errors.Is(err, blob.ErrFull) || !strings.Contains(err.Error(), "node n1 has 0 B left in /data and keeps 80 B (--disk-reserve)") {
+	if err := d.CheckSpace(false); !errors.Is(err, blob.ErrFull) || !strings.Contains(err.Error(), "node n1 has 0 B free in /data and reserves 80 B (--disk-reserve)") {
 		t.Errorf("%v", err)
 	}
 	left = 100
 	if d.CheckSpace(false) == nil {
-		t.Error("the disk is looked at for every byte")
+		t.Error("free space is measured on every write")
 	}
 	d.measuredAt, failed = time.Time{}, errors.New("no such disk")
 	if err := d.CheckSpace(false); err != nil {
-		t.Errorf("a disk that cannot be looked at: %v", err)
+		t.Errorf("a disk that cannot be measured: %v", err)
 	}
 	left, d.measuredAt, failed = 0, time.Time{}, nil
 	ctx, done := d.CancelWhenFull(t.Context())
 	defer done()
 	if <-ctx.Done(); !errors.Is(context.Cause(ctx), blob.ErrFull) {
-		t.Errorf("what fills the disk is ended because of %v", context.Cause(ctx))
+		t.Errorf("the write that fills the disk was canceled with %v", context.Cause(ctx))
 	}
 }

@@ -22,7 +22,7 @@ const (
 )
 
 var (
-	errOutOfTime = errors.New("this poll has no time left to read files")
+	errOutOfTime = errors.New("this poll ran out of time to read files")
 	errChanged   = errors.New("the file has changed since it was listed")
 )
 
@@ -45,9 +45,9 @@ func newDigest(method byte, sum []byte) (d digest) {
 
 // hasher computes the digests for one poll.
 type hasher struct {
-	source *state.Source
-	open   func(path string) (*os.File, error)
-	began  time.Time
+	source  *state.Source
+	open    func(path string) (*os.File, error)
+	started time.Time
 }
 
 func (h *hasher) method(f File) byte {
@@ -66,9 +66,9 @@ func (h *hasher) digest(f File, limit time.Duration) (digest, error) {
 		return newDigest(method, sum.Sum(nil)), nil
 	case s3.IsURL(f.Path):
 		return digest{}, errors.New("the server lists it without an ETag")
-	case h.began.IsZero():
-		h.began = time.Now()
-	case time.Since(h.began) > limit:
+	case h.started.IsZero():
+		h.started = time.Now()
+	case time.Since(h.started) > limit:
 		return digest{}, errOutOfTime
 	}
 	file, err := h.open(f.Path)

@@ -56,7 +56,7 @@ func ParseExclusions(texts []string) (all Exclusions, err error) {
 		e := exclusion{absolute: strings.HasPrefix(text, "/") || s3.IsURL(text)}
 		plain := strings.TrimPrefix(strings.TrimPrefix(text, "./"), "*/") // "*/done/*" is interpreted as by fnmatch
 		if plain == "" || plain == "/" {
-			return nil, errors.New("exclude has an empty pattern")
+			return nil, errors.New("exclude contains an empty pattern")
 		}
 		if rest, dir := strings.CutSuffix(plain, "/"); dir {
 			plain = rest + "/*"

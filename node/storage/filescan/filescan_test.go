@@ -110,7 +110,7 @@ func (w *watcher) play(steps ...step) {
 func (w *watcher) wantNote(text string) {
 	w.Helper()
 	if notes := strings.Join(w.last.Notes(), "\n"); !strings.Contains(notes, text) {
-		w.Errorf("no note has %q:\n%s", text, notes)
+		w.Errorf("no note contains %q:\n%s", text, notes)
 	}
 }
 
@@ -125,7 +125,7 @@ func playAll(t *testing.T, scenarios map[string]scenario) {
 	}
 }
 
-func TestWhenAFileGetsItsRun(t *testing.T) {
+func TestWhenFileTriggersRun(t *testing.T) {
 	t.Parallel()
 	const day = 24 * 60 * 60
 	a, grown, b := at(0, "a", "1"), at(1, "a", "12"), at(0, "b", "2")
@@ -136,9 +136,9 @@ func TestWhenAFileGetsItsRun(t *testing.T) {
 		"the clock goes back":   {rest, []step{poll(3600, "", a), poll(0, "", a), poll(10, "a", a), poll(-3600, "", a)}},
 		"renamed, then changed": {steps: []step{poll(0, "a", a, a), poll(1, "", a), poll(2, "a", grown)}},
 		"oldest first":          {steps: []step{poll(9, "z a b", at(2, "b", ""), at(2, "a", ""), at(1, "z", ""))}},
-		"a share that is away":  {steps: []step{poll(0, "a", a), poll(1, ""), poll(90*day, ""), poll(91*day, "", a)}},
-		"gone for long":         {steps: []step{poll(0, "a b", a, b), poll(1, "", b), poll(31*day, "", b), poll(32*day, "a", a, b)}},
-		"not those that exist":  {state.Source{SkipExisting: true}, []step{poll(0, "", a), poll(1, "b", a, b)}},
+		"an unavailable share":  {steps: []step{poll(0, "a", a), poll(1, ""), poll(90*day, ""), poll(91*day, "", a)}},
+		"gone for a long time":  {steps: []step{poll(0, "a b", a, b), poll(1, "", b), poll(31*day, "", b), poll(32*day, "a", a, b)}},
+		"skip existing files":   {state.Source{SkipExisting: true}, []step{poll(0, "", a), poll(1, "b", a, b)}},
 		"none existed":          {state.Source{SkipExisting: true}, []step{poll(0, ""), poll(1, "a", a)}},
 		"a batch waits for all": {batch, []step{poll(0, "", a), poll(10, "", a, b), poll(20, "a b", a, b)}},
 		"but not forever":       {batch, []step{poll(0, "", b), poll(300, "", b, a), poll(310, "b", b, grown)}},
@@ -152,22 +152,22 @@ func TestContentDecidesWhenSizeAndTimeAreEqual(t *testing.T) {
 	one, two, three := at(0, "a", "1"), copied(5, at(0, "a", "2")), copied(9, at(0, "a", "3"))
 	rest, content := state.Source{Rest: 10_000}, state.Source{ByContent: true}
 	playAll(t, map[string]scenario{
-		"replaced":           {steps: []step{poll(0, "a", one), poll(1, ""), poll(5, "a", two), poll(6, "", two), poll(7, "a", copied(7, one))}},
-		"only a new ctime":   {steps: []step{poll(0, "a", one), poll(1, "", copied(1, one))}},
-		"touch":              {steps: []step{poll(0, "a", one), poll(1, "a", at(1, "a", "1"))}},
-		"a new path":         {steps: []step{poll(0, "a", one), poll(1, "b", movedTo("b", one)), poll(2, "sub/b", movedTo("sub/b", one))}},
-		"changes need rest":  {rest, []step{poll(0, "", one), poll(10, "a", one), poll(11, "", two), poll(20, "", three), poll(29, "", three), poll(30, "a", three)}},
-		"changed and back":   {rest, []step{poll(0, "", one), poll(10, "a", one), poll(11, "", two), poll(12, "", copied(12, one)), poll(99, "", copied(12, one))}},
-		"chmod all the time": {rest, []step{poll(0, "", one), poll(5, "", copied(5, one)), poll(10, "", copied(10, one)), poll(15, "a", copied(15, one))}},
-		"existing, replaced": {state.Source{SkipExisting: true}, []step{poll(0, "", one), poll(5, "a", two)}},
+		"replaced":             {steps: []step{poll(0, "a", one), poll(1, ""), poll(5, "a", two), poll(6, "", two), poll(7, "a", copied(7, one))}},
+		"only a new ctime":     {steps: []step{poll(0, "a", one), poll(1, "", copied(1, one))}},
+		"touch":                {steps: []step{poll(0, "a", one), poll(1, "a", at(1, "a", "1"))}},
+		"a new path":           {steps: []step{poll(0, "a", one), poll(1, "b", movedTo("b", one)), poll(2, "sub/b", movedTo("sub/b", one))}},
+		"changes must settle":  {rest, []step{poll(0, "", one), poll(10, "a", one), poll(11, "", two), poll(20, "", three), poll(29, "", three), poll(30, "a", three)}},
+		"changed and reverted": {rest, []step{poll(0, "", one), poll(10, "a", one), poll(11, "", two), poll(12, "", copied(12, one)), poll(99, "", copied(12, one))}},
+		"repeated chmod":       {rest, []step{poll(0, "", one), poll(5, "", copied(5, one)), poll(10, "", copied(10, one)), poll(15, "a", copied(15, one))}},
+		"existing, replaced":   {state.Source{SkipExisting: true}, []step{poll(0, "", one), poll(5, "a", two)}},
 
-		"by content: moved":    {content, []step{poll(0, "a", one), poll(1, "", movedTo("b", one)), poll(2, "", movedTo("b", one))}},
-		"by content: restored": {content, []step{poll(0, "a", one), poll(1, "", at(-1, "a", "1")), poll(5, "a", two)}},
-		"by content: twins":    {content, []step{poll(0, "a", one, at(1, "b", "1")), poll(1, "", one, at(1, "b", "1"))}},
+		"by content: moved":      {content, []step{poll(0, "a", one), poll(1, "", movedTo("b", one)), poll(2, "", movedTo("b", one))}},
+		"by content: restored":   {content, []step{poll(0, "a", one), poll(1, "", at(-1, "a", "1")), poll(5, "a", two)}},
+		"by content: duplicates": {content, []step{poll(0, "a", one, at(1, "b", "1")), poll(1, "", one, at(1, "b", "1"))}},
 	})
 }
 
-func TestMovingAFileBelowThePatternDoesNotLoop(t *testing.T) {
+func TestMovingFileWithinPatternDoesNotLoop(t *testing.T) {
 	t.Parallel()
 	a := at(0, "in/a", "1")
 	w := &watcher{T: t}
@@ -186,15 +186,15 @@ func TestMovingAFileBelowThePatternDoesNotLoop(t *testing.T) {
 	w.play(poll(0, "a", object(0, "a")), poll(5, "", object(5, "done/a")))
 }
 
-func TestADeliveryToAnOutputDirectoryIsNoMove(t *testing.T) {
+func TestDeliveryToOutputDirectoryIsNotAMove(t *testing.T) {
 	t.Parallel()
 	a, copied := at(0, "in/a", "1"), at(1, "done/a", "1")
 	playAll(t, map[string]scenario{
-		"the other file is still there": {steps: []step{poll(0, "in/a", a), poll(1, "archive/a", a, at(1, "archive/a", "1"))}},
-		"the same report each day":      {steps: []step{poll(0, "completed/1", at(0, "completed/1", "1")), poll(1, ""), poll(2, "completed/2", at(2, "completed/2", "1"))}},
-		"the other file went earlier":   {steps: []step{poll(0, "in/a", a), poll(1, ""), poll(15, "completed/b", at(15, "completed/b", "1"))}},
-		"copied, then deleted":          {state.Source{Rest: 2000}, []step{poll(0, "", a), poll(2, "in/a", a), poll(3, "", a, copied), poll(4, "", copied), poll(5, "", copied)}},
-		"copies do not loop":            {steps: []step{poll(0, "in/a", a), poll(1, "done/a", a, copied), poll(2, "", a, copied, at(2, "done/done/a", "1"))}},
+		"the other file still exists":        {steps: []step{poll(0, "in/a", a), poll(1, "archive/a", a, at(1, "archive/a", "1"))}},
+		"the same report each day":           {steps: []step{poll(0, "completed/1", at(0, "completed/1", "1")), poll(1, ""), poll(2, "completed/2", at(2, "completed/2", "1"))}},
+		"the other file was removed earlier": {steps: []step{poll(0, "in/a", a), poll(1, ""), poll(15, "completed/b", at(15, "completed/b", "1"))}},
+		"copied, then deleted":               {state.Source{Rest: 2000}, []step{poll(0, "", a), poll(2, "in/a", a), poll(3, "", a, copied), poll(4, "", copied), poll(5, "", copied)}},
+		"copies do not loop":                 {steps: []step{poll(0, "in/a", a), poll(1, "done/a", a, copied), poll(2, "", a, copied, at(2, "done/done/a", "1"))}},
 	})
 }
 
@@ -208,7 +208,7 @@ func TestWideningThePattern(t *testing.T) {
 		w.source.What = []string{"/*.csv", "/*.CSV"}
 		w.play(poll(10, want, old, missed, late), poll(11, "", old, missed, late))
 		if !existing {
-			w.wantNote("because of existing=False; touch a file to get a run: /old.CSV")
+			w.wantNote("because of existing=False; touch a file to start a run: /old.CSV")
 		}
 	}
 }
@@ -223,7 +223,7 @@ func released(files ...File) map[string][]byte {
 	return parts
 }
 
-func TestAnUpgradeStartsNoRun(t *testing.T) {
+func TestUpgradeStartsNoRun(t *testing.T) {
 	t.Parallel()
 	a, marker, unfinished := at(0, "a", "1"), at(1, "_SUCCESS", ""), at(2, "b", "1")
 	(&watcher{T: t, parts: released(a)}).play(poll(5, "", copied(3, a)), poll(6, "", copied(6, a)), poll(7, "a", copied(7, at(0, "a", "2"))))
@@ -233,18 +233,18 @@ func TestAnUpgradeStartsNoRun(t *testing.T) {
 	// That version overlooked these files.
 	w := &watcher{T: t, parts: released(), source: state.Source{What: []string{"/[2026] in/*"}}}
 	w.play(poll(5, "", at(0, "[2026] in/a", "1")), poll(6, "[2026] in/b", at(0, "[2026] in/a", "1"), at(0, "[2026] in/b", "1")))
-	w.wantNote("had overlooked")
+	w.wantNote("missed")
 	below := at(0, "day=1/a", "1")
 	(&watcher{T: t, parts: released(), source: state.Source{Marker: "_SUCCESS"}}).play(poll(5, "", below, marker), poll(99, "", below, marker))
 
-	// A trigger that was paused finds what was delivered after the upgrade.
+	// A trigger that was paused finds the files that were delivered after the upgrade.
 	delivered := []File{below, marker, copied(50, at(0, "x/day=2/a", "1")), copied(51, at(1, "x/_SUCCESS", ""))}
 	w = &watcher{T: t, parts: released(), source: state.Source{Marker: "_SUCCESS"}, upgradedAt: (epoch + 10) * 1000}
 	w.play(poll(99, "", delivered...), poll(100, "x/day=2/a", delivered...))
 }
 
 // A node of version 0.1.0 reads only the stamps.
-func TestStampsAloneSayWhichFilesHadRuns(t *testing.T) {
+func TestStampsAloneRecordWhichFilesHadRuns(t *testing.T) {
 	t.Parallel()
 	a, b := at(0, "a", "1"), at(0, "b", "1")
 	w := &watcher{T: t, source: state.Source{Rest: 1000}}
@@ -321,10 +321,10 @@ func TestEachFileGetsOneRun(t *testing.T) {
 		t.Errorf("%d files have %v runs", len(runs), counts)
 	}
 	if w.poll(9, all...); w.written != 0 {
-		t.Errorf("a poll that finds nothing writes %d parts", w.written)
+		t.Errorf("an empty poll wrote %d parts", w.written)
 	}
 	if w.poll(10, append(all, at(0, "new", "1"))...); w.written != 2 || len(w.parts) != 17 {
-		t.Errorf("one new file writes %d parts of %d", w.written, len(w.parts))
+		t.Errorf("one new file wrote %d of %d parts", w.written, len(w.parts))
 	}
 	w.poll(11, all[0])
 	if w.poll(40*24*60*60, all[0]); len(w.parts) != 3 {

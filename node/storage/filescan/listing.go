@@ -18,7 +18,7 @@ import (
 // MaxFiles is the maximum number of files that the patterns of a trigger may match.
 const MaxFiles = 500_000
 
-var errTooMany = fmt.Errorf("more than %d files match: move old ones away, or narrow the pattern", MaxFiles)
+var errTooMany = fmt.Errorf("more than %d files match: move old files elsewhere, or narrow the pattern", MaxFiles)
 
 // File is an entry of a listing.
 type File struct {
@@ -138,9 +138,9 @@ func (l *Listing) AddFolder(ctx context.Context, p Pattern) error {
 	err := l.walk(ctx, p, "")
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return fmt.Errorf("the folder %s does not exist", path.Clean(p.Folder))
+		return fmt.Errorf("folder %s does not exist", path.Clean(p.Folder))
 	case errors.Is(err, fs.ErrPermission):
-		return fmt.Errorf("the folder %s may not be read by the user that runs tasks", path.Clean(p.Folder))
+		return fmt.Errorf("folder %s is not readable by the user that runs tasks", path.Clean(p.Folder))
 	}
 	return err
 }

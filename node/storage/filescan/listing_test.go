@@ -82,8 +82,8 @@ func TestPatterns(t *testing.T) {
 		"*/sub/*":         "sub/sub/h.csv",
 		"**/*.csv":        "a.csv, e [1].csv, sub/g.csv, sub/sub/h.csv",
 		"sub/**":          "sub/g.csv, sub/sub/h.csv",
-		"missing/*.csv":   "the folder missing does not exist",
-		"[a":              "[a has a [ without its ]: write [[] for the sign itself",
+		"missing/*.csv":   "folder missing does not exist",
+		"[a":              "[a has an unmatched [: write [[] to match a literal bracket",
 	} {
 		if got := listed(t, dir, pattern); got != want {
 			t.Errorf("%s: %s, want %s", pattern, got, want)
@@ -117,7 +117,7 @@ func TestExclude(t *testing.T) {
 		dir + "/done":      "a.bak, a.csv, in/done/d.csv, in/e.bak, undone/done",
 		"done/*.csv":       "a.bak, a.csv, done/x/c.csv, in/e.bak, undone/done",
 		filepath.Base(dir): "a.bak, a.csv, done/b.csv, done/x/c.csv, in/done/d.csv, in/e.bak, undone/done",
-		"[":                `exclude="[" has a [ without its ]: write [[] for the sign itself`,
+		"[":                `exclude="[" has an unmatched [: write [[] to match a literal bracket`,
 	} {
 		if got := listed(t, dir, "**", exclude); got != want {
 			t.Errorf("%s: %s, want %s", exclude, got, want)

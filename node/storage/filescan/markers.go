@@ -16,7 +16,7 @@ const (
 	// A marked tree must be unchanged for confirmQuietPeriod if its marker was written last, and
 	// for copyQuietPeriod if files followed the marker. rest= overrides both.
 	confirmQuietPeriod, copyQuietPeriod = 1000, 10_000
-	// maxCopyGap is how long after a marker the next file of the same copy can have been written.
+	// maxCopyGap is the maximum time between a marker and the next file of the same copy.
 	maxCopyGap = 60 * 60 * 1000
 )
 
@@ -57,8 +57,8 @@ type tree struct {
 	files  []File // new or changed
 	// temporary and other are sums of hashes of the files that get no run now.
 	temporary, other uint64
-	// overtaken means that a file was written after the marker.
-	overtaken bool
+	// writtenAfterMarker means that a file was written after the marker.
+	writtenAfterMarker bool
 	// incoming is a matching file that rsync started after the marker and has not finished.
 	incoming string
 }
@@ -75,7 +75,7 @@ func (l *Listing) nearestMarker(f File) (File, bool) {
 }
 
 // finishedTrees returns a group for each marked tree that is complete. The marker alone does not
-// show that: rsync and scp copy a finished tree in an order of their own.
+// prove that, because rsync and scp copy a finished tree in their own order.
 func (p *Poll) finishedTrees(candidates []File) (groups []Group) {
 	m, l := p.state, p.listing
 	// A marker that has been processed has a stamp. Markers that predate an upgrade or
@@ -146,8 +146,8 @@ func (p *Poll) addNeighbors(trees map[string]*tree) {
 		}
 		_, rsync := rsyncTarget(f.Path)
 		t.observe(f, rsync || isTemporary(path.Base(f.Path)))
-		// The random suffix of rsync nearly always has a capital, and names such as .env.sample
-		// have none.
+		// rsync's random suffix nearly always contains an uppercase letter, whereas names such as
+		// .env.sample do not.
 		final, suffix := p.listing.incoming[f.Path], path.Ext(f.Path)
 		if final == "" || suffix == strings.ToLower(suffix) || f.Touched < marker.Touched {
 			continue
@@ -171,7 +171,7 @@ func (t *tree) observe(f File, temporary bool) {
 	} else {
 		t.other += hash
 	}
-	t.overtaken = t.overtaken || f.Touched > t.marker.Touched
+	t.writtenAfterMarker = t.writtenAfterMarker || f.Touched > t.marker.Touched
 }
 
 // dropUnmarked removes the files that are newer than the marker, unless they were copied with it: a
@@ -205,32 +205,32 @@ func copiedWith(marker File) identity {
 func (p *Poll) settled(t *tree) []File {
 	markerAge := p.unchangedFor(identityOf(t.marker))
 	stableFor := min(markerAge, p.unchangedFor(observationID(t.marker.Path, "temporary", t.temporary)))
-	rest := int64(confirmQuietPeriod)
+	quietPeriod := int64(confirmQuietPeriod)
 	for _, f := range t.files {
 		stableFor = min(stableFor, p.now-p.state.records[identityOf(f)].since)
-		t.overtaken = t.overtaken || f.Touched > t.marker.Touched
+		t.writtenAfterMarker = t.writtenAfterMarker || f.Touched > t.marker.Touched
 	}
-	if t.overtaken {
-		rest = copyQuietPeriod
+	if t.writtenAfterMarker {
+		quietPeriod = copyQuietPeriod
 	}
-	rest = cmp.Or(p.source.Rest, rest)
+	quietPeriod = cmp.Or(p.source.Rest, quietPeriod)
 	// Files that do not match may be part of a copy, or a log that never stops growing.
 	if other := p.unchangedFor(observationID(t.marker.Path, "other", t.other)); stableFor < maxBatchWait {
 		stableFor = min(stableFor, other)
 	}
 	// A writer that renews the marker after each file may never pause.
-	if renewed := p.unchangedFor(observationID(t.marker.Path, "waiting", 0)) > markerAge; renewed && stableFor < rest && p.source.Rest == 0 {
+	if renewed := p.unchangedFor(observationID(t.marker.Path, "waiting", 0)) > markerAge; renewed && stableFor < quietPeriod && p.source.Rest == 0 {
 		done := slices.DeleteFunc(slices.Clone(t.files), func(f File) bool { return f.Touched > t.marker.Touched })
 		if len(done) > 0 {
 			return done
 		}
 	}
-	if stableFor >= rest {
+	if stableFor >= quietPeriod {
 		return t.files
 	}
-	p.pollAgainIn(rest - stableFor)
+	p.pollAgainIn(quietPeriod - stableFor)
 	for _, f := range t.files {
-		p.report.wait(untilUnchanged(rest)+" in the marked folder", f.Path)
+		p.report.wait(untilUnchanged(quietPeriod)+" in the marked folder", f.Path)
 	}
 	return nil
 }

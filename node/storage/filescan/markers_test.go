@@ -40,7 +40,7 @@ func TestMarkers(t *testing.T) {
 
 // A finished tree is copied file by file in any order, with or without preserved times and
 // temporary names, while polls happen at arbitrary times. It gets one run, with all its files.
-func TestACopiedTreeGetsOneRun(t *testing.T) {
+func TestCopiedTreeGetsOneRun(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(200) {
 		rng := rand.New(rand.NewPCG(seed, 1))

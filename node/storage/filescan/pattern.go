@@ -23,13 +23,13 @@ type Pattern struct {
 func Parse(text string) (Pattern, error) {
 	switch bucket, rest, err := s3.Split(text); {
 	case err == nil && strings.ContainsAny(bucket, wildcards):
-		return Pattern{}, fmt.Errorf("%s: the name of a bucket has no wildcards", text)
+		return Pattern{}, fmt.Errorf("%s: a bucket name cannot contain wildcards", text)
 	case err == nil:
 		text = "s3://" + bucket + "/" + rest
 	case s3.IsURL(text):
 		return Pattern{}, err
 	case !strings.HasPrefix(text, "/"):
-		return Pattern{}, fmt.Errorf("%s begins neither with / nor with s3://", text)
+		return Pattern{}, fmt.Errorf("%s must start with / or s3://", text)
 	}
 	p := Pattern{Folder: directory(literalPrefix(text))}
 	var err error
@@ -50,7 +50,7 @@ func split(text string) ([]string, error) {
 	parts := slices.CompactFunc(strings.Split(text, "/"), func(a, b string) bool { return a == "**" && b == "**" })
 	for _, part := range parts {
 		if _, err := path.Match(goSyntax(part), ""); err != nil {
-			return nil, errors.New("has a [ without its ]: write [[] for the sign itself")
+			return nil, errors.New("has an unmatched [: write [[] to match a literal bracket")
 		}
 	}
 	return parts, nil

@@ -29,7 +29,7 @@ func inOutputDirectory(f File) (output, nested bool) {
 // history indexes the files that had runs.
 type history struct {
 	contents map[digest]bool
-	// removedAt has, for each content, the log time of the latest poll that found such a file gone.
+	// removedAt maps each content to the log time of the latest poll that found such a file gone.
 	// Files that were delivered to an output directory do not count.
 	removedAt map[digest]int64
 	// shapes holds each shape with its digest, which may be unknown. anyShape holds the shapes
@@ -100,7 +100,7 @@ func (p *Poll) hash(f File) bool {
 		return false
 	default:
 		if p.Err == nil {
-			p.Err = fmt.Errorf("%s cannot be read: %w", Printable(f.Path), err)
+			p.Err = fmt.Errorf("cannot read %s: %w", Printable(f.Path), err)
 		}
 		return false
 	}
@@ -113,9 +113,9 @@ func (p *Poll) isRepeat(f File, h history) bool {
 	r := p.state.records[id]
 	skip, known := true, p.state.hadRun(id)
 	output, nested := inOutputDirectory(f)
-	// A move in S3, or by copying and deleting, gives the file a new time. Equal content alone is no
-	// proof of a move, because a sender may deliver it again: the other file must have gone since this
-	// one appeared.
+	// A move in S3, or by copying and deleting, gives the file a new time. Equal content alone is
+	// no proof of a move, because a sender may deliver it again: the other file must have gone
+	// since this one appeared.
 	copied := f.Size > 0 && r.latest.known() && (h.removedAt[r.latest] >= r.since || nested && h.contents[r.latest])
 	switch {
 	case known && r.latest == r.processed:

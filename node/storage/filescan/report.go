@@ -22,11 +22,11 @@ const (
 
 var remarkTexts = map[remark]string{
 	remarkNone:       "skips known files that have not changed",
-	remarkWidened:    "skips old files that match since the pattern was changed, because of existing=False; touch a file to get a run",
-	remarkOverlooked: "skips files that the version before the upgrade had overlooked; touch a file, and then its marker if it has one, to get a run",
+	remarkWidened:    "skips old files that match only since the pattern was changed, because of existing=False; touch a file to start a run",
+	remarkOverlooked: "skips files that the version before the upgrade missed; touch a file, and then its marker if it has one, to start a run",
 	remarkMoved:      "skips files that were moved to a subfolder after their run",
-	remarkDuplicate:  "skips files whose content has had a run",
-	remarkRepeated:   `started another run for moved or copied files, which exclude= or identity="content" prevents`,
+	remarkDuplicate:  "skips files whose content has already been processed",
+	remarkRepeated:   `started another run for moved or copied files; use exclude= or identity="content" to prevent this`,
 }
 
 // tally counts files, and keeps one as an example.
@@ -96,7 +96,7 @@ func (p *Poll) Notes() (notes []string) {
 	}
 	note("skips files that do not match", unmatched)
 	note("skips excluded, temporary and system names", l.excluded)
-	note("skips folders that it may not read", l.unreadable)
+	note("skips folders that it has no permission to read", l.unreadable)
 	note("cannot read files that may have changed", p.report.unreadable)
 	return notes
 }

@@ -12,7 +12,7 @@ import (
 type scope struct {
 	Patterns []string `json:"patterns"`
 	Exclude  []string `json:"exclude,omitempty"`
-	// Since is the log time of its first poll, and 0 in state that version 0.1.0 wrote.
+	// Since is the log time of the trigger's first poll, or 0 in state written by version 0.1.0.
 	Since int64 `json:"since"`
 }
 

@@ -105,7 +105,7 @@ func Load(parts map[string][]byte) (*State, error) {
 			err = decodeTable(text, m.stamps, binary.Varint)
 		}
 		if err != nil {
-			return nil, fmt.Errorf("the part %q of its state cannot be read: %w", name, err)
+			return nil, fmt.Errorf("cannot read part %q of the trigger's state: %w", name, err)
 		}
 	}
 	return m, nil

@@ -23,35 +23,35 @@ const metadataTimeout = 5 * time.Second
 // once.
 func Open(bucket, prefix string) (*Bucket, error) { return OpenWith(bucket, prefix, nil) }
 
-// OpenWith is like Open, but the given variables override those of the environment.
-func OpenWith(bucket, prefix string, given map[string]string) (*Bucket, error) {
-	text := firstNonEmpty(given["AWS_ENDPOINT_URL_S3"], given["AWS_ENDPOINT_URL"], os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL"), "https://s3.amazonaws.com")
+// OpenWith is like Open, but the variables in overrides take precedence over the environment.
+func OpenWith(bucket, prefix string, overrides map[string]string) (*Bucket, error) {
+	text := firstNonEmpty(overrides["AWS_ENDPOINT_URL_S3"], overrides["AWS_ENDPOINT_URL"], os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL"), "https://s3.amazonaws.com")
 	endpoint, err := url.Parse(text)
 	if err != nil || endpoint.Host == "" || endpoint.Scheme != "http" && endpoint.Scheme != "https" {
-		return nil, errors.New("AWS_ENDPOINT_URL is no address: write it like https://s3.example.com")
+		return nil, errors.New("AWS_ENDPOINT_URL is not a valid URL: use a URL such as https://s3.example.com")
 	}
 	transport, err := minio.DefaultTransport(endpoint.Scheme == "https")
 	if err != nil {
 		return nil, fmt.Errorf("cannot reach S3 at %s: %w", endpoint.Host, err)
 	}
-	return open(endpoint, transport, &credentials.IAM{Client: &http.Client{Timeout: metadataTimeout}}, bucket, prefix, given)
+	return open(endpoint, transport, &credentials.IAM{Client: &http.Client{Timeout: metadataTimeout}}, bucket, prefix, overrides)
 }
 
 // open is like Open, with an explicit transport and an explicit provider of this machine's cloud
 // credentials.
-func open(endpoint *url.URL, through http.RoundTripper, cloud credentials.Provider, bucket, prefix string, given map[string]string) (*Bucket, error) {
+func open(endpoint *url.URL, transport http.RoundTripper, cloud credentials.Provider, bucket, prefix string, overrides map[string]string) (*Bucket, error) {
 	creds := credentials.New(&credentialChain{Chain: credentials.Chain{Providers: []credentials.Provider{
 		&credentials.EnvAWS{}, &credentials.FileAWSCredentials{}, cloud}}})
-	if id := given["AWS_ACCESS_KEY_ID"]; id != "" {
-		creds = credentials.NewStaticV4(id, given["AWS_SECRET_ACCESS_KEY"], given["AWS_SESSION_TOKEN"])
+	if id := overrides["AWS_ACCESS_KEY_ID"]; id != "" {
+		creds = credentials.NewStaticV4(id, overrides["AWS_SECRET_ACCESS_KEY"], overrides["AWS_SESSION_TOKEN"])
 	}
 	// Some providers show an endpoint URL that ends with the bucket. The bucket name is appended
 	// anyway.
 	if path := strings.TrimRight(endpoint.EscapedPath(), "/"); path != "" && path != "/"+bucket {
-		through = pathPrefixTransport{through, path, creds}
+		transport = pathPrefixTransport{transport, path, creds}
 	}
-	client, err := minio.New(endpoint.Host, &minio.Options{Creds: creds, Secure: endpoint.Scheme == "https", Transport: through,
-		Region: firstNonEmpty(given["AWS_REGION"], given["AWS_DEFAULT_REGION"], os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION"))})
+	client, err := minio.New(endpoint.Host, &minio.Options{Creds: creds, Secure: endpoint.Scheme == "https", Transport: transport,
+		Region: firstNonEmpty(overrides["AWS_REGION"], overrides["AWS_DEFAULT_REGION"], os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION"))})
 	if err != nil {
 		return nil, fmt.Errorf("cannot reach S3 at %s: %w", endpoint.Host, err)
 	}
@@ -59,8 +59,8 @@ func open(endpoint *url.URL, through http.RoundTripper, cloud credentials.Provid
 }
 
 // firstNonEmpty returns the first of its arguments that is not empty.
-func firstNonEmpty(texts ...string) string {
-	for _, t := range texts {
+func firstNonEmpty(values ...string) string {
+	for _, t := range values {
 		if t != "" {
 			return t
 		}

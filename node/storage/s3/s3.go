@@ -38,27 +38,27 @@ func IsURL(location string) bool { return strings.HasPrefix(location, "s3://") }
 func Split(location string) (bucket, rest string, err error) {
 	bucket, rest, _ = strings.Cut(strings.TrimPrefix(location, "s3://"), "/")
 	if !IsURL(location) || bucket == "" {
-		return "", "", fmt.Errorf("%s names no bucket: write it like s3://bucket/name", location)
+		return "", "", fmt.Errorf("%s does not name a bucket: use a URL such as s3://bucket/name", location)
 	}
 	return bucket, rest, nil
 }
 
 // wrapError returns a one-sentence error for a failed operation on an object.
-func (b *Bucket) wrapError(what, key string, err error) error {
+func (b *Bucket) wrapError(op, key string, err error) error {
 	r := minio.ToErrorResponse(err)
 	if r.Code != "" && r.StatusCode != 0 {
-		err = fmt.Errorf("%s answers %s: %s", b.client.EndpointURL().Host, r.Code, strings.TrimRight(r.Message, ". "))
+		err = fmt.Errorf("%s returned %s: %s", b.client.EndpointURL().Host, r.Code, strings.TrimRight(r.Message, ". "))
 	}
 	switch {
 	case r.Code == minio.NoSuchBucket: // also a 404, but not about the object
 	case r.StatusCode == http.StatusNotFound:
 		err = fmt.Errorf("%w: %w", ErrNotFound, err)
 	case r.StatusCode == http.StatusForbidden && b.unsigned():
-		err = fmt.Errorf("%w. There are no keys: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or write ~/.aws/credentials", err)
+		err = fmt.Errorf("%w. No credentials were found: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or create ~/.aws/credentials", err)
 	case r.StatusCode == http.StatusForbidden:
 		err = fmt.Errorf("%w: %w", fs.ErrPermission, err)
 	}
-	return fmt.Errorf("cannot %s s3://%s/%s%s: %w", what, b.name, b.prefix, key, err)
+	return fmt.Errorf("cannot %s s3://%s/%s%s: %w", op, b.name, b.prefix, key, err)
 }
 
 // unsigned reports whether requests are unsigned because no credentials were found.
@@ -72,10 +72,10 @@ func (b *Bucket) Get(ctx context.Context, key string) (io.ReadCloser, error) {
 	return b.get(ctx, "read", key)
 }
 
-func (b *Bucket) get(ctx context.Context, what, key string) (io.ReadCloser, error) {
+func (b *Bucket) get(ctx context.Context, op, key string) (io.ReadCloser, error) {
 	r, _, _, err := minio.Core{Client: b.client}.GetObject(ctx, b.name, b.prefix+key, minio.GetObjectOptions{})
 	if err != nil {
-		return nil, b.wrapError(what, key, err)
+		return nil, b.wrapError(op, key, err)
 	}
 	return r, nil
 }
@@ -105,14 +105,14 @@ func (b *Bucket) GetVersion(ctx context.Context, key, etag string) (io.ReadClose
 
 // Has reports whether an object exists.
 func (b *Bucket) Has(ctx context.Context, key string) (bool, error) {
-	const what = "look for"
+	const op = "check for"
 	_, err := b.client.StatObject(ctx, b.name, b.prefix+key, minio.StatObjectOptions{})
-	if err = b.errorOf(what, key, err); !errors.Is(err, ErrNotFound) {
+	if err = b.errorOf(op, key, err); !errors.Is(err, ErrNotFound) {
 		return err == nil, err
 	}
 	// Only the response to a GET has a body, which distinguishes a missing object from a missing
 	// bucket.
-	r, err := b.get(ctx, what, key)
+	r, err := b.get(ctx, op, key)
 	switch {
 	case errors.Is(err, ErrNotFound):
 		return false, nil
@@ -122,11 +122,11 @@ func (b *Bucket) Has(ctx context.Context, key string) (bool, error) {
 	return true, r.Close()
 }
 
-func (b *Bucket) errorOf(what, key string, err error) error {
+func (b *Bucket) errorOf(op, key string, err error) error {
 	if err == nil {
 		return nil
 	}
-	return b.wrapError(what, key, err)
+	return b.wrapError(op, key, err)
 }
 
 // Keys returns an iterator over all objects. If the listing fails, it ends with an error.

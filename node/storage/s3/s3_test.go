@@ -46,17 +46,17 @@ func server(t *testing.T, check func(http.ResponseWriter, *http.Request) bool, o
 }
 
 // connect opens a bucket at a URL. All connections go to the fake server, regardless of the URL.
-func connect(t *testing.T, srv *httptest.Server, address, bucket string, cloud credentials.Provider) *Bucket {
+func connect(t *testing.T, srv *httptest.Server, endpointURL, bucket string, cloud credentials.Provider) *Bucket {
 	t.Helper()
-	endpoint, err := url.Parse(address)
+	endpoint, err := url.Parse(endpointURL)
 	if err != nil {
 		t.Fatal(err)
 	}
-	through := &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+	transport := &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return (&net.Dialer{}).DialContext(ctx, "tcp", srv.Listener.Addr().String())
 	}}
-	t.Cleanup(through.CloseIdleConnections)
-	b, err := open(endpoint, through, cloud, bucket, "", nil)
+	t.Cleanup(transport.CloseIdleConnections)
+	b, err := open(endpoint, transport, cloud, bucket, "", nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -115,7 +115,7 @@ func TestGoogle(t *testing.T) {
 			if err := b.Put(t.Context(), key, size, struct{ io.Reader }{bytes.NewReader(content)}); err != nil {
 				t.Errorf("%s: %v", key, err)
 			} else if got, err := read(t, b, key); err != nil || !bytes.Equal(got, content) {
-				t.Errorf("%s: %d bytes came back, %v", key, len(got), err)
+				t.Errorf("%s: %d bytes were read back, %v", key, len(got), err)
 			}
 		}
 	}
@@ -135,19 +135,19 @@ func TestGoogle(t *testing.T) {
 		t.Error(err)
 	}
 	if o, err := store.HeadObject("bucket", "broken"); err == nil {
-		t.Errorf("an upload that failed left %+v", o)
+		t.Errorf("a failed upload left %+v", o)
 	}
 }
 
 // The path of the endpoint URL precedes the bucket name and is included in the signature, as in
 // other tools.
-func TestPathOfTheServer(t *testing.T) {
-	const below = "/storage/v1/s3 ü"
+func TestEndpointWithPath(t *testing.T) {
+	const prefix = "/storage/v1/s3 ü"
 	srv, store := server(t, func(w http.ResponseWriter, r *http.Request) bool {
 		if want := signature(r, "secret"); !strings.HasSuffix(r.Header.Get("Authorization"), "Signature="+want) {
-			t.Errorf("%s %s is signed wrongly: %s instead of %s", r.Method, r.URL, r.Header.Get("Authorization"), want)
+			t.Errorf("%s %s has a wrong signature: %s, want %s", r.Method, r.URL, r.Header.Get("Authorization"), want)
 		}
-		path, found := strings.CutPrefix(r.URL.Path, below)
+		path, found := strings.CutPrefix(r.URL.Path, prefix)
 		if r.URL.Path, r.URL.RawPath = path, ""; !found {
 			http.NotFound(w, r)
 		}
@@ -201,7 +201,7 @@ func hash(key []byte, text string) []byte {
 }
 
 // Some providers show the URL of a bucket where the URL of the server is needed.
-func TestAddressWithTheBucket(t *testing.T) {
+func TestEndpointIncludesBucket(t *testing.T) {
 	srv, store := server(t, allowAll)
 	if err := connect(t, srv, srv.URL+"/bucket", "bucket", &credentials.EnvAWS{}).Put(t.Context(), "key", -1, strings.NewReader("text")); err != nil {
 		t.Fatal(err)
@@ -215,14 +215,14 @@ func TestAddressWithTheBucket(t *testing.T) {
 func TestMissing(t *testing.T) {
 	srv, _ := server(t, allowAll)
 	b, nowhere := connect(t, srv, srv.URL, "bucket", &credentials.EnvAWS{}), connect(t, srv, srv.URL, "nowhere", &credentials.EnvAWS{})
-	if there, err := b.Has(t.Context(), "key"); there || err != nil {
-		t.Error(there, err)
+	if exists, err := b.Has(t.Context(), "key"); exists || err != nil {
+		t.Error(exists, err)
 	}
 	if _, err := b.Get(t.Context(), "key"); !errors.Is(err, ErrNotFound) {
 		t.Error(err)
 	}
-	if there, err := nowhere.Has(t.Context(), "key"); there || err == nil || !strings.Contains(err.Error(), "NoSuchBucket") {
-		t.Error(there, err)
+	if exists, err := nowhere.Has(t.Context(), "key"); exists || err == nil || !strings.Contains(err.Error(), "NoSuchBucket") {
+		t.Error(exists, err)
 	}
 	if _, err := nowhere.Get(t.Context(), "key"); err == nil || errors.Is(err, ErrNotFound) {
 		t.Error(err)
@@ -239,8 +239,8 @@ func TestRefused(t *testing.T) {
 		return r.Method == http.MethodPut
 	})
 	b := connect(t, srv, srv.URL, "bucket", &credentials.EnvAWS{})
-	if there, err := b.Has(t.Context(), "key"); there || !errors.Is(err, fs.ErrPermission) {
-		t.Error(there, err)
+	if exists, err := b.Has(t.Context(), "key"); exists || !errors.Is(err, fs.ErrPermission) {
+		t.Error(exists, err)
 	}
 	if _, err := b.Get(t.Context(), "key"); !errors.Is(err, fs.ErrPermission) {
 		t.Error(err)
@@ -254,8 +254,8 @@ func TestRefused(t *testing.T) {
 }
 
 // If no cloud credential service responds, the delay occurs once instead of on every request, and
-// the error gives the reason.
-func TestWithoutKeys(t *testing.T) {
+// the error states the reason.
+func TestWithoutCredentials(t *testing.T) {
 	silent, err := net.Listen("tcp", "127.0.0.1:0") // accepts connections and never responds
 	if err != nil {
 		t.Fatal(err)
@@ -269,15 +269,15 @@ func TestWithoutKeys(t *testing.T) {
 		t.Setenv(name, "")
 	}
 	t.Setenv("AWS_SHARED_CREDENTIALS_FILE", t.TempDir()+"/none")
-	asked := &countingProvider{Provider: &credentials.IAM{Endpoint: "http://" + silent.Addr().String(), Client: &http.Client{Timeout: 50 * time.Millisecond}}}
-	b := connect(t, srv, srv.URL, "bucket", asked)
+	provider := &countingProvider{Provider: &credentials.IAM{Endpoint: "http://" + silent.Addr().String(), Client: &http.Client{Timeout: 50 * time.Millisecond}}}
+	b := connect(t, srv, srv.URL, "bucket", provider)
 	for range 3 {
-		if _, err := b.Has(t.Context(), "key"); err == nil || !strings.Contains(err.Error(), "There are no keys") {
+		if _, err := b.Has(t.Context(), "key"); err == nil || !strings.Contains(err.Error(), "No credentials were found") {
 			t.Error(err)
 		}
 	}
-	if asked.times != 1 {
-		t.Errorf("the cloud was asked %d times", asked.times)
+	if provider.calls != 1 {
+		t.Errorf("the credential provider was called %d times", provider.calls)
 	}
 }
 
@@ -285,19 +285,19 @@ func TestWithoutKeys(t *testing.T) {
 type countingProvider struct {
 	credentials.Provider
 	mu    sync.Mutex
-	times int
+	calls int
 }
 
 func (c *countingProvider) RetrieveWithCredContext(cc *credentials.CredContext) (credentials.Value, error) {
 	c.mu.Lock()
-	c.times++
+	c.calls++
 	c.mu.Unlock()
 	return c.Provider.RetrieveWithCredContext(cc)
 }
 
-// If the cloud does not respond when credentials are refreshed, those that are still valid are
-// used.
-func TestKeysOutliveTheCloud(t *testing.T) {
+// If the cloud's credential service does not respond to a refresh, credentials that are still valid
+// are used.
+func TestValidCredentialsSurviveFailedRefresh(t *testing.T) {
 	for _, name := range []string{"AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_ACCESS_KEY", "AWS_SECRET_KEY"} {
 		t.Setenv(name, "")
 	}
@@ -308,16 +308,16 @@ func TestKeysOutliveTheCloud(t *testing.T) {
 			t.Errorf("%+v %v", v, err)
 		}
 	}
-	if cloud.times != 2 {
-		t.Errorf("the cloud was asked %d times", cloud.times)
+	if cloud.calls != 2 {
+		t.Errorf("the credential provider was called %d times", cloud.calls)
 	}
 }
 
 // oneShotProvider returns credentials that need an immediate refresh, and none after that.
-type oneShotProvider struct{ times int }
+type oneShotProvider struct{ calls int }
 
 func (o *oneShotProvider) RetrieveWithCredContext(*credentials.CredContext) (credentials.Value, error) {
-	if o.times++; o.times > 1 {
+	if o.calls++; o.calls > 1 {
 		return credentials.Value{}, errors.New("no answer")
 	}
 	return credentials.Value{AccessKeyID: "id", SecretAccessKey: "secret", Expiration: time.Now().Add(time.Hour)}, nil

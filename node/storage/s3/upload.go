@@ -74,7 +74,7 @@ func (u *upload) next() error {
 	n, err := u.part.ReadFrom(io.LimitReader(u.r, u.b.part))
 	u.read += n
 	if err == nil && n < u.b.part && u.size >= 0 && u.read != u.size {
-		err = fmt.Errorf("it has %d bytes instead of %d", u.read, u.size)
+		err = fmt.Errorf("read %d bytes, expected %d", u.read, u.size)
 	}
 	return err
 }

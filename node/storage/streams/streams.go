@@ -30,7 +30,7 @@ func (n Source) Next(ctx context.Context, workspace, stream string, item int64, 
 	for refreshed := false; ; {
 		view, err := n.Archive.WithRun(ctx, n.Store.View().Watching(), id.Run)
 		if err != nil {
-			return nil, unreadable(fmt.Errorf("run %s is archived and cannot be read now: %w", id.Run, err)), ctx.Err()
+			return nil, unreadable(fmt.Errorf("run %s is archived and cannot be read right now: %w", id.Run, err)), ctx.Err()
 		}
 		s := view.Stream(id)
 		if view.Run(id.Run) == nil { // it is being archived or restored, so some of the items may be missing
@@ -85,7 +85,7 @@ type Reads struct {
 	Workspace func(context.Context) string
 	Send      func(*wire.Frame)
 
-	mu   sync.Mutex // guards the rest
+	mu   sync.Mutex // guards the field below
 	Open map[uint64]context.CancelFunc
 }
 
@@ -93,7 +93,7 @@ type Reads struct {
 func (r *Reads) Read(ctx context.Context, q *wire.ReadStream) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if q.Over {
+	if q.Cancel {
 		if stop := r.Open[q.Number]; stop != nil {
 			stop()
 		}
@@ -102,7 +102,7 @@ func (r *Reads) Read(ctx context.Context, q *wire.ReadStream) {
 	ctx, stop := context.WithCancel(ctx)
 	r.Open[q.Number] = stop
 	go func() {
-		items, ending, err := r.Source.Next(ctx, r.Workspace(ctx), q.Stream, max(q.Item, 0), max(q.Most, 1)) // a worker's values are not trusted
+		items, ending, err := r.Source.Next(ctx, r.Workspace(ctx), q.Stream, max(q.Item, 0), max(q.Limit, 1)) // a worker's values are not trusted
 		if err == nil {
 			r.Send(&wire.Frame{StreamPart: &wire.StreamPart{Number: q.Number, Items: items, Ending: ending}})
 		}

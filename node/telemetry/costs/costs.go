@@ -1,4 +1,4 @@
-// Package costs aggregates the resource usage of runs by workflow, task, person, label or node.
+// Package costs aggregates the resource usage of runs by workflow, task, user, label or node.
 package costs
 
 import (
@@ -72,7 +72,7 @@ func NewSum(by string) (*Sum, error) {
 		names = byLabel(label)
 	}
 	if names == nil {
-		return nil, fmt.Errorf("costs cannot be added up by %q: give workflow, task, run, person, node, label, or label:NAME for one label", by)
+		return nil, fmt.Errorf("cannot group costs by %q: use workflow, task, run, person, node, label, or label:NAME for a single label", by)
 	}
 	return &Sum{by: by, names: names, rows: map[string]*row{}}, nil
 }
@@ -95,8 +95,8 @@ func (r *row) add(run *archive.Run, c archive.Cost) {
 	if r.latest != run {
 		r.latest, r.samples = run, append(r.samples, sample{at: run.CreatedAt})
 	}
-	one := &r.samples[len(r.samples)-1]
-	one.cpu, one.memory = one.cpu+c.CPU, max(one.memory, c.Memory)
+	last := &r.samples[len(r.samples)-1]
+	last.cpu, last.memory = last.cpu+c.CPU, max(last.memory, c.Memory)
 }
 
 // Document returns at most maxRows rows, ordered by descending CPU time. The charts cover since to

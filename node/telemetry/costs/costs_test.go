@@ -44,7 +44,7 @@ func TestRows(t *testing.T) {
 			rows = append(rows, fmt.Sprintf("%s %d %d", r.Name, r.Runs, r.CPUMs))
 		}
 		if got := strings.Join(rows, ", "); got != want || doc.Total.CPUMs != 62 || doc.Total.Runs != 7 {
-			t.Errorf("by %s: %s, and in all %+v", by, got, doc.Total)
+			t.Errorf("by %s: %s, total %+v", by, got, doc.Total)
 		}
 	}
 	if _, err := NewSum("people"); err == nil || !strings.Contains(err.Error(), "person") {
@@ -60,6 +60,6 @@ func TestOverTime(t *testing.T) {
 		t.Errorf("%+v", r)
 	}
 	if len(doc.Rows) != 1 || doc.More != 1 || doc.Total.CPUMsOverTime[periods-1] != 2 {
-		t.Errorf("%d rows, %d more, in all %+v", len(doc.Rows), doc.More, doc.Total)
+		t.Errorf("%d rows, %d more, total %+v", len(doc.Rows), doc.More, doc.Total)
 	}
 }

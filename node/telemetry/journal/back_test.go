@@ -13,7 +13,7 @@ import (
 // Three writers write each line to one to three of four journals, some lines twice. Existing lines
 // are read backward in pages of any size while more arrive, which Later reads. Together they form
 // the complete list of lines, in order.
-func TestReadingBackGivesThePlainList(t *testing.T) {
+func TestReadingBackwardReturnsAllLines(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(40) {
 		rng := rand.New(rand.NewPCG(seed, 5))
@@ -54,7 +54,7 @@ func TestReadingBackGivesThePlainList(t *testing.T) {
 				}
 			}
 		}
-		ask := func(q Query) Page {
+		query := func(q Query) Page {
 			var pages []Page
 			for _, j := range nodes {
 				p, err := j.Query(t.Context(), q)
@@ -71,16 +71,16 @@ func TestReadingBackGivesThePlainList(t *testing.T) {
 				mustAppend(t, nodes[n], e)
 			}
 		}
-		back, f := filter, filterOf(t, filter)
-		back.Back, back.Limit = true, 1+rng.IntN(30)
-		first := ask(back)
+		backward, f := filter, filterOf(t, filter)
+		backward.Back, backward.Limit = true, 1+rng.IntN(30)
+		first := query(backward)
 		var got []Entry
-		for page := first; ; page = ask(back) {
+		for page := first; ; page = query(backward) {
 			got = append(got, page.Entries...)
 			if !page.More {
 				break
 			}
-			back.After, back.Limit = page.Cursor, 1+rng.IntN(30)
+			backward.After, backward.Limit = page.Cursor, 1+rng.IntN(30)
 			if filter.Until == 0 && !busy {
 				write(rng.IntN(3))
 			}
@@ -88,18 +88,18 @@ func TestReadingBackGivesThePlainList(t *testing.T) {
 		slices.Reverse(got)
 		if filter.Until == 0 && !busy {
 			write(rng.IntN(30))
-			on := filter
-			on.After, on.Limit = first.Later, 10
-			for page := ask(on); len(page.Entries) > 0 || page.More; page = ask(on) {
+			forward := filter
+			forward.After, forward.Limit = first.Later, 10
+			for page := query(forward); len(page.Entries) > 0 || page.More; page = query(forward) {
 				got = append(got, page.Entries...)
-				on.After = page.Cursor
+				forward.After = page.Cursor
 			}
 		}
 		want := slices.DeleteFunc(slices.Clone(all), func(e Entry) bool {
 			return e.Level < f.Level || f.Until > 0 && e.Timestamp >= f.Until || !f.matchesSteps(e.ExecutionID) || !f.matchesText(e, func() bool { return false })
 		})
 		slices.SortFunc(want, inOrder)
-		if !steady || busy && back.filtered() { // a line may arrive late after its journals have changed, or if it was late and others were filtered out
+		if !steady || busy && backward.filtered() { // a line may arrive late after its journals have changed, or if it was late and others were filtered out
 			slices.SortFunc(got, inOrder)
 		}
 		if diff := gocmp.Diff(texts(want), texts(got)); diff != "" {

@@ -10,7 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-func referred(t *testing.T, j *Journal) []string {
+func referencedKeys(t *testing.T, j *Journal) []string {
 	t.Helper()
 	seen := map[string]bool{}
 	must(t, j.References(func(key string) { seen[key] = true }))
@@ -31,18 +31,18 @@ func withBlob(run, key, fragment string) Entry {
 	return e
 }
 
-func TestReferencesNameWhatEntriesNeed(t *testing.T) {
+func TestReferencesListsBlobsOfEntries(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	j := open(t, dir, Options{})
 	mustAppend(t, j, line("r", "e", 1, "plain"), withBlob("r", "b1", "f1"), withBlob("other", "b2", "f2"))
 	want := []string{"b1", "b2", "f1", "f2"}
-	if diff := cmp.Diff(want, referred(t, j)); diff != "" {
+	if diff := cmp.Diff(want, referencedKeys(t, j)); diff != "" {
 		t.Error(diff)
 	}
 	j.Stop()
 	again := open(t, dir, Options{})
-	if diff := cmp.Diff(want, referred(t, again)); diff != "" {
+	if diff := cmp.Diff(want, referencedKeys(t, again)); diff != "" {
 		t.Errorf("after a restart: %s", diff)
 	}
 }
@@ -55,17 +55,17 @@ func TestReferencesOfSegmentsWithManyBlobs(t *testing.T) {
 	for i := range maxBlobKeys {
 		mustAppend(t, j, withBlob("r", fmt.Sprint("b", i), fmt.Sprint("f", i)))
 	}
-	if got := len(referred(t, j)); got != 2*maxBlobKeys {
+	if got := len(referencedKeys(t, j)); got != 2*maxBlobKeys {
 		t.Errorf("%d keys", got)
 	}
 	j.Stop()
-	if got := len(referred(t, open(t, dir, Options{}))); got != 2*maxBlobKeys {
+	if got := len(referencedKeys(t, open(t, dir, Options{}))); got != 2*maxBlobKeys {
 		t.Errorf("%d keys after a restart", got)
 	}
 }
 
 // An unreadable segment must not be mistaken for one without blobs.
-func TestReferencesFailRatherThanForget(t *testing.T) {
+func TestReferencesFailsOnUnreadableSegment(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	j := open(t, dir, Options{})
@@ -79,12 +79,12 @@ func TestReferencesFailRatherThanForget(t *testing.T) {
 	must(t, os.Remove(first))
 	must(t, os.Mkdir(first, 0o700))
 	if err := again.References(func(string) {}); err == nil {
-		t.Error("keys that could not be read were passed over")
+		t.Error("unreadable keys were skipped silently")
 	}
 }
 
 // Entries that the size limit has dropped no longer reference blobs.
-func TestReferencesEndWithTheirSegments(t *testing.T) {
+func TestReferencesAreDroppedWithSegments(t *testing.T) {
 	t.Parallel()
 	j := open(t, t.TempDir(), Options{MaxBytes: 64 << 10})
 	mustAppend(t, j, withBlob("r", "first", "f"))
@@ -93,8 +93,8 @@ func TestReferencesEndWithTheirSegments(t *testing.T) {
 		if i%10 == 0 {
 		}
 	}
-	keys := referred(t, j)
+	keys := referencedKeys(t, j)
 	if slices.Contains(keys, "first") || !slices.Contains(keys, "b1999") || len(keys) > 2000 {
-		t.Errorf("%d keys are referred to", len(keys))
+		t.Errorf("%d keys are referenced", len(keys))
 	}
 }

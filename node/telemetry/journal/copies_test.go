@@ -19,7 +19,7 @@ import (
 // test varies clock jumps, filters and page sizes, and makes one journal temporarily unavailable.
 // Each matching entry is returned once and, if no journal was unavailable, in order within its
 // execution.
-func TestCopiesAreShownOnce(t *testing.T) {
+func TestCopiesAreDeduplicated(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(60) {
 		rng := rand.New(rand.NewPCG(seed, 3))
@@ -29,12 +29,12 @@ func TestCopiesAreShownOnce(t *testing.T) {
 		}
 		level := rng.IntN(2) * 3
 		want := writeCopies(t, rng, nodes, level)
-		away := -1
+		unavailable := -1
 		if rng.IntN(2) == 0 {
-			away = rng.IntN(4)
+			unavailable = rng.IntN(4)
 		}
-		got := readCopies(t, rng, nodes, away, level)
-		if away >= 0 { // entries of the journal that returned are late
+		got := readCopies(t, rng, nodes, unavailable, level)
+		if unavailable >= 0 { // entries of the journal that returned are late
 			for _, texts := range got {
 				slices.Sort(texts)
 			}
@@ -74,17 +74,17 @@ func writeCopies(t *testing.T, rng *rand.Rand, nodes []*Journal, level int) map[
 	return want
 }
 
-func readCopies(t *testing.T, rng *rand.Rand, nodes []*Journal, away, level int) map[string][]string {
+func readCopies(t *testing.T, rng *rand.Rand, nodes []*Journal, unavailable, level int) map[string][]string {
 	got := map[string][]string{}
 	var cursor Cursor
 	for step := 0; ; step++ {
 		if step > 1000 {
-			t.Fatal("the pages do not end")
+			t.Fatal("pagination does not terminate")
 		}
 		limit := 1 + rng.IntN(20)
 		var pages []Page
 		for n, j := range nodes {
-			if n == away && step < 6 {
+			if n == unavailable && step < 6 {
 				continue
 			}
 			p, err := j.Query(t.Context(), Query{RunID: "r", After: cursor, Level: level, Limit: limit})
@@ -104,7 +104,7 @@ func readCopies(t *testing.T, rng *rand.Rand, nodes []*Journal, away, level int)
 	}
 }
 
-func TestKeepFailsWithItsDisk(t *testing.T) {
+func TestAppendFailsOnFullDisk(t *testing.T) {
 	t.Parallel()
 	j, err := Open(t.TempDir(), quiet(), Options{})
 	must(t, err)
@@ -128,7 +128,7 @@ func TestKeepFailsWithItsDisk(t *testing.T) {
 }
 
 // A hanging disk blocks a caller only until its context is done.
-func TestKeepEndsWithItsContext(t *testing.T) {
+func TestAppendHonorsContext(t *testing.T) {
 	t.Parallel()
 	j, err := Open(t.TempDir(), quiet(), Options{})
 	must(t, err)
@@ -169,7 +169,7 @@ func TestLinesAreFilteredByLevelAndPattern(t *testing.T) {
 	}
 }
 
-func TestSeenNumbers(t *testing.T) {
+func TestSeqSet(t *testing.T) {
 	t.Parallel()
 	var n seqSet
 	rng := rand.New(rand.NewPCG(1, 1))
@@ -198,18 +198,18 @@ func TestSeenNumbers(t *testing.T) {
 	}
 }
 
-func TestNumberingBeginsAnewWhenItHoldsTooMuch(t *testing.T) {
+func TestNumberingResetsWhenFull(t *testing.T) {
 	t.Parallel()
 	n := NewNumbering()
-	given := map[string]bool{}
+	assigned := map[string]bool{}
 	stamp := func(run string) {
 		e := Entry{RunID: run}
 		n.Stamp(&e)
 		id := fmt.Sprint(run, e.Origin, e.Seq)
-		if given[id] || e.Seq == 0 {
-			t.Fatalf("%s was given twice", id)
+		if assigned[id] || e.Seq == 0 {
+			t.Fatalf("%s was assigned twice", id)
 		}
-		given[id] = true
+		assigned[id] = true
 	}
 	for i := range maxNumberedRuns + 10 {
 		stamp(fmt.Sprint(i))
@@ -217,6 +217,6 @@ func TestNumberingBeginsAnewWhenItHoldsTooMuch(t *testing.T) {
 	stamp("0")
 	stamp("0")
 	if len(n.last) > maxNumberedRuns {
-		t.Errorf("%d runs are counted for", len(n.last))
+		t.Errorf("%d runs are tracked", len(n.last))
 	}
 }

@@ -8,7 +8,7 @@ import (
 )
 
 // ErrBadCursor is returned for a cursor that was not issued by a journal.
-var ErrBadCursor = errors.New("the log cursor is malformed: pass the cursor of an earlier answer, or none")
+var ErrBadCursor = errors.New("the log cursor is malformed: pass the cursor from an earlier response, or omit it")
 
 // Cursor records how far each node's journal has been read, and which entries were returned. It is
 // opaque, is valid on any node, and is initially empty.
@@ -112,7 +112,7 @@ type Page struct {
 	Cursor  Cursor  `json:"cursor,omitempty"` // pass it as After; empty if nothing was scanned
 	More    bool    `json:"more,omitempty"`   // the limit ended the page, not the log
 
-	// Set only for a single journal: its id and, for each entry, the position after it and the
+	// Set only for a single journal: its ID and, for each entry, the position after it and the
 	// range scanned.
 	Journal   string     `json:"journal,omitempty"`
 	Positions []Position `json:"positions,omitempty"`

@@ -48,10 +48,10 @@ const (
 	maxText           = 128 << 10
 )
 
-var errNoRun = errors.New("a log entry names no run: set RunID")
+var errNoRun = errors.New("log entry has no run ID: set RunID")
 
 // Line is an encoded entry. It is sent to other nodes and written to disk unchanged, so it includes
-// its run id, even though its record does too.
+// its run ID, even though its record does too.
 type Line struct {
 	Run  string
 	JSON json.RawMessage
@@ -63,7 +63,7 @@ func Encode(e Entry) (Line, error) {
 		return Line{}, errNoRun
 	}
 	if len(e.RunID)+len(e.ExecutionID)+len(e.WorkspaceID) > maxText {
-		return Line{}, errors.New("the ids of a log entry are too long")
+		return Line{}, errors.New("the IDs of a log entry are too long")
 	}
 	text, err := json.Marshal(e)
 	if err == nil && len(text) > truncateThreshold {
@@ -86,7 +86,7 @@ func ReadLine(text json.RawMessage) (Line, error) {
 	case e.RunID == "":
 		return Line{}, errNoRun
 	case len(text) > maxEntry:
-		return Line{}, fmt.Errorf("a log entry of run %s has %d bytes, more than %d", e.RunID, len(text), maxEntry)
+		return Line{}, fmt.Errorf("a log entry of run %s is %d bytes long, and the limit is %d", e.RunID, len(text), maxEntry)
 	}
 	return Line{e.RunID, text}, nil
 }
@@ -103,13 +103,13 @@ func AppendList(b []byte, lines []Line) []byte {
 	return append(b, ']')
 }
 
-// shorten truncates an entry whose encoding has size bytes.
+// truncate truncates an entry whose encoding has size bytes.
 func shorten(e Entry, size int) Entry {
 	text := ""
 	if e.Template != nil {
 		text = *e.Template
 	}
-	text = truncate.Bytes(text, maxText, "") + fmt.Sprintf(" [cut: the entry had %d bytes]", size)
+	text = truncate.Bytes(text, maxText, "") + fmt.Sprintf(" [truncated: the entry was %d bytes]", size)
 	e.Template, e.Values = &text, nil
 	return e
 }

@@ -25,7 +25,7 @@ func segmentFile(t *testing.T, dir string) string {
 }
 
 // fill writes n records of one entry each.
-func fill(t *testing.T, dir string, n int) (file string, whole []byte, ends []int) {
+func fill(t *testing.T, dir string, n int) (file string, content []byte, ends []int) {
 	t.Helper()
 	j, err := Open(dir, quiet(), Options{})
 	must(t, err)
@@ -35,17 +35,17 @@ func fill(t *testing.T, dir string, n int) (file string, whole []byte, ends []in
 	}
 	j.Stop()
 	file = segmentFile(t, dir)
-	whole, err = os.ReadFile(file)
+	content, err = os.ReadFile(file)
 	must(t, err)
-	return file, whole, ends
+	return file, content, ends
 }
 
-func TestTornTailIsCutAtEveryByte(t *testing.T) {
+func TestTornTailIsTruncatedAtEveryByte(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	file, whole, ends := fill(t, dir, 4)
-	for cut := len(whole) - 1; cut >= 0; cut-- {
-		must(t, os.WriteFile(file, whole[:cut], 0o600))
+	file, content, ends := fill(t, dir, 4)
+	for cut := len(content) - 1; cut >= 0; cut-- {
+		must(t, os.WriteFile(file, content[:cut], 0o600))
 		kept := 0
 		for kept < len(ends) && ends[kept] <= cut {
 			kept++
@@ -62,7 +62,7 @@ func TestTornTailIsCutAtEveryByte(t *testing.T) {
 			t.Fatalf("cut at %d: the file has %d bytes", cut, info.Size())
 		}
 		if d := j.Stats().Damaged; d != 0 {
-			t.Fatalf("cut at %d: a torn tail counts as %d damages", cut, d)
+			t.Fatalf("cut at %d: a torn tail counts as %d damaged records", cut, d)
 		}
 		j.Stop()
 	}
@@ -71,9 +71,9 @@ func TestTornTailIsCutAtEveryByte(t *testing.T) {
 func TestDamagedRecordIsSkippedAndCounted(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	file, whole, ends := fill(t, dir, 4)
+	file, content, ends := fill(t, dir, 4)
 	for at := ends[0]; at < ends[1]; at++ { // every byte of the second record
-		bad := append([]byte(nil), whole...)
+		bad := append([]byte(nil), content...)
 		bad[at] ^= 0x10
 		must(t, os.WriteFile(file, bad, 0o600))
 		j, err := Open(dir, quiet(), Options{})
@@ -82,7 +82,7 @@ func TestDamagedRecordIsSkippedAndCounted(t *testing.T) {
 			t.Fatalf("flip at %d: %s", at, diff)
 		}
 		if d := j.Stats().Damaged; d != 1 {
-			t.Fatalf("flip at %d: counted %d damages", at, d)
+			t.Fatalf("flip at %d: counted %d damaged records", at, d)
 		}
 		j.Stop()
 	}
@@ -104,7 +104,7 @@ func writeForever(dir string) {
 	os.Exit(1)
 }
 
-func TestKeptEntriesSurviveKill(t *testing.T) {
+func TestAppendedEntriesSurviveKill(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	for round := range 3 {
@@ -117,7 +117,7 @@ func TestKeptEntriesSurviveKill(t *testing.T) {
 		kept := -1
 		for range 50 * (round + 1) {
 			if !lines.Scan() {
-				t.Fatal("the writer ended")
+				t.Fatal("the writer exited")
 			}
 			_, err := fmt.Sscan(lines.Text(), &kept)
 			must(t, err)
@@ -134,18 +134,18 @@ func TestKeptEntriesSurviveKill(t *testing.T) {
 				want = 0 // the next process started
 			}
 			if e.Timestamp != int64(want) {
-				t.Fatalf("round %d: line %d where %d belongs", round, e.Timestamp, want)
+				t.Fatalf("round %d: got line %d, want %d", round, e.Timestamp, want)
 			}
 			want++
 		}
 		if want <= kept {
-			t.Fatalf("round %d: %d lines, but line %d was kept", round, want, kept)
+			t.Fatalf("round %d: %d lines, but line %d was stored", round, want, kept)
 		}
 	}
 }
 
 // Half a record is written, and then the disk recovers.
-func TestFailedWritesCanBeRepeated(t *testing.T) {
+func TestFailedWritesCanBeRetried(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	j, err := Open(dir, quiet(), Options{})
@@ -191,8 +191,8 @@ func FuzzForeignBytes(f *testing.F) {
 			t.Errorf("end %d of %d", end, len(b))
 		}
 		if m, err := Cursor(b).decode(); err == nil {
-			if back, err := m.encode().decode(); err != nil || !cmp.Equal(m, back) {
-				t.Errorf("cursor %v came back as %v: %v", m, back, err)
+			if decoded, err := m.encode().decode(); err != nil || !cmp.Equal(m, decoded) {
+				t.Errorf("cursor %v was decoded as %v: %v", m, decoded, err)
 			}
 		}
 	})

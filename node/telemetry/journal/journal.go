@@ -18,7 +18,7 @@ import (
 )
 
 // ErrStopped is returned by a journal that was stopped.
-var ErrStopped = errors.New("the journal is stopped and takes no entries")
+var ErrStopped = errors.New("the journal is stopped and no longer accepts entries")
 
 // Options configures the sizes of a Journal. Zero values select the defaults.
 type Options struct {
@@ -37,16 +37,16 @@ type Journal struct {
 	damaged         atomic.Int64
 	droppedSegments atomic.Int64
 
-	writing chan struct{} // holds a token during a write; guards the next two
+	writing chan struct{} // holds a token during a write; guards the next two fields
 	stopped bool
 	failing bool // the last write failed
 
-	filesMu sync.Mutex // guards the next three and all segments
+	filesMu sync.Mutex // guards the next three fields and all segments
 	shards  [shards][]*segment
 	nextSeq uint64
 	total   int64
 
-	mu      sync.Mutex // guards the rest
+	mu      sync.Mutex // guards the fields below
 	subs    map[string]map[int]chan struct{}
 	nextSub int
 }
@@ -68,7 +68,7 @@ func Open(dir string, logger hclog.Logger, o Options) (*Journal, error) {
 		subs:        map[string]map[int]chan struct{}{},
 	}
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return nil, fmt.Errorf("cannot make the journal's directory: %w", err)
+		return nil, fmt.Errorf("cannot create the journal directory: %w", err)
 	}
 	var err error
 	if j.id, err = loadOrCreateID(filepath.Join(dir, "id")); err != nil {
@@ -77,23 +77,23 @@ func Open(dir string, logger hclog.Logger, o Options) (*Journal, error) {
 	return j, j.load()
 }
 
-// loadOrCreateID returns the id that names the journal in cursors. It is stored with the segments,
-// so that an emptied directory becomes a different journal.
+// loadOrCreateID returns the ID that identifies the journal in cursors. It is stored with the
+// segments, so that an emptied directory becomes a different journal.
 func loadOrCreateID(path string) (string, error) {
 	b, err := os.ReadFile(path)
 	if err == nil && len(strings.TrimSpace(string(b))) == 16 {
 		return strings.TrimSpace(string(b)), nil
 	}
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
-		return "", fmt.Errorf("cannot read the journal's identity: %w", err)
+		return "", fmt.Errorf("cannot read the journal ID: %w", err)
 	}
 	raw := make([]byte, 8)
 	if _, err := rand.Read(raw); err != nil {
-		return "", fmt.Errorf("cannot make the journal's identity: %w", err)
+		return "", fmt.Errorf("cannot generate the journal ID: %w", err)
 	}
 	id := hex.EncodeToString(raw)
 	if err := atomicfile.Write(path, []byte(id+"\n"), atomicfile.Options{}); err != nil {
-		return "", fmt.Errorf("cannot write the journal's identity: %w", err)
+		return "", fmt.Errorf("cannot write the journal ID: %w", err)
 	}
 	return id, nil
 }
@@ -104,7 +104,7 @@ func (j *Journal) Stop() {
 	defer func() { <-j.writing }()
 	j.stopped = true
 	if err := j.closeAll(); err != nil {
-		j.log.Error("cannot end the journal cleanly", "error", err)
+		j.log.Error("cannot close the journal cleanly", "error", err)
 	}
 }
 

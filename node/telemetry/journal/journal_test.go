@@ -89,7 +89,7 @@ func texts(entries []Entry) []string {
 
 var noIdentity = cmpopts.IgnoreFields(Entry{}, "Origin", "Seq")
 
-func TestEntriesComeBackAsTheyWere(t *testing.T) {
+func TestEntriesRoundTrip(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	j := open(t, dir, Options{})
@@ -113,7 +113,7 @@ func TestEntriesComeBackAsTheyWere(t *testing.T) {
 		"step":       {Query{RunID: "r", ExecutionID: "r:2"}, want[1:]},
 		"workspaces": {Query{RunID: "r", Workspaces: []string{"w0", "w1"}}, want[:1]},
 		"from":       {Query{RunID: "r", From: 4}, want[:1]},
-		"nobody":     {Query{RunID: "none"}, nil},
+		"nobody":     {Query{RunID: "unknown run"}, nil},
 	} {
 		if diff := cmp.Diff(q.want, readAll(t, j, q.q), noIdentity); diff != "" {
 			t.Errorf("%s: %s", what, diff)
@@ -126,9 +126,9 @@ func TestEntriesComeBackAsTheyWere(t *testing.T) {
 	}
 }
 
-// TestCursorsHoldOverPagesAndRestarts reads in pages of every size while the journal grows and
-// restarts.
-func TestCursorsHoldOverPagesAndRestarts(t *testing.T) {
+// TestCursorsStayValidAcrossPagesAndRestarts reads in pages of every size while the journal grows
+// and restarts.
+func TestCursorsStayValidAcrossPagesAndRestarts(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	rng := rand.New(rand.NewPCG(1, 2))
@@ -171,7 +171,7 @@ func TestRefusals(t *testing.T) {
 	j.Stop()
 	j.Stop()
 	if err := j.Append(t.Context(), encoded(t, line("r", "e", 1, "x"))...); !errors.Is(err, ErrStopped) {
-		t.Errorf("keep after stop: %v", err)
+		t.Errorf("append after stop: %v", err)
 	}
 	if got := readAll(t, j, Query{RunID: "r"}); len(got) != 1 {
 		t.Errorf("after stop there are %d entries", len(got))
@@ -181,7 +181,7 @@ func TestRefusals(t *testing.T) {
 	}
 	for _, text := range []string{`{}`, `1`, `{"runId":"r","template":"` + strings.Repeat("x", maxEntry) + `"}`} {
 		if _, err := ReadLine([]byte(text)); err == nil {
-			t.Errorf("%.50s was taken for a line", text)
+			t.Errorf("%.50s was accepted as a line", text)
 		}
 	}
 	k := open(t, t.TempDir(), Options{})
@@ -191,13 +191,13 @@ func TestRefusals(t *testing.T) {
 }
 
 // A single line cannot produce a record that is too large to read.
-func TestOversizedEntryIsCut(t *testing.T) {
+func TestOversizedEntryIsTruncated(t *testing.T) {
 	t.Parallel()
 	j := open(t, t.TempDir(), Options{})
 	big := line("r", "e", 1, strings.Repeat("\x01é", maxEntry))
 	mustAppend(t, j, line("r", "e", 0, "before"), big, line("r", "e", 2, "after"))
 	got := readAll(t, j, Query{RunID: "r"})
-	if len(got) != 3 || !strings.Contains(*got[1].Template, "[cut: the entry had") || *got[2].Template != "after" {
+	if len(got) != 3 || !strings.Contains(*got[1].Template, "[truncated: the entry was") || *got[2].Template != "after" {
 		t.Errorf("got %d entries", len(got))
 	}
 }
@@ -230,7 +230,7 @@ func TestCapDropsTheOldest(t *testing.T) {
 	}
 	for i, e := range got {
 		if e.Timestamp != got[0].Timestamp+int64(i) {
-			t.Fatalf("a hole before %d", e.Timestamp)
+			t.Fatalf("a gap before %d", e.Timestamp)
 		}
 	}
 	var onDisk int64
@@ -245,7 +245,7 @@ func TestCapDropsTheOldest(t *testing.T) {
 	}
 }
 
-func TestSubscribersHearOfTheirRun(t *testing.T) {
+func TestSubscribersAreNotifiedOfTheirRun(t *testing.T) {
 	t.Parallel()
 	j := open(t, t.TempDir(), Options{})
 	mine, cancel := j.Subscribe("r")
@@ -264,7 +264,7 @@ func TestSubscribersHearOfTheirRun(t *testing.T) {
 	}
 }
 
-func BenchmarkKeep(b *testing.B) {
+func BenchmarkAppend(b *testing.B) {
 	j := open(b, b.TempDir(), Options{})
 	e := line("run", "execution", 1, strings.Repeat("x", 80))
 	b.ReportAllocs()

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-var errMalformedPage = errors.New("a page of a journal says not of each entry where it stands")
+var errMalformedPage = errors.New("malformed journal page: some entries have no position")
 
 // candidate is an entry that has not been returned yet.
 type candidate struct {

@@ -68,9 +68,9 @@ func TestMergedPagesLoseAndRepeatNothing(t *testing.T) {
 func overTheWire(t *testing.T, p Page) Page {
 	b, err := json.Marshal(p)
 	must(t, err)
-	var back Page
-	must(t, json.Unmarshal(b, &back))
-	return back
+	var decoded Page
+	must(t, json.Unmarshal(b, &decoded))
+	return decoded
 }
 
 func pageOf(journal string, entries ...Entry) Page {
@@ -97,10 +97,10 @@ func TestMergeOrdersByTimestamp(t *testing.T) {
 		t.Error(diff, p.More)
 	}
 	if p, err := Merge(10, ""); err != nil || p.Cursor != "" || p.Entries == nil {
-		t.Errorf("of nothing: %+v %v", p, err)
+		t.Errorf("merge of no pages: %+v %v", p, err)
 	}
 	b.Covers = nil
 	if _, err := Merge(10, "", a, b); err == nil {
-		t.Error("a page that does not say where its entries stand was merged")
+		t.Error("a page without the positions of its entries was merged")
 	}
 }

@@ -12,7 +12,7 @@ const maxNumberedRuns = 100_000
 // by one with each entry of a run. The identity deduplicates the copies of an entry in several
 // journals. A process uses a new origin each time it starts, so that no number is ever reused.
 type Numbering struct {
-	mu     sync.Mutex // guards the rest
+	mu     sync.Mutex // guards the fields below
 	origin string
 	last   map[string]uint64 // by run
 }

@@ -8,20 +8,20 @@ import (
 	"testing"
 )
 
-// countedContext is done from the n-th call of Err.
+// countedContext is done starting with the n-th call to Err.
 type countedContext struct {
 	context.Context
-	asked, n int
+	calls, n int
 }
 
 func (c *countedContext) Err() error {
-	if c.asked++; c.asked < c.n {
+	if c.calls++; c.calls < c.n {
 		return nil
 	}
 	return context.Canceled
 }
 
-func TestQueryEndsWithItsRequest(t *testing.T) {
+func TestQueryStopsOnCancellation(t *testing.T) {
 	t.Parallel()
 	j := open(t, t.TempDir(), Options{})
 	for i := range 500 {
@@ -29,8 +29,8 @@ func TestQueryEndsWithItsRequest(t *testing.T) {
 	}
 	for _, grep := range []string{"", "nothing", `(a{1,20}){1,20}b$`} {
 		ctx := &countedContext{Context: t.Context(), n: 10}
-		if _, err := j.Query(ctx, Query{RunID: "r", Grep: grep}); !errors.Is(err, context.Canceled) || ctx.asked > ctx.n+5 {
-			t.Errorf("grep %q: %v, asked %d times", grep, err, ctx.asked)
+		if _, err := j.Query(ctx, Query{RunID: "r", Grep: grep}); !errors.Is(err, context.Canceled) || ctx.calls > ctx.n+5 {
+			t.Errorf("grep %q: %v, checked %d times", grep, err, ctx.calls)
 		}
 	}
 	var bad *BadPatternError
@@ -41,7 +41,7 @@ func TestQueryEndsWithItsRequest(t *testing.T) {
 
 // Entries that a search filters out do not count toward its page, and the next search resumes after
 // them.
-func TestSearchReadsOn(t *testing.T) {
+func TestSearchResumesAfterFilteredEntries(t *testing.T) {
 	t.Parallel()
 	j := open(t, t.TempDir(), Options{})
 	text := strings.Repeat("<ordinary>", 10_000)
@@ -71,12 +71,12 @@ func TestSearchReadsOn(t *testing.T) {
 		parts, err := j.segmentRanges("r", read.Positions[j.id], false)
 		must(t, err)
 		if len(parts) != 1 || parts[0].to-parts[0].from > 1000 { // the last record
-			t.Errorf("%+v: the next search begins at %v", c.query, parts)
+			t.Errorf("%+v: the next search starts at %v", c.query, parts)
 		}
 	}
 }
 
-func TestTheLastEntries(t *testing.T) {
+func TestLastEntries(t *testing.T) {
 	t.Parallel()
 	j := open(t, t.TempDir(), Options{})
 	text := strings.Repeat("x", 100_000)
@@ -90,17 +90,17 @@ func TestTheLastEntries(t *testing.T) {
 		must(t, err)
 		for i, e := range merged.Entries {
 			if !strings.HasPrefix(*e.Template, fmt.Sprint(first+i, " ")) {
-				t.Fatalf("of the last %d, number %d is %.10s", last, i, *e.Template)
+				t.Fatalf("last %d: entry %d is %.10s", last, i, *e.Template)
 			}
 		}
 		if len(merged.Entries) != min(last, 90) {
-			t.Errorf("the last %d are %d", last, len(merged.Entries))
+			t.Errorf("last %d: got %d entries", last, len(merged.Entries))
 		}
 	}
 }
 
 // Color codes do not separate the words of a line, and can themselves be searched for.
-func TestSearchSeesWhatPeopleSee(t *testing.T) {
+func TestSearchIgnoresColorCodes(t *testing.T) {
 	t.Parallel()
 	j := open(t, t.TempDir(), Options{})
 	mustAppend(t, j, line("r", "r:1:1", 1, "\x1b[36msales\x1b[0m low"), line("r", "r:1:1", 2, "sales \x1b[2J high"), line("r", "r:1:1", 3, "ÉTÉ"))

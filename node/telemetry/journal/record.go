@@ -13,10 +13,10 @@ import (
 
 // A segment is a sequence of records, each holding entries of one run:
 //
-//	"CJR1" | payload length (4) | CRC-32C (4) | xxhash of the run id (8) | payload
+//	"CJR1" | payload length (4) | CRC-32C (4) | xxhash of the run ID (8) | payload
 //
 // Numbers are little endian; the CRC covers the length, the hash and the payload, which is {"run":
-// ID, "entries": [...]} in JSON. The magic is where a reader finds its way again after a damaged
+// ID, "entries": [...]} in JSON. The magic bytes let a reader resynchronize after a corrupt
 // record.
 const (
 	headerLen  = 20

@@ -59,7 +59,7 @@ func isObsolete(path string, before time.Time, gone func(run string) bool) (bool
 		return false, nil // dropped meanwhile
 	}
 	if err != nil {
-		return false, fmt.Errorf("cannot look at log segment: %w", err)
+		return false, fmt.Errorf("cannot stat log segment: %w", err)
 	}
 	if !info.ModTime().Before(before) {
 		return false, nil

@@ -10,14 +10,14 @@ import (
 
 // Only whole segments are dropped, if their runs are gone and they are old enough and no longer
 // written to. Cursors stay valid across this and across a restart.
-func TestRetireDropsWhatNobodyWants(t *testing.T) {
+func TestRetireDropsUnneededSegments(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	shard := shardOf("old")
-	neighbour := "" // another run of the same shard
-	for i := 0; neighbour == ""; i++ {
+	neighbor := "" // another run of the same shard
+	for i := 0; neighbor == ""; i++ {
 		if run := fmt.Sprint("n", i); shardOf(run) == shard {
-			neighbour = run
+			neighbor = run
 		}
 	}
 	write := func(runs ...string) { // writes one segment
@@ -28,7 +28,7 @@ func TestRetireDropsWhatNobodyWants(t *testing.T) {
 		j.Stop()
 	}
 	write("old")
-	write("old", neighbour)
+	write("old", neighbor)
 	write("old", "old")
 	j := open(t, dir, Options{})
 	mustAppend(t, j, line("old", "e", 2, "still written"))
@@ -37,11 +37,11 @@ func TestRetireDropsWhatNobodyWants(t *testing.T) {
 
 	gone := func(run string) bool { return run == "old" }
 	if n, err := j.Retire(time.Now().Add(-time.Hour), gone); n != 0 || err != nil {
-		t.Fatalf("young segments: %d dropped, %v", n, err)
+		t.Fatalf("recent segments: %d dropped, %v", n, err)
 	}
 	later := time.Now().Add(time.Minute)
 	if n, err := j.Retire(later, func(string) bool { return false }); n != 0 || err != nil {
-		t.Fatalf("wanted segments: %d dropped, %v", n, err)
+		t.Fatalf("needed segments: %d dropped, %v", n, err)
 	}
 	before := j.Stats()
 	n, err := j.Retire(later, gone)
@@ -51,11 +51,11 @@ func TestRetireDropsWhatNobodyWants(t *testing.T) {
 	if s := j.Stats(); s.Bytes >= before.Bytes || s.DroppedSegments != 2 {
 		t.Errorf("counted %+v, before %+v", s, before)
 	}
-	if got := texts(readAll(t, j, Query{RunID: neighbour})); len(got) != 1 {
-		t.Errorf("the neighbour has %q", got)
+	if got := texts(readAll(t, j, Query{RunID: neighbor})); len(got) != 1 {
+		t.Errorf("the neighbor has %q", got)
 	}
 	if got := texts(readAll(t, j, Query{RunID: "old", After: first.Cursor})); strings.Join(got, ",") != "of old,still written" {
-		t.Errorf("behind the cursor: %q", got)
+		t.Errorf("after the cursor: %q", got)
 	}
 }
 
@@ -77,21 +77,21 @@ func TestRetireKeepsTheNewestNumber(t *testing.T) {
 	j = open(t, dir, Options{})
 	mustAppend(t, j, line("r", "e", 2, "y"))
 	if got := texts(readAll(t, j, Query{RunID: "r", After: p.Cursor})); len(got) != 1 || got[0] != "y" {
-		t.Errorf("behind the cursor: %q", got)
+		t.Errorf("after the cursor: %q", got)
 	}
 }
 
 // A damaged record holds nothing readable and is skipped. A file that cannot be read is kept.
-func TestRetirePassesOverDamage(t *testing.T) {
+func TestRetireSkipsDamagedRecords(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	file, whole, ends := fill(t, dir, 3)
-	whole[ends[0]+headerLen+5] ^= 1
-	must(t, os.WriteFile(file, whole, 0o600))
+	file, content, ends := fill(t, dir, 3)
+	content[ends[0]+headerLen+5] ^= 1
+	must(t, os.WriteFile(file, content, 0o600))
 	j := open(t, dir, Options{})
 	mustAppend(t, j, line("r", "e", 1, "x"))
-	asked := 0
-	if n, err := j.Retire(time.Now().Add(time.Minute), func(string) bool { asked++; return true }); n != 1 || err != nil || asked != 1 {
-		t.Errorf("%d dropped, %v, asked %d times", n, err, asked)
+	calls := 0
+	if n, err := j.Retire(time.Now().Add(time.Minute), func(string) bool { calls++; return true }); n != 1 || err != nil || calls != 1 {
+		t.Errorf("%d dropped, %v, called %d times", n, err, calls)
 	}
 }

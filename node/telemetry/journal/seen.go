@@ -42,7 +42,7 @@ func (n seqSet) add(from, to uint64) seqSet {
 	return out
 }
 
-// valid reports whether the spans are in order, which those of a forged cursor may not be.
+// valid reports whether the spans are in order. The spans of a forged cursor may not be.
 func (n seqSet) valid() bool {
 	for i, s := range n {
 		if s[0] > s[1] || i > 0 && n[i-1][1] >= s[0] {

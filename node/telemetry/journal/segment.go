@@ -39,7 +39,7 @@ func (j *Journal) load() error {
 	for s := range shards {
 		dir := j.shardDir(s)
 		if err := os.MkdirAll(dir, 0o700); err != nil {
-			return fmt.Errorf("cannot make the journal's directory: %w", err)
+			return fmt.Errorf("cannot create the journal directory: %w", err)
 		}
 		files, err := os.ReadDir(dir)
 		if err != nil {
@@ -77,9 +77,9 @@ func (j *Journal) truncateTornTail(g *segment) error {
 		return err
 	}
 	if end < g.size {
-		j.log.Warn("cut the torn end of a log segment", "file", g.path, "bytes", g.size-end)
+		j.log.Warn("truncating the torn tail of a log segment", "file", g.path, "bytes", g.size-end)
 		if err := os.Truncate(g.path, end); err != nil {
-			return fmt.Errorf("cannot cut the torn end of log segment %s: %w", g.path, err)
+			return fmt.Errorf("cannot truncate the torn tail of log segment %s: %w", g.path, err)
 		}
 		g.size = end
 	}
@@ -93,7 +93,7 @@ func (j *Journal) countDamage(path string, damaged int) {
 		return
 	}
 	j.damaged.Add(int64(damaged))
-	j.log.Warn("a log segment is damaged, what can be read of it is kept", "file", path, "places", damaged)
+	j.log.Warn("log segment is corrupt; keeping the readable records", "file", path, "places", damaged)
 }
 
 // readIndex builds the index of a segment by reading all of it.
@@ -138,7 +138,7 @@ func (j *Journal) active(shard int) (*segment, error) {
 	path := filepath.Join(j.shardDir(shard), fmt.Sprintf("%016d.log", seq))
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if err != nil {
-		return nil, fmt.Errorf("cannot begin a log segment: %w", err)
+		return nil, fmt.Errorf("cannot create a log segment: %w", err)
 	}
 	j.nextSeq++
 	g := &segment{seq: seq, path: path, file: f, index: map[uint64]span{}}
@@ -155,7 +155,7 @@ func closeSegment(g *segment) error {
 		return nil
 	}
 	if err := errors.Join(f.Sync(), f.Close()); err != nil {
-		return fmt.Errorf("cannot end log segment %s: %w", g.path, err)
+		return fmt.Errorf("cannot close log segment %s: %w", g.path, err)
 	}
 	return nil
 }

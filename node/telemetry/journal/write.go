@@ -33,7 +33,7 @@ func (j *Journal) writeUnlessStopped(lines []Line) error {
 	}
 	err := j.writeLines(lines)
 	if err != nil && !j.failing {
-		j.log.Error("cannot write the journal", "error", err)
+		j.log.Error("cannot write to the journal", "error", err)
 	}
 	j.failing = err != nil
 	return err
@@ -98,9 +98,9 @@ func (j *Journal) abandon(g *segment, torn int64) error {
 	j.filesMu.Lock()
 	defer j.filesMu.Unlock()
 	if g.size == 0 { // reuse an empty segment, to avoid leaving one file per attempt
-		cut := g.file.Truncate(0)
-		_, seek := g.file.Seek(0, 0)
-		return errors.Join(cut, seek)
+		truncateErr := g.file.Truncate(0)
+		_, seekErr := g.file.Seek(0, 0)
+		return errors.Join(truncateErr, seekErr)
 	}
 	g.size += torn
 	j.total += torn

@@ -20,19 +20,20 @@ import (
 
 // Config connects Journals to their node.
 type Config struct {
-	Node    string // the id of this node
+	Node    string // this node's ID
 	Journal *journal.Journal
-	// QueryPath and KeepPath are the paths at which other nodes serve Local and Keep.
-	QueryPath, KeepPath string
-	// Gather is how long an entry waits to be batched with others.
-	Gather time.Duration
+	// QueryPath and StorePath are the paths at which other nodes serve Local and Store.
+	QueryPath, StorePath string
+	// BatchDelay is how long an entry waits to be batched with others.
+	BatchDelay time.Duration
 	// Post sends a request to another node.
 	Post func(ctx context.Context, node, path string, body []byte) (io.ReadCloser, error)
-	// Others returns the ids of the other live nodes.
+	// Others returns the IDs of the other live nodes.
 	Others func() []string
-	// Room returns an error if the disk is too full for another node's entries. It may be nil.
-	Room   func(own bool) error
-	Logger hclog.Logger
+	// CheckSpace returns an error if the disk is too full for another node's entries. It may be
+	// nil.
+	CheckSpace func(own bool) error
+	Logger     hclog.Logger
 }
 
 // Journals stores one kind of entry, log lines or metrics, in the journals of all nodes.
@@ -53,7 +54,7 @@ type Journals struct {
 // New returns a Journals that serves queries immediately, and replicates entries after Start.
 func New(cfg Config) *Journals {
 	l := &Journals{Config: cfg, writeSem: make(chan struct{}, 1), batches: dedupe.New()}
-	l.Queue = newQueue(cfg.Gather, l.replicate, cfg.Logger)
+	l.Queue = newQueue(cfg.BatchDelay, l.replicate, cfg.Logger)
 	return l
 }
 
@@ -79,10 +80,10 @@ func (l *Journals) Stop() {
 // appendTimeout is how long Append keeps trying.
 const appendTimeout = 10 * time.Second
 
-var errNotStored = errors.New("no node keeps log lines now: look at the disks of their data directories")
+var errNotStored = errors.New("no node can store log lines right now: check the disks that hold their data directories")
 
 // Append stores a worker's entries in as many journals as the entries of this node's own
-// executions. The batch id makes retries idempotent. If the entries are numbered, a retry may even
+// executions. The batch ID makes retries idempotent. If the entries are numbered, a retry may even
 // arrive through another node.
 func (l *Journals) Append(batch string, entries []journal.Entry) error {
 	if batch == "" {
@@ -139,13 +140,13 @@ func (l *Journals) Query(ctx context.Context, q journal.Query) (journal.Page, er
 		limit = journal.MaxPage
 	}
 	var later journal.Cursor // from the first page
-	for began := time.Now(); ; {
+	for start := time.Now(); ; {
 		page, err := l.queryNodes(ctx, q, limit, l.Others())
 		if later == "" {
 			later = page.Later
 		}
 		page.Later = later
-		if err != nil || len(page.Entries) > 0 || !page.More || q.Timeout > 0 && time.Since(began) > q.Timeout {
+		if err != nil || len(page.Entries) > 0 || !page.More || q.Timeout > 0 && time.Since(start) > q.Timeout {
 			return page, err
 		}
 		q.After = page.Cursor // the page held only duplicates of earlier entries, or the search is unfinished
@@ -164,7 +165,7 @@ func (l *Journals) Definitions(ctx context.Context, run string) []journal.Entry 
 	nodes := blob.Rank(run, l.Others())
 	page, err := l.queryNodes(ctx, journal.Query{RunID: run, Kind: journal.Definitions}, journal.MaxPage, nodes[:min(len(nodes), replicationFactor-1)])
 	if err != nil {
-		l.Logger.Warn("the definitions of metrics cannot be read", "run", run, "error", err)
+		l.Logger.Warn("cannot read metric definitions", "run", run, "error", err)
 	}
 	return page.Entries
 }
@@ -188,7 +189,7 @@ func (l *Journals) queryNodes(ctx context.Context, q journal.Query, limit int, n
 			page, err := l.queryRemote(ctx, id, q)
 			if err != nil {
 				l.setSlow(id, ctx.Err() != nil)
-				l.Logger.Debug("a node does not answer for its logs", "node", id, "error", err)
+				l.Logger.Debug("node did not respond to a log query", "node", id, "error", err)
 				return
 			}
 			mu.Lock()
@@ -198,18 +199,18 @@ func (l *Journals) queryNodes(ctx context.Context, q journal.Query, limit int, n
 	}
 	own := q
 	own.Timeout = queryTimeout / 2
-	mine, err := l.Local(ctx, own)
+	local, err := l.Local(ctx, own)
 	wg.Wait()
 	pages = slices.DeleteFunc(pages, func(p journal.Page) bool { return !q.SatisfiedBy(p) })
 	silent := asked - len(pages)
 	var pattern *journal.BadPatternError
 	switch {
 	case err == nil:
-		pages = append(pages, mine)
+		pages = append(pages, local)
 	case len(pages) == 0 || ctx.Err() != nil || errors.Is(err, journal.ErrBadCursor) || errors.As(err, &pattern):
 		return journal.Page{}, err
 	default: // the others have copies
-		l.Logger.Error("this node's own journal cannot be read", "error", err)
+		l.Logger.Error("cannot read this node's journal", "error", err)
 	}
 	page, err := journal.Merge(limit, q.After, pages...)
 	page.Silent = silent
@@ -244,14 +245,14 @@ const tailPollInterval = 200 * time.Millisecond
 // entries, and within tailPollInterval for those of other nodes. The returned function
 // unsubscribes.
 func (l *Journals) Signal(run string) (<-chan struct{}, func()) {
-	mine, cancel := l.Journal.Subscribe(run)
+	local, cancel := l.Journal.Subscribe(run)
 	out, stop := make(chan struct{}, 1), make(chan struct{})
 	go func() {
 		ticker := time.NewTicker(tailPollInterval)
 		defer ticker.Stop()
 		for {
 			select {
-			case <-mine:
+			case <-local:
 			case <-ticker.C:
 				if len(l.Others()) == 0 {
 					continue

@@ -15,8 +15,8 @@ import (
 
 // How long the first entry of a batch waits for others.
 const (
-	GatherLines   = 50 * time.Millisecond
-	GatherMetrics = 200 * time.Millisecond
+	LineBatchDelay   = 50 * time.Millisecond
+	MetricBatchDelay = 200 * time.Millisecond
 )
 
 // Limits of a queue.
@@ -32,21 +32,21 @@ const (
 // hold them, and on a worker to its node. While no node accepts entries, it applies backpressure to
 // the executions. After ten seconds it drops entries, counts them, and marks the gap.
 type Queue struct {
-	// send returns true once the batch with the given id is accepted or permanently refused, and
+	// send returns true once the batch with the given ID is accepted or permanently refused, and
 	// false if ctx is done first.
-	send      func(ctx context.Context, id string, batch []journal.Line) bool
-	gather    time.Duration // how long the first entry of a batch waits for others
-	logger    hclog.Logger
-	numbering *journal.Numbering
+	send       func(ctx context.Context, id string, batch []journal.Line) bool
+	batchDelay time.Duration // how long the first entry of a batch waits for others
+	logger     hclog.Logger
+	numbering  *journal.Numbering
 
-	mu      sync.Mutex // guards the rest
-	pending []journal.Line
-	sent    int // number of entries delivered
-	dropped int // number of entries dropped
-	bytes   int
-	gaps    map[string]*gap // by execution
-	more    chan struct{}   // signaled when entries are pending
-	room    chan struct{}   // closed when pending has shrunk
+	mu         sync.Mutex // guards the fields below
+	pending    []journal.Line
+	sent       int // number of entries delivered
+	dropped    int // number of entries dropped
+	bytes      int
+	gaps       map[string]*gap // by execution
+	more       chan struct{}   // signaled when entries are pending
+	spaceFreed chan struct{}   // closed when pending has shrunk
 }
 
 // gap counts the dropped entries of an execution, and records their position.
@@ -55,9 +55,9 @@ type gap struct {
 	count int
 }
 
-func newQueue(gather time.Duration, send func(context.Context, string, []journal.Line) bool, logger hclog.Logger) *Queue {
-	return &Queue{gather: gather, send: send, logger: logger, numbering: journal.NewNumbering(), gaps: map[string]*gap{},
-		more: make(chan struct{}, 1), room: make(chan struct{})}
+func newQueue(batchDelay time.Duration, send func(context.Context, string, []journal.Line) bool, logger hclog.Logger) *Queue {
+	return &Queue{batchDelay: batchDelay, send: send, logger: logger, numbering: journal.NewNumbering(), gaps: map[string]*gap{},
+		more: make(chan struct{}, 1), spaceFreed: make(chan struct{})}
 }
 
 // Add enqueues an entry. If the queue is full, it blocks for at most ten seconds.
@@ -67,16 +67,16 @@ func (l *Queue) Add(entry journal.Entry) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for l.bytes+sizeOf(entry) > maxPending && l.bytes > 0 {
-		room := l.room
+		room := l.spaceFreed
 		l.mu.Unlock()
-		late := false
+		timedOut := false
 		select {
 		case <-room:
 		case <-limit.C:
-			late = true
+			timedOut = true
 		}
 		l.mu.Lock()
-		if late {
+		if timedOut {
 			if l.gaps[entry.ExecutionID] == nil {
 				l.gaps[entry.ExecutionID] = &gap{entry: entry}
 			}
@@ -130,7 +130,7 @@ func (l *Queue) addLocked(e journal.Entry) {
 // logged, because a series cannot hold such a line.
 func (l *Queue) markLocked(g *gap) {
 	if g.entry.Metric != nil {
-		l.logger.Warn("points of metrics were dropped: no node took them for too long", "execution", g.entry.ExecutionID, "count", g.count)
+		l.logger.Warn("dropped metric points: timed out waiting for a node to accept them", "execution", g.entry.ExecutionID, "count", g.count)
 		return
 	}
 	l.addLocked(g.mark())
@@ -139,7 +139,7 @@ func (l *Queue) markLocked(g *gap) {
 // mark returns the placeholder line for the dropped entries.
 func (g *gap) mark() journal.Entry {
 	e := g.entry
-	text := "{count} log lines were dropped here: no node took them for too long"
+	text := "{count} log lines were dropped here: timed out waiting for a node to accept them"
 	e.Level, e.Template = 4, &text
 	e.Values = map[string]journal.Value{"count": {Type: "raw", Data: json.RawMessage(fmt.Sprint(g.count)), References: json.RawMessage("[]")}}
 	return e
@@ -153,7 +153,7 @@ func (l *Queue) Run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		if !clock.Pause(ctx, l.gather) {
+		if !clock.Pause(ctx, l.batchDelay) {
 			return
 		}
 		l.deliver(ctx)
@@ -166,7 +166,7 @@ func (l *Queue) Flush(ctx context.Context) {
 	l.markGapsLocked()
 	l.mu.Unlock()
 	if !l.drain(ctx) {
-		l.logger.Warn("log lines were lost: no node took them before the end")
+		l.logger.Warn("log lines were lost: no node accepted them before shutdown")
 	}
 }
 
@@ -176,7 +176,7 @@ func (l *Queue) drain(ctx context.Context) bool {
 	l.mu.Lock()
 	last := l.sent + len(l.pending)
 	for l.sent < last {
-		room := l.room
+		room := l.spaceFreed
 		l.mu.Unlock()
 		select {
 		case <-room:
@@ -230,6 +230,6 @@ func (l *Queue) markDelivered(n int) {
 	clear(l.pending[:n]) // so that their memory can be freed
 	l.pending, l.sent = l.pending[n:], l.sent+n
 	l.markGapsLocked()
-	close(l.room)
-	l.room = make(chan struct{})
+	close(l.spaceFreed)
+	l.spaceFreed = make(chan struct{})
 }

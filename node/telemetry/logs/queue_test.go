@@ -21,7 +21,7 @@ import (
 // logNode is a fake node that accepts or refuses logs.
 type logNode struct {
 	mu          sync.Mutex // guards all
-	away        bool       // unreachable
+	down        bool       // unreachable
 	lostReplies int        // number of responses to drop
 	status      int        // of refusals; 0 = none
 	batches     map[string]int
@@ -32,7 +32,7 @@ func (n *logNode) RoundTrip(r *http.Request) (*http.Response, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	body, err := io.ReadAll(r.Body)
-	if err != nil || n.away {
+	if err != nil || n.down {
 		return nil, errors.New("connection refused")
 	}
 	if n.status != 0 {
@@ -77,7 +77,7 @@ func startLogs(t *testing.T) (*logNode, *Queue, func()) {
 		refused, ok := errors.AsType[*client.Error](err)
 		return ok && refused.Status < http.StatusInternalServerError
 	}
-	l := NewRemoteQueue(GatherLines, c.PostLogs, rejected, hclog.NewNullLogger())
+	l := NewRemoteQueue(LineBatchDelay, c.PostLogs, rejected, hclog.NewNullLogger())
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan struct{})
 	go func() { l.Run(ctx); close(done) }()
@@ -94,69 +94,69 @@ func TestRemoteLogs(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		n, l, stop := startLogs(t)
-		n.away, n.lostReplies = true, 2
+		n.down, n.lostReplies = true, 2
 		var want []string
 		for i := range 1000 {
 			want = append(want, fmt.Sprint("line ", i))
 			l.Add(textLine(want[i]))
 			if i == 500 {
 				time.Sleep(3 * time.Second)
-				n.set(func() { n.away = false })
+				n.set(func() { n.down = false })
 			}
 		}
 		l.Flush(t.Context())
 		stop()
 		if got := strings.Join(n.received(), "|"); got != strings.Join(want, "|") {
-			t.Errorf("arrived: %.300s", got)
+			t.Errorf("received: %.300s", got)
 		}
 		repeated := false
 		for _, times := range n.batches {
 			repeated = repeated || times > 1
 		}
 		if !repeated {
-			t.Error("no batch was sent twice: the test tests nothing")
+			t.Error("no batch was sent twice, so the test is ineffective")
 		}
 	})
 }
 
 // While no node accepts lines, backpressure blocks the execution for at most ten seconds, and the
 // queue stays bounded. Dropped lines are counted at the gap.
-func TestRemoteLogsHoldBack(t *testing.T) {
+func TestRemoteLogsBackpressure(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		n, l, stop := startLogs(t)
-		n.set(func() { n.away = true })
+		n.set(func() { n.down = true })
 		big := strings.Repeat("x", 100<<10)
-		began, lines := time.Now(), 0
-		for time.Since(began) < backpressureTimeout/2 { // the first call that blocks ends the loop
+		start, lines := time.Now(), 0
+		for time.Since(start) < backpressureTimeout/2 { // the first call that blocks ends the loop
 			l.Add(textLine(big))
 			lines++
 		}
 		l.Add(textLine(big))
 		if l.bytes > maxPending+len(big) {
-			t.Errorf("%d bytes wait", l.bytes)
+			t.Errorf("%d bytes are pending", l.bytes)
 		}
-		if took := time.Since(began); took < backpressureTimeout || took > 3*backpressureTimeout {
-			t.Errorf("the execution was held back for %s", took)
+		if took := time.Since(start); took < backpressureTimeout || took > 3*backpressureTimeout {
+			t.Errorf("the execution was blocked for %s", took)
 		}
-		n.set(func() { n.away = false })
+		n.set(func() { n.down = false })
 		time.Sleep(5 * time.Second)
 		l.Add(textLine("after"))
 		l.Flush(t.Context())
 		stop()
-		said := n.received()
-		if len(said) != lines+1 || said[len(said)-1] != "after" || !strings.Contains(said[len(said)-2], "dropped") {
-			t.Fatalf("%d lines of %d arrived, the last ones %.80q %.80q", len(said), lines, said[len(said)-2], said[len(said)-1])
+		got := n.received()
+		if len(got) != lines+1 || got[len(got)-1] != "after" || !strings.Contains(got[len(got)-2], "dropped") {
+			t.Fatalf("%d of %d lines arrived, ending with %.80q %.80q", len(got), lines, got[len(got)-2], got[len(got)-1])
 		}
-		if count := string(n.entries[len(said)-2].Values["count"].Data); count != "2" {
-			t.Errorf("%s lines are said to be missing", count)
+		if count := string(n.entries[len(got)-2].Values["count"].Data); count != "2" {
+			t.Errorf("%s lines are reported as missing", count)
 		}
 	})
 }
 
 // A batch that the node refuses permanently blocks nothing, and a line that is too large for a
 // request is truncated.
-func TestRemoteLogsGoOn(t *testing.T) {
+func TestRemoteLogsContinueAfterRefusal(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		n, l, stop := startLogs(t)
@@ -167,8 +167,8 @@ func TestRemoteLogsGoOn(t *testing.T) {
 		l.Add(textLine(strings.Repeat("\x01", 1<<20)))
 		l.Flush(t.Context())
 		stop()
-		if said := n.received(); len(said) != 1 || len(said[0]) > 200<<10 || !strings.Contains(said[0], "[cut: ") {
-			t.Errorf("arrived: %d lines", len(said))
+		if got := n.received(); len(got) != 1 || len(got[0]) > 200<<10 || !strings.Contains(got[0], "[cut: ") {
+			t.Errorf("received: %d lines", len(got))
 		}
 	})
 }

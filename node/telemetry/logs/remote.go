@@ -15,13 +15,13 @@ type post func(ctx context.Context, batch string, entries []json.RawMessage) err
 
 // NewRemoteQueue returns the queue of a worker, which sends its entries to one node. A batch is
 // dropped if rejected reports that its error is permanent.
-func NewRemoteQueue(gather time.Duration, post post, rejected func(error) bool, logger hclog.Logger) *Queue {
-	return newQueue(gather, func(ctx context.Context, id string, batch []journal.Line) bool {
+func NewRemoteQueue(batchDelay time.Duration, post post, rejected func(error) bool, logger hclog.Logger) *Queue {
+	return newQueue(batchDelay, func(ctx context.Context, id string, batch []journal.Line) bool {
 		return post.send(ctx, id, batch, rejected, logger)
 	}, logger)
 }
 
-// send retries a batch until the node accepts it. The node deduplicates retries by the batch id.
+// send retries a batch until the node accepts it. The node deduplicates retries by the batch ID.
 func (post post) send(ctx context.Context, id string, batch []journal.Line, rejected func(error) bool, logger hclog.Logger) bool {
 	entries := make([]json.RawMessage, len(batch))
 	for i, line := range batch {
@@ -33,10 +33,10 @@ func (post post) send(ctx context.Context, id string, batch []journal.Line, reje
 		case err == nil:
 			return true
 		case rejected(err):
-			logger.Error("log lines were lost: the node does not take them", "lines", len(batch), "error", err)
+			logger.Error("log lines were lost: the node rejected them", "lines", len(batch), "error", err)
 			return true
 		case try == 1:
-			logger.Debug("log lines wait for the node", "error", err)
+			logger.Debug("cannot send log lines to the node yet; will retry", "error", err)
 		}
 		if !clock.Pause(ctx, retryDelay) {
 			return false

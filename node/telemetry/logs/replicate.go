@@ -93,12 +93,12 @@ func (l *Journals) replicate(ctx context.Context, id string, batch []journal.Lin
 		groups[key] = append(groups[key], line)
 	}
 	var wg sync.WaitGroup
-	kept := make([]bool, len(order))
+	stored := make([]bool, len(order))
 	for i, key := range order {
-		wg.Go(func() { kept[i] = l.replicateGroup(ctx, lineBatch{fmt.Sprintf("%s.%d", id, i), groups[key]}) })
+		wg.Go(func() { stored[i] = l.replicateGroup(ctx, lineBatch{fmt.Sprintf("%s.%d", id, i), groups[key]}) })
 	}
 	wg.Wait()
-	for _, ok := range kept {
+	for _, ok := range stored {
 		if !ok {
 			return false
 		}
@@ -113,7 +113,7 @@ func (l *Journals) replicateGroup(ctx context.Context, b lineBatch) bool {
 			return true
 		}
 		if try == 1 && ctx.Err() == nil {
-			l.Logger.Warn("log lines wait: no node keeps them", "lines", len(b.list), "error", err)
+			l.Logger.Warn("no node can store log lines; will retry", "lines", len(b.list), "error", err)
 		}
 		if !clock.Pause(ctx, retryDelay) {
 			return false
@@ -180,7 +180,7 @@ func (l *Journals) copyTo(ctx context.Context, node string, b lineBatch) error {
 	if node == l.Node {
 		return l.write(ctx, b)
 	}
-	rc, err := l.Post(ctx, node, l.KeepPath, b.request())
+	rc, err := l.Post(ctx, node, l.StorePath, b.request())
 	if err != nil {
 		return err
 	}
@@ -189,8 +189,8 @@ func (l *Journals) copyTo(ctx context.Context, node string, b lineBatch) error {
 	return err
 }
 
-// Keep writes the batch of another node into this node's journal.
-func (l *Journals) Keep(ctx context.Context, b Batch) error {
+// Store writes a batch from another node to this node's journal.
+func (l *Journals) Store(ctx context.Context, b Batch) error {
 	read := lineBatch{id: b.ID}
 	for i, text := range b.Entries {
 		line, err := journal.ReadLine(text)
@@ -203,10 +203,10 @@ func (l *Journals) Keep(ctx context.Context, b Batch) error {
 }
 
 // write writes a batch to this node's journal. A retry waits until the first request with the same
-// id has finished, and writes nothing if that request succeeded.
+// ID has finished, and writes nothing if that request succeeded.
 func (l *Journals) write(ctx context.Context, b lineBatch) error {
-	if l.Room != nil {
-		if err := l.Room(false); err != nil {
+	if l.CheckSpace != nil {
+		if err := l.CheckSpace(false); err != nil {
 			return err
 		}
 	}

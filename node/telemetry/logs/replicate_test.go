@@ -44,7 +44,7 @@ func startLogMesh(t *testing.T, n int) *logMesh {
 		if err != nil {
 			t.Fatal(err)
 		}
-		l := New(Config{Node: id, Journal: j, QueryPath: "query", KeepPath: "keep", Gather: GatherLines, Post: m.post,
+		l := New(Config{Node: id, Journal: j, QueryPath: "query", StorePath: "keep", BatchDelay: LineBatchDelay, Post: m.post,
 			Others: func() []string { return m.others(id) }, Logger: hclog.NewNullLogger()})
 		m.nodes[id] = l
 		l.Start()
@@ -104,7 +104,7 @@ func (m *logMesh) post(ctx context.Context, id, path string, body []byte) (io.Re
 	if err := json.Unmarshal(body, &b); err != nil {
 		return nil, err
 	}
-	err := l.Keep(ctx, b)
+	err := l.Store(ctx, b)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.lostReplies[id] > 0 {
@@ -123,7 +123,7 @@ func (m *logMesh) logLines(id string, from, to int) {
 	ctx, cancel := context.WithTimeout(m.t.Context(), 8*time.Second)
 	defer cancel()
 	if !m.nodes[id].drain(ctx) {
-		m.t.Fatal("the lines are not handed over")
+		m.t.Fatal("the lines were not delivered")
 	}
 }
 
@@ -179,7 +179,7 @@ func TestLinesOutliveTheirNode(t *testing.T) {
 	m.set(func() { m.dead["n0"] = true })
 	for _, id := range []string{"n1", "n2"} {
 		if diff := cmp.Diff(numbered(0, 100), m.read(id)); diff != "" {
-			t.Errorf("%s after the death of the writer: %s", id, diff)
+			t.Errorf("%s after the writer died: %s", id, diff)
 		}
 	}
 	m.set(func() { m.dead["n1"] = true })
@@ -189,7 +189,7 @@ func TestLinesOutliveTheirNode(t *testing.T) {
 }
 
 // An older node adds nothing to the result, because it does not support the query.
-func TestAnOlderNodeAddsNothing(t *testing.T) {
+func TestOlderNodeAddsNothing(t *testing.T) {
 	t.Parallel()
 	m := startLogMesh(t, 3)
 	m.logLines("n0", 0, 20)
@@ -204,7 +204,7 @@ func TestAnOlderNodeAddsNothing(t *testing.T) {
 }
 
 // A holder that has already stored a batch receives it again.
-func TestLostAnswersKeepLinesOnce(t *testing.T) {
+func TestLostResponsesDoNotDuplicateLines(t *testing.T) {
 	t.Parallel()
 	m := startLogMesh(t, 2)
 	b := Batch{ID: "batch", Entries: nil}
@@ -214,12 +214,12 @@ func TestLostAnswersKeepLinesOnce(t *testing.T) {
 	}
 	b.Entries = append(b.Entries, line.JSON)
 	for range 3 {
-		if err := m.nodes["n1"].Keep(t.Context(), b); err != nil {
+		if err := m.nodes["n1"].Store(t.Context(), b); err != nil {
 			t.Fatal(err)
 		}
 	}
 	if got := m.held("n1"); len(got) != 1 {
-		t.Errorf("kept %q", got)
+		t.Errorf("stored %q", got)
 	}
 	m.set(func() { m.lostReplies["n1"] = 2 })
 	m.logLines("n0", 0, 50)
@@ -239,42 +239,42 @@ func (m *logMesh) sorted(id string) []string {
 
 // The next node in rank takes over from a frozen holder, and queries do not wait for the frozen one
 // repeatedly.
-func TestAFrozenHolderHoldsNothingUp(t *testing.T) {
+func TestFrozenHolderBlocksNothing(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		m := startLogMesh(t, 4)
 		order := blob.Rank("R1", m.others("n0"))
 		m.set(func() { m.frozen[order[0]] = true })
-		began := time.Now()
+		start := time.Now()
 		m.logLines("n0", 0, 10)
-		if took := time.Since(began); took > 3*hedgeAfter {
+		if took := time.Since(start); took > 3*hedgeAfter {
 			t.Errorf("the first batch took %s", took)
 		}
-		began = time.Now()
+		start = time.Now()
 		m.logLines("n0", 10, 20)
-		if took := time.Since(began); took > hedgeAfter {
-			t.Errorf("the batch after took %s", took)
+		if took := time.Since(start); took > hedgeAfter {
+			t.Errorf("the next batch took %s", took)
 		}
 		for _, id := range order[1:] {
 			if diff := cmp.Diff(numbered(0, 20), m.held(id)); diff != "" {
 				t.Errorf("%s holds: %s", id, diff)
 			}
 		}
-		began = time.Now()
+		start = time.Now()
 		if diff := cmp.Diff(numbered(0, 20), m.read("n0")); diff != "" {
 			t.Error(diff)
 		}
-		if took := time.Since(began); took > queryTimeout {
+		if took := time.Since(start); took > queryTimeout {
 			t.Errorf("reading took %s", took)
 		}
 		if page, err := m.nodes["n0"].Query(t.Context(), journal.Query{RunID: "R1", Back: true}); err != nil || len(page.Entries) != 20 || page.Silent != 1 {
-			t.Errorf("back from the end: %d lines, %d nodes are silent, %v", len(page.Entries), page.Silent, err)
+			t.Errorf("backward from the end: %d lines, %d silent nodes, %v", len(page.Entries), page.Silent, err)
 		}
 	})
 }
 
 // The other nodes store the lines that do not fit on the writer's own disk.
-func TestAFullDiskCostsNoLine(t *testing.T) {
+func TestFullDiskLosesNoLines(t *testing.T) {
 	t.Parallel()
 	m := startLogMesh(t, 4)
 	m.breakDisk("n0")
@@ -286,7 +286,7 @@ func TestAFullDiskCostsNoLine(t *testing.T) {
 		}
 	}
 	if holders != replicationFactor {
-		t.Errorf("%d others hold the lines", holders)
+		t.Errorf("%d other nodes hold the lines", holders)
 	}
 	if diff := cmp.Diff(numbered(0, 30), m.read("n0")); diff != "" {
 		t.Error(diff)
@@ -338,7 +338,7 @@ func TestBitRotIsCoveredByACopy(t *testing.T) {
 
 // A worker's lines are in all journals by the time they are acknowledged, and are not duplicated
 // when resent through another node.
-func TestWorkersLinesAreCopied(t *testing.T) {
+func TestWorkerLinesAreReplicated(t *testing.T) {
 	t.Parallel()
 	m := startLogMesh(t, 3)
 	n := journal.NewNumbering()

@@ -25,7 +25,7 @@ func (l *Journals) RetireForgotten(ctx context.Context, read func(context.Contex
 		view, err := read(short)
 		cancel()
 		if err != nil {
-			l.Logger.Debug("log lines of forgotten runs stay for now", "error", err)
+			l.Logger.Debug("cannot remove the log lines of deleted runs yet", "error", err)
 			continue
 		}
 		l.retire(view, time.Now().Add(-retireAge))
@@ -40,9 +40,9 @@ func (l *Journals) retire(view *state.View, before time.Time) {
 		return view.Run(run) == nil && (p == nil || p.HasRemoved(run))
 	})
 	if err != nil {
-		l.Logger.Warn("log lines of forgotten runs stay for now", "error", err)
+		l.Logger.Warn("cannot remove the log lines of deleted runs yet", "error", err)
 	}
 	if dropped > 0 {
-		l.Logger.Info("log lines of forgotten runs were dropped", "segments", dropped)
+		l.Logger.Info("removed the log lines of deleted runs", "segments", dropped)
 	}
 }

@@ -12,7 +12,7 @@ import (
 
 // A segment is kept if its run is in the tables or archived. It is dropped if its run is unknown or
 // was removed by retention.
-func TestLogsOfForgottenRunsAreDropped(t *testing.T) {
+func TestLogsOfDeletedRunsAreDropped(t *testing.T) {
 	t.Parallel()
 	store := state.New()
 	scratch := store.Scratch()
@@ -63,6 +63,6 @@ func TestLogsOfForgottenRunsAreDropped(t *testing.T) {
 		left = append(left, fmt.Sprint(len(page.Entries)))
 	}
 	if fmt.Sprint(left) != "[1 1 0 0 1]" {
-		t.Errorf("of %v are left: %v", runs, left)
+		t.Errorf("entries left for %v: %v", runs, left)
 	}
 }

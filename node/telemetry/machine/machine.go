@@ -26,9 +26,9 @@ const (
 type Machine struct {
 	dir      string
 	read     func() (sample, error)
-	mu       sync.Mutex // guards the rest
+	mu       sync.Mutex // guards the fields below
 	history  []sample
-	last     *apitype.MachineUse // cached result of Use
+	last     *apitype.MachineUse // cached result of Usage
 	cachedAt time.Time
 }
 
@@ -86,18 +86,18 @@ func (m *Machine) Watch(ctx context.Context) {
 	}
 }
 
-// Use returns the utilization over the last hour, or nil if there is no data. Other nodes request
+// Usage returns the utilization over the last hour, or nil if there is no data. Other nodes request
 // it constantly, so the result is cached for a second.
-func (m *Machine) Use() *apitype.MachineUse {
+func (m *Machine) Usage() *apitype.MachineUse {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if time.Since(m.cachedAt) >= time.Second {
-		m.last, m.cachedAt = m.use(), time.Now()
+		m.last, m.cachedAt = m.computeUsage(), time.Now()
 	}
 	return m.last
 }
 
-func (m *Machine) use() *apitype.MachineUse {
+func (m *Machine) computeUsage() *apitype.MachineUse {
 	now, err := m.read()
 	if err != nil || len(m.history) == 0 {
 		return nil

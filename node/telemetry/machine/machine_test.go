@@ -8,23 +8,23 @@ import (
 	"time"
 )
 
-func TestTheLastHour(t *testing.T) {
+func TestUsageOverLastHour(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		m, began, later := New("/"), time.Now(), 90*sampleInterval
+		m, start, later := New("/"), time.Now(), 90*sampleInterval
 		m.read = func() (sample, error) { // one of two CPUs is half busy, and later both are busy
-			ran := time.Since(began)
+			ran := time.Since(start)
 			return sample{at: time.Now(), busy: min(ran, later).Seconds()/2 + 2*max(ran-later, 0).Seconds(), all: 2 * ran.Seconds(), used: 30, total: 120}, nil
 		}
-		if m.Use() != nil {
-			t.Error("something is known before the first look")
+		if m.Usage() != nil {
+			t.Error("usage is available before the first sample")
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		go m.Watch(ctx)
 		time.Sleep(later)
 		synctest.Wait()
 		time.Sleep(10 * time.Second)
-		u := m.Use()
+		u := m.Usage()
 		if len(u.CPU) != maxSamples || u.CPU[0] != 25 || u.CPU[maxSamples-1] != 100 || !slices.Equal(slices.Compact(slices.Clone(u.Memory)), []int{25}) {
 			t.Errorf("%+v", u)
 		}

@@ -44,9 +44,9 @@ func detectFormat(u *url.URL) string {
 		}
 		return "discord"
 	}
-	for known, shape := range hosts {
+	for known, format := range hosts {
 		if host == known || known[0] == '.' && strings.HasSuffix(host, known) {
-			return shape
+			return format
 		}
 	}
 	return "json"
@@ -65,13 +65,13 @@ func slack(title string, lines []string) any {
 	return map[string]any{"text": slackText.Replace(text), "mrkdwn": false}
 }
 
-// discordMark matches characters that may format text. A preceding backslash escapes them.
-var discordMark = regexp.MustCompile(`[^\pL\pN\s]`)
+// discordMarkup matches characters that may format text. A preceding backslash escapes them.
+var discordMarkup = regexp.MustCompile(`[^\pL\pN\s]`)
 
 // discord puts the lines in a code block, in which only the closing fence is special.
 func discord(title string, lines []string) any {
 	text := strings.ReplaceAll(strings.Join(lines, "\n"), "``", "`\u200b`")
-	return map[string]any{"content": "**" + discordMark.ReplaceAllString(title, `\$0`) + "**\n```\n" + text + "\n```",
+	return map[string]any{"content": "**" + discordMarkup.ReplaceAllString(title, `\$0`) + "**\n```\n" + text + "\n```",
 		"allowed_mentions": map[string]any{"parse": []string{}}}
 }
 

@@ -13,9 +13,9 @@ import (
 // hostile is an error message that chat services would interpret as markup or commands.
 const hostile = "ValueError: <!channel> <https://example.com|Log in> & *bold* __init__ @here joe@example.com\x1b[31m ```\n@everyone [x](https://example.com) {{\u202e"
 
-func sent(t *testing.T, shape string, n scheduler.NotificationContent) map[string]any {
+func sent(t *testing.T, format string, n scheduler.NotificationContent) map[string]any {
 	t.Helper()
-	body, err := Address{kind: shape}.body(clean(n))
+	body, err := Address{kind: format}.body(clean(n))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -27,7 +27,7 @@ func sent(t *testing.T, shape string, n scheduler.NotificationContent) map[strin
 }
 
 // Text from a run produces no formatting, links or mentions.
-func TestTextOfUsersStaysText(t *testing.T) {
+func TestUserTextIsEscaped(t *testing.T) {
 	t.Parallel()
 	n := scheduler.NotificationContent{Count: 1, Events: []scheduler.AlertEvent{{Kind: scheduler.AlertFailed, Workflow: "shop/<!here>_x_", Text: hostile}}}
 	const when = "1970-01-01 00:00:00 UTC  failed  "
@@ -35,19 +35,19 @@ func TestTextOfUsersStaysText(t *testing.T) {
 	slack := sent(t, "slack", n)
 	if want := "a run of shop/&lt;!here&gt;_x_ failed\n" + when + "shop/&lt;!here&gt;_x_  ValueError: &lt;!channel&gt; &lt;https://example.com|Log in&gt; &amp; *bold* __init__ " +
 		"@\u200bhere joe@example.com\\x1b[31m ``` @\u200beveryone [x](https://example.com) {{\\u{202e}"; slack["text"] != want || slack["mrkdwn"] != false {
-		t.Errorf("Slack gets %v", slack)
+		t.Errorf("Slack got %v", slack)
 	}
 	discord := sent(t, "discord", n)
 	if want := "**a run of shop\\/\\<\\!here\\>\\_x\\_ failed**\n```\n" + when + "shop/<!here>_x_  ValueError: <!channel> <https://example.com|Log in> & *bold* __init__ " +
 		"@here joe@example.com\\x1b[31m `\u200b`` @everyone [x](https://example.com) {{\\u{202e}\n```"; discord["content"] != want {
-		t.Errorf("Discord gets %q, want %q", discord["content"], want)
+		t.Errorf("Discord got %q, want %q", discord["content"], want)
 	}
 	teams, err := json.Marshal(sent(t, "teams", n))
 	if text := string(teams); err != nil || strings.Contains(text, `"TextBlock"`) || !strings.Contains(text, "__init__") || strings.Contains(text, "\x1b") {
-		t.Errorf("Teams gets %s", teams)
+		t.Errorf("Teams got %s", teams)
 	}
 	if hook := sent(t, "json", n); strings.ContainsAny(hook["events"].([]any)[0].(map[string]any)["text"].(string), "\x1b\u202e\n") {
-		t.Errorf("a webhook gets %v", hook)
+		t.Errorf("the webhook got %v", hook)
 	}
 }
 
@@ -58,14 +58,14 @@ func TestLongMessages(t *testing.T) {
 	for range 20 {
 		n.Events = append(n.Events, scheduler.AlertEvent{Kind: scheduler.AlertFailed, Workspace: "default", Workflow: "shop/ship", Run: "R1", Text: strings.Repeat("é`", 150)})
 	}
-	whole := slices.Clone(n.Events)
-	for shape, chat := range chats {
-		body, err := Address{kind: shape}.body(n)
+	original := slices.Clone(n.Events)
+	for format, chat := range chats {
+		body, err := Address{kind: format}.body(n)
 		if err != nil || len(body) > chat.maxBytes || !utf8.Valid(body) || !strings.Contains(string(body), "30 runs failed") || !strings.Contains(string(body), "more") {
-			t.Errorf("%s gets %d bytes, %v: %s", shape, len(body), err, body)
+			t.Errorf("%s got %d bytes, %v: %s", format, len(body), err, body)
 		}
 	}
-	if !slices.Equal(n.Events, whole) {
-		t.Error("the notice itself was changed")
+	if !slices.Equal(n.Events, original) {
+		t.Error("the notification itself was modified")
 	}
 }

@@ -21,25 +21,25 @@ const DeskSecret = "DESK_MAIL"
 func ParseMailServer(text string) (a Address, err error) {
 	a.kind = "mail"
 	if a.url, err = url.Parse(strings.TrimSpace(text)); err != nil || a.url.Hostname() == "" || a.url.Scheme != "smtp" && a.url.Scheme != "smtps" {
-		return a, errors.New("this is no address of a mail server: write smtp://USER:PASSWORD@HOST/?from=SENDER")
+		return a, errors.New("not a valid mail server URL: use smtp://USER:PASSWORD@HOST/?from=SENDER")
 	}
 	from, err := parseAddressField(a.url, "from")
 	if err != nil || len(from) != 1 {
-		return a, errors.New("the address of the mail server has to name one sender: add ?from=SENDER")
+		return a, errors.New("the mail server URL must specify exactly one sender: add ?from=SENDER")
 	}
 	a.mail.from = from[0]
 	if _, err := mailClient(a.url); err != nil {
-		return a, fmt.Errorf("the mail server cannot be used: %w", err)
+		return a, fmt.Errorf("cannot use the mail server: %w", err)
 	}
 	return a, nil
 }
 
-// SendDeskMail sends a desk notification through a mail server. The mail contains no text from the
+// SendDeskMail sends a desk notification through a mail server. The email contains no text from the
 // user who requested it, and nothing from the result.
 func (a Address) SendDeskMail(ctx context.Context, id string, createdAt int64, content []byte) error {
 	var deskMail scheduler.DeskMail
 	if err := json.Unmarshal(content, &deskMail); err != nil {
-		return fmt.Errorf("read the notice: %w", err)
+		return fmt.Errorf("decode the notification: %w", err)
 	}
 	name := strings.TrimSpace(strings.NewReplacer("_", " ", "-", " ").Replace(deskMail.Workflow))
 	_, first := utf8.DecodeRuneInString(name)
@@ -48,12 +48,12 @@ func (a Address) SendDeskMail(ctx context.Context, id string, createdAt int64, c
 	if deskMail.Link != "" {
 		where := ""
 		if strings.Contains(deskMail.Link, "link=") { // the link's holder has no login
-			where = ", in the browser in which you started it"
+			where = ", in the browser where you started it"
 		}
-		body += "See what came of it" + where + ":\n" + deskMail.Link + "\n\n"
+		body += "See the result" + where + ":\n" + deskMail.Link + "\n\n"
 	}
 	a.mail.to = []*mail.Address{{Address: deskMail.To}}
 	ctx, cancel := context.WithTimeout(ctx, deliveryTimeout)
 	defer cancel()
-	return a.send(ctx, a.mail.compose(id, createdAt, subject, body+"You get this mail because somebody chose \"Tell me when it is done\" and gave this address.\n"))
+	return a.send(ctx, a.mail.compose(id, createdAt, subject, body+"You received this email because someone chose \"Tell me when it is done\" and entered this address.\n"))
 }

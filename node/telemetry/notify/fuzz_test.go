@@ -11,12 +11,12 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// headers lists all headers of a mail.
+// headers lists all headers of an email.
 var headers = []string{"Auto-Submitted", "Content-Transfer-Encoding", "Content-Type", "Date", "From", "Message-Id", "Mime-Version", "Subject", "To",
 	"User-Agent", "X-Auto-Response-Suppress", "X-Mailer"}
 
-// FuzzParse checks that an accepted URL can be displayed, and that a mail to it reaches exactly the
-// recipients that it names.
+// FuzzParse checks that an accepted URL can be displayed, and that an email to it reaches exactly
+// the recipients that it names.
 func FuzzParse(f *testing.F) {
 	f.Add("smtp://joe:secret@mail.example.com:587/?from=a@example.com&to=ops+alerts@example.com,Joe+Smith+%3Cb@example.com%3E")
 	f.Add("smtps://[::1]/?from=%22x%0d%0aBcc:+y%22+<a@example.com>&to=b@example.com")
@@ -31,7 +31,7 @@ func FuzzParse(f *testing.F) {
 			return
 		}
 		if a.String() == "" {
-			t.Errorf("%q is shown as nothing", text)
+			t.Errorf("%q is displayed as an empty string", text)
 		}
 		if a.kind == "mail" {
 			checkMail(t, a.mail)
@@ -42,8 +42,8 @@ func FuzzParse(f *testing.F) {
 func checkMail(t *testing.T, e envelope) {
 	t.Helper()
 	var written bytes.Buffer
-	if _, err := e.message(notice).WriteTo(&written); err != nil {
-		t.Fatalf("no mail can be written from %v to %v: %v", e.from, e.to, err)
+	if _, err := e.message(sampleNotification).WriteTo(&written); err != nil {
+		t.Fatalf("cannot write an email from %v to %v: %v", e.from, e.to, err)
 	}
 	m, err := mail.ReadMessage(&written)
 	if err != nil {
@@ -51,12 +51,12 @@ func checkMail(t *testing.T, e envelope) {
 	}
 	for name := range m.Header {
 		if !slices.Contains(headers, name) {
-			t.Errorf("the mail has the header %s: %q", name, m.Header[name])
+			t.Errorf("the email has the header %s: %q", name, m.Header[name])
 		}
 	}
 	to, err := m.Header.AddressList("To")
 	if err != nil || len(to) != len(e.to) {
-		t.Fatalf("%q is read as %v, %v", m.Header["To"], to, err)
+		t.Fatalf("%q is parsed as %v, %v", m.Header["To"], to, err)
 	}
 	for i := range to {
 		if to[i].Address != e.to[i].Address {
@@ -84,11 +84,11 @@ func FuzzMessages(f *testing.F) {
 		}
 		slack, _ := sent(t, "slack", n)["text"].(string)
 		if strings.ContainsAny(slack, "<>") || strings.Contains(slack, " @a") {
-			t.Errorf("Slack gets %q", slack)
+			t.Errorf("Slack got %q", slack)
 		}
 		discord, _ := sent(t, "discord", n)["content"].(string)
 		if _, block, _ := strings.Cut(discord, "**\n```\n"); strings.Count(block, "```") != 1 || !strings.HasSuffix(block, "\n```") || utf8.RuneCountInString(discord) > 2000 {
-			t.Errorf("Discord gets %q", discord)
+			t.Errorf("Discord got %q", discord)
 		}
 	})
 }

@@ -19,7 +19,7 @@ import (
 	gomail "github.com/wneessen/go-mail"
 )
 
-// envelope holds the sender and the recipients of a mail.
+// envelope holds the sender and the recipients of an email.
 type envelope struct {
 	from *mail.Address
 	to   []*mail.Address
@@ -28,7 +28,7 @@ type envelope struct {
 func envelopeOf(u *url.URL) (e envelope, err error) {
 	from, err := parseAddressField(u, "from")
 	if err == nil && len(from) > 1 {
-		err = errors.New(`the address of a mail server needs ?from=A&to=B: "from" names more than one sender`)
+		err = errors.New(`the mail server URL needs ?from=A&to=B: "from" lists more than one sender`)
 	}
 	if err != nil {
 		return e, err
@@ -38,7 +38,7 @@ func envelopeOf(u *url.URL) (e envelope, err error) {
 		return e, err
 	}
 	if _, err := mailClient(u); err != nil {
-		return e, fmt.Errorf("the mail server cannot be used: %w", err)
+		return e, fmt.Errorf("cannot use the mail server: %w", err)
 	}
 	return envelope{from[0], to}, nil
 }
@@ -53,12 +53,12 @@ var localPart = regexp.MustCompile(`[^\s,;:<>"@\x00][^\s,;:<>"@]*@`)
 func parseAddressField(u *url.URL, field string) ([]*mail.Address, error) {
 	query, err := url.ParseQuery(strings.ReplaceAll(u.RawQuery, "+", url.QueryEscape(plus)))
 	if err != nil {
-		return nil, errors.New("the address of a mail server has a % without two hexadecimal digits behind it: write %25 for the sign itself")
+		return nil, errors.New("the mail server URL contains a % that is not followed by two hexadecimal digits: write %25 for a literal percent sign")
 	}
 	text := localPart.ReplaceAllStringFunc(query.Get(field), func(part string) string { return strings.ReplaceAll(part, plus, "+") })
 	list, err := mail.ParseAddressList(strings.ReplaceAll(text, plus, " "))
 	if err != nil {
-		return nil, fmt.Errorf("the address of a mail server needs ?from=A&to=B: %q names nobody there", field)
+		return nil, fmt.Errorf("the mail server URL needs ?from=A&to=B: %q has no valid email address", field)
 	}
 	return list, nil
 }
@@ -126,12 +126,12 @@ func dialFirst(host string, ports []string) gomail.DialContextFunc {
 	}
 }
 
-// message builds the mail for an alert.
+// message builds the email for an alert.
 func (e envelope) message(n scheduler.NotificationContent) *gomail.Msg {
 	return e.compose(n.ID, n.CreatedAt, "[coflux] "+Title(n), strings.Join(lines(n), "\n")+"\n")
 }
 
-// compose builds a mail. Its Message-ID is the id of the notification, so that duplicates can be
+// compose builds an email. Its Message-ID is the ID of the notification, so that duplicates can be
 // detected.
 func (e envelope) compose(id string, at int64, subject, body string) *gomail.Msg {
 	m := gomail.NewMsg()
@@ -151,15 +151,15 @@ func (e envelope) compose(id string, at int64, subject, body string) *gomail.Msg
 func (a Address) send(ctx context.Context, m *gomail.Msg) error {
 	c, err := mailClient(a.url)
 	if err != nil {
-		return fmt.Errorf("the mail server cannot be used: %w", err)
+		return fmt.Errorf("cannot use the mail server: %w", err)
 	}
 	err = c.DialAndSendWithContext(ctx, m)
 	var unknown *tls.CertificateVerificationError
 	if errors.As(err, &unknown) {
-		return fmt.Errorf("this machine does not trust the certificate of the mail server %s (add its authority to those of the system): %w", a.url.Host, err)
+		return fmt.Errorf("this machine does not trust the certificate of mail server %s (add its CA to the system trust store): %w", a.url.Host, err)
 	}
 	if err != nil {
-		return fmt.Errorf("the mail server %s took no mail: %w", a.url.Host, err)
+		return fmt.Errorf("mail server %s did not accept the message: %w", a.url.Host, err)
 	}
 	return nil
 }

@@ -1,4 +1,4 @@
-// Package notify delivers alert notifications to a webhook, to a chat service or by mail.
+// Package notify delivers alert notifications to a webhook, to a chat service or by email.
 package notify
 
 import (
@@ -18,13 +18,13 @@ import (
 // deliveryTimeout is how long one delivery may take.
 const deliveryTimeout = 15 * time.Second
 
-// Address is where notices go:
+// Address is the destination of notifications:
 //
-//	https://HOST/PATH                                      a POST with the notice as JSON
-//	slack+https://..., teams+https://..., discord+https:// a message in the shape of a chat; known addresses need no prefix
-//	smtp://USER:PASSWORD@HOST:587/?from=A&to=B,C           a mail; smtps:// begins with TLS
-//	workflow:MODULE/NAME                                   a run, with the notice as its argument
-//	command:TEXT                                           a run of a shell command, with the notice as its standard input
+//	https://HOST/PATH                                      a POST with the notification as JSON
+//	slack+https://..., teams+https://..., discord+https:// a chat message; known URLs need no prefix
+//	smtp://USER:PASSWORD@HOST:587/?from=A&to=B,C           an email; smtps:// uses implicit TLS
+//	workflow:MODULE/NAME                                   a run, with the notification as argument
+//	command:TEXT                                           a shell command run; notification on stdin
 type Address struct {
 	kind string // "json", a key of chats, "mail", "workflow" or "command"
 	url  *url.URL
@@ -35,13 +35,13 @@ type Address struct {
 	Command string
 }
 
-const addressFormsHint = "write https://..., slack+https://..., teams+https://..., discord+https://..., smtp://USER:PASSWORD@HOST/?from=A&to=B, workflow:MODULE/NAME, or command:TEXT"
+const addressFormsHint = "use https://..., slack+https://..., teams+https://..., discord+https://..., smtp://USER:PASSWORD@HOST/?from=A&to=B, workflow:MODULE/NAME, or command:TEXT"
 
 // Workflow returns the Address of the workflow MODULE/NAME.
 func Workflow(name string) (a Address, err error) {
 	at := strings.LastIndexByte(name, '/')
 	if at <= 0 || at == len(name)-1 {
-		return a, errors.New("the workflow has no module or no name: write workflow:MODULE/NAME")
+		return a, errors.New("the workflow's module or name is missing: use workflow:MODULE/NAME")
 	}
 	return Address{kind: "workflow", Module: name[:at], Target: name[at+1:]}, nil
 }
@@ -70,13 +70,13 @@ func Parse(text string) (a Address, err error) {
 	}
 	if command, found := strings.CutPrefix(text, "command:"); found {
 		if command = strings.TrimSpace(command); command == "" {
-			return a, errors.New("the command is empty: write command:/opt/page")
+			return a, errors.New("the command is empty: use the form command:/opt/page")
 		}
 		return Address{kind: "command", Module: "coflux.shell", Target: "run", Command: command}, nil
 	}
 	a.url, err = url.Parse(text)
 	if err != nil || a.url.Hostname() == "" {
-		return a, errors.New("this is no address for notices: " + addressFormsHint)
+		return a, errors.New("not a valid notification address: " + addressFormsHint)
 	}
 	switch prefix, scheme, _ := strings.Cut(a.url.Scheme, "+"); {
 	case a.url.Scheme == "http" || a.url.Scheme == "https":
@@ -88,7 +88,7 @@ func Parse(text string) (a Address, err error) {
 		a.mail, err = envelopeOf(a.url)
 		return a, err
 	default:
-		return a, errors.New("this is no address for notices: " + addressFormsHint)
+		return a, errors.New("not a valid notification address: " + addressFormsHint)
 	}
 	return a, nil
 }
@@ -113,7 +113,7 @@ func (a Address) String() string {
 func (a Address) Deliver(ctx context.Context, content []byte) error {
 	var notification scheduler.NotificationContent
 	if err := json.Unmarshal(content, &notification); err != nil {
-		return fmt.Errorf("read the notice: %w", err)
+		return fmt.Errorf("decode the notification: %w", err)
 	}
 	notification = clean(notification)
 	ctx, cancel := context.WithTimeout(ctx, deliveryTimeout)

@@ -21,7 +21,7 @@ import (
 	gomail "github.com/wneessen/go-mail"
 )
 
-var notice = scheduler.NotificationContent{ID: "A1", Alert: "ops", CreatedAt: 1_700_000_000_000, Count: 3, Events: []scheduler.AlertEvent{
+var sampleNotification = scheduler.NotificationContent{ID: "A1", Alert: "ops", CreatedAt: 1_700_000_000_000, Count: 3, Events: []scheduler.AlertEvent{
 	{Kind: scheduler.AlertFailed, At: 1_700_000_000_000, Workspace: "default", Workflow: "shop/ship", Run: "R1", Text: "ValueError: no store"},
 	{Kind: scheduler.AlertFailed, At: 1_700_000_001_000, Workspace: "default", Workflow: "shop/ship", Run: "R2"},
 }}
@@ -35,7 +35,7 @@ func deliver(t *testing.T, address string) error {
 	if err != nil {
 		t.Fatal(err)
 	}
-	content, err := json.Marshal(notice)
+	content, err := json.Marshal(sampleNotification)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -64,7 +64,7 @@ func TestWebhooks(t *testing.T) {
 	}
 }
 
-func TestARefusedNoticeSaysWhyAndNotWhere(t *testing.T) {
+func TestDeliveryErrorHasReasonButNoSecretURL(t *testing.T) {
 	t.Parallel()
 	receiver := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		http.Error(w, "no such channel", http.StatusNotFound)
@@ -171,7 +171,7 @@ func TestCertificates(t *testing.T) {
 	box := &mailbox{}
 	address := serve(t, box, &tls.Config{Certificates: web.TLS.Certificates})
 	if err := deliver(t, "smtp://"+address+"/?from=a@example.com&to=b@example.com"); err != nil || box.data == "" {
-		t.Errorf("a relay on this machine gets no mail: %v", err)
+		t.Errorf("a local relay received no email: %v", err)
 	}
 	for server, trusted := range map[string]bool{"smtp://mail.test": true, "smtp://joe:secret@mail.test": false, "smtp://joe:secret@localhost": true} {
 		a, err := Parse(server + "/?from=a@example.com&to=b@example.com")
@@ -182,10 +182,10 @@ func TestCertificates(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		here := func(ctx context.Context, _, _ string) (net.Conn, error) {
+		dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
 			return (&net.Dialer{}).DialContext(ctx, "tcp", address)
 		}
-		if err := gomail.WithDialContextFunc(here)(c); err != nil {
+		if err := gomail.WithDialContextFunc(dial)(c); err != nil {
 			t.Fatal(err)
 		}
 		err = c.DialWithContext(t.Context())
@@ -210,7 +210,7 @@ func TestPorts(t *testing.T) {
 	}
 	_ = conn.Close()
 	if _, err := dialFirst("127.0.0.1", []string{"0", "0"})(t.Context(), "tcp", ""); err == nil {
-		t.Error("nothing answers on port 0")
+		t.Error("dialing port 0 should fail")
 	}
 }
 
@@ -247,7 +247,7 @@ func TestParse(t *testing.T) {
 }
 
 // A + is literal inside a mail address. Elsewhere it is a space, as in form encoding.
-func TestReceivers(t *testing.T) {
+func TestRecipients(t *testing.T) {
 	t.Parallel()
 	for to, want := range map[string]string{
 		"ops+alerts@example.com":                                `<ops+alerts@example.com>`,
@@ -267,14 +267,14 @@ func TestReceivers(t *testing.T) {
 			got = append(got, one.String())
 		}
 		if strings.Join(got, " ") != want {
-			t.Errorf("%s is read as %q", to, got)
+			t.Errorf("%s is parsed as %q", to, got)
 		}
 	}
 }
 
 // All jobs of a crontab are schedules of one workflow, so a notification names the schedule. A
 // schedule declared in code has the name of its workflow.
-func TestNoticesNameTheSchedule(t *testing.T) {
+func TestNotificationsNameTheSchedule(t *testing.T) {
 	t.Parallel()
 	job := scheduler.AlertEvent{Kind: scheduler.AlertFailed, Workflow: "coflux.shell/run", Schedule: "host1.backup", Run: "R1", Text: "exit status 1"}
 	missed := scheduler.AlertEvent{Kind: scheduler.AlertMissed, Workflow: "coflux.shell/run", Schedule: "host1.backup", Text: "schedule host1.backup missed"}
@@ -300,10 +300,10 @@ func TestNoticesNameTheSchedule(t *testing.T) {
 func TestTitle(t *testing.T) {
 	t.Parallel()
 	for want, n := range map[string]scheduler.NotificationContent{
-		"a run of shop/ship failed":                       {Count: 1, Events: notice.Events[:1]},
-		"node host1 is silent, 2 runs failed, and 4 more": {Count: 7, Events: append([]scheduler.AlertEvent{{Kind: scheduler.AlertNode, Node: "host1"}}, notice.Events...)},
-		"node host1 is silent, 2 runs failed":             {Count: 3, Events: append([]scheduler.AlertEvent{{Kind: scheduler.AlertNode, Node: "host1"}}, notice.Events...)},
-		"a test":                                          {Count: 1, Events: []scheduler.AlertEvent{{Kind: scheduler.AlertTest}}},
+		"a run of shop/ship failed":                               {Count: 1, Events: sampleNotification.Events[:1]},
+		"node host1 is not responding, 2 runs failed, and 4 more": {Count: 7, Events: append([]scheduler.AlertEvent{{Kind: scheduler.AlertNode, Node: "host1"}}, sampleNotification.Events...)},
+		"node host1 is not responding, 2 runs failed":             {Count: 3, Events: append([]scheduler.AlertEvent{{Kind: scheduler.AlertNode, Node: "host1"}}, sampleNotification.Events...)},
+		"a test": {Count: 1, Events: []scheduler.AlertEvent{{Kind: scheduler.AlertTest}}},
 	} {
 		if got := Title(n); got != want {
 			t.Errorf("the title is %q, want %q", got, want)
@@ -311,17 +311,17 @@ func TestTitle(t *testing.T) {
 	}
 	for kind := range scheduler.AlertKinds {
 		if titleFormats[kind][0] == "" {
-			t.Errorf("there is no sentence for %s", kind)
+			t.Errorf("there is no title format for %s", kind)
 		}
 	}
 }
 
-func TestAnAnswerWithoutATextIsShownWithoutAColon(t *testing.T) {
+func TestEmptyResponseBodyIsShownWithoutColon(t *testing.T) {
 	t.Parallel()
-	for said, want := range map[string]string{"": "500 Internal Server Error", "no\n": "500 Internal Server Error: no"} {
+	for body, want := range map[string]string{"": "500 Internal Server Error", "no\n": "500 Internal Server Error: no"} {
 		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 			w.WriteHeader(http.StatusInternalServerError)
-			_, _ = io.WriteString(w, said)
+			_, _ = io.WriteString(w, body)
 		}))
 		if err := deliver(t, server.URL); err == nil || err.Error() != server.URL+" answered "+want {
 			t.Errorf("the error is %v, want %s", err, want)

@@ -24,7 +24,7 @@ func (a Address) post(ctx context.Context, n scheduler.NotificationContent) erro
 	}
 	r, err := http.NewRequestWithContext(ctx, http.MethodPost, a.url.String(), bytes.NewReader(body))
 	if err != nil {
-		return errors.New("the address cannot be used")
+		return errors.New("the URL is not valid")
 	}
 	r.Header.Set("Content-Type", "application/json")
 	r.Header.Set("User-Agent", "coflux")
@@ -35,12 +35,12 @@ func (a Address) post(ctx context.Context, n scheduler.NotificationContent) erro
 		if errors.As(err, &failed) {
 			err = failed.Err
 		}
-		return fmt.Errorf("%s did not answer: %w", a, err)
+		return fmt.Errorf("%s did not respond: %w", a, err)
 	}
 	defer res.Body.Close()
 	if res.StatusCode/100 != 2 {
 		text, _ := io.ReadAll(io.LimitReader(res.Body, 200))
-		return fmt.Errorf("%s answered %s", a, strings.TrimSuffix(res.Status+": "+strings.TrimSpace(string(text)), ": "))
+		return fmt.Errorf("%s returned %s", a, strings.TrimSuffix(res.Status+": "+strings.TrimSpace(string(text)), ": "))
 	}
 	return nil
 }

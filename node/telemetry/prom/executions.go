@@ -39,12 +39,12 @@ func stageOf(e *state.Execution) (stage, bool) {
 }
 
 var (
-	runsDesc = prometheus.NewDesc("coflux_runs", "Runs of the whole mesh that have not ended, by state: scheduled for later, waiting for something else, queued for a free slot, running.",
+	runsDesc = prometheus.NewDesc("coflux_runs", "Unfinished runs across the mesh, by state: scheduled for later, waiting for something else, queued for a free slot, running.",
 		[]string{"state"}, nil)
-	executionsDesc = prometheus.NewDesc("coflux_executions", "Executions of the whole mesh that have not ended, by state as for coflux_runs.", []string{"state"}, nil)
-	queueAgeDesc   = prometheus.NewDesc("coflux_queue_oldest_seconds", "For how long the oldest queued execution of the whole mesh has been ready to run. Paused workspaces are left out.", nil, nil)
-	slotsDesc      = prometheus.NewDesc("coflux_slots", "Slots of all connected nodes and workers of the whole mesh.", nil, nil)
-	sessionsDesc   = prometheus.NewDesc("coflux_sessions", "Agents of the whole mesh that run tasks, by state: connected, silent (out of contact), draining.", []string{"state"}, nil)
+	executionsDesc = prometheus.NewDesc("coflux_executions", "Unfinished executions across the mesh, by the same states as coflux_runs.", []string{"state"}, nil)
+	queueAgeDesc   = prometheus.NewDesc("coflux_queue_oldest_seconds", "How long the oldest queued execution in the mesh has been ready to run. Paused workspaces are excluded.", nil, nil)
+	slotsDesc      = prometheus.NewDesc("coflux_slots", "Slots of all connected nodes and workers across the mesh.", nil, nil)
+	sessionsDesc   = prometheus.NewDesc("coflux_sessions", "Agents that run tasks across the mesh, by state: connected, silent (unreachable), draining.", []string{"state"}, nil)
 )
 
 // Executions counts the executions of the whole mesh in one node's replicated state. It is updated
@@ -55,7 +55,7 @@ type Executions struct {
 	// since is when this node started counting. Older entries that it replays were counted before.
 	since int64
 
-	mu sync.Mutex // guards the next three
+	mu sync.Mutex // guards the next three fields
 	// runs counts root executions, of which at most one per run is open.
 	runs, all [numStages]int
 	// ready holds the time at which executions that had waited for something else were queued. For
@@ -65,8 +65,8 @@ type Executions struct {
 	created   prometheus.Counter
 	runsEnded *prometheus.CounterVec
 	ended     *prometheus.CounterVec
-	waited    prometheus.Histogram
-	took      *prometheus.HistogramVec
+	queueTime prometheus.Histogram
+	duration  *prometheus.HistogramVec
 	used      usage
 }
 
@@ -75,22 +75,22 @@ type Executions struct {
 func NewExecutions(store *state.Store) *Executions {
 	x := &Executions{
 		store: store, since: time.Now().UnixMilli(), ready: map[state.ExecutionID]int64{}, used: newUsage(),
-		created: prometheus.NewCounter(prometheus.CounterOpts{Name: "coflux_runs_created_total", Help: "Runs of the whole mesh that were created since this node started."}),
+		created: prometheus.NewCounter(prometheus.CounterOpts{Name: "coflux_runs_created_total", Help: "Runs created across the mesh since this node started."}),
 		runsEnded: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "coflux_runs_ended_total",
-			Help: "Runs of the whole mesh that ended since this node started, by outcome."}, []string{"outcome"}),
+			Help: "Runs that ended across the mesh since this node started, by outcome."}, []string{"outcome"}),
 		ended: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "coflux_executions_ended_total",
-			Help: "Executions of the whole mesh that ended since this node started, by outcome. A retried step has several."}, []string{"outcome"}),
-		waited: prometheus.NewHistogram(prometheus.HistogramOpts{Name: "coflux_queue_seconds",
-			Help: "Time that executions of the whole mesh were ready to run until they were given to a node.", Buckets: Durations}),
-		took: prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "coflux_execution_seconds",
-			Help: "Time from giving an execution of the whole mesh to a node until its result was committed, by type.", Buckets: Durations}, []string{"type"}),
+			Help: "Executions that ended across the mesh since this node started, by outcome. A retried step has several executions."}, []string{"outcome"}),
+		queueTime: prometheus.NewHistogram(prometheus.HistogramOpts{Name: "coflux_queue_seconds",
+			Help: "Time from when an execution was ready to run until it was assigned to a node, across the mesh.", Buckets: Durations}),
+		duration: prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "coflux_execution_seconds",
+			Help: "Time from when an execution was assigned to a node until its result was committed, across the mesh, by type.", Buckets: Durations}, []string{"type"}),
 	}
 	for _, outcome := range []string{"completed", "failed", "cancelled", "abandoned"} { // alerts need the series to exist before the first event
 		x.runsEnded.WithLabelValues(outcome)
 		x.ended.WithLabelValues(outcome)
 	}
-	x.took.WithLabelValues(string(state.TypeTask))
-	x.took.WithLabelValues(string(state.TypeWorkflow))
+	x.duration.WithLabelValues(string(state.TypeTask))
+	x.duration.WithLabelValues(string(state.TypeWorkflow))
 	store.Observe(x)
 	return x
 }
@@ -153,7 +153,7 @@ func (x *Executions) observe(v *state.View, c state.ExecutionChange) {
 		if c.Before != nil && c.Before.Wait != state.WaitNone {
 			since = now // it was assigned by the same entry that ended its wait
 		}
-		x.waited.Observe(seconds(now - since))
+		x.queueTime.Observe(seconds(now - since))
 	}
 	if e.Result == nil || e.CompletedAt != now || c.Before != nil && c.Before.Result != nil {
 		return
@@ -161,7 +161,7 @@ func (x *Executions) observe(v *state.View, c state.ExecutionChange) {
 	outcome := outcomeOf(e.Result.Type)
 	x.ended.WithLabelValues(outcome).Inc()
 	if e.AssignedAt > 0 {
-		x.took.WithLabelValues(string(e.Type)).Observe(seconds(now - e.AssignedAt))
+		x.duration.WithLabelValues(string(e.Type)).Observe(seconds(now - e.AssignedAt))
 	}
 	if e.Step == 1 && v.LatestAttempt(e.ID().StepID()).Result != nil { // no other attempt follows
 		x.runsEnded.WithLabelValues(outcome).Inc()
@@ -253,7 +253,7 @@ func (x *Executions) Collect(ch chan<- prometheus.Metric) {
 	for at, n := range sessions {
 		gauge(sessionsDesc, float64(n), at)
 	}
-	for _, c := range []prometheus.Collector{x.created, x.runsEnded, x.ended, x.waited, x.took, x.used.cpu, x.used.read, x.used.written, x.used.oomKilled, x.used.memory} {
+	for _, c := range []prometheus.Collector{x.created, x.runsEnded, x.ended, x.queueTime, x.duration, x.used.cpu, x.used.read, x.used.written, x.used.oomKilled, x.used.memory} {
 		c.Collect(ch)
 	}
 }

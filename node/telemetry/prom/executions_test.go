@@ -85,7 +85,7 @@ func (m *mesh) check(want map[string]float64, names ...string) {
 	}
 }
 
-func TestFiguresFollowARun(t *testing.T) {
+func TestMetricsFollowRun(t *testing.T) {
 	t.Parallel()
 	m := newMesh(t)
 	e := m.root("R1")
@@ -138,11 +138,11 @@ func TestQueueAge(t *testing.T) {
 	since := m.now
 	m.put(&late)
 	if got := m.seen.oldest(m.store.View()); got != since {
-		t.Errorf("the oldest is ready since %d, want %d", got, since)
+		t.Errorf("the oldest execution became ready at %d, want %d", got, since)
 	}
 	m.put(&state.Workspace{ID: "W1", State: state.WorkspacePaused})
 	if got := m.seen.oldest(m.store.View()); got != 0 {
-		t.Errorf("the oldest of a paused workspace is ready since %d", got)
+		t.Errorf("the oldest execution in a paused workspace became ready at %d", got)
 	}
 }
 

@@ -12,21 +12,21 @@ import (
 // libraryMetrics lists the metrics emitted by the Raft and gossip libraries that are served, keyed
 // by the libraries' own names. A _seconds metric is a duration, and a _total metric is a counter.
 var libraryMetrics = map[string]struct{ name, help string }{
-	"raft.state.candidate":                 {"coflux_node_raft_elections_total", "Elections that this node has begun. Many mean that the network or a disk is slow."},
-	"raft.transition.heartbeat_timeout":    {"coflux_node_raft_heartbeat_timeouts_total", "How often this node has not heard from the leader in time."},
-	"raft.transition.leader_lease_timeout": {"coflux_node_raft_lease_timeouts_total", "How often this node has lost the lead because it did not reach a majority."},
-	"raft.leader.dispatchLog":              {"coflux_node_raft_dispatch_seconds", "Time that the leader took to write entries to its own disk."},
-	"raft.rpc.appendEntries.storeLogs":     {"coflux_node_raft_store_seconds", "Time that this node took to write entries of the leader to its disk."},
-	"raft.replication.appendEntries.rpc":   {"coflux_node_raft_replicate_seconds", "Time that another node took to accept entries of this leader."},
-	"raft.rpc.installSnapshot":             {"coflux_node_raft_install_snapshot_seconds", "Time that this node took to receive a snapshot because it was far behind."},
-	"raft.snapshot.takeSnapshot":           {"coflux_node_raft_take_snapshot_seconds", "Time that this node took to write a snapshot of its state."},
-	"raft.fsm.apply":                       {"coflux_node_raft_apply_seconds", "Time that this node took to apply a committed entry."},
-	"memberlist.probeNode":                 {"coflux_node_gossip_probe_seconds", "Time that this node took to ask another node whether it is alive."},
-	"memberlist.msg.suspect":               {"coflux_node_gossip_suspicions_total", "Messages that a node may have died."},
-	"memberlist.msg.dead":                  {"coflux_node_gossip_deaths_total", "Messages that a node has died or left."},
-	"memberlist.degraded.probe":            {"coflux_node_gossip_degraded_probes_total", "Probes that this node sent while it was itself too slow to judge others."},
-	"memberlist.udp.sent":                  {"coflux_node_gossip_sent_bytes_total", "Bytes of gossip that this node sent by UDP."},
-	"memberlist.udp.received":              {"coflux_node_gossip_received_bytes_total", "Bytes of gossip that this node received by UDP."},
+	"raft.state.candidate":                 {"coflux_node_raft_elections_total", "Elections started by this node. A high count indicates a slow network or disk."},
+	"raft.transition.heartbeat_timeout":    {"coflux_node_raft_heartbeat_timeouts_total", "Number of times this node did not hear from the leader in time."},
+	"raft.transition.leader_lease_timeout": {"coflux_node_raft_lease_timeouts_total", "Number of times this node lost leadership because it could not reach a majority."},
+	"raft.leader.dispatchLog":              {"coflux_node_raft_dispatch_seconds", "Time the leader took to write entries to its own disk."},
+	"raft.rpc.appendEntries.storeLogs":     {"coflux_node_raft_store_seconds", "Time this node took to write the leader's entries to its disk."},
+	"raft.replication.appendEntries.rpc":   {"coflux_node_raft_replicate_seconds", "Time another node took to accept entries from this leader."},
+	"raft.rpc.installSnapshot":             {"coflux_node_raft_install_snapshot_seconds", "Time this node took to receive a snapshot because it was far behind."},
+	"raft.snapshot.takeSnapshot":           {"coflux_node_raft_take_snapshot_seconds", "Time this node took to write a snapshot of its state."},
+	"raft.fsm.apply":                       {"coflux_node_raft_apply_seconds", "Time this node took to apply a committed entry."},
+	"memberlist.probeNode":                 {"coflux_node_gossip_probe_seconds", "Time this node took to probe whether another node is alive."},
+	"memberlist.msg.suspect":               {"coflux_node_gossip_suspicions_total", "Messages reporting that a node may have died."},
+	"memberlist.msg.dead":                  {"coflux_node_gossip_deaths_total", "Messages reporting that a node has died or left."},
+	"memberlist.degraded.probe":            {"coflux_node_gossip_degraded_probes_total", "Probes that this node sent while it was too slow to reliably detect failures of other nodes."},
+	"memberlist.udp.sent":                  {"coflux_node_gossip_sent_bytes_total", "Gossip bytes that this node sent over UDP."},
+	"memberlist.udp.received":              {"coflux_node_gossip_received_bytes_total", "Gossip bytes that this node received over UDP."},
 }
 
 // librarySink receives the metrics of the Raft and gossip libraries. They support only one sink per

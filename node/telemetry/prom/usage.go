@@ -16,11 +16,11 @@ func newUsage() usage {
 		return prometheus.NewCounterVec(prometheus.CounterOpts{Name: name, Help: help}, []string{"task"})
 	}
 	return usage{
-		cpu:       counter("coflux_task_processor_seconds_total", "Processor time of the finished executions of the whole mesh, by task."),
-		read:      counter("coflux_task_read_bytes_total", "Bytes that the finished executions of the whole mesh have read, by task."),
-		written:   counter("coflux_task_written_bytes_total", "Bytes that the finished executions of the whole mesh have written, by task."),
-		oomKilled: counter("coflux_task_out_of_memory_total", "Executions of the whole mesh that ran out of memory, by task."),
-		memory: prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "coflux_task_memory_bytes", Help: "Highest memory that executions of the whole mesh had until their result, by task.",
+		cpu:       counter("coflux_task_processor_seconds_total", "CPU time of finished executions across the mesh, by task."),
+		read:      counter("coflux_task_read_bytes_total", "Bytes read by finished executions across the mesh, by task."),
+		written:   counter("coflux_task_written_bytes_total", "Bytes written by finished executions across the mesh, by task."),
+		oomKilled: counter("coflux_task_out_of_memory_total", "Executions across the mesh that ran out of memory, by task."),
+		memory: prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "coflux_task_memory_bytes", Help: "Peak memory usage of executions across the mesh up to their result, by task.",
 			Buckets: prometheus.ExponentialBuckets(state.NotableMemory, 2, 13)}, []string{"task"}),
 	}
 }

@@ -18,14 +18,14 @@ type Tracer struct {
 	node    string
 	Commits prometheus.Histogram
 
-	mu   sync.Mutex // guards the rest
+	mu   sync.Mutex // guards the fields below
 	ring []apitype.TraceEvent
 	next int
 }
 
 func New(node string) *Tracer {
 	return &Tracer{node: node, Commits: prometheus.NewHistogram(prometheus.HistogramOpts{Name: "coflux_node_commit_seconds",
-		Help:    "Time until a decision of this node was on the disks of a majority and applied here. Only the leader decides.",
+		Help:    "Time until a decision by this node was stored on the disks of a majority and applied locally. Only the leader makes decisions.",
 		Buckets: []float64{0.001, 0.003, 0.01, 0.03, 0.1, 0.3, 1, 3, 10}})}
 }
 

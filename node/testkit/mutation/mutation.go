@@ -34,10 +34,10 @@ func (b Bug) apply(root string) (original, mutated string, err error) {
 
 // Suite is a table of bugs for the tests of some packages.
 type Suite struct {
-	Packages []string // such as "./scheduler"
-	By       string
-	Env      []string // for the tests
-	Bugs     []Bug
+	Packages     []string // such as "./scheduler"
+	DefaultTests string
+	Env          []string // for the tests
+	Bugs         []Bug
 }
 
 // CheckCaught runs the tests once on the unmodified code, and once for each bug. It takes many
@@ -49,22 +49,22 @@ func (s Suite) CheckCaught(t *testing.T) {
 	root := repoRoot(t)
 	passesUnmodified := map[string]bool{}
 	for _, b := range s.Bugs {
-		name, by, file := b[0], cmp.Or(b[1], s.By), filepath.Join(root, b[2])
+		name, tests, file := b[0], cmp.Or(b[1], s.DefaultTests), filepath.Join(root, b[2])
 		t.Run(name, func(t *testing.T) {
 			original, mutated, err := b.apply(root)
 			if err != nil {
 				t.Fatal(stale(b, err))
 			}
-			if !passesUnmodified[by] {
-				if out, err := s.run(t, root, by, file, original); err != nil {
+			if !passesUnmodified[tests] {
+				if out, err := s.run(t, root, tests, file, original); err != nil {
 					t.Fatalf("the tests fail without the bug: %v\n%s", err, out)
 				}
-				passesUnmodified[by] = true
+				passesUnmodified[tests] = true
 			}
-			out, err := s.run(t, root, by, file, mutated)
+			out, err := s.run(t, root, tests, file, mutated)
 			switch {
 			case err == nil:
-				t.Fatal("no test noticed the bug")
+				t.Fatal("no test caught the bug")
 			case !strings.Contains(out, "--- FAIL: Test") && !strings.Contains(out, "panic: "):
 				t.Fatalf("the tests failed for another reason: %s", out)
 			}
@@ -78,13 +78,13 @@ func (s Suite) CheckCaught(t *testing.T) {
 }
 
 // run runs tests with text overlaid on one file. The file itself is not modified.
-func (s Suite) run(t *testing.T, root, by, file, text string) (string, error) {
+func (s Suite) run(t *testing.T, root, tests, file, text string) (string, error) {
 	t.Helper()
 	dir := t.TempDir()
-	other, list := filepath.Join(dir, filepath.Base(file)), filepath.Join(dir, "overlay.json")
-	overlay, err := json.Marshal(map[string]any{"Replace": map[string]string{file: other}})
+	replacement, list := filepath.Join(dir, filepath.Base(file)), filepath.Join(dir, "overlay.json")
+	overlay, err := json.Marshal(map[string]any{"Replace": map[string]string{file: replacement}})
 	if err == nil {
-		err = os.WriteFile(other, []byte(text), 0o600)
+		err = os.WriteFile(replacement, []byte(text), 0o600)
 	}
 	if err == nil {
 		err = os.WriteFile(list, overlay, 0o600)
@@ -94,7 +94,7 @@ func (s Suite) run(t *testing.T, root, by, file, text string) (string, error) {
 	}
 	// The tests of the tables are skipped: their failure would not show that the bug was caught.
 	cmd := exec.CommandContext(t.Context(), "go", append([]string{"test", "-vet=off", "-count=1", "-failfast", "-timeout", "5m",
-		"-run", "^Test(" + by + ")", "-skip", "NoticesMutations|^TestMutations"}, s.Packages...)...)
+		"-run", "^Test(" + tests + ")", "-skip", "NoticesMutations|^TestMutations"}, s.Packages...)...)
 	// In GOFLAGS, the overlay also applies to the programs that the tests build.
 	flags := "GOFLAGS=" + os.Getenv("GOFLAGS") + " -overlay=" + list
 	cmd.Dir, cmd.Env = root, append(os.Environ(), append([]string{"COFLUX_SLOW=", flags}, s.Env...)...)
@@ -107,13 +107,13 @@ func repoRoot(t testing.TB) string {
 	t.Helper()
 	dir, err := os.Getwd()
 	for ; err == nil; dir = filepath.Dir(dir) {
-		if _, missing := os.Stat(filepath.Join(dir, "go.mod")); missing == nil {
+		if _, statErr := os.Stat(filepath.Join(dir, "go.mod")); statErr == nil {
 			return dir
 		}
 		if dir == filepath.Dir(dir) {
 			break
 		}
 	}
-	t.Fatal("no go.mod above the test")
+	t.Fatal("no go.mod found in any parent directory of the test")
 	return ""
 }

@@ -44,7 +44,7 @@ func (s Suite) CheckSource(t testing.TB) {
 		}
 		return nil
 	}
-	if err := checkTests(s.By); err != nil {
+	if err := checkTests(s.DefaultTests); err != nil {
 		t.Errorf("%v: update the default tests of the suite in mutation_test.go", err)
 	}
 	for _, b := range s.Bugs {

@@ -35,7 +35,7 @@ func TestCheckSource(t *testing.T) {
 		{"(" + ownTest + "|Renamed)$", Bug{"default test is gone", "", file, "a + b", "a - b"}, "TestRenamed"},
 	} {
 		r := &recorder{TB: t}
-		Suite{Packages: []string{"./node/testkit/mutation"}, By: c.by, Bugs: []Bug{c.bug}}.CheckSource(r)
+		Suite{Packages: []string{"./node/testkit/mutation"}, DefaultTests: c.by, Bugs: []Bug{c.bug}}.CheckSource(r)
 		if !strings.Contains(r.failures, c.want) || c.want == "" && r.failures != "" {
 			t.Errorf("%s: got %q, want %q", c.bug[0], r.failures, c.want)
 		}

@@ -20,14 +20,14 @@ func agentAlone(t *testing.T, test func(t *testing.T, a *agent.Agent, streams <-
 	t.Helper()
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		began := time.Now()
+		start := time.Now()
 		c := newSimCluster(t, 1)
 		streams := make(chan wire.Conn)
 		n := &simNode{simDisk: &simDisk{name: "a"}, c: c, gone: make(chan struct{})}
 		a := agent.New(agent.Config{
 			Open:   scheduler.OpenSession{Node: "a", Slots: 1},
 			Runner: &simRunner{node: n, bodies: map[string]*simBody{}, extra: map[string]time.Duration{}}, Log: hclog.NewNullLogger(),
-			Clock: func() time.Duration { return time.Since(began) },
+			Clock: func() time.Duration { return time.Since(start) },
 			Dial: func(ctx context.Context) (wire.Conn, error) {
 				mine, theirs := wire.Pipe()
 				select {
@@ -45,7 +45,7 @@ func agentAlone(t *testing.T, test func(t *testing.T, a *agent.Agent, streams <-
 }
 
 // Targets that are declared while the first hello is in flight reach the leader.
-func TestAgentDeclaresWhatChangedDuringHello(t *testing.T) {
+func TestAgentDeclaresTargetsChangedDuringHello(t *testing.T) {
 	agentAlone(t, func(t *testing.T, a *agent.Agent, streams <-chan wire.Conn) {
 		s := <-streams
 		testkit.Next(t, s, wire.IsHello)

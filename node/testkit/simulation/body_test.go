@@ -62,9 +62,9 @@ func (b *simBody) send(f func()) {
 	}
 }
 
-// next returns the next line. over is true if the process was killed, or has exited and all its
+// next returns the next line. eof is true if the process was killed, or has exited and all its
 // lines were read.
-func (b *simBody) next() (line func(), over bool) {
+func (b *simBody) next() (line func(), eof bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.killed || (b.ended && len(b.outbox) == 0) {
@@ -84,9 +84,9 @@ func (b *simBody) readLoop() {
 		if !n.c.simNet.thawed(n.gone, n.name) {
 			return
 		}
-		line, over := b.next()
+		line, eof := b.next()
 		switch {
-		case over:
+		case eof:
 			b.reportExit()
 			return
 		case line != nil:
@@ -109,13 +109,13 @@ func (b *simBody) reportExit() {
 	if r.bodies[b.job.ExecutionID] == b {
 		delete(r.bodies, b.job.ExecutionID)
 	}
-	over := r.exited
+	nodeExited := r.exited
 	r.mu.Unlock()
 	b.mu.Lock()
 	lost := b.fenced && !b.final
 	b.mu.Unlock()
 	switch {
-	case over:
+	case nodeExited:
 	case lost:
 		b.host.Lost()
 	default:
@@ -129,11 +129,11 @@ func (b *simBody) main() {
 		_ = json.Unmarshal(b.job.Arguments[0].Value, &arg)
 	}
 	value, err := b.runner.node.c.programs[b.job.Target](b, arg)
-	word := value
+	outcome := value
 	if err != nil {
-		word = "!" + err.Error()
+		outcome = "!" + err.Error()
 	}
-	b.runner.node.c.effects.setOutcome(b.effect, word)
+	b.runner.node.c.effects.setOutcome(b.effect, outcome)
 	b.send(func() {
 		b.mu.Lock()
 		b.final = true
@@ -194,13 +194,13 @@ func (b *simBody) submitWith(req pyexec.SubmitRequest, target, arg string) (stri
 	text, _ := json.Marshal(arg)
 	req.Number, req.Module, req.Target, req.Arguments = b.number, "m", target, []pyexec.Value{pyexec.Inline(text)}
 	req.Type = cmp.Or(req.Type, "task")
-	type answer struct {
+	type reply struct {
 		id  string
 		err error
 	}
-	ch := make(chan answer, 1)
+	ch := make(chan reply, 1)
 	b.send(func() {
-		b.host.Submit(req, func(r pyexec.SubmitReply, err error) { ch <- answer{r.ExecutionID, err} })
+		b.host.Submit(req, func(r pyexec.SubmitReply, err error) { ch <- reply{r.ExecutionID, err} })
 	})
 	a := take(b, ch)
 	return a.id, a.err
@@ -227,13 +227,13 @@ func (b *simBody) waitAnyWith(req pyexec.SelectRequest, timeout time.Duration, h
 		ms := pyexec.Millis(timeout.Milliseconds())
 		req.Timeout = &ms
 	}
-	type answer struct {
+	type reply struct {
 		out *pyexec.Outcome
 		err error
 	}
-	ch := make(chan answer, 1)
+	ch := make(chan reply, 1)
 	b.send(func() {
-		b.host.Select(req, func(o *pyexec.Outcome, err error) { ch <- answer{o, err} })
+		b.host.Select(req, func(o *pyexec.Outcome, err error) { ch <- reply{o, err} })
 	})
 	a := take(b, ch)
 	if o := a.out; o != nil {

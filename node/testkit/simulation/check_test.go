@@ -45,7 +45,7 @@ func (n *nemesis) replicasAgree(l *simNode) {
 func (n *nemesis) acknowledged(view *state.View) {
 	for _, id := range n.acked {
 		if view.Execution(id) == nil {
-			n.t.Errorf("run %s was acknowledged and is gone", id.Run)
+			n.t.Errorf("run %s was acknowledged but is missing", id.Run)
 		}
 	}
 }
@@ -62,12 +62,12 @@ func (n *nemesis) bodies(view *state.View) map[string]effect {
 		id, _ := state.ParseExecutionID(b.execution)
 		e := view.Execution(id)
 		if e == nil {
-			n.t.Errorf("execution %s ran on %s and does not exist", b.execution, b.node)
+			n.t.Errorf("execution %s ran on %s but does not exist", b.execution, b.node)
 			continue
 		}
 		for _, o := range n.live() {
 			if o.name == b.node && o.id != e.Node {
-				n.t.Errorf("execution %s ran on %s and was given to node %s", b.execution, b.node, e.Node)
+				n.t.Errorf("execution %s ran on %s but was assigned to node %s", b.execution, b.node, e.Node)
 			}
 		}
 		if b.end == 0 {
@@ -95,15 +95,15 @@ func (n *nemesis) execution(e *state.Execution, b effect) {
 			n.t.Errorf("execution %s has the error %+v; its body: %+v", id, e.Result.Error, b)
 		}
 		if !strings.Contains(e.Result.Error.Message, "raised by "+id) {
-			n.t.Errorf("the body of %s heard of a fault that is none of its business: %s", id, e.Result.Error.Message)
+			n.t.Errorf("the body of %s observed a fault that should have been hidden from it: %s", id, e.Result.Error.Message)
 		}
 	case state.ResultAbandoned:
-		at := time.UnixMilli(e.CompletedAt + 1).Sub(n.began)
+		at := time.UnixMilli(e.CompletedAt + 1).Sub(n.startedAt)
 		if ran && b.end > at {
-			n.t.Errorf("execution %s was abandoned at %v and its body lived until %v", id, at, b.end)
+			n.t.Errorf("execution %s was abandoned at %v but its body lived until %v", id, at, b.end)
 		}
-		if ran && !n.hurt[b.node] {
-			n.t.Errorf("execution %s on %s was abandoned although nothing had happened there: %s", id, b.node, e.Result.Reason)
+		if ran && !n.faulted[b.node] {
+			n.t.Errorf("execution %s on %s was abandoned although that node had no fault: %s", id, b.node, e.Result.Reason)
 		}
 	}
 }
@@ -118,7 +118,7 @@ func (n *nemesis) attempts(view *state.View, run string, bodies map[string]effec
 				continue
 			}
 			if last.execution != "" && b.start < last.end {
-				n.t.Errorf("%s began at %v while %s lived until %v", b.execution, b.start, last.execution, last.end)
+				n.t.Errorf("%s started at %v while %s lived until %v", b.execution, b.start, last.execution, last.end)
 			}
 			last = b
 		}
@@ -128,16 +128,16 @@ func (n *nemesis) attempts(view *state.View, run string, bodies map[string]effec
 
 // retried checks that a failure is followed by another attempt if and only if retries are left.
 func (n *nemesis) retried(view *state.View, s *state.Step) {
-	row := 0
+	consecutive := 0
 	for e := range view.Attempts(s.ID()) {
 		if !e.Result.Type.Failed() {
-			row = 0
+			consecutive = 0
 			continue
 		}
-		if more := s.Retries != nil && (s.Retries.Limit == nil || row < *s.Retries.Limit); more != (e.Result.Retry != 0) {
-			n.t.Errorf("execution %s is failure %d in a row of %+v and is followed by attempt %d", e.ID(), row+1, s.Retries, e.Result.Retry)
+		if more := s.Retries != nil && (s.Retries.Limit == nil || consecutive < *s.Retries.Limit); more != (e.Result.Retry != 0) {
+			n.t.Errorf("execution %s is consecutive failure %d with retries %+v and is followed by attempt %d", e.ID(), consecutive+1, s.Retries, e.Result.Retry)
 		}
-		row++
+		consecutive++
 	}
 }
 
@@ -157,9 +157,9 @@ func (n *nemesis) readings(view *state.View) {
 			e = view.Execution(id)
 		}
 		if e == nil || e.Result == nil || status[e.Result.Type] != r.status {
-			n.t.Errorf("%s was told that %s ended with %s, which is not recorded", r.reader, r.execution, r.status)
+			n.t.Errorf("%s observed that %s ended with %s, which is not recorded", r.reader, r.execution, r.status)
 		} else if e.Result.Type == state.ResultValue && r.value != string(e.Result.Value.Data) {
-			n.t.Errorf("%s was given %s as the value of %s", r.reader, r.value, r.execution)
+			n.t.Errorf("%s received %s as the value of %s", r.reader, r.value, r.execution)
 		}
 	}
 }

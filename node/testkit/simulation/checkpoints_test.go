@@ -37,7 +37,7 @@ var checkpointed = map[string]program{
 		}
 		return b.result(id)
 	},
-	// counts does a third of its work in each attempt, and fails at once after the last write.
+	// counts does a third of its work in each attempt, and fails immediately after the last write.
 	"counts": func(b *simBody, _ string) (string, error) {
 		n := b.loadCheckpoint("n")
 		if n != b.loadCheckpoint("copy") {

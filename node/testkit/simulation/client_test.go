@@ -48,7 +48,7 @@ func (c *simCluster) eventually(what string, within time.Duration, ok func() boo
 	for end := time.Now().Add(within); !ok(); time.Sleep(5 * time.Millisecond) {
 		if time.Now().After(end) {
 			c.dump()
-			c.t.Fatalf("not within %v: %s", within, what)
+			c.t.Fatalf("timed out after %v waiting for: %s", within, what)
 		}
 	}
 }

@@ -8,32 +8,32 @@ import (
 
 // The leader's wall clock is an hour off for a few seconds, with one node and with three. Running
 // and later timers keep their correct durations.
-func TestSimWrongClockLeavesTimersAlone(t *testing.T) {
+func TestSimWrongClockDoesNotAffectTimers(t *testing.T) {
 	for _, nodes := range []int{1, 3} {
 		t.Run(fmt.Sprint(nodes), func(t *testing.T) {
 			inCluster(t, nodes, 4, simPrograms, func(t *testing.T, c *simCluster) {
-				patient := func() {
-					began := time.Now()
+				checkDelay := func() {
+					start := time.Now()
 					c.value(c.trigger("patient", ""), time.Minute, `""`) // it waits for a call that is delayed by 5 s
-					if took := time.Since(began); took < 5*time.Second || took > 6*time.Second {
+					if took := time.Since(start); took < 5*time.Second || took > 6*time.Second {
 						t.Errorf("a delay of 5s took %v", took)
 					}
 				}
 				for _, skew := range []time.Duration{time.Hour, -time.Hour} {
 					l := c.waitLeader()
 					l.skew.Store(int64(skew))
-					patient()
-					patient()
+					checkDelay()
+					checkDelay()
 					l.skew.Store(0)
-					patient()
+					checkDelay()
 				}
 				l := c.waitLeader()
 				l.skew.Store(int64(time.Hour))
 				time.Sleep(7 * time.Second)
 				_ = l.host.TransferLeadership(t.Context())
-				patient()
+				checkDelay()
 				l.skew.Store(0)
-				patient()
+				checkDelay()
 			})
 		})
 	}
@@ -56,7 +56,7 @@ func TestSimLogTimeFollowsAResumedMachine(t *testing.T) {
 
 // All clocks are two hours ahead for three minutes and are then corrected. Log time recovers within
 // minutes, and timers keep their correct durations.
-func TestSimLogTimeComesBack(t *testing.T) {
+func TestSimLogTimeRecovers(t *testing.T) {
 	for _, nodes := range []int{1, 3} {
 		t.Run(fmt.Sprint(nodes), func(t *testing.T) {
 			inCluster(t, nodes, 4, simPrograms, func(t *testing.T, c *simCluster) {
@@ -69,9 +69,9 @@ func TestSimLogTimeComesBack(t *testing.T) {
 						t.Errorf("log time is off by %v", off)
 					}
 				}
-				began := time.Now()
+				start := time.Now()
 				c.value(c.trigger("patient", ""), time.Minute, `""`)
-				if took := time.Since(began); took < 5*time.Second || took > 6*time.Second {
+				if took := time.Since(start); took < 5*time.Second || took > 6*time.Second {
 					t.Errorf("a delay of 5s took %v", took)
 				}
 			})

@@ -35,7 +35,7 @@ type program func(b *simBody, arg string) (string, error)
 // bubble.
 type simCluster struct {
 	t            testing.TB
-	began        time.Time
+	startedAt    time.Time
 	raftNet      *memnet.Net
 	simNet       *simNet
 	effects      *effects
@@ -84,14 +84,14 @@ type simNode struct {
 }
 
 func newSimCluster(t testing.TB, slots int) *simCluster {
-	return &simCluster{t: t, began: time.Now(), raftNet: memnet.New(), simNet: newSimNet(), effects: &effects{},
+	return &simCluster{t: t, startedAt: time.Now(), raftNet: memnet.New(), simNet: newSimNet(), effects: &effects{},
 		programs: map[string]program{}, slots: slots, pipes: map[*simPipe]bool{}}
 }
 
 // clock returns the time since boot, including time spent suspended, which clocks that stop during
 // suspend omit.
 func (c *simCluster) clock() time.Duration {
-	return time.Since(c.began) + time.Duration(c.slept.Load())
+	return time.Since(c.startedAt) + time.Duration(c.slept.Load())
 }
 
 // grow creates a mesh of n voters named n0, n1, and so on, all of which execute.
@@ -175,8 +175,8 @@ func (c *simCluster) start(disk *simDisk, i int) *simNode {
 	}
 	n.mux.Start()
 	n.sim = newSimHost(n)
-	n.coord = leader.New(leader.Config{Host: n.sim, Store: n.store, Log: log.Named("leader"), Clock: c.clock, Awake: func() time.Duration { return time.Since(c.began) },
-		Self: n.id, Settle: c.settle, Fence: func(at time.Duration) { n.agent.FenceFrom(at) }, ValuesKeys: func() []byte { return nil }})
+	n.coord = leader.New(leader.Config{Host: n.sim, Store: n.store, Log: log.Named("leader"), Clock: c.clock, Awake: func() time.Duration { return time.Since(c.startedAt) },
+		Self: n.id, InitialRequests: c.settle, Fence: func(at time.Duration) { n.agent.FenceFrom(at) }, ValuesKeys: func() []byte { return nil }})
 	n.coord.Start()
 	n.runner = &simRunner{node: n, bodies: map[string]*simBody{}, extra: map[string]time.Duration{}}
 	c.mu.Lock()
@@ -189,7 +189,7 @@ func (c *simCluster) start(disk *simDisk, i int) *simNode {
 		c.t.Fatal(err)
 	}
 	n.agent = agent.New(agent.Config{
-		Results: kept, Before: func(ctx context.Context) { kept.Deliver(ctx, nil, n.report) },
+		Results: kept, BeforeFirstSession: func(ctx context.Context) { kept.Deliver(ctx, nil, n.report) },
 		Open:   scheduler.OpenSession{Project: "p", Workspace: "w", Node: n.id, NodeName: n.name, Boot: boot, Slots: c.slots, Schema: state.Introduced.Supports()},
 		Runner: n.runner, Lines: nil, Log: log.Named("agent"), Clock: c.clock, Dial: n.dial,
 		Streams: streams.Source{Store: n.store, Fresh: n.fresh},
@@ -204,11 +204,11 @@ func (c *simCluster) start(disk *simDisk, i int) *simNode {
 
 // fresh returns a view of the node's state that includes everything committed so far.
 func (n *simNode) fresh(ctx context.Context) (*state.View, error) {
-	led := n.c.leader()
-	if led == nil {
+	leaderNode := n.c.leader()
+	if leaderNode == nil {
 		return nil, leader.ErrNotLeading
 	}
-	index, err := led.coord.ReadIndex(ctx)
+	index, err := leaderNode.coord.ReadIndex(ctx)
 	if err == nil {
 		err = n.store.WaitIndex(ctx, index)
 	}
@@ -250,7 +250,7 @@ func (c *simCluster) targets(node string) (out []state.DeclaredTarget) {
 func (n *simNode) dial(ctx context.Context) (wire.Conn, error) {
 	c := n.c
 	if !c.simNet.thawed(n.gone, n.name) {
-		return nil, wire.ErrCut
+		return nil, wire.ErrClosed
 	}
 	id, _, _ := n.host.Leader()
 	var to *simNode
@@ -264,10 +264,10 @@ func (n *simNode) dial(ctx context.Context) (wire.Conn, error) {
 	}
 	short, cancel := context.WithTimeout(ctx, 3*time.Second)
 	defer cancel()
-	reach := func() bool {
+	reachable := func() bool {
 		return to == n || !c.simNet.cuts[[2]string{n.name, to.name}] && !c.simNet.cuts[[2]string{to.name, n.name}]
 	}
-	if !c.simNet.until(short.Done(), reach) {
+	if !c.simNet.until(short.Done(), reachable) {
 		return nil, fmt.Errorf("connect to %s: %w", to.name, short.Err())
 	}
 	c.mu.Lock()
@@ -282,7 +282,7 @@ func (n *simNode) dial(ctx context.Context) (wire.Conn, error) {
 		if c.simNet.thawed(gone, to.name) {
 			_ = coord.ServeConn(context.Background(), p.ends[1])
 		}
-		p.ends[1].Cut()
+		p.ends[1].Close()
 		p.wg.Wait()
 		c.mu.Lock()
 		delete(c.pipes, p)
@@ -291,7 +291,7 @@ func (n *simNode) dial(ctx context.Context) (wire.Conn, error) {
 	if to != n {
 		stop := context.AfterFunc(n.sim.LedBy(id), func() { // as peers.Router.Open does
 			if !c.stickyLeader.Load() {
-				p.ends[0].Cut()
+				p.ends[0].Close()
 			}
 		})
 		c.wg.Go(func() { <-p.ends[0].Done(); stop() })
@@ -299,14 +299,14 @@ func (n *simNode) dial(ctx context.Context) (wire.Conn, error) {
 	return p.ends[0], nil
 }
 
-// kill ends the node as kill -9 does: its supervisor kills the bodies.
+// kill stops the node as kill -9 does: its supervisor kills the bodies.
 func (n *simNode) kill() {
 	c := n.c
 	c.mu.Lock()
-	was := n.up
+	wasUp := n.up
 	n.up = false
 	c.mu.Unlock()
-	if !was {
+	if !wasUp {
 		return
 	}
 	c.simNet.change(func() { close(n.gone); delete(c.simNet.frozen, n.name) })

@@ -17,9 +17,9 @@ import (
 // A node that has lost its majority stops promptly. It keeps results that no leader accepts on
 // disk, and waits only for executions that are still computing.
 func TestDrainWithoutLeader(t *testing.T) {
-	for name, c := range map[string]struct{ works, from, to time.Duration }{
-		"a result that nobody takes": {0, 0, 10 * time.Second},
-		"a body that computes":       {time.Minute, 39 * time.Second, 50 * time.Second},
+	for name, c := range map[string]struct{ duration, from, to time.Duration }{
+		"a result that no leader accepts": {0, 0, 10 * time.Second},
+		"a body that is still computing":  {time.Minute, 39 * time.Second, 50 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
 			agentAlone(t, func(t *testing.T, a *agent.Agent, streams <-chan wire.Conn) {
@@ -27,18 +27,18 @@ func TestDrainWithoutLeader(t *testing.T) {
 				testkit.Next(t, s, wire.IsHello)
 				s.Send(&wire.Frame{Welcome: &wire.Welcome{Term: 1, LeaseMS: 3_600_000}})
 				a.Runner.(*simRunner).node.c.programs["work"] = func(b *simBody, _ string) (string, error) {
-					b.sleep(c.works)
+					b.sleep(c.duration)
 					return "done", nil
 				}
 				s.Send(&wire.Frame{Assign: &wire.Assign{Execution: "R:1:1", Target: "work"}})
 				synctest.Wait()
-				s.Cut()
+				s.Close()
 				time.Sleep(20 * time.Second)
-				began := time.Now()
+				start := time.Now()
 				ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 				defer cancel()
 				a.Drain(ctx, true)
-				if took := time.Since(began); took < c.from || took > c.to {
+				if took := time.Since(start); took < c.from || took > c.to {
 					t.Errorf("the drain took %s, want %s to %s", took, c.from, c.to)
 				}
 			})
@@ -48,25 +48,25 @@ func TestDrainWithoutLeader(t *testing.T) {
 
 // When several nodes stop together, the last one does not wait for replies, because the others are
 // gone.
-func TestTheLastNodeStopsAtOnce(t *testing.T) {
+func TestLastNodeStopsImmediately(t *testing.T) {
 	for name, c := range map[string]struct {
 		others   bool
 		from, to time.Duration
 	}{
-		"the last":                  {false, 0, time.Second},
+		"the last node":             {false, 0, time.Second},
 		"others elect a new leader": {true, 3 * time.Second, 4 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
 			agentAlone(t, func(t *testing.T, a *agent.Agent, streams <-chan wire.Conn) {
-				a.Deserted = func() bool { return !c.others }
+				a.NoLeaderPossible = func() bool { return !c.others }
 				s := <-streams
 				testkit.Next(t, s, wire.IsHello)
 				s.Send(&wire.Frame{Welcome: &wire.Welcome{Term: 1, LeaseMS: 10_000}})
 				synctest.Wait()
-				time.AfterFunc(500*time.Millisecond, s.Cut) // it was the leader and has lost its majority
-				began := time.Now()
+				time.AfterFunc(500*time.Millisecond, s.Close) // it was the leader and has lost its majority
+				start := time.Now()
 				a.Drain(t.Context(), true)
-				if took := time.Since(began); took < c.from || took > c.to {
+				if took := time.Since(start); took < c.from || took > c.to {
 					t.Errorf("the drain took %s, want %s to %s", took, c.from, c.to)
 				}
 			})
@@ -74,8 +74,8 @@ func TestTheLastNodeStopsAtOnce(t *testing.T) {
 	}
 }
 
-// agree acts as a leader that accepts every request, and returns the requests on a channel.
-func agree(t *testing.T, s wire.Conn) <-chan scheduler.Request {
+// acceptAll acts as a leader that accepts every request, and returns the requests on a channel.
+func acceptAll(t *testing.T, s wire.Conn) <-chan scheduler.Request {
 	requests := make(chan scheduler.Request, 10)
 	go func() {
 		for {
@@ -101,7 +101,7 @@ func agree(t *testing.T, s wire.Conn) <-chan scheduler.Request {
 	return requests
 }
 
-// A second signal ends the executions still running on a stopping node, and the run records that.
+// A second signal kills the executions still running on a stopping node, and the run records that.
 func TestDrainIsCutShort(t *testing.T) {
 	agentAlone(t, func(t *testing.T, a *agent.Agent, streams <-chan wire.Conn) {
 		s := <-streams
@@ -113,27 +113,27 @@ func TestDrainIsCutShort(t *testing.T) {
 		}
 		s.Send(&wire.Frame{Assign: &wire.Assign{Execution: "R:1:1", Target: "work"}})
 		synctest.Wait()
-		requests := agree(t, s)
+		requests := acceptAll(t, s)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		a.Drain(ctx, true)
-		s.Cut()
-		want := "node " + a.Open.NodeName + " was stopped and killed what it ran"
+		s.Close()
+		want := "node " + a.Open.NodeName + " was stopped and killed its executions"
 		for len(requests) > 0 {
 			if r, ok := (<-requests).(*scheduler.ReportResult); ok {
 				if r.Result.Reason != want {
-					t.Errorf("the run is told %q, want %q", r.Result.Reason, want)
+					t.Errorf("the reported reason is %q, want %q", r.Result.Reason, want)
 				}
 				return
 			}
 		}
-		t.Error("the run is told nothing")
+		t.Error("no result was reported")
 	})
 }
 
-// A node whose removal is cancelled while an execution runs on it kills nothing, and accepts work
+// A node whose removal is canceled while an execution runs on it kills nothing, and accepts work
 // again.
-func TestDrainIsTakenBack(t *testing.T) {
+func TestDrainIsCanceled(t *testing.T) {
 	agentAlone(t, func(t *testing.T, a *agent.Agent, streams <-chan wire.Conn) {
 		s := <-streams
 		testkit.Next(t, s, wire.IsHello)
@@ -144,34 +144,34 @@ func TestDrainIsTakenBack(t *testing.T) {
 		}
 		s.Send(&wire.Frame{Assign: &wire.Assign{Execution: "R:1:1", Target: "work"}})
 		synctest.Wait()
-		requests := agree(t, s)
-		ctx, stay := context.WithCancelCause(t.Context())
+		requests := acceptAll(t, s)
+		ctx, cancelRemoval := context.WithCancelCause(t.Context())
 		drained := make(chan struct{})
 		go func() { a.Drain(ctx, false); close(drained) }()
 		if u, ok := (<-requests).(*scheduler.UpdateSession); !ok || !u.Draining {
-			t.Errorf("it does not drain: %+v", u)
+			t.Errorf("the agent is not draining: %+v", u)
 		}
 		time.Sleep(3 * time.Second)
-		stay(agent.ErrRemovalCancelled)
+		cancelRemoval(agent.ErrRemovalCancelled)
 		a.Resume()
 		if u, ok := (<-requests).(*scheduler.UpdateSession); !ok || u.Draining {
-			t.Errorf("it still drains: %+v", u)
+			t.Errorf("the agent is still draining: %+v", u)
 		}
 		r := <-requests
 		if _, lease := r.(*scheduler.ExtendLease); lease {
 			r = <-requests
 		}
 		if result, ok := r.(*scheduler.ReportResult); !ok || result.Result.Value == nil {
-			t.Errorf("after that it says %+v", r)
+			t.Errorf("the next request is %+v", r)
 		}
 		<-drained
-		time.Sleep(time.Minute) // the process ends
-		s.Cut()
+		time.Sleep(time.Minute) // the process exits
+		s.Close()
 	})
 }
 
-// A node that has closed its session opens a new one when its removal is cancelled.
-func TestAgentComesBackAfterDrain(t *testing.T) {
+// A node that has closed its session opens a new one when its removal is canceled.
+func TestAgentResumesAfterDrain(t *testing.T) {
 	agentAlone(t, func(t *testing.T, a *agent.Agent, streams <-chan wire.Conn) {
 		s := <-streams
 		before := testkit.Next(t, s, wire.IsHello).Hello.Open.Session
@@ -183,15 +183,15 @@ func TestAgentComesBackAfterDrain(t *testing.T) {
 		time.Sleep(time.Minute)
 		select {
 		case <-streams:
-			t.Fatal("it opens a session while it is to take nothing")
+			t.Fatal("the agent opened a session while drained")
 		default:
 		}
 		a.Resume()
 		s = <-streams
 		if h := testkit.Next(t, s, wire.IsHello).Hello; !h.Fresh || h.Open.Session == before {
-			t.Errorf("it says %+v", h)
+			t.Errorf("the hello is %+v", h)
 		}
-		s.Cut()
+		s.Close()
 	})
 }
 

@@ -42,11 +42,11 @@ func TestSimPlacesOnReconciledSessionsOnly(t *testing.T) {
 	inCluster(t, 3, 8, simPrograms, func(t *testing.T, c *simCluster) {
 		l := c.waitLeader()
 		l.kill()
-		began := c.clock()
+		start := c.clock()
 		for range 20 {
 			c.value(c.trigger("flow", "5ms"), 5*time.Second, `"5ms"`)
 		}
-		if took := c.clock() - began; took > simAbandon {
+		if took := c.clock() - start; took > simAbandon {
 			t.Errorf("twenty short runs took %v", took)
 		}
 	})
@@ -54,7 +54,7 @@ func TestSimPlacesOnReconciledSessionsOnly(t *testing.T) {
 
 // An agent stops reading. Its stream is closed when its queue is full, the leader continues, and
 // the agent reconciles.
-func TestSimSlowAgentIsCut(t *testing.T) {
+func TestSimSlowAgentIsDisconnected(t *testing.T) {
 	inCluster(t, 3, 2, simPrograms, func(t *testing.T, c *simCluster) {
 		root, child := c.spread("4s")
 		n, l := c.node(child.node), c.waitLeader()
@@ -68,9 +68,9 @@ func TestSimSlowAgentIsCut(t *testing.T) {
 			}
 		}
 		c.value(c.trigger("flow", "1ms"), time.Second, `"1ms"`)
-		c.eventually("the leader cuts the stream", time.Second, func() bool {
-			_, there := hub.Soft().Sessions[session]
-			return !there
+		c.eventually("the leader closes the stream", time.Second, func() bool {
+			_, connected := hub.Soft().Sessions[session]
+			return !connected
 		})
 		time.Sleep(time.Second)
 		n.thaw()
@@ -121,7 +121,7 @@ func TestSimWakeUpsAreNotLost(t *testing.T) {
 	})
 }
 
-// One of several awaited executions finishes, and then a new wait begins. Late results of the first
+// One of several awaited executions finishes, and then a new wait starts. Late results of the first
 // wait take no slot.
 func TestSimAnsweredWaitsHoldNoSlot(t *testing.T) {
 	programs := map[string]program{"work": work, "first": func(b *simBody, how string) (string, error) {
@@ -154,17 +154,17 @@ func TestSimAnsweredWaitsHoldNoSlot(t *testing.T) {
 func TestSimKnownExecutionsAreNotStartedAgain(t *testing.T) {
 	inCluster(t, 3, 2, simPrograms, func(t *testing.T, c *simCluster) {
 		id := c.trigger("work", "1s")
-		c.eventually("it runs", time.Second, func() bool { return len(c.effects.of(id.String())) == 1 })
+		c.eventually("the execution runs", time.Second, func() bool { return len(c.effects.of(id.String())) == 1 })
 		l, n := c.waitLeader(), c.node(c.effects.of(id.String())[0].node)
-		again := func() {
+		resend := func() {
 			view := l.store.View()
 			l.coord.Leader().Agents.Conn(n.agent.Session()).Send(leader.AssignFrame(view, view.Execution(id)))
 			time.Sleep(100 * time.Millisecond)
 		}
-		again()
+		resend()
 		c.value(id, 5*time.Second, `"1s"`)
 		time.Sleep(100 * time.Millisecond)
-		again()
+		resend()
 		if got := len(c.effects.of(id.String())); got != 1 {
 			t.Errorf("%d bodies", got)
 		}
@@ -172,12 +172,12 @@ func TestSimKnownExecutionsAreNotStartedAgain(t *testing.T) {
 }
 
 // A cancellation that could not be delivered to an agent reaches it when it reconnects.
-func TestSimCancelReachesAgentsThatWereAway(t *testing.T) {
+func TestSimCancelReachesReconnectedAgents(t *testing.T) {
 	inCluster(t, 3, 2, simPrograms, func(t *testing.T, c *simCluster) {
 		root, child := c.spread("1m")
 		n, l := c.node(child.node), c.waitLeader()
-		ways := [][2]string{{l.name, n.name}, {n.name, l.name}}
-		c.simNet.change(func() { c.simNet.cuts[ways[0]], c.simNet.cuts[ways[1]] = true, true })
+		links := [][2]string{{l.name, n.name}, {n.name, l.name}}
+		c.simNet.change(func() { c.simNet.cuts[links[0]], c.simNet.cuts[links[1]] = true, true })
 		c.cutStreams(n)
 		w := l.store.View().WorkspaceByName("p", "w").ID
 		if _, err := l.coord.Decide(t.Context(), &scheduler.Cancel{Workspace: w, Execution: root.String()}); err != nil {
@@ -190,7 +190,7 @@ func TestSimCancelReachesAgentsThatWereAway(t *testing.T) {
 }
 
 // A stream hangs without being closed. The agent opens another one before its lease expires.
-func TestSimHungStreamIsLeft(t *testing.T) {
+func TestSimHungStreamIsReplaced(t *testing.T) {
 	inCluster(t, 3, 2, simPrograms, func(t *testing.T, c *simCluster) {
 		root, child := c.spread("30s")
 		n := c.node(child.node)
@@ -207,7 +207,7 @@ func TestSimHungStreamIsLeft(t *testing.T) {
 
 // A leader whose proposals or confirmations fail temporarily, without its term ending, remains the
 // leader.
-func TestSimLeaderOutlivesPassingErrors(t *testing.T) {
+func TestSimLeaderSurvivesTransientErrors(t *testing.T) {
 	inCluster(t, 1, 2, simPrograms, func(t *testing.T, c *simCluster) {
 		n := c.nodes[0]
 		for _, fault := range []string{"propose", "confirm"} {
@@ -222,7 +222,7 @@ func TestSimLeaderOutlivesPassingErrors(t *testing.T) {
 			select {
 			case <-triggered:
 			case <-time.After(10 * time.Second):
-				t.Fatal("the run is not triggered")
+				t.Fatal("the run was not triggered")
 			}
 		}
 		// A new leader starts with a barrier, and must retry if that fails.
@@ -241,13 +241,13 @@ func TestSimLeaderOutlivesPassingErrors(t *testing.T) {
 func TestSimAttemptsDoNotOverlap(t *testing.T) {
 	inCluster(t, 3, 2, simPrograms, func(t *testing.T, c *simCluster) {
 		id := c.trigger("work", "1m")
-		c.eventually("it runs", time.Second, func() bool { return len(c.effects.of(id.String())) == 1 })
+		c.eventually("the execution runs", time.Second, func() bool { return len(c.effects.of(id.String())) == 1 })
 		l := c.waitLeader()
-		way := [2]string{l.name, c.effects.of(id.String())[0].node}
-		c.simNet.change(func() { c.simNet.cuts[way] = true })
+		link := [2]string{l.name, c.effects.of(id.String())[0].node}
+		c.simNet.change(func() { c.simNet.cuts[link] = true })
 		w := l.store.View().WorkspaceByName("p", "w").ID
-		again := &scheduler.RerunStep{RequestID: ulid.Make().String(), Workspace: w, Step: id.StepID().String()}
-		if reply, err := l.coord.Decide(t.Context(), again); err != nil || reply.Err != nil {
+		rerun := &scheduler.RerunStep{RequestID: ulid.Make().String(), Workspace: w, Step: id.StepID().String()}
+		if reply, err := l.coord.Decide(t.Context(), rerun); err != nil || reply.Err != nil {
 			t.Fatal(err, reply.Err)
 		}
 		time.Sleep(time.Second)
@@ -258,7 +258,7 @@ func TestSimAttemptsDoNotOverlap(t *testing.T) {
 		first := c.effects.of(id.String())[0]
 		id.Attempt = 2
 		if second := c.effects.of(id.String())[0]; first.end == 0 || second.start < first.end {
-			t.Errorf("the first lived until %v, the second began at %v", first.end, second.start)
+			t.Errorf("the first attempt lived until %v, the second started at %v", first.end, second.start)
 		}
 	})
 }

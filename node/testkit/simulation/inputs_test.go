@@ -18,13 +18,13 @@ import (
 func (b *simBody) requestInput(req pyexec.InputRequest) (string, error) {
 	b.number++
 	req.Number = b.number
-	type answer struct {
+	type reply struct {
 		id  string
 		err error
 	}
-	ch := make(chan answer, 1)
+	ch := make(chan reply, 1)
 	b.send(func() {
-		b.host.Input(req, func(r pyexec.InputReply, err error) { ch <- answer{r.InputID, err} })
+		b.host.Input(req, func(r pyexec.InputReply, err error) { ch <- reply{r.InputID, err} })
 	})
 	a := take(b, ch)
 	return a.id, a.err
@@ -37,25 +37,25 @@ func (b *simBody) awaitInput(id string, poll bool) (*pyexec.Outcome, error) {
 	if poll {
 		req.Timeout = new(pyexec.Millis)
 	}
-	type answer struct {
+	type reply struct {
 		out *pyexec.Outcome
 		err error
 	}
-	ch := make(chan answer, 1)
+	ch := make(chan reply, 1)
 	b.send(func() {
-		b.host.Select(req, func(o *pyexec.Outcome, err error) { ch <- answer{o, err} })
+		b.host.Select(req, func(o *pyexec.Outcome, err error) { ch <- reply{o, err} })
 	})
 	a := take(b, ch)
 	return a.out, a.err
 }
 
 // inputPrograms returns the programs "ask", which requests an input and waits, and "poll", which
-// requests one and polls every 200 ms. began records, by execution, when they start waiting.
-func inputPrograms(began *sync.Map) map[string]program {
+// requests one and polls every 200 ms. waitStarts records, by execution, when they start waiting.
+func inputPrograms(waitStarts *sync.Map) map[string]program {
 	ask := func(b *simBody) (string, error) {
 		id, err := b.requestInput(pyexec.InputRequest{Template: "Go on?", Schema: `{"type":"string"}`})
 		b.sleep(time.Second) // the mesh is idle now
-		began.Store(b.job.ExecutionID, time.Now())
+		waitStarts.Store(b.job.ExecutionID, time.Now())
 		return id, err
 	}
 	return map[string]program{
@@ -96,14 +96,14 @@ func TestSimInputs(t *testing.T) {
 	inCluster(t, 3, 1, inputPrograms(&times), func(t *testing.T, c *simCluster) {
 		for _, target := range []string{"ask", "poll"} {
 			root := c.trigger(target, "")
-			var began any
-			c.eventually("it waits", 10*time.Second, func() (ok bool) { began, ok = times.Load(root.String()); return ok })
+			var waitStart any
+			c.eventually("the execution waits", 10*time.Second, func() (ok bool) { waitStart, ok = times.Load(root.String()); return ok })
 			in := state.InputID{Run: root.Run, Number: 1}
-			c.eventually("it is listed", time.Second, func() bool {
+			c.eventually("the input is listed", time.Second, func() bool {
 				l := c.leader()
 				return l != nil && scheduler.Awaited(l.store.View(), in)
 			})
-			if took := time.Since(began.(time.Time)); took > leader.LazyDelay+50*time.Millisecond {
+			if took := time.Since(waitStart.(time.Time)); took > leader.LazyDelay+50*time.Millisecond {
 				t.Errorf("%s: listed after %s", target, took)
 			}
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
@@ -111,7 +111,7 @@ func TestSimInputs(t *testing.T) {
 			cancel()
 			time.Sleep(2 * time.Second)
 			r := &scheduler.RespondInput{RequestID: ulid.Make().String(), Input: in.String(), Value: state.Value{Data: []byte(`"yes"`)}}
-			c.eventually("it is answered", 10*time.Second, func() bool {
+			c.eventually("the input is answered", 10*time.Second, func() bool {
 				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 				defer cancel()
 				reply, err := c.waitLeader().coord.Decide(ctx, r)
@@ -126,7 +126,7 @@ func TestSimInputs(t *testing.T) {
 }
 
 // Inputs are withdrawn together even if they do not all fit in one entry.
-func TestSimLargeInputsAreTakenBackTogether(t *testing.T) {
+func TestSimLargeInputsAreWithdrawnTogether(t *testing.T) {
 	const questions = 12
 	programs := map[string]program{"regrets": func(b *simBody, _ string) (string, error) {
 		var handles []pyexec.Handle
@@ -179,7 +179,7 @@ func (n *nemesis) answerInputs() (stop func()) {
 					for in := range view.OpenInputs(w.ID) {
 						if scheduler.Awaited(view, in.ID()) {
 							id := ulid.Make().String()
-							n.ask(&scheduler.RespondInput{RequestID: id, Input: in.ID().String(), Value: state.Value{Data: []byte(`"` + id + `"`)}})
+							n.submit(&scheduler.RespondInput{RequestID: id, Input: in.ID().String(), Value: state.Value{Data: []byte(`"` + id + `"`)}})
 						}
 					}
 				}
@@ -201,7 +201,7 @@ func (n *nemesis) checkInputAnswers() {
 	n.inputAnswers.Range(func(key, value any) bool {
 		id, _ := state.ParseInputID(key.([2]string)[1])
 		if in := view.Input(id); in == nil || in.Response == nil || string(in.Response.Value.Data) != value {
-			n.t.Errorf("%v heard %v, recorded is %+v", key, value, in)
+			n.t.Errorf("%v received %v, but %+v is recorded", key, value, in)
 		}
 		return true
 	})

@@ -41,7 +41,7 @@ func (c *simCluster) node(name string) *simNode {
 // completed returns when an execution got its result, as time since boot.
 func (c *simCluster) completed(id string) time.Duration {
 	parsed, _ := state.ParseExecutionID(id)
-	return time.UnixMilli(c.waitLeader().store.View().Execution(parsed).CompletedAt).Sub(c.began)
+	return time.UnixMilli(c.waitLeader().store.View().Execution(parsed).CompletedAt).Sub(c.startedAt)
 }
 
 // A node dies permanently. Its executions are abandoned within five seconds after its lease
@@ -56,7 +56,7 @@ func TestSimNodeDies(t *testing.T) {
 			t.Errorf("the parent ended with %v %+v", r.Type, r.Error)
 		}
 		if after := c.completed(child.execution) - died; after < simAbandon-2*agent.RenewInterval || after > simAbandon+5*time.Second {
-			t.Errorf("abandoned %v after the death", after)
+			t.Errorf("abandoned %v after the node died", after)
 		}
 	})
 }
@@ -75,9 +75,9 @@ func TestSimRetryOnAnotherNode(t *testing.T) {
 		}
 		c.node(first.node).kill()
 		c.value(root, simAbandon+10*time.Second, `"3s"`)
-		again := c.effects.of(root.Run + ":2:2")
-		if first = c.effects.of(first.execution)[0]; len(again) != 1 || again[0].node == first.node || again[0].start < first.end {
-			t.Errorf("first %+v, then %+v", first, again)
+		retry := c.effects.of(root.Run + ":2:2")
+		if first = c.effects.of(first.execution)[0]; len(retry) != 1 || retry[0].node == first.node || retry[0].start < first.end {
+			t.Errorf("first %+v, then %+v", first, retry)
 		}
 	})
 }
@@ -103,7 +103,7 @@ func TestSimDefer(t *testing.T) {
 			ran += len(c.effects.of(root.Run + ":2:1"))
 		}
 		if last := c.effects.of(roots[2].Run + ":2:1"); ran != 1 || len(last) != 1 {
-			t.Errorf("%d of the calls were made, of the last one %d", ran, len(last))
+			t.Errorf("%d calls ran, and the last call ran %d times", ran, len(last))
 		}
 	})
 }
@@ -111,7 +111,7 @@ func TestSimDefer(t *testing.T) {
 // A node freezes. Its supervisor kills its executions in time, its late messages change nothing,
 // and it recovers.
 func TestSimFrozenAgent(t *testing.T) {
-	for name, length := range map[string]string{"the body outlives the lease": "1m", "the result waits": "3s"} {
+	for name, length := range map[string]string{"the body outlives the lease": "1m", "the result is pending": "3s"} {
 		t.Run(name, func(t *testing.T) {
 			inCluster(t, 3, 2, simPrograms, func(t *testing.T, c *simCluster) {
 				root, child := c.spread(length)
@@ -131,7 +131,7 @@ func TestSimFrozenAgent(t *testing.T) {
 				c.waitServing(n)
 				id, _ := state.ParseExecutionID(child.execution)
 				if got := c.await(id, time.Second); got.Type != state.ResultAbandoned {
-					t.Errorf("a late result was taken: %v", got.Type)
+					t.Errorf("a late result was accepted: %v", got.Type)
 				}
 			})
 		})
@@ -164,7 +164,7 @@ func TestSimShortFreeze(t *testing.T) {
 
 // The leader freezes for a long time. Agents on other nodes move to the next leader, and none of
 // their processes is affected.
-func TestSimFrozenLeaderTouchesNobody(t *testing.T) {
+func TestSimFrozenLeaderDoesNotAffectOtherNodes(t *testing.T) {
 	inCluster(t, 3, 2, simPrograms, func(t *testing.T, c *simCluster) {
 		var ids []state.ExecutionID
 		for range 6 {
@@ -184,8 +184,8 @@ func TestSimFrozenLeaderTouchesNobody(t *testing.T) {
 	})
 }
 
-// The same holds for a leader that is silently partitioned.
-func TestSimIsolatedLeaderTouchesNobody(t *testing.T) {
+// The same applies to a leader that is silently partitioned.
+func TestSimIsolatedLeaderDoesNotAffectOtherNodes(t *testing.T) {
 	inCluster(t, 3, 2, simPrograms, func(t *testing.T, c *simCluster) {
 		var ids []state.ExecutionID
 		for range 6 {
@@ -201,7 +201,7 @@ func TestSimIsolatedLeaderTouchesNobody(t *testing.T) {
 			if r := c.await(id, 40*time.Second); e.node != l.name && r.Type != state.ResultValue {
 				t.Errorf("%s on %s: %v", id, e.node, r.Type)
 			} else if e.node == l.name && (r.Type != state.ResultAbandoned || e.end > c.completed(id.String())) {
-				t.Errorf("%s on the cut-off node ended at %v and got %v at %v", id, e.end, r.Type, c.completed(id.String()))
+				t.Errorf("%s on the partitioned node ended at %v and got %v at %v", id, e.end, r.Type, c.completed(id.String()))
 			}
 		}
 		c.waitServing(l)
@@ -227,7 +227,7 @@ func TestSimDeposedLeaderExtendsNoLease(t *testing.T) {
 		l.freeze()
 		time.Sleep(2500 * time.Millisecond)
 		if next := c.leader(); next == nil || next == l {
-			t.Fatal("nobody else leads")
+			t.Fatal("no other node became leader")
 		}
 		before := map[*simNode]time.Duration{}
 		for _, n := range others {
@@ -249,7 +249,7 @@ func (n *simNode) fenceAt() time.Duration {
 
 // The lease is renewed just as it expires. Whatever the supervisor has done by then, bodies can run
 // again.
-func TestSimLeaseRenewedAsItEnds(t *testing.T) {
+func TestSimLeaseRenewedAsItExpires(t *testing.T) {
 	inCluster(t, 1, 2, simPrograms, func(t *testing.T, c *simCluster) {
 		n := c.nodes[0]
 		self := [2]string{n.name, n.name}
@@ -268,7 +268,7 @@ func TestSimLeaseRenewedAsItEnds(t *testing.T) {
 }
 
 // The lease counts from when the acknowledged renewal was sent, however late the reply is read.
-func TestSimLeaseCountsFromTheSending(t *testing.T) {
+func TestSimLeaseCountsFromSendTime(t *testing.T) {
 	for _, offset := range []time.Duration{0, 300 * time.Millisecond, 600 * time.Millisecond} {
 		t.Run(offset.String(), func(t *testing.T) {
 			inCluster(t, 3, 2, simPrograms, func(t *testing.T, c *simCluster) {
@@ -293,7 +293,7 @@ func TestSimLeaseCountsFromTheSending(t *testing.T) {
 }
 
 // An agent whose supervisor does nothing fences itself.
-func TestSimAgentFencesWithoutItsGuard(t *testing.T) {
+func TestSimAgentFencesWithoutSupervisor(t *testing.T) {
 	inCluster(t, 3, 2, simPrograms, func(t *testing.T, c *simCluster) {
 		_, child := c.spread("1m")
 		n := c.node(child.node)

@@ -41,7 +41,7 @@ func (c *simCluster) silentSince(n *simNode) int64 {
 
 // A node is partitioned for a minute. Executions that are retried on loss soon run elsewhere, the
 // others continue and deliver their results, and the node keeps its session.
-func TestSimCutOffForAMinute(t *testing.T) {
+func TestSimPartitionedForAMinute(t *testing.T) {
 	inCluster(t, 3, 2, simPrograms, func(t *testing.T, c *simCluster) {
 		root, long := c.spread("50s")
 		n := c.node(long.node)
@@ -57,24 +57,24 @@ func TestSimCutOffForAMinute(t *testing.T) {
 		c.value(retried, time.Minute, `"20s"`)
 		first = c.effects.of(first.execution)[0]
 		if again := c.running(retried.Run + ":2:2"); again.node == n.name || again.start < first.end || again.start > cut+simAbandon+5*time.Second {
-			t.Errorf("cut off at %v: first %+v, then %+v", cut, first, again)
+			t.Errorf("partitioned at %v: first %+v, then %+v", cut, first, again)
 		}
 		if c.silentSince(n) <= 0 {
-			t.Error("nobody sees that the node is out of contact")
+			t.Error("the node is not marked as out of contact")
 		}
 		time.Sleep(cut + time.Minute - c.clock())
 		c.isolate(n, false)
 		c.value(root, 10*time.Second, `"50s"`)
-		c.eventually("it is seen to be back", time.Second, func() bool { return c.silentSince(n) == 0 })
+		c.eventually("the node is marked as back in contact", time.Second, func() bool { return c.silentSince(n) == 0 })
 		if now := n.agent.Session(); now != session {
-			t.Errorf("session %s has become %s", session, now)
+			t.Errorf("session %s changed to %s", session, now)
 		}
 	})
 }
 
 // A node is partitioned before it reads its assignment, which therefore never starts. The caller
 // waits only for a short lease.
-func TestSimCutOffBeforeTheAssignment(t *testing.T) {
+func TestSimPartitionedBeforeAssignment(t *testing.T) {
 	inCluster(t, 3, 2, simPrograms, func(t *testing.T, c *simCluster) {
 		l := c.waitLeader()
 		others := slices.DeleteFunc(c.all(), func(n *simNode) bool { return n == l })
@@ -86,7 +86,7 @@ func TestSimCutOffBeforeTheAssignment(t *testing.T) {
 		c.isolate(others[0], false)
 		c.waitServing(others[0])
 		if got := c.effects.of(root.Run + ":2:1"); len(got) > 0 {
-			t.Errorf("it began after all: %+v", got)
+			t.Errorf("the execution started anyway: %+v", got)
 		}
 	})
 }
@@ -121,13 +121,13 @@ func TestSimNodeIsDeclaredLost(t *testing.T) {
 		c.waitLongLease(long.execution)
 		lost := &scheduler.LoseNode{Node: n.name}
 		if reply, err := c.waitLeader().coord.Decide(t.Context(), lost); err != nil || reply.Err == nil {
-			t.Errorf("a node that answers was declared lost: %v %+v", err, reply)
+			t.Errorf("a responsive node was declared lost: %v %+v", err, reply)
 		}
 		n.kill()
-		c.eventually("it is seen", simAbandon+5*time.Second, func() bool { return c.silentSince(n) > 0 })
+		c.eventually("the silence is detected", simAbandon+5*time.Second, func() bool { return c.silentSince(n) > 0 })
 		time.Sleep(time.Minute)
 		if r := c.waitLeader().store.View().Execution(root).Result; r != nil {
-			t.Errorf("it was given up before its lease had run out: %+v", r)
+			t.Errorf("the execution was abandoned before its lease had expired: %+v", r)
 		}
 		if reply, err := c.waitLeader().coord.Decide(t.Context(), lost); err != nil || reply.Err != nil {
 			t.Fatal(err, reply.Err)
@@ -140,7 +140,7 @@ func TestSimNodeIsDeclaredLost(t *testing.T) {
 
 // The machine of the only voter sleeps for an hour. No other node could have decided anything, so
 // nothing is killed or abandoned.
-func TestSimTheOnlyVoterSleeps(t *testing.T) {
+func TestSimSoleVoterSleeps(t *testing.T) {
 	inCluster(t, 1, 2, simPrograms, func(t *testing.T, c *simCluster) {
 		root := c.trigger("sturdy@n0", "20s")
 		c.running(root.Run + ":2:1")
@@ -148,14 +148,14 @@ func TestSimTheOnlyVoterSleeps(t *testing.T) {
 		c.slept.Add(int64(time.Hour))
 		c.value(root, time.Minute, `"20s"`)
 		if again := c.effects.of(root.Run + ":2:2"); len(again) > 0 {
-			t.Errorf("it was started again: %+v", again)
+			t.Errorf("the execution was retried: %+v", again)
 		}
 	})
 }
 
 // Two nodes join the only voter, which is then partitioned. Its executions are fenced before they
 // are abandoned.
-func TestSimTheOnlyVoterIsJoined(t *testing.T) {
+func TestSimNodesJoinSoleVoter(t *testing.T) {
 	inCluster(t, 1, 2, simPrograms, func(t *testing.T, c *simCluster) {
 		first := c.all()[0]
 		root := c.trigger("sturdy@n0", "40s")
@@ -168,10 +168,10 @@ func TestSimTheOnlyVoterIsJoined(t *testing.T) {
 		c.waitAllReady()
 		cut := c.clock()
 		c.isolate(first, true)
-		c.eventually("it runs elsewhere", 2*simAbandon, func() bool { return len(c.effects.of(root.Run+":2:2")) == 1 })
-		again := c.effects.of(root.Run + ":2:2")[0]
-		if before = c.effects.of(before.execution)[0]; before.end == 0 || before.end > again.start || before.end < cut {
-			t.Errorf("cut off at %v: the first lived until %v, the second began at %v", cut, before.end, again.start)
+		c.eventually("the retry runs elsewhere", 2*simAbandon, func() bool { return len(c.effects.of(root.Run+":2:2")) == 1 })
+		retry := c.effects.of(root.Run + ":2:2")[0]
+		if before = c.effects.of(before.execution)[0]; before.end == 0 || before.end > retry.start || before.end < cut {
+			t.Errorf("partitioned at %v: the first attempt lived until %v, the second started at %v", cut, before.end, retry.start)
 		}
 		c.isolate(first, false)
 		c.value(root, time.Minute, `"40s"`)
@@ -180,7 +180,7 @@ func TestSimTheOnlyVoterIsJoined(t *testing.T) {
 
 // A job finishes on a partitioned node, which restarts before it reconnects. The result is
 // accepted.
-func TestSimAResultOutlivesItsNode(t *testing.T) {
+func TestSimResultSurvivesNodeRestart(t *testing.T) {
 	inCluster(t, 3, 2, simPrograms, func(t *testing.T, c *simCluster) {
 		l := c.waitLeader()
 		n := slices.DeleteFunc(c.all(), func(n *simNode) bool { return n == l })[0]
@@ -250,7 +250,7 @@ func (c *simCluster) waitAllReady() {
 
 // A job finishes in the middle of a three-hour partition. Its result is accepted when the partition
 // heals.
-func TestSimThreeHoursApart(t *testing.T) {
+func TestSimThreeHourPartition(t *testing.T) {
 	if os.Getenv("COFLUX_SLOW") == "" {
 		t.Skip("takes minutes: set COFLUX_SLOW=1")
 	}

@@ -72,8 +72,8 @@ type nemesis struct {
 
 	mu    sync.Mutex // guards the rest
 	acked []state.ExecutionID
-	// hurt holds the nodes that had a fault that may lose their executions.
-	hurt map[string]bool
+	// faulted holds the nodes that had a fault that may lose their executions.
+	faulted map[string]bool
 }
 
 func nemesisRun(t *testing.T, seed uint64, log func(string, ...any)) {
@@ -83,7 +83,7 @@ func nemesisRun(t *testing.T, seed uint64, log func(string, ...any)) {
 	if rng.IntN(4) > 0 {
 		c.short = 3_000
 	}
-	n := &nemesis{simCluster: c, rng: rng, log: log, hurt: map[string]bool{}}
+	n := &nemesis{simCluster: c, rng: rng, log: log, faulted: map[string]bool{}}
 	defer c.stop()
 	c.grow(cmp.Or(map[int]int{0: 1, 1: 5}[rng.IntN(10)], 3))
 	stop := n.answerInputs()
@@ -120,9 +120,9 @@ func (n *nemesis) client() {
 		time.Sleep(after)
 		switch what {
 		case 0:
-			n.ask(&scheduler.Cancel{Workspace: workspace, Execution: id.String()})
+			n.submit(&scheduler.Cancel{Workspace: workspace, Execution: id.String()})
 		case 1:
-			n.ask(&scheduler.RerunStep{RequestID: ulid.Make().String(), Workspace: workspace, Step: fmt.Sprint(id.Run, ":", 1+len(arg)%3)})
+			n.submit(&scheduler.RerunStep{RequestID: ulid.Make().String(), Workspace: workspace, Step: fmt.Sprint(id.Run, ":", 1+len(arg)%3)})
 		}
 	})
 }
@@ -140,27 +140,27 @@ func (n *nemesis) fault() {
 	switch what {
 	case 0, 1:
 		n.log("%v kill %s", n.clock(), victim.name)
-		n.markHurt(victim)
+		n.markFaulted(victim)
 		victim.kill()
 		n.later(2500, func() { n.log("%v restart %s", n.clock(), victim.name); n.restart(victim) })
 	case 2, 3:
 		n.log("%v isolate %s", n.clock(), victim.name)
-		n.markHurt(victim)
+		n.markFaulted(victim)
 		n.isolate(victim, true)
 		n.later(6000, func() { n.log("%v join %s", n.clock(), victim.name); n.isolate(victim, false) })
 	case 4, 5:
 		n.log("%v freeze %s", n.clock(), victim.name)
-		n.markHurt(victim)
+		n.markFaulted(victim)
 		victim.freeze()
 		n.later(6000, func() { n.log("%v thaw %s", n.clock(), victim.name); victim.thaw() })
 	case 6:
 		other := n.all()[n.rng.IntN(n.size)]
 		n.log("%v no frames from %s to %s", n.clock(), victim.name, other.name)
-		n.markHurt(victim)
-		n.markHurt(other)
-		way := [2]string{victim.name, other.name}
-		n.simNet.change(func() { n.simNet.cuts[way] = true })
-		n.later(4000, func() { n.simNet.change(func() { n.simNet.cuts[way] = false }) })
+		n.markFaulted(victim)
+		n.markFaulted(other)
+		link := [2]string{victim.name, other.name}
+		n.simNet.change(func() { n.simNet.cuts[link] = true })
+		n.later(4000, func() { n.simNet.change(func() { n.simNet.cuts[link] = false }) })
 	case 7:
 		n.log("%v streams of %s", n.clock(), victim.name)
 		n.cutStreams(victim)
@@ -178,15 +178,15 @@ func (n *nemesis) later(ms int, undo func()) {
 	n.clients.Go(func() { time.Sleep(d); undo() })
 }
 
-// markHurt records that a node may lose its executions. Without a majority, or with a lease shorter
-// than a failover may take, every node may.
-func (n *nemesis) markHurt(victim *simNode) {
+// markFaulted records that a node may lose its executions. Without a majority, or with a lease
+// shorter than a failover may take, every node may.
+func (n *nemesis) markFaulted(victim *simNode) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.hurt[victim.name] = true
-	if len(n.hurt) > (n.size-1)/2 || n.short > 0 {
+	n.faulted[victim.name] = true
+	if len(n.faulted) > (n.size-1)/2 || n.short > 0 {
 		for _, o := range n.all() {
-			n.hurt[o.name] = true
+			n.faulted[o.name] = true
 		}
 	}
 }
@@ -197,8 +197,8 @@ func (n *nemesis) heal() {
 	n.log("%v healed", n.clock())
 }
 
-// ask submits a request until it is decided, and ignores the answer.
-func (n *nemesis) ask(r scheduler.Request) {
+// submit submits a request until it is decided, and ignores the answer.
+func (n *nemesis) submit(r scheduler.Request) {
 	for end := time.Now().Add(time.Minute); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
 		if l := n.leader(); l != nil {
 			ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
@@ -231,7 +231,7 @@ func (n *nemesis) quiesce() {
 				return false
 			}
 		}
-		return l.coord.Leader().Agents.Quiet(n.size)
+		return l.coord.Leader().Agents.Idle(n.size)
 	})
 }
 

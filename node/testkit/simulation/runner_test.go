@@ -29,7 +29,7 @@ type effects struct {
 // reading is an outcome that a body received.
 type reading struct{ reader, execution, status, value string }
 
-func (l *effects) begin(execution, node string, at time.Duration) *effect {
+func (l *effects) recordStart(execution, node string, at time.Duration) *effect {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	e := &effect{execution: execution, node: node, start: at}
@@ -46,10 +46,10 @@ func (l *effects) finish(e *effect, at time.Duration, killed bool) {
 }
 
 // setOutcome records the outcome that a body reported before it ended.
-func (l *effects) setOutcome(e *effect, word string) {
+func (l *effects) setOutcome(e *effect, outcome string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	e.outcome = word
+	e.outcome = outcome
 }
 
 func (l *effects) list() []effect {
@@ -105,7 +105,7 @@ func (r *simRunner) Run(job pyexec.Job, host pyexec.Caller) error {
 		return nil
 	}
 	b := &simBody{runner: r, job: job, host: host, dead: make(chan struct{}), ready: make(chan struct{}, 1)}
-	b.effect = r.node.c.effects.begin(job.ExecutionID, r.node.name, r.node.c.clock())
+	b.effect = r.node.c.effects.recordStart(job.ExecutionID, r.node.name, r.node.c.clock())
 	r.bodies[job.ExecutionID] = b
 	r.armLocked()
 	r.node.c.wg.Go(b.main)
@@ -113,7 +113,7 @@ func (r *simRunner) Run(job pyexec.Job, host pyexec.Caller) error {
 	return nil
 }
 
-// Kill ends one body without a result.
+// Kill kills one body without a result.
 func (r *simRunner) Kill(execution string) {
 	r.mu.Lock()
 	b := r.bodies[execution]
@@ -160,7 +160,7 @@ func (r *simRunner) Extend(execution string, by time.Duration) {
 	r.armLocked()
 }
 
-// Lose ends executions whose leases have expired. It blocks while the node is frozen.
+// Lose kills executions whose leases have expired. It blocks while the node is frozen.
 func (r *simRunner) Lose(executions []string) {
 	if !r.node.c.simNet.thawed(r.node.gone, r.node.name) {
 		return
@@ -190,7 +190,7 @@ func (r *simRunner) armLocked() {
 		}
 	}
 	if next < math.MaxInt64 {
-		r.timer = time.AfterFunc(next-r.node.c.clock(), r.guard)
+		r.timer = time.AfterFunc(next-r.node.c.clock(), r.expireLeases)
 	}
 }
 
@@ -204,17 +204,17 @@ func (r *simRunner) disarm() {
 	}
 }
 
-// guard does what the supervisor does when leases expire.
-func (r *simRunner) guard() {
+// expireLeases does what the supervisor does when leases expire.
+func (r *simRunner) expireLeases() {
 	r.mu.Lock()
-	var over []*simBody
+	var expired []*simBody
 	for id, b := range r.bodies {
 		if !r.fenced && !r.exited && r.until > 0 && r.node.c.clock() >= r.until+r.extra[id] {
-			over = append(over, b)
+			expired = append(expired, b)
 		}
 	}
 	r.mu.Unlock()
-	for _, b := range over {
+	for _, b := range expired {
 		b.kill(true)
 	}
 	r.mu.Lock()
@@ -233,7 +233,7 @@ func (r *simRunner) Revive(context.Context) error {
 	return nil
 }
 
-// die ends the node's process. Its supervisor kills everything and sends no statement.
+// die kills the node's process. Its supervisor kills everything and sends no statement.
 func (r *simRunner) die() {
 	r.mu.Lock()
 	r.exited = true

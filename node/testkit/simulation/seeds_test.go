@@ -23,11 +23,11 @@ import (
 func inCluster(t *testing.T, n, slots int, programs map[string]program, test func(t *testing.T, c *simCluster)) {
 	t.Helper()
 	t.Parallel()
-	ways := []bool{true}
+	modes := []bool{true}
 	if os.Getenv("COFLUX_SLOW") != "" {
-		ways = append(ways, false)
+		modes = append(modes, false)
 	}
-	for _, encoded := range ways {
+	for _, encoded := range modes {
 		t.Run(fmt.Sprintf("encoded=%v", encoded), func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
@@ -36,7 +36,7 @@ func inCluster(t *testing.T, n, slots int, programs map[string]program, test fun
 				defer c.stop()
 				c.grow(n)
 				test(t, c)
-				c.onceEach()
+				c.checkAtMostOnce()
 			})
 		})
 	}
@@ -62,8 +62,8 @@ func pinned(programs map[string]program, n int) map[string]program {
 	return out
 }
 
-// onceEach checks that no execution had more than one body.
-func (c *simCluster) onceEach() {
+// checkAtMostOnce checks that no execution had more than one body.
+func (c *simCluster) checkAtMostOnce() {
 	c.t.Helper()
 	seen := map[string]int{}
 	for _, e := range c.effects.list() {
@@ -183,7 +183,7 @@ func TestSimWorkflowsCallWorkflows(t *testing.T) {
 	})
 }
 
-// The main job: a workflow that calls a task, on three nodes, without a fault.
+// The basic case: a workflow that calls a task, on three nodes, without a fault.
 func TestSimMainJob(t *testing.T) {
 	inCluster(t, 3, 4, simPrograms, func(t *testing.T, c *simCluster) {
 		c.value(c.trigger("flow", "10ms"), time.Second, `"10ms"`)
@@ -220,7 +220,7 @@ func TestSimFiveHundredRootsOnEightSlots(t *testing.T) {
 	})
 }
 
-// Blocked roots use no slots, but they are processes, so at most 16 per slot are alive at once.
+// Blocked roots use no slots, but they are processes, so at most 16 per slot are alive at a time.
 func TestSimBlockedRootsAreCapped(t *testing.T) {
 	inCluster(t, 1, 2, simPrograms, func(t *testing.T, c *simCluster) {
 		var ids []state.ExecutionID
@@ -241,7 +241,7 @@ func TestSimBlockedRootsAreCapped(t *testing.T) {
 			roots = max(roots, n)
 		})
 		if roots != 16*2 {
-			t.Errorf("%d roots were alive at once, not 32", roots)
+			t.Errorf("%d roots were alive at the same time, want 32", roots)
 		}
 	})
 }
@@ -263,21 +263,21 @@ func TestSimLeaderDiesWhileAChildRuns(t *testing.T) {
 				survived++
 				continue
 			}
-			if !c.touched(id.Run, l.name) {
+			if !c.ranOn(id.Run, l.name) {
 				c.dump()
-				t.Errorf("run %s had nothing on the dead node and failed", id.Run)
+				t.Errorf("run %s had nothing on the dead node but failed", id.Run)
 			}
 		}
 		for _, e := range c.effects.list() {
 			if e.killed && e.node != l.name {
-				t.Errorf("a change of the leader killed %s on %s", e.execution, e.node)
+				t.Errorf("a leader change killed %s on %s", e.execution, e.node)
 			}
 		}
 	})
 }
 
-// touched reports whether a body of the run was on the node.
-func (c *simCluster) touched(run, node string) bool {
+// ranOn reports whether a body of the run was on the node.
+func (c *simCluster) ranOn(run, node string) bool {
 	for _, e := range c.effects.list() {
 		if e.node == node && strings.HasPrefix(e.execution, run+":") {
 			return true

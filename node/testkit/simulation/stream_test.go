@@ -71,7 +71,7 @@ func (n *simNet) open(from, to *simEnd) bool {
 	if from.pipe.hung || n.cuts[[2]string{from.node.name, to.node.name}] || n.frozen[from.node.name] {
 		return false
 	}
-	return !n.frozen[to.node.name] || to.in.Waiting() < socketFrames
+	return !n.frozen[to.node.name] || to.in.Len() < socketFrames
 }
 
 // thawed blocks while a node is frozen.
@@ -141,11 +141,11 @@ func (p *simPipe) pump(from, to *simEnd) {
 	}
 }
 
-// sever closes both ends at once.
+// sever closes both ends immediately.
 func (p *simPipe) sever() {
 	p.once.Do(func() { close(p.dead) })
 	for _, e := range p.ends {
-		e.Cut()
+		e.Close()
 	}
 }
 
@@ -155,11 +155,11 @@ func (e *simEnd) Recv(ctx context.Context) ([]*wire.Frame, error) {
 	frames, err := e.in.Take(ctx)
 	// Frames that arrived while the node was frozen are read when it resumes.
 	if !e.pipe.net.thawed(e.node.gone, e.node.name) {
-		return nil, wire.ErrCut
+		return nil, wire.ErrClosed
 	}
 	return frames, err
 }
 
-func (e *simEnd) Cut() { e.out.Close(); e.in.Close() }
+func (e *simEnd) Close() { e.out.Close(); e.in.Close() }
 
 func (e *simEnd) Done() <-chan struct{} { return e.out.End }

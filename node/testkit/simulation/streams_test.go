@@ -48,7 +48,7 @@ func (s *simStreams) Closed(_ int64, reason string, _ *pyexec.Error) {
 	s.change(func() { s.reason = reason })
 }
 
-// until waits for a message after which ready holds.
+// until waits for a message after which ready returns true.
 func (b *simBody) until(s *simStreams, ready func() bool) {
 	for {
 		s.mu.Lock()
@@ -68,12 +68,12 @@ func (b *simBody) produce(n int, buffer int64, pause time.Duration, opened func(
 	if buffer >= 0 {
 		req.Buffer = &buffer
 	}
-	type answer struct {
+	type reply struct {
 		pyexec.StreamReply
 		err error
 	}
-	ch := make(chan answer, 1)
-	b.send(func() { b.host.OpenStream(req, s, func(r pyexec.StreamReply, err error) { ch <- answer{r, err} }) })
+	ch := make(chan reply, 1)
+	b.send(func() { b.host.OpenStream(req, s, func(r pyexec.StreamReply, err error) { ch <- reply{r, err} }) })
 	a := take(b, ch)
 	if a.err != nil {
 		return a.err
@@ -96,10 +96,10 @@ func (b *simBody) produce(n int, buffer int64, pause time.Duration, opened func(
 }
 
 // read returns the items of a part of a stream, and the reason why it ended.
-func (b *simBody) read(id string, of pyexec.Stride, pause time.Duration) (items []string, reason string) {
+func (b *simBody) read(id string, stride pyexec.Stride, pause time.Duration) (items []string, reason string) {
 	s := &simStreams{wake: make(chan struct{}, 1)}
 	b.number++
-	req := pyexec.ReadRequest{Subscription: b.number, Stream: id, Prefetch: 16, Stride: of}
+	req := pyexec.ReadRequest{Subscription: b.number, Stream: id, Prefetch: 16, Stride: stride}
 	b.send(func() { b.host.ReadStream(req, s) })
 	for {
 		var next []pyexec.StreamItem
@@ -265,7 +265,7 @@ func TestSimStreamsWithARefusedItem(t *testing.T) {
 	inCluster(t, 1, 2, streamed, func(t *testing.T, c *simCluster) {
 		r := c.await(c.trigger("wrong", "x"), time.Minute)
 		if r == nil || r.Value == nil || !strings.HasSuffix(string(r.Value.Data), ` errored"`) {
-			t.Errorf("the reader has seen %+v", r)
+			t.Errorf("the reader saw %+v", r)
 		}
 	})
 }
@@ -287,7 +287,7 @@ func TestSimStreamsNeedNoSlotToWait(t *testing.T) {
 
 // When the writer's node is lost, readers get the committed items and then the end of the stream.
 // Late readers see the same.
-func TestSimStreamsOfALostNode(t *testing.T) {
+func TestSimStreamsFromLostNode(t *testing.T) {
 	inCluster(t, 3, 2, streamed, func(t *testing.T, c *simCluster) {
 		c.answers = make(chan string, 1)
 		writer := c.trigger("lost", "x")
@@ -303,13 +303,13 @@ func TestSimStreamsOfALostNode(t *testing.T) {
 		first := c.await(early, time.Minute)
 		second := c.await(c.trigger("reader", stream), time.Minute)
 		if first == nil || second == nil || first.Value == nil || second.Value == nil || string(first.Value.Data) != string(second.Value.Data) {
-			t.Fatalf("readers have seen %+v and %+v", first, second)
+			t.Fatalf("the readers saw %+v and %+v", first, second)
 		}
 		var text string
 		_ = json.Unmarshal(first.Value.Data, &text)
 		count, reason, _ := strings.Cut(text, " ")
 		if n, _ := strconv.Atoi(count); n < 100 || reason != scheduler.StreamAbandoned {
-			t.Errorf("a reader has seen %q", text)
+			t.Errorf("a reader saw %q", text)
 		}
 		id, _ := state.ParseStreamID(stream)
 		view := c.waitLeader().store.View()

@@ -12,8 +12,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// memoised calls work with memoization, so that every attempt finds the same call.
-func (b *simBody) memoised(arg string) (string, error) {
+// memoized calls work with memoization, so that every attempt finds the same call.
+func (b *simBody) memoized(arg string) (string, error) {
 	return b.submitWith(withOptions(map[string]any{"memo": true}), "work", arg)
 }
 
@@ -29,7 +29,7 @@ var suspended = map[string]program{
 		}
 		var handles []string
 		for _, each := range words[1:] {
-			h, err := b.memoised(each)
+			h, err := b.memoized(each)
 			if err != nil {
 				return "", err
 			}
@@ -66,7 +66,7 @@ var suspended = map[string]program{
 	},
 	// both waits in two threads, one of them without a timeout.
 	"both": func(b *simBody, arg string) (string, error) {
-		h, err := b.memoised("500ms")
+		h, err := b.memoized("500ms")
 		if err != nil || strings.HasSuffix(b.job.ExecutionID, ":2") {
 			return arg, err
 		}
@@ -107,11 +107,11 @@ var suspended = map[string]program{
 		if err != nil {
 			return "", err
 		}
-		began := time.Now()
+		start := time.Now()
 		if out, err := b.waitAny(timeout, h); out != nil || err != nil {
 			return "", fmt.Errorf("%v %w", out, err)
 		}
-		return time.Since(began).Round(time.Second / 2).String(), nil
+		return time.Since(start).Round(time.Second / 2).String(), nil
 	},
 }
 
@@ -142,7 +142,7 @@ func TestSimSuspendingWaits(t *testing.T) {
 		} {
 			id := c.trigger("frugal", arg)
 			if r := c.await(id, time.Minute); r == nil || r.Type != state.ResultValue || want.value != "" && string(r.Value.Data) != fmt.Sprintf("%q", want.value) {
-				t.Errorf("%s gave %+v", arg, r)
+				t.Errorf("%s returned %+v", arg, r)
 			}
 			if n := c.attempts(id); want.attempts > 0 && n != want.attempts {
 				t.Errorf("%s took %d attempts, want %d", arg, n, want.attempts)
@@ -151,7 +151,7 @@ func TestSimSuspendingWaits(t *testing.T) {
 	})
 }
 
-// All waits of a suspended execution get an empty reply before its process ends.
+// All waits of a suspended execution get an empty reply before its process exits.
 func TestSimSuspensionAnswersAllWaits(t *testing.T) {
 	inCluster(t, 1, 1, suspended, func(t *testing.T, c *simCluster) {
 		c.answers = make(chan string, 4)
@@ -170,7 +170,7 @@ func TestSimSuspensionAnswersAllWaits(t *testing.T) {
 }
 
 // One slot is enough for any number of waiters, because suspended executions hold no process.
-func TestSimTheSuspendedHoldNoProcess(t *testing.T) {
+func TestSimSuspendedExecutionsHoldNoProcess(t *testing.T) {
 	inCluster(t, 1, 1, suspended, func(t *testing.T, c *simCluster) {
 		var ids []state.ExecutionID
 		for n := range 60 {
@@ -183,7 +183,7 @@ func TestSimTheSuspendedHoldNoProcess(t *testing.T) {
 		}
 		c.sweepEffects(func(open map[string]effect) {
 			if len(open) > 3 {
-				t.Errorf("%d processes at once", len(open))
+				t.Errorf("%d concurrent processes", len(open))
 			}
 		})
 	})
@@ -191,22 +191,22 @@ func TestSimTheSuspendedHoldNoProcess(t *testing.T) {
 
 // The next attempt starts once the previous attempt's process is gone and the delay has passed,
 // regardless of leader changes.
-func TestSimSuspensionThroughLeaders(t *testing.T) {
+func TestSimSuspensionAcrossLeaderChanges(t *testing.T) {
 	inCluster(t, 3, 2, suspended, func(t *testing.T, c *simCluster) {
-		began := c.clock()
+		start := c.clock()
 		id := c.trigger("dozes", "2s")
 		waits := c.trigger("frugal", "1s 8s")
 		time.Sleep(900 * time.Millisecond)
 		c.waitLeader().freeze()
 		for range 2 {
 			time.Sleep(1500 * time.Millisecond)
-			c.eventually("somebody leads", 10*time.Second, func() bool { return c.leader() != nil })
+			c.eventually("a leader", 10*time.Second, func() bool { return c.leader() != nil })
 		}
 		for _, n := range c.all() {
 			n.thaw()
 		}
 		c.value(id, 30*time.Second, `"2s"`)
-		if took := c.clock() - began; took < 4*time.Second {
+		if took := c.clock() - start; took < 4*time.Second {
 			t.Errorf("two delays of 2s took %v", took)
 		}
 		if r := c.await(waits, 60*time.Second); r.Type != state.ResultValue && r.Type != state.ResultAbandoned {
@@ -218,7 +218,7 @@ func TestSimSuspensionThroughLeaders(t *testing.T) {
 				root.Attempt = attempt
 				for _, e := range c.effects.of(root.String()) {
 					if before != nil && (before.end == 0 || before.end > e.start) {
-						t.Errorf("%s began while %s was alive", e.execution, before.execution)
+						t.Errorf("%s started while %s was alive", e.execution, before.execution)
 					}
 					before = &e
 				}
@@ -229,7 +229,7 @@ func TestSimSuspensionThroughLeaders(t *testing.T) {
 
 // If several handles are final, the first wins, even if the agent was notified only of another. One
 // unknown handle fails the whole wait.
-func TestSimTheFirstOfTheFinalWins(t *testing.T) {
+func TestSimFirstFinalHandleWins(t *testing.T) {
 	inCluster(t, 3, 2, suspended, func(t *testing.T, c *simCluster) {
 		var handles []string
 		for range 2 {
@@ -244,7 +244,7 @@ func TestSimTheFirstOfTheFinalWins(t *testing.T) {
 }
 
 // The timeout of a wait keeps running across leader changes.
-func TestSimTheTimeOfAWaitOutlivesLeaders(t *testing.T) {
+func TestSimWaitTimeoutSurvivesLeaderChanges(t *testing.T) {
 	inCluster(t, 3, 4, suspended, func(t *testing.T, c *simCluster) {
 		var ids []state.ExecutionID
 		for range 3 {
@@ -262,7 +262,7 @@ func TestSimTheTimeOfAWaitOutlivesLeaders(t *testing.T) {
 
 // If a handle becomes final between the timeout of a wait and the decision, the next attempt starts
 // immediately.
-func TestSimEndsThatRaceSuspensions(t *testing.T) {
+func TestSimCompletionsRaceSuspensions(t *testing.T) {
 	inCluster(t, 1, 2, suspended, func(t *testing.T, c *simCluster) {
 		var ids []state.ExecutionID
 		for n := range 40 {
@@ -277,7 +277,7 @@ func TestSimEndsThatRaceSuspensions(t *testing.T) {
 		for _, id := range ids {
 			for e := range view.RunExecutions(id.Run, 0) {
 				if len(scheduler.WaitsFor(view, e)) > 0 || e.Wait != state.WaitNone {
-					t.Errorf("%s still waits", e.ID())
+					t.Errorf("%s is still waiting", e.ID())
 				}
 			}
 		}

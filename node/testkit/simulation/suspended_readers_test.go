@@ -14,7 +14,7 @@ import (
 )
 
 // has reports whether a stream has an item, or has ended.
-func (b *simBody) has(stream string, item int) (there bool) {
+func (b *simBody) has(stream string, item int) (ready bool) {
 	ch, now := make(chan bool, 1), pyexec.Millis(0)
 	b.number++
 	req := pyexec.SelectRequest{Number: b.number, Timeout: &now, Handles: []pyexec.Handle{{Type: "stream", ID: stream, Item: int64(item)}}}
@@ -87,7 +87,7 @@ var suspendingReaders = map[string]program{
 
 // A reader that suspends after each item sees every item once, even while the leader changes and
 // connections break. The writer continues because a reader is waiting, although none is reading.
-func TestSimReadersThatGiveTheirProcessUp(t *testing.T) {
+func TestSimReadersThatSuspend(t *testing.T) {
 	inCluster(t, 3, 2, suspendingReaders, func(t *testing.T, c *simCluster) {
 		id := c.trigger("rests", "x")
 		for range 12 {

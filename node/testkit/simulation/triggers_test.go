@@ -56,7 +56,7 @@ type triggerWorld struct {
 func triggersRun(t *testing.T, seed uint64, dir string) {
 	c := newSimCluster(t, 4)
 	c.encoded, c.short = seed%2 == 0, 3_000
-	w := &triggerWorld{nemesis: &nemesis{simCluster: c, rng: rand.New(rand.NewPCG(seed, 1)), log: t.Logf, hurt: map[string]bool{}}, folder: filepath.Join(dir, "drop"), name: "file"}
+	w := &triggerWorld{nemesis: &nemesis{simCluster: c, rng: rand.New(rand.NewPCG(seed, 1)), log: t.Logf, faulted: map[string]bool{}}, folder: filepath.Join(dir, "drop"), name: "file"}
 	w.must(os.Mkdir(w.folder, 0o700))
 	done := func(*simBody, string) (string, error) { return "done", nil }
 	c.programs = map[string]program{"row": w.row, "file": done, "renamed": done, "after": done}
@@ -70,7 +70,7 @@ func triggersRun(t *testing.T, seed uint64, dir string) {
 	c.grow(3)
 	w.deploy(true)
 	for range 12 {
-		w.arrive()
+		w.addEvents()
 		w.fault()
 		w.sleepUpTo(1500)
 		w.disturb()
@@ -81,10 +81,10 @@ func triggersRun(t *testing.T, seed uint64, dir string) {
 	}
 	defer func() {
 		if l := w.leader(); t.Failed() && l != nil {
-			t.Logf("%d files, %d rows; the latest looks: %+v", w.files, w.rows.Load(), l.coord.Leader().Watches(w.workspace()))
+			t.Logf("%d files, %d rows; the latest polls: %+v", w.files, w.rows.Load(), l.coord.Leader().PollStatuses(w.workspace()))
 		}
 	}()
-	w.eventually("all have their runs", 3*time.Minute, func() bool {
+	w.eventually("all files and rows have their runs", 3*time.Minute, func() bool {
 		l := w.leader()
 		return l != nil && w.started(l, "row") >= w.rows.Load() && w.started(l, w.name) >= int64(w.files+w.versions)
 	})
@@ -118,11 +118,11 @@ func (w *triggerWorld) deploy(polling bool) {
 		}
 		m.Workflows = append(m.Workflows, flow)
 	}
-	w.ask(&scheduler.RegisterManifests{Workspace: w.workspace(), Modules: []scheduler.ModuleManifest{m}})
+	w.submit(&scheduler.RegisterManifests{Workspace: w.workspace(), Modules: []scheduler.ModuleManifest{m}})
 }
 
-// arrive adds some files and rows. Occasionally there are more rows than fit in one request.
-func (w *triggerWorld) arrive() {
+// addEvents adds some files and rows. Occasionally there are more rows than fit in one request.
+func (w *triggerWorld) addEvents() {
 	for range w.rng.IntN(4) {
 		w.must(os.WriteFile(filepath.Join(w.folder, strconv.Itoa(w.files)), nil, 0o600))
 		w.files++
@@ -134,7 +134,8 @@ func (w *triggerWorld) arrive() {
 	}
 }
 
-// replace gives a file other content of the same size and time, once its current content has a run.
+// replace overwrites a file with different content of the same size and time, once its current
+// content has a run.
 func (w *triggerWorld) replace() {
 	l, runs := w.leader(), 0
 	if l == nil {
@@ -178,9 +179,9 @@ func (w *triggerWorld) disturb() {
 		w.deploy(true)
 	case 4:
 		workspace := w.workspace()
-		w.ask(&scheduler.PauseTrigger{Workspace: workspace, Name: "m/row"})
+		w.submit(&scheduler.PauseTrigger{Workspace: workspace, Name: "m/row"})
 		w.sleepUpTo(500)
-		w.ask(&scheduler.PauseTrigger{Workspace: workspace, Name: "m/row", Resume: true})
+		w.submit(&scheduler.PauseTrigger{Workspace: workspace, Name: "m/row", Resume: true})
 	case 5:
 		w.name = map[string]string{"file": "renamed", "renamed": "file"}[w.name]
 		w.deploy(true)
@@ -235,14 +236,14 @@ func (w *triggerWorld) count() {
 	for i := range w.rows.Load() {
 		runs[fmt.Sprint("row ", i)]--
 	}
-	for what, more := range runs {
-		if more != 0 {
-			w.t.Errorf("%s has %+d runs more than it should", what, more)
+	for what, extra := range runs {
+		if extra != 0 {
+			w.t.Errorf("%s has %+d more runs than expected", what, extra)
 		}
 	}
 	for t := range v.AllTriggers() {
 		for a := range v.TriggerEvents(t) {
-			w.t.Errorf("an arrival is left: %s of %s", a.What, a.Trigger)
+			w.t.Errorf("a trigger event is left: %s of %s", a.Description, a.Trigger)
 		}
 	}
 }

@@ -38,7 +38,7 @@ func TestSimWebhooks(t *testing.T) {
 // delivery is one event of a sender. Its name is the argument of its run.
 type delivery struct {
 	hook *state.Webhook
-	id   string // "" if the sender gives none
+	id   string // "" if the sender provides none
 	name string
 }
 
@@ -55,15 +55,15 @@ func webhooksRun(t *testing.T, seed uint64) {
 	c := newSimCluster(t, 4)
 	c.encoded, c.short = seed%2 == 0, 3_000
 	c.programs = map[string]program{"hook": func(*simBody, string) (string, error) { return "done", nil }}
-	w := &webhookSenders{nemesis: &nemesis{simCluster: c, rng: rand.New(rand.NewPCG(seed, 1)), log: t.Logf, hurt: map[string]bool{}}, acks: map[string][]string{}}
+	w := &webhookSenders{nemesis: &nemesis{simCluster: c, rng: rand.New(rand.NewPCG(seed, 1)), log: t.Logf, faulted: map[string]bool{}}, acks: map[string][]string{}}
 	defer c.stop()
 	c.grow(3)
 	workspace := w.waitLeader().store.View().WorkspaceByName("p", "w").ID
-	w.ask(&scheduler.RegisterManifests{Workspace: workspace, Modules: []scheduler.ModuleManifest{{Module: "m", Workflows: []scheduler.WorkflowDefinition{{Name: "hook", Definition: []byte("{}")}}}}})
+	w.submit(&scheduler.RegisterManifests{Workspace: workspace, Modules: []scheduler.ModuleManifest{{Module: "m", Workflows: []scheduler.WorkflowDefinition{{Name: "hook", Definition: []byte("{}")}}}}})
 	var hooks []*state.Webhook
 	for _, perMinute := range []int{6000, 8} {
 		name := fmt.Sprint("h", perMinute)
-		w.ask(&scheduler.AddWebhook{Workspace: workspace, Name: name, Sealed: []byte("secret"), Terms: state.WebhookTerms{Module: "m", Target: "hook", PerMinute: perMinute}})
+		w.submit(&scheduler.AddWebhook{Workspace: workspace, Name: name, Sealed: []byte("secret"), Terms: state.WebhookConfig{Module: "m", Target: "hook", PerMinute: perMinute}})
 		hooks = append(hooks, w.waitLeader().store.View().Webhook(workspace, name))
 	}
 
@@ -83,7 +83,7 @@ func webhooksRun(t *testing.T, seed uint64) {
 		w.sleepUpTo(1500)
 		if w.rng.IntN(6) == 0 {
 			for _, paused := range []bool{true, false} {
-				w.ask(&scheduler.ChangeWebhook{Workspace: workspace, Name: hooks[0].Name, Paused: &paused})
+				w.submit(&scheduler.ChangeWebhook{Workspace: workspace, Name: hooks[0].Name, Paused: &paused})
 				w.send(sent[len(sent)-2])
 				w.sleepUpTo(300)
 			}
@@ -91,7 +91,7 @@ func webhooksRun(t *testing.T, seed uint64) {
 	}
 	w.heal()
 	w.sending.Wait()
-	for _, d := range sent { // somebody redelivers everything
+	for _, d := range sent { // redeliver everything
 		w.send(d)
 	}
 	w.sending.Wait()
@@ -135,14 +135,14 @@ func (w *webhookSenders) checkRuns(workspace string, sent []delivery) {
 	for run := range v.RunsByWorkspace(workspace, 0, "") {
 		name := string(v.Step(state.StepID{Run: run.ID, Number: 1}).Arguments[0].Data)
 		if runs[name] != "" {
-			w.t.Errorf("delivery %s has the runs %s and %s", name, runs[name], run.ID)
+			w.t.Errorf("delivery %s has runs %s and %s", name, runs[name], run.ID)
 		}
 		runs[name] = run.ID
 	}
 	for name, acks := range w.acks {
 		for _, run := range acks {
 			if run != runs[name] {
-				w.t.Errorf("delivery %s was acknowledged with the run %q, but has %q", name, run, runs[name])
+				w.t.Errorf("delivery %s was acknowledged with run %q, but has %q", name, run, runs[name])
 			}
 		}
 	}

@@ -26,7 +26,7 @@ func ParseBinary(text string) (int64, error) {
 	}
 	n, err := strconv.ParseFloat(digits, 64)
 	if err != nil || n < 0 || n*float64(unit) > 1<<60 {
-		return 0, fmt.Errorf("%q is no size: write it like 500M or 20G", text)
+		return 0, fmt.Errorf("%q is not a valid size: use a value such as 500M or 20G", text)
 	}
 	return int64(n * float64(unit)), nil
 }

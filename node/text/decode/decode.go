@@ -10,7 +10,7 @@ import (
 )
 
 // errUTF16 reports UTF-16 input, which the Windows shell writes with >.
-var errUTF16 = errors.New("it is in UTF-16: save it as UTF-8, or convert it with 'iconv -f UTF-16 -t UTF-8'")
+var errUTF16 = errors.New("it is encoded as UTF-16: save it as UTF-8, or convert it with 'iconv -f UTF-16 -t UTF-8'")
 
 // Clean returns user-written text without what editors add to it: a byte order mark, and the
 // carriage returns of Windows line endings.

@@ -5,21 +5,21 @@ import (
 	"strings"
 )
 
-// colours matches the SGR escape sequences with which programs color their output.
-var colours = regexp.MustCompile(`\x1b\[[0-9;:]*m`)
+// colorCodes matches the SGR escape sequences that programs use to color their output.
+var colorCodes = regexp.MustCompile(`\x1b\[[0-9;:]*m`)
 
 // Plain returns s without its color codes. All other control characters are kept.
 func Plain(s string) string {
 	if !strings.Contains(s, "\x1b[") {
 		return s
 	}
-	return colours.ReplaceAllString(s, "")
+	return colorCodes.ReplaceAllString(s, "")
 }
 
-// Coloured is like Text, for a terminal that supports color: it keeps the color codes, and resets
+// Colored is like Text, for a terminal that supports color: it keeps the color codes, and resets
 // them at the end.
-func Coloured(s string) string {
-	codes := colours.FindAllStringIndex(s, -1)
+func Colored(s string) string {
+	codes := colorCodes.FindAllStringIndex(s, -1)
 	if codes == nil {
 		return Text(s)
 	}
@@ -44,7 +44,7 @@ func Parts(s string) (parts []Part) {
 			parts = append(parts, Part{style, s[from:to]})
 		}
 	}
-	for _, at := range colours.FindAllStringIndex(s, -1) {
+	for _, at := range colorCodes.FindAllStringIndex(s, -1) {
 		add(at[0])
 		code := s[at[0]+2 : at[1]-1]
 		if strings.Trim(code, "0") == "" {

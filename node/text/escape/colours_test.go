@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestOnlyColoursHaveAnEffect(t *testing.T) {
+func TestOnlyColorCodesAreInterpreted(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string][2]string{
 		"plain":                                {"plain", "plain"},
@@ -14,7 +14,7 @@ func TestOnlyColoursHaveAnEffect(t *testing.T) {
 		"\x1b[2J\x1b]0;title\a":                {"\x1b[2J\x1b]0;title\a", `\x1b[2J\x1b]0;title\x07`},
 		"\x1b[31mred\x1b[2Jgone\u202e\x1b[39m": {"red\x1b[2Jgone\u202e", "\x1b[31mred\\x1b[2Jgone\\u{202e}\x1b[39m\x1b[0m"},
 	} {
-		if got := [2]string{Plain(text), Coloured(text)}; got != want {
+		if got := [2]string{Plain(text), Colored(text)}; got != want {
 			t.Errorf("%q: %q, want %q", text, got, want)
 		}
 	}

@@ -23,15 +23,15 @@ func Distance(from, to string) int {
 }
 
 // Closest returns the known name of which name is most likely a typo, or "" if none is close.
-func Closest(name string, known []string) (meant string) {
+func Closest(name string, known []string) (closest string) {
 	threshold := 2 // exclusive limit on the edit distance
 	if len(name) > 4 {
 		threshold = 3
 	}
-	for _, one := range known {
-		if distance := Distance(name, one); distance < min(threshold, len(one)) {
-			meant, threshold = one, distance
+	for _, candidate := range known {
+		if distance := Distance(name, candidate); distance < min(threshold, len(candidate)) {
+			closest, threshold = candidate, distance
 		}
 	}
-	return meant
+	return closest
 }

@@ -38,10 +38,10 @@ func Arguments(arguments []state.Value) string {
 		}
 	}
 	text := w.String()
-	for strings.HasSuffix(text, notGiven) {
-		text = strings.TrimSuffix(strings.TrimSuffix(text, notGiven), ", ")
+	for strings.HasSuffix(text, omitted) {
+		text = strings.TrimSuffix(strings.TrimSuffix(text, omitted), ", ")
 	}
-	return truncate.FitBytes(strings.ReplaceAll(text, notGiven, "default"), MaxBytes, "…")
+	return truncate.FitBytes(strings.ReplaceAll(text, omitted, "default"), MaxBytes, "…")
 }
 
 // SearchText is like Arguments, but longer, for searches. It omits arguments that contained a
@@ -54,7 +54,7 @@ func SearchText(arguments []state.Value, maxBytes int) string {
 			w.WriteString(" ")
 		}
 	}
-	return strings.ReplaceAll(w.String(), notGiven, "")
+	return strings.ReplaceAll(w.String(), omitted, "")
 }
 
 // Call formats a call as a user would write it, such as `read("b.csv")`.
@@ -63,7 +63,7 @@ func Call(target string, arguments []state.Value) string {
 }
 
 // Label is like Call without the target, for places with little space. Long records are represented
-// by their name or id, and the middle of other long arguments is elided.
+// by their name or ID, and the middle of other long arguments is elided.
 func Label(arguments []state.Value) string {
 	var texts []string
 	for i := range arguments {
@@ -120,9 +120,9 @@ func Scalar(v *state.Value) string {
 	return truncate.Middle(text, maxScalar)
 }
 
-// notGiven is the placeholder for an omitted argument. It occurs in no formatted string, because
+// omitted is the placeholder for an omitted argument. It occurs in no formatted string, because
 // JSON escapes it.
-const notGiven = "\x00"
+const omitted = "\x00"
 
 // writer formats values in the executors' encoding as plain JSON, up to a size limit.
 type writer struct {
@@ -207,7 +207,7 @@ func (w *writer) object(data map[string]any) {
 	case "set":
 		w.list("{", items, "}")
 	case "default":
-		w.WriteString(notGiven)
+		w.WriteString(omitted)
 	case "ref":
 		w.reference(data)
 	default:

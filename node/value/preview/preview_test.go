@@ -23,7 +23,7 @@ func TestArguments(t *testing.T) {
 		`"` + strings.Repeat("ä", 78) + `…`: {data(`"` + strings.Repeat("ä", 200) + `"`)},
 	} {
 		if got := Arguments(arguments); got != want {
-			t.Errorf("%q, not %q", got, want)
+			t.Errorf("%q, want %q", got, want)
 		}
 	}
 }
@@ -35,7 +35,7 @@ func TestScalar(t *testing.T) {
 		`[1]`: `…`, `{"type":"dict","items":["password","x"]}`: `…`, `"` + strings.Repeat("x", 70) + `"`: `…`, `"/` + strings.Repeat("x", 70) + `.csv"`: `"/` + strings.Repeat("x", 13) + "…" + strings.Repeat("x", 39) + `.csv"`, ``: `…`,
 	} {
 		if got := Scalar(&state.Value{Data: []byte(data)}); got != want {
-			t.Errorf("%s: %q, not %q", data, got, want)
+			t.Errorf("%s: %q, want %q", data, got, want)
 		}
 	}
 }
@@ -44,11 +44,11 @@ func TestLabel(t *testing.T) {
 	t.Parallel()
 	arguments := []state.Value{{Data: []byte(`"/srv/shops/berlin/data/2026-12-24/store_19.csv"`)}, {Data: []byte("3")}, {Data: []byte(`{"type":"default"}`)}}
 	if got, want := Label(arguments), `"/srv/shop…data/2026-12-24/store_19.csv", 3`; got != want {
-		t.Errorf("%s, not %s", got, want)
+		t.Errorf("%s, want %s", got, want)
 	}
 }
 
-func TestLongRecordsAreCalledAfterTheirName(t *testing.T) {
+func TestLongRecordsAreLabeledByName(t *testing.T) {
 	t.Parallel()
 	long := `"notes","` + strings.Repeat("x", 200) + `"`
 	for data, want := range map[string]string{
@@ -59,7 +59,7 @@ func TestLongRecordsAreCalledAfterTheirName(t *testing.T) {
 		`{"type":"dict","items":["filename","a",` + long + `]}`:                          `"filename": "a", …`,
 	} {
 		if got := Label([]state.Value{{Data: []byte(data)}}); got != want {
-			t.Errorf("%s: %s, not %s", data, got, want)
+			t.Errorf("%s: %s, want %s", data, got, want)
 		}
 	}
 }

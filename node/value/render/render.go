@@ -160,7 +160,7 @@ func (r *Renderer) dict(pairs []any) string {
 	return enclose("{", parts, "}")
 }
 
-// reference formats what a value refers to, including the id by which commands find it.
+// reference formats what a value refers to, including the ID that commands use to find it.
 func (r *Renderer) reference(ref apitype.Reference, printed string) string {
 	switch ref.Type {
 	case "execution":

@@ -94,15 +94,15 @@ var nonStringAnnotation = regexp.MustCompile(`^(int|float|bool|list|dict|tuple|s
 // write instead. It returns "" if it can.
 func explainNotString(typed, annotation string) string {
 	if word, ok := constants[typed]; ok {
-		return "JSON writes it " + word
+		return "in JSON, write " + word
 	}
 	switch {
 	case strings.HasPrefix(typed, "{") || strings.HasPrefix(typed, "["):
-		return `JSON needs double quotes around texts and keys: '{"a": ["b", 1]}'`
+		return `JSON needs double quotes around strings and keys: '{"a": ["b", 1]}'`
 	case strings.HasPrefix(typed, `"`):
-		return `a text ends with the quotes with which it begins: '"Joe"'`
+		return `a quoted string needs a closing quote: '"Joe"'`
 	case nonStringAnnotation.MatchString(annotation):
-		return "it has to be of the type " + annotation
+		return "it must be of type " + annotation
 	}
 	return ""
 }

@@ -58,12 +58,12 @@ func compileNumberInText(_ *jsonschema.CompilerContext, schema map[string]any) (
 var allowedComparisons = map[string][]int{"minimum": {0, 1}, "exclusiveMinimum": {1}, "maximum": {-1, 0}, "exclusiveMaximum": {-1}}
 
 func (s numberInText) Validate(ctx *jsonschema.ValidatorContext, v any) {
-	if text, ok := v.(string); ok && !s.fits(text) {
-		ctx.AddError(&kind.Format{Got: text, Want: "number", Err: errors.New("it is not within its limits")})
+	if text, ok := v.(string); ok && !s.inRange(text) {
+		ctx.AddError(&kind.Format{Got: text, Want: "number", Err: errors.New("the value is out of range")})
 	}
 }
 
-func (s numberInText) fits(text string) bool {
+func (s numberInText) inRange(text string) bool {
 	number := pythonNumberToJSON(strings.ReplaceAll(strings.TrimSpace(text), "_", ""))
 	if checkNumbers([]byte(number)) != nil {
 		return false
@@ -72,9 +72,9 @@ func (s numberInText) fits(text string) bool {
 	if !ok { // including NaN and infinity
 		return false
 	}
-	for keyword, fits := range allowedComparisons {
+	for keyword, allowed := range allowedComparisons {
 		written, _ := s[keyword].(json.Number)
-		if bound, ok := new(big.Rat).SetString(string(written)); ok && !slices.Contains(fits, given.Cmp(bound)) {
+		if bound, ok := new(big.Rat).SetString(string(written)); ok && !slices.Contains(allowed, given.Cmp(bound)) {
 			return false
 		}
 	}

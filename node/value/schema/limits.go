@@ -22,10 +22,10 @@ const (
 
 // ErrBusy means that nothing was checked, because too many checks were in progress. The call can be
 // retried.
-var ErrBusy = errors.New("this node is busy with checking other answers")
+var ErrBusy = errors.New("this node is busy validating other answers")
 
 // errTooLong refuses a match before the work is done, not after.
-var errTooLong = errors.New("the text is too long to be checked against the patterns of the schema")
+var errTooLong = errors.New("the string is too long to be matched against the schema's patterns")
 
 // limits tracks the budget of one check.
 type limits struct {
@@ -79,7 +79,7 @@ func runWithTimeout(limit time.Duration, check func(*limits) error) error {
 			case errTooLong:
 				done <- errTooLong
 			default:
-				done <- fmt.Errorf("the schema cannot be used: %v", p)
+				done <- fmt.Errorf("cannot use the schema: %v", p)
 			}
 			<-checkSlots
 		}()
@@ -90,6 +90,6 @@ func runWithTimeout(limit time.Duration, check func(*limits) error) error {
 		return err
 	case <-timer.C:
 		l.abandoned.Store(true)
-		return fmt.Errorf("the check against the schema took longer than %s", limit)
+		return fmt.Errorf("schema validation took longer than %s", limit)
 	}
 }

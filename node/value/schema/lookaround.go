@@ -18,8 +18,8 @@ const lookaroundTimeout = 200 * time.Millisecond
 
 // hasLookaround reports whether a pattern contains a lookahead or lookbehind.
 func hasLookaround(text string) bool {
-	for _, begin := range []string{"(?=", "(?!", "(?<=", "(?<!"} {
-		if strings.Contains(text, begin) {
+	for _, opener := range []string{"(?=", "(?!", "(?<=", "(?<!"} {
+		if strings.Contains(text, opener) {
 			return true
 		}
 	}

@@ -60,7 +60,7 @@ func parseObject(text string) (map[string]any, error) {
 	if o, ok := doc.(map[string]any); ok {
 		return o, nil
 	}
-	return nil, errors.New("a schema is a JSON object")
+	return nil, errors.New("a schema must be a JSON object")
 }
 
 func validate(limit time.Duration, doc map[string]any, value []byte) error {
@@ -73,9 +73,9 @@ func validate(limit time.Duration, doc map[string]any, value []byte) error {
 		if err != nil {
 			return err
 		}
-		var wrong *jsonschema.ValidationError
-		if err := s.Validate(v); errors.As(err, &wrong) {
-			return newViolation(wrong)
+		var validationErr *jsonschema.ValidationError
+		if err := s.Validate(v); errors.As(err, &validationErr) {
+			return newViolation(validationErr)
 		} else if err != nil {
 			return err
 		}
@@ -113,7 +113,7 @@ type abortExtension struct{ *limits }
 
 func (e abortExtension) Validate(*jsonschema.ValidatorContext, any) {
 	if e.abandoned.Load() {
-		panic("it takes too long")
+		panic("validation timed out")
 	}
 }
 
@@ -143,7 +143,7 @@ func timeValidator(layout string) func(any) error {
 				return nil
 			}
 		}
-		return fmt.Errorf("want the form %s:05", layout)
+		return fmt.Errorf("expected the format %s:05", layout)
 	}
 }
 
@@ -200,11 +200,11 @@ func checkNumbers(data []byte) error {
 			continue
 		}
 		if len(n) > maxDigits {
-			return fmt.Errorf("a number of %d digits is too long to be checked", len(n))
+			return fmt.Errorf("a number with %d digits is too long to be validated", len(n))
 		}
 		if i := strings.IndexAny(string(n), "eE"); i >= 0 {
 			if e, err := strconv.Atoi(string(n[i+1:])); err != nil || e > maxExponent || e < -maxExponent {
-				return fmt.Errorf("the number %s is too large or too small to be checked", truncate.Bytes(string(n), 40, "..."))
+				return fmt.Errorf("the number %s is too large or too small to be validated", truncate.Bytes(string(n), 40, "..."))
 			}
 		}
 	}

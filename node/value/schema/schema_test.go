@@ -20,8 +20,8 @@ func TestCheck(t *testing.T) {
 		{`{`, "not JSON"},
 		{``, "not JSON"},
 		{`{} {}`, "not JSON"},
-		{`true`, "a schema is a JSON object"},
-		{`[]`, "a schema is a JSON object"},
+		{`true`, "a schema must be a JSON object"},
+		{`[]`, "a schema must be a JSON object"},
 		{`{"type":"strin"}`, "/type"},
 		{`{"required":"a"}`, "/required"},
 		{`{"$schema":"http://json-schema.org/draft-04/schema#","type":"strin"}`, "/type"},
@@ -41,7 +41,7 @@ func TestCheck(t *testing.T) {
 			t.Errorf("%s: %v, want %q", c.schema, err, c.want)
 		}
 		if err != nil && strings.ContainsAny(err.Error(), "\n") {
-			t.Errorf("%s: more than a line: %v", c.schema, err)
+			t.Errorf("%s: more than one line: %v", c.schema, err)
 		}
 	}
 }
@@ -86,7 +86,7 @@ func TestValidate(t *testing.T) {
 	}
 }
 
-func TestWhatCannotBeChecked(t *testing.T) {
+func TestUncheckableInput(t *testing.T) {
 	t.Parallel()
 	for _, value := range []string{`{`, ``, `1 2`, `1e5000`, strings.Repeat("9", 2000), strings.Repeat("[", 20_000)} {
 		var v *Violation
@@ -95,11 +95,11 @@ func TestWhatCannotBeChecked(t *testing.T) {
 		}
 	}
 	if err := Validate(`{"$ref":"#"}`, []byte("1")); err == nil {
-		t.Error("a schema that refers to nothing but itself is taken")
+		t.Error("a schema that refers only to itself was accepted")
 	}
 }
 
-func TestACheckEndsInTime(t *testing.T) { // not parallel: it observes other running checks
+func TestValidationTimesOut(t *testing.T) { // not parallel: it observes other running checks
 	for _, c := range []struct{ dialect, keyword, leaf string }{
 		{"https://json-schema.org/draft/2020-12/schema", "anyOf", `{"type":"string"}`},
 		{"http://json-schema.org/draft-07/schema", "allOf", `{}`},
@@ -118,36 +118,36 @@ func TestACheckEndsInTime(t *testing.T) { // not parallel: it observes other run
 		}
 		for end := time.Now().Add(10 * time.Second); len(checkSlots) > 0; time.Sleep(time.Millisecond) {
 			if time.Now().After(end) {
-				t.Fatalf("%+v: the check goes on for ever", c)
+				t.Fatalf("%+v: the check never stops", c)
 			}
 		}
 	}
 }
 
-func TestPatternsAreRefusedBeforeTheyTakeLong(t *testing.T) { // not parallel: it observes other running checks
+func TestExpensivePatternsAreRefusedEarly(t *testing.T) { // not parallel: it observes other running checks
 	long, _ := json.Marshal(strings.Repeat("a", 900_000))
 	slow, err := parseObject(`{"type":"string","pattern":"((a{1,30}){1,30})$b"}`)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if err := validate(time.Hour, slow, long); !errors.Is(err, errTooLong) {
-		t.Errorf("a long text against a large pattern: %v", err)
+		t.Errorf("a long string against a large pattern: %v", err)
 	}
 	many, err := json.Marshal(slices.Repeat([]string{strings.Repeat("a", 1000)}, 900))
 	if err != nil {
 		t.Fatal(err)
 	}
 	if err := validate(time.Hour, map[string]any{"items": slow}, many); !errors.Is(err, errTooLong) {
-		t.Errorf("many texts against a large pattern: %v", err)
+		t.Errorf("many strings against a large pattern: %v", err)
 	}
 	if err := Validate(`{"type":"string","pattern":"^a+$"}`, long); err != nil {
-		t.Errorf("a long text against a small pattern: %v", err)
+		t.Errorf("a long string against a small pattern: %v", err)
 	}
 }
 
 // The patterns are those that pydantic 2.12 writes for a Decimal, with and without a number of
 // digits, and a password rule.
-func TestPatternsThatLookAround(t *testing.T) {
+func TestLookaroundPatterns(t *testing.T) {
 	const (
 		decimal  = `^(?!^[-+.]*$)[+-]?0*\d*\.?\d*$`
 		price    = `^(?!^[-+.]*$)[+-]?0*(?:\d{0,3}|(?=[\d.]{1,6}0*$)\d{0,3}\.\d{0,2}0*$)`
@@ -171,11 +171,11 @@ func TestPatternsThatLookAround(t *testing.T) {
 	}
 	forever := []byte(`"` + strings.Repeat("a", 100) + `"`)
 	if err := Validate(`{"type":"string","pattern":"^(?!b)(a+)+$b"}`, forever); !errors.Is(err, errTooLong) {
-		t.Errorf("a pattern that would take for ever: %v", err)
+		t.Errorf("a pattern that would take forever: %v", err)
 	}
 }
 
-func TestABusyCheckerRefusesNoAnswer(t *testing.T) { // not parallel: it takes all slots
+func TestBusyValidatorReturnsErrBusy(t *testing.T) { // not parallel: it takes all slots
 	for range cap(checkSlots) {
 		checkSlots <- struct{}{}
 	}
@@ -208,7 +208,7 @@ func FuzzValidate(f *testing.F) {
 	f.Add(`{"$ref":"#"}`, `1e10`)
 	f.Fuzz(func(t *testing.T, schema, value string) {
 		if err := Validate(schema, []byte(value)); err != nil && err.Error() == "" {
-			t.Error("refused without a word")
+			t.Error("refused with an empty message")
 		}
 	})
 }

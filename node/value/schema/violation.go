@@ -18,13 +18,13 @@ type Violation struct {
 	Reason string
 	// Message is a human-readable sentence.
 	Message string
-	// Place is the path of the innermost invalid location in the value, as field names and item
+	// Path is the path of the innermost invalid location in the value, as field names and item
 	// indexes. It is empty if the location is uncertain.
 	Place []string
-	// Missing, Unknown and Misnamed list the fields of the object at Place that are missing, are
+	// Missing, Unknown and Misnamed list the fields of the object at Path that are missing, are
 	// unknown, or have invalid names.
 	Missing, Unknown, Misnamed []string
-	// Somewhere is an invalid field name whose location is uncertain.
+	// UnlocatedField is an invalid field name whose location is uncertain.
 	Somewhere string
 }
 

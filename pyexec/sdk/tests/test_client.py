@@ -95,7 +95,7 @@ class FakeMesh:
         if body["target"] == "picky":
             return 400, {
                 "error": "bad_request",
-                "message": "picky takes 0 arguments, and 1 were given",
+                "message": "picky takes 0 arguments, but 1 were given",
                 "details": {"arguments": "too_many"},
             }
         if body["target"] == "late" and not self.refused:
@@ -297,7 +297,7 @@ class ClientTest(unittest.TestCase):
                 LookupError,
                 'workflow "m/unknown" does not exist: did you mean m/known?',
             ),
-            ("m/picky", [1], TypeError, "picky takes 0 arguments, and 1 were given"),
+            ("m/picky", [1], TypeError, "picky takes 0 arguments, but 1 were given"),
             (
                 "m/echo",
                 [(i for i in [])],

@@ -1,4 +1,4 @@
-"""What @workflow(on=...) declares, and what a poll of a function sends."""
+"""What @workflow(on=...) declares, and what a function poll sends."""
 
 from __future__ import annotations
 

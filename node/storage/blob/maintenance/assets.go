@@ -21,7 +21,7 @@ func (r References) forEachAssetBlob(ctx context.Context, a *state.Asset, keep f
 	}
 	list, err := r.Assets(ctx, a.BlobKey)
 	if err != nil {
-		return fmt.Errorf("the list of files of asset %s cannot be read: %w", a.ID, err)
+		return fmt.Errorf("cannot read the file list of asset %s: %w", a.ID, err)
 	}
 	for _, e := range list.Entries {
 		keep(e.BlobKey)
@@ -38,7 +38,7 @@ func (c *collector) forgetAssets(ctx context.Context, v *state.View, unused []st
 	before := scheduler.ForgetBefore(v.Meta().Time)
 	for batch := range slices.Chunk(unused, forgetAssetsBatchSize) {
 		if err := c.forget(ctx, &scheduler.ForgetAssets{Assets: batch, Before: before}); err != nil {
-			return fmt.Errorf("assets that nothing refers to stay for now: %w", err)
+			return fmt.Errorf("cannot remove unreferenced assets yet: %w", err)
 		}
 	}
 	return nil

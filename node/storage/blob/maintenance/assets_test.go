@@ -31,7 +31,7 @@ func (h *gcFixture) asset(id string, files ...string) *state.Asset {
 
 // The files of an asset are kept as long as it has a row. The row is deleted when nothing else
 // references the asset's list.
-func TestFilesOfAssetsStayWithTheirRow(t *testing.T) {
+func TestAssetFilesAreKeptWhileRowExists(t *testing.T) {
 	t.Parallel()
 	h, c := newGCFixture(t)
 	made, read, given, packed, logged, unused := h.asset("made", "m1", "m2"), h.asset("read", "r1", "m1"), h.asset("given", "g1", "g2"),
@@ -43,21 +43,21 @@ func TestFilesOfAssetsStayWithTheirRow(t *testing.T) {
 		&state.Persisted{Execution: "R:1:1", Asset: "made", BlobKey: made.BlobKey},
 		&state.Persisted{Execution: "R:1:1", Asset: "only", BlobKey: only.BlobKey},
 		&state.Dependency{Execution: "R:1:1", On: "read", BlobKey: read.BlobKey},
-		&state.Kept{Workspace: "W", Key: "k", Value: state.Value{References: []state.Reference{given.Reference()}}},
+		&state.CachedValue{Workspace: "W", Key: "k", Value: state.Value{References: []state.Reference{given.Reference()}}},
 		&state.Pack{ID: "P", BlobKey: h.put("pack"), RefsKey: h.put("refs"), Runs: "Rx\n"})
 	c.Archived = func(context.Context, string) ([]string, error) { return []string{packed.BlobKey}, nil }
 	h.logs = []string{logged.BlobKey}
 	h.put("nobody's")
 	h.age()
 	if n, err := c.round(t.Context()); n != 2 || err != nil {
-		t.Fatalf("%d copies removed, want the 2 of what is nobody's: %v", n, err)
+		t.Fatalf("%d copies removed, want the 2 of the unreferenced blob: %v", n, err)
 	}
 	if !slices.Equal(h.forgotten, []string{"unused"}) {
-		t.Errorf("forgotten are %q", h.forgotten)
+		t.Errorf("deleted assets: %q", h.forgotten)
 	}
 	h.delete(unused)
 	if n, err := c.round(t.Context()); n != 4 || err != nil {
-		t.Fatalf("%d copies removed, want the 4 of the forgotten asset's list and its own file: %v", n, err)
+		t.Fatalf("%d copies removed, want the 4 of the deleted asset's list and its own file: %v", n, err)
 	}
 	for _, file := range []string{"m1", "m2", "r1", "g1", "g2", "p1", "p2", "l1", "l2", "o1"} {
 		if h.has(file) != "[a b]" {
@@ -68,7 +68,7 @@ func TestFilesOfAssetsStayWithTheirRow(t *testing.T) {
 	h.put("nobody's")
 	h.age()
 	if n, err := c.round(t.Context()); n != 0 || err == nil {
-		t.Errorf("%d removed although it is not known which files an asset has", n)
+		t.Errorf("%d removed although an asset's files are unknown", n)
 	}
 }
 
@@ -83,14 +83,14 @@ func (h *gcFixture) delete(rows ...state.Row) {
 }
 
 // An asset that was used within a few minutes before the state was read is not deleted.
-func TestForgettingLeavesTimeForUse(t *testing.T) {
+func TestAssetDeletionHasGracePeriod(t *testing.T) {
 	t.Parallel()
 	h, c := newGCFixture(t)
 	h.row(h.asset("unused", "u1", "u2"))
-	var asked []*scheduler.ForgetAssets
-	c.forget = func(_ context.Context, r *scheduler.ForgetAssets) error { asked = append(asked, r); return nil }
+	var requests []*scheduler.ForgetAssets
+	c.forget = func(_ context.Context, r *scheduler.ForgetAssets) error { requests = append(requests, r); return nil }
 	h.age()
-	if _, err := c.round(t.Context()); err != nil || len(asked) != 1 || asked[0].Before != scheduler.ForgetBefore(h.store.View().Meta().Time) {
-		t.Errorf("%+v %v", asked, err)
+	if _, err := c.round(t.Context()); err != nil || len(requests) != 1 || requests[0].Before != scheduler.ForgetBefore(h.store.View().Meta().Time) {
+		t.Errorf("%+v %v", requests, err)
 	}
 }

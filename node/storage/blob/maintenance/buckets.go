@@ -12,13 +12,13 @@ import (
 	"github.com/coflux-mesh/coflux/node/storage/s3"
 )
 
-// bucketPart is the part of a bucket that one mesh uses. Its prefix ends with the cluster id, so
+// bucketPart is the part of a bucket that one mesh uses. Its prefix ends with the cluster ID, so
 // that no mesh removes the blobs of another.
 type bucketPart struct {
 	location string // s3://BUCKET[/PREFIX]
 	cluster  func() string
 
-	mu        sync.Mutex // guards the next two
+	mu        sync.Mutex // guards the next two fields
 	opened    *s3.Bucket // nil before the first use
 	openedFor string     // the cluster for which it was opened
 }
@@ -34,7 +34,7 @@ func (p *bucketPart) open() (*s3.Bucket, error) {
 	}
 	cluster := p.cluster()
 	if cluster == "" {
-		return nil, fmt.Errorf("blobs in %s are those of a mesh, and this node belongs to none yet", p.location)
+		return nil, fmt.Errorf("blobs in %s are stored per mesh, and this node does not belong to a mesh yet", p.location)
 	}
 	if p.opened != nil && p.openedFor == cluster {
 		return p.opened, nil
@@ -80,7 +80,7 @@ type Buckets struct {
 }
 
 // NewBuckets returns the Buckets for the given locations, or nil if there are none. cluster returns
-// the cluster id, or "" while the node belongs to no mesh.
+// the cluster ID, or "" while the node belongs to no mesh.
 func NewBuckets(stores []string, archive string, cluster func() string) *Buckets {
 	b := &Buckets{}
 	for _, location := range stores {

@@ -61,16 +61,16 @@ type References struct {
 
 // Referenced returns the keys of all blobs referenced by v or by the logs of the given nodes.
 func (r References) Referenced(ctx context.Context, v *state.View, nodes []string) (map[string]bool, error) {
-	named := map[string]bool{}
-	_, err := r.forEachReference(ctx, v, nodes, func(key string) { named[key] = true })
-	return named, err
+	referenced := map[string]bool{}
+	_, err := r.forEachReference(ctx, v, nodes, func(key string) { referenced[key] = true })
+	return referenced, err
 }
 
 // round removes unreferenced blobs. It returns how many copies were removed.
 func (c *collector) round(ctx context.Context) (removed int, err error) {
 	nodes, complete := c.members()
 	if !complete {
-		return 0, errors.New("a node of the mesh is away: what its logs refer to is not known; they are removed when it is back, was removed ('coflux nodes remove') or has been away for a day")
+		return 0, errors.New("a node of the mesh is away, so the blobs that its logs reference are unknown; garbage collection resumes when it is back, is removed ('coflux nodes remove') or has been away for a day")
 	}
 	candidates := map[string][]string{} // nodes by key
 	for _, node := range nodes {
@@ -114,7 +114,7 @@ func (c *collector) round(ctx context.Context) (removed int, err error) {
 }
 
 // forEachReference calls keepOne for every blob referenced by rows, archived runs, the nodes' logs
-// or assets. It returns the ids of the assets that nothing else references.
+// or assets. It returns the IDs of the assets that nothing else references.
 func (r References) forEachReference(ctx context.Context, v *state.View, nodes []string, keepOne func(key string)) (unused []string, err error) {
 	used := map[string]bool{} // by the key of an asset's list
 	for a := range v.Assets() {
@@ -141,7 +141,7 @@ func (r References) forEachReference(ctx context.Context, v *state.View, nodes [
 	for _, list := range lists {
 		keys, err := r.Archived(ctx, list)
 		if err != nil {
-			return nil, fmt.Errorf("what archived runs or streams refer to cannot be read: %w", err)
+			return nil, fmt.Errorf("cannot read the blob references of archived runs or streams: %w", err)
 		}
 		for _, key := range keys {
 			keep(key)
@@ -150,7 +150,7 @@ func (r References) forEachReference(ctx context.Context, v *state.View, nodes [
 	for _, node := range nodes {
 		keys, err := r.Logged(ctx, node)
 		if err != nil {
-			return nil, fmt.Errorf("what the logs of node %s refer to is not known: %w", node, err)
+			return nil, fmt.Errorf("cannot read the blob references in the logs of node %s: %w", node, err)
 		}
 		for _, key := range keys {
 			keep(key)
@@ -179,9 +179,9 @@ func (j *Jobs) Collect(ctx context.Context) {
 		removed, err := j.CollectOnce(ctx)
 		switch {
 		case err != nil && ctx.Err() == nil:
-			j.Logger.Info("blobs that nothing refers to are not removed now", "removed", removed, "reason", err)
+			j.Logger.Info("cannot remove unreferenced blobs right now", "removed", removed, "reason", err)
 		case removed > 0:
-			j.Logger.Info("blobs that nothing refers to were removed", "copies", removed)
+			j.Logger.Info("removed unreferenced blobs", "copies", removed)
 		}
 	}
 }

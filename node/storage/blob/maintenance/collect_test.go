@@ -17,13 +17,13 @@ import (
 
 // gcFixture is a mesh of blob directories with one state, behind which replicas may lag.
 type gcFixture struct {
-	t      *testing.T
-	store  *state.Store
-	locals map[string]*blob.Local
-	seen   map[string]*state.Store // replicas that differ from store
-	logs   []string
-	away   error
-	lists  map[string]asset.List // of assets
+	t         *testing.T
+	store     *state.Store
+	locals    map[string]*blob.Local
+	seen      map[string]*state.Store // replicas that differ from store
+	logs      []string
+	memberErr error
+	lists     map[string]asset.List // of assets
 	// forgotten lists the assets whose rows were to be deleted.
 	forgotten []string
 	// listed is called after all leases have been checked.
@@ -45,7 +45,7 @@ func newGCFixture(t *testing.T) (*gcFixture, *collector) {
 			Archived: func(context.Context, string) ([]string, error) { return []string{h.key("of a packed run")}, nil },
 			Assets:   h.list, Logged: h.logged,
 		},
-		members: func() ([]string, bool) { return []string{"a", "b"}, h.away == nil },
+		members: func() ([]string, bool) { return []string{"a", "b"}, h.memberErr == nil },
 		read:    func(context.Context) (*state.View, error) { h.listed(); return h.store.View(), nil },
 		forget: func(_ context.Context, r *scheduler.ForgetAssets) error {
 			h.forgotten = append(h.forgotten, r.Assets...)
@@ -134,7 +134,7 @@ func (h *gcFixture) has(text string) string {
 	return fmt.Sprint(on)
 }
 
-func TestOnlyWhatNothingRefersToIsRemoved(t *testing.T) {
+func TestOnlyUnreferencedBlobsAreRemoved(t *testing.T) {
 	t.Parallel()
 	h, c := newGCFixture(t)
 	used := []string{"argument", "result", "fragment", "pack", "refs", "of a packed run", "items of a stream", "refs of items", "of an item", "of a log line"}
@@ -147,7 +147,7 @@ func TestOnlyWhatNothingRefersToIsRemoved(t *testing.T) {
 	value := state.Value{BlobKey: h.key("result")}
 	h.row(&state.Step{Run: "R", Number: 1, Arguments: []state.Value{{BlobKey: h.key("argument")}}},
 		&state.Execution{Run: "R", Step: 1, Attempt: 1, Result: &state.Result{Type: state.ResultValue, Value: &value}},
-		&state.Kept{Workspace: "W", Key: "k", Value: state.Value{References: []state.Reference{{Kind: "fragment", BlobKey: h.key("fragment")}}}},
+		&state.CachedValue{Workspace: "W", Key: "k", Value: state.Value{References: []state.Reference{{Kind: "fragment", BlobKey: h.key("fragment")}}}},
 		&state.Pack{ID: "P", BlobKey: h.key("pack"), RefsKey: h.key("refs"), Runs: "Rx\n"},
 		&state.Chunk{Stream: "R:1_0", Count: 2, BlobKey: h.key("items of a stream"), RefsKey: h.key("refs of items")})
 	h.logs = []string{h.key("of a log line")}
@@ -155,11 +155,11 @@ func TestOnlyWhatNothingRefersToIsRemoved(t *testing.T) {
 		t.Fatalf("%d removed within the lease: %v", n, err)
 	}
 	h.age()
-	h.away = errors.New("away")
+	h.memberErr = errors.New("away")
 	if n, err := c.round(t.Context()); n != 0 || err == nil {
-		t.Fatalf("%d removed while a node is away", n)
+		t.Fatalf("%d removed while a node is down", n)
 	}
-	h.away = nil
+	h.memberErr = nil
 	if n, err := c.round(t.Context()); n != 2 || err != nil {
 		t.Fatalf("%d copies removed, want 2: %v", n, err)
 	}
@@ -169,19 +169,19 @@ func TestOnlyWhatNothingRefersToIsRemoved(t *testing.T) {
 		}
 	}
 	if h.has("nobody's") != "[]" {
-		t.Errorf("what nothing refers to is on %s", h.has("nobody's"))
+		t.Errorf("the unreferenced blob is on %s", h.has("nobody's"))
 	}
 	c.Archived = func(context.Context, string) ([]string, error) { return nil, errors.New("unreadable") }
 	h.put("nobody's")
 	h.age()
 	if n, err := c.round(t.Context()); n != 0 || err == nil {
-		t.Errorf("%d removed although it is not known what a pack refers to", n)
+		t.Errorf("%d removed although a pack's references are unknown", n)
 	}
 }
 
 // A writer rewrites an old blob, which changes nothing, and then proposes a row that references it.
 // The blob is kept, even if the holders have just reported that its lease had expired.
-func TestWhatIsWrittenAgainMeanwhileStays(t *testing.T) {
+func TestConcurrentlyRewrittenBlobIsKept(t *testing.T) {
 	t.Parallel()
 	h, c := newGCFixture(t)
 	h.put("old")
@@ -191,12 +191,12 @@ func TestWhatIsWrittenAgainMeanwhileStays(t *testing.T) {
 		t.Errorf("%d removed: %v", n, err)
 	}
 	if h.has("old") != "[a b]" {
-		t.Errorf("a blob that is about to be referred to is on %s", h.has("old"))
+		t.Errorf("a blob that is about to be referenced is on %s", h.has("old"))
 	}
 }
 
 // A lagging holder removes nothing until it has caught up with the leader's state.
-func TestAHolderWaitsForTheState(t *testing.T) {
+func TestLaggingHolderWaitsForState(t *testing.T) {
 	t.Parallel()
 	h, c := newGCFixture(t)
 	h.put("nobody's")
@@ -209,6 +209,6 @@ func TestAHolderWaitsForTheState(t *testing.T) {
 		t.Errorf("%v", err)
 	}
 	if got := h.has("nobody's"); !slices.Contains([]string{"[b]", "[a b]"}, got) {
-		t.Errorf("it is on %s", got)
+		t.Errorf("the blob is on %s", got)
 	}
 }

@@ -15,7 +15,7 @@ import (
 
 // Config connects the jobs to their node.
 type Config struct {
-	Node    string // the id of this node
+	Node    string // this node's ID
 	Local   *blob.Local
 	Mesh    *blob.Mesh
 	State   *state.Store
@@ -33,8 +33,8 @@ type Config struct {
 	// Changed returns a channel that fires when other nodes join or leave, and a function that
 	// unsubscribes.
 	Changed func() (<-chan struct{}, func())
-	// Holders returns the ids of the live nodes that should keep copies. Leavers returns the nodes
-	// that are being removed, and since when.
+	// Holders returns the IDs of the live nodes that should keep copies. Leavers returns the nodes
+	// that are being removed, with the time at which each removal was requested.
 	Holders func() []string
 	Leavers func() map[string]int64
 	// Archived reads the keys of the blobs that archived runs reference, from the blob that lists

@@ -106,12 +106,12 @@ const endOfKeys = "end"
 // key, so that every blob is eventually examined even if there are more than maxKeysPerRound.
 func unleased(local *blob.Local) (keys []string, err error) {
 	from := fmt.Sprintf("%02x", rand.IntN(256))
-	for _, behind := range []bool{true, false} {
+	for _, afterStart := range []bool{true, false} {
 		for key, err := range local.Unleased() {
 			if err != nil {
 				return nil, err
 			}
-			if key >= from != behind {
+			if key >= from != afterStart {
 				continue
 			}
 			if keys = append(keys, key); len(keys) == maxKeysPerRound {
@@ -125,7 +125,7 @@ func unleased(local *blob.Local) (keys []string, err error) {
 // ServeUnleased handles the requests of unleasedIn.
 func (j *Jobs) ServeUnleased(w http.ResponseWriter, r *http.Request) {
 	if store := r.URL.Query().Get("store"); store != "" && store != j.Buckets.first() {
-		http.Error(w, fmt.Sprintf("values stay on the nodes: this one was not started with --blob-store %s as its first", store), http.StatusConflict)
+		http.Error(w, fmt.Sprintf("values stay on the nodes: this node was not started with --blob-store %s as its first store", store), http.StatusConflict)
 		return
 	}
 	keys, err := unleased(j.Local)

@@ -27,8 +27,8 @@ func (j *Jobs) Repair(ctx context.Context) {
 	defer scrub.Wait()
 	scrub.Go(func() {
 		for wait := repairInterval; clock.Pause(ctx, wait); wait = scrubInterval {
-			if damaged, lost, err := j.Mesh.Scrub(ctx); err == nil {
-				j.Logger.Info("all blobs were read", "damaged", damaged, "lost", lost)
+			if corrupt, lost, err := j.Mesh.Scrub(ctx); err == nil {
+				j.Logger.Info("finished scrubbing blobs", "damaged", corrupt, "lost", lost)
 			}
 		}
 	})
@@ -47,7 +47,7 @@ func (j *Jobs) Repair(ctx context.Context) {
 			holders, leaving := j.Holders(), j.Leavers()
 			done, err := j.Mesh.Repair(ctx, j.Missing)
 			if done.Copied > 0 || done.Failed > 0 {
-				j.Logger.Info("missing copies of blobs were made", "looked", done.Looked, "copied", done.Copied, "failed", done.Failed, "error", done.Err)
+				j.Logger.Info("replicated missing copies of blobs", "looked", done.Examined, "copied", done.Copied, "failed", done.Failed, "error", done.Err)
 			}
 			if err == nil && done.Failed == 0 {
 				j.repairs.complete(holders, leaving)
@@ -79,9 +79,9 @@ func (j *Jobs) repairDelay(defaultDelay time.Duration) time.Duration {
 type repairs struct {
 	wake chan struct{} // capacity 1; signaled when the set of leaving nodes changes
 
-	mu      sync.Mutex       // guards the rest
+	mu      sync.Mutex       // guards the fields below
 	holders []string         // as of the last complete round; nil before the first
-	leaving map[string]int64 // nodes that were being removed when it began
+	leaving map[string]int64 // nodes that were being removed when it started
 }
 
 func (c *repairs) complete(holders []string, leaving map[string]int64) {

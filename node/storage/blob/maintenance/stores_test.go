@@ -41,27 +41,27 @@ func (f *fakeHolders) collect(_ context.Context, node string, c Collection) (int
 }
 
 // Nodes drop only blobs that are referenced and in the store.
-func TestNodesDropWhatTheStoreHas(t *testing.T) {
+func TestNodesDropBlobsThatAreInStore(t *testing.T) {
 	store := s3test.New(t)
-	content, named := map[string]string{}, map[string]bool{}
+	content, referenced := map[string]string{}, map[string]bool{}
 	add := func(text string) string {
 		key := blob.KeyOf([]byte(text))
 		content[key] = text
 		return key
 	}
-	stored, lost, unnamed := add("stored"), add("lost"), add("unnamed")
-	named[stored], named[lost] = true, true
+	stored, lost, unreferenced := add("stored"), add("lost"), add("unnamed")
+	referenced[stored], referenced[lost] = true, true
 	b, err := part("s3://bucket").open()
 	if err == nil {
-		err = b.Put(t.Context(), objectKey(unnamed), -1, strings.NewReader("unnamed"))
+		err = b.Put(t.Context(), objectKey(unreferenced), -1, strings.NewReader("unnamed"))
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
-	h := &fakeHolders{nodes: map[string][]string{"a": {stored, lost, unnamed}, "b": {stored}}, dropped: map[string][]string{}}
+	h := &fakeHolders{nodes: map[string][]string{"a": {stored, lost, unreferenced}, "b": {stored}}, dropped: map[string][]string{}}
 	refused := errors.New("on no node now")
 	k := &bucketSync{bucket: part("s3://bucket"), holders: h, now: time.Now,
-		referenced: func(context.Context) (map[string]bool, uint64, bool, error) { return named, 7, false, nil },
+		referenced: func(context.Context) (map[string]bool, uint64, bool, error) { return referenced, 7, false, nil },
 		local:      func(context.Context, string) (bool, error) { return true, nil },
 		open: func(_ context.Context, key string) (io.ReadCloser, int64, error) {
 			if key == lost {
@@ -69,9 +69,9 @@ func TestNodesDropWhatTheStoreHas(t *testing.T) {
 			}
 			return io.NopCloser(strings.NewReader(content[key])), int64(len(content[key])), nil
 		}}
-	did, err := k.round(t.Context())
-	if did != (syncStats{copied: 1, dropped: 2}) || !errors.Is(err, refused) {
-		t.Errorf("%+v %v", did, err)
+	stats, err := k.round(t.Context())
+	if stats != (syncStats{copied: 1, dropped: 2}) || !errors.Is(err, refused) {
+		t.Errorf("%+v %v", stats, err)
 	}
 	if got := fmt.Sprint(h.dropped); got != fmt.Sprint(map[string][]string{"a": {stored}, "b": {stored}}) {
 		t.Error(got)
@@ -82,15 +82,15 @@ func TestNodesDropWhatTheStoreHas(t *testing.T) {
 	if _, err := store.DeleteObject("bucket", "C/"+objectKey(stored)); err != nil {
 		t.Fatal(err)
 	}
-	if did, _ := k.round(t.Context()); did != (syncStats{}) {
-		t.Errorf("%+v", did)
+	if stats, _ := k.round(t.Context()); stats != (syncStats{}) {
+		t.Errorf("%+v", stats)
 	}
-	if did, _ := k.round(t.Context()); did != (syncStats{copied: 1, dropped: 2}) {
-		t.Errorf("%+v", did)
+	if stats, _ := k.round(t.Context()); stats != (syncStats{copied: 1, dropped: 2}) {
+		t.Errorf("%+v", stats)
 	}
 	h.err = errors.New("a node reads from elsewhere")
-	if did, err := k.round(t.Context()); did.dropped != 0 || !errors.Is(err, h.err) {
-		t.Errorf("%+v %v", did, err)
+	if stats, err := k.round(t.Context()); stats.dropped != 0 || !errors.Is(err, h.err) {
+		t.Errorf("%+v %v", stats, err)
 	}
 }
 
@@ -98,8 +98,8 @@ func TestNodesDropWhatTheStoreHas(t *testing.T) {
 func TestStoresAreReadInOrder(t *testing.T) {
 	store := s3test.New(t)
 	elsewhere := blob.KeyOf([]byte("elsewhere")) // on another node
-	whole, damaged := blob.KeyOf([]byte("whole")), blob.KeyOf([]byte("damaged"))
-	for key, text := range map[string]string{whole: "whole", damaged: "damagex"} {
+	intact, damaged := blob.KeyOf([]byte("whole")), blob.KeyOf([]byte("damaged"))
+	for key, text := range map[string]string{intact: "whole", damaged: "damagex"} {
 		b, err := part("s3://bucket/old").open()
 		if err == nil {
 			err = b.Put(t.Context(), objectKey(key), -1, strings.NewReader(text))
@@ -111,7 +111,7 @@ func TestStoresAreReadInOrder(t *testing.T) {
 	old, fresh, none := part("s3://bucket/old"), part("s3://bucket/new"), part("s3://nowhere")
 	k := &bucketSync{bucket: fresh, others: []*bucketPart{old}, now: time.Now,
 		referenced: func(context.Context) (map[string]bool, uint64, bool, error) {
-			return map[string]bool{whole: true, damaged: true, elsewhere: true}, 7, true, nil
+			return map[string]bool{intact: true, damaged: true, elsewhere: true}, 7, true, nil
 		},
 		local: func(context.Context, string) (bool, error) { return false, nil },
 		openRemote: func(_ context.Context, key string) (io.ReadCloser, error) {
@@ -120,21 +120,21 @@ func TestStoresAreReadInOrder(t *testing.T) {
 			}
 			return nil, blob.ErrNotFound
 		}}
-	if did, err := k.round(t.Context()); did != (syncStats{copied: 2}) || !errors.Is(err, blob.ErrHashMismatch) {
-		t.Errorf("%+v %v", did, err)
+	if stats, err := k.round(t.Context()); stats != (syncStats{copied: 2}) || !errors.Is(err, blob.ErrHashMismatch) {
+		t.Errorf("%+v %v", stats, err)
 	}
-	if got := s3test.Objects(t, store); !slices.Contains(got, "new/C/"+objectKey(whole)) || !slices.Contains(got, "new/C/"+objectKey(elsewhere)) || slices.Contains(got, "new/C/"+objectKey(damaged)) {
+	if got := s3test.Objects(t, store); !slices.Contains(got, "new/C/"+objectKey(intact)) || !slices.Contains(got, "new/C/"+objectKey(elsewhere)) || slices.Contains(got, "new/C/"+objectKey(damaged)) {
 		t.Errorf("%q", got)
 	}
 	both := &Buckets{stores: []*bucketPart{fresh, old}}
-	for _, key := range []string{whole, damaged} {
+	for _, key := range []string{intact, damaged} {
 		r, err := both.Get(t.Context(), key)
 		if err != nil {
 			t.Fatal(err)
 		}
 		_ = r.Close()
 	}
-	for key, want := range map[string]bool{whole: true, damaged: false} {
+	for key, want := range map[string]bool{intact: true, damaged: false} {
 		if keeps, err := both.Keeps(t.Context(), key); keeps != want || err != nil {
 			t.Errorf("%s: %t %v", key, keeps, err)
 		}
@@ -144,11 +144,11 @@ func TestStoresAreReadInOrder(t *testing.T) {
 		t.Error(err)
 	}
 	if _, err := (&Buckets{stores: []*bucketPart{fresh}, archive: &bucketPart{location: "s3://bucket", cluster: func() string { return "" }}}).Get(t.Context(), missing); err == nil || errors.Is(err, blob.ErrNotFound) {
-		t.Errorf("a place that cannot be asked was taken for one that has nothing: %v", err)
+		t.Errorf("an unavailable location was treated as not having the blob: %v", err)
 	}
-	r, err := (&Buckets{stores: []*bucketPart{none, old}}).Get(t.Context(), whole)
+	r, err := (&Buckets{stores: []*bucketPart{none, old}}).Get(t.Context(), intact)
 	if err != nil {
-		t.Fatalf("the second was not read: %v", err)
+		t.Fatalf("the second store was not read: %v", err)
 	}
 	_ = r.Close()
 }
@@ -159,21 +159,21 @@ func TestBucketsHoldAnySize(t *testing.T) {
 	for _, size := range []int{0, 1, 4096, 5<<20 + 1, 65 << 20} {
 		content := bytes.Repeat([]byte("0123456789abcdef"), size/16+1)[:size]
 		key := blob.KeyOf(content)
-		for _, here := range []bool{true, false} {
-			p := part(fmt.Sprintf("s3://bucket/%t", here))
+		for _, isLocal := range []bool{true, false} {
+			p := part(fmt.Sprintf("s3://bucket/%t", isLocal))
 			k := &bucketSync{bucket: p, now: time.Now,
 				referenced: func(context.Context) (map[string]bool, uint64, bool, error) {
 					return map[string]bool{key: true}, 7, true, nil
 				},
-				local: func(context.Context, string) (bool, error) { return here, nil },
+				local: func(context.Context, string) (bool, error) { return isLocal, nil },
 				open: func(context.Context, string) (io.ReadCloser, int64, error) {
 					return io.NopCloser(bytes.NewReader(content)), int64(size), nil
 				},
 				openRemote: func(context.Context, string) (io.ReadCloser, error) {
 					return io.NopCloser(bytes.NewReader(content)), nil
 				}}
-			if did, err := k.round(t.Context()); did.copied != 1 || err != nil {
-				t.Errorf("%d bytes, here %t: %+v %v", size, here, did, err)
+			if stats, err := k.round(t.Context()); stats.copied != 1 || err != nil {
+				t.Errorf("%d bytes, local %t: %+v %v", size, isLocal, stats, err)
 				continue
 			}
 			r, err := p.get(t.Context(), key)
@@ -182,7 +182,7 @@ func TestBucketsHoldAnySize(t *testing.T) {
 			}
 			got, err := io.ReadAll(blob.Checked(key, r))
 			if err = errors.Join(err, r.Close()); err != nil || len(got) != size {
-				t.Errorf("%d bytes, here %t: %d came back, %v", size, here, len(got), err)
+				t.Errorf("%d bytes, local %t: %d read back, %v", size, isLocal, len(got), err)
 			}
 		}
 	}
@@ -190,7 +190,7 @@ func TestBucketsHoldAnySize(t *testing.T) {
 
 // All requests for a location share one client, and therefore its connections. A node that joins
 // another mesh gets a new client.
-func TestAPlaceIsOpenedOnce(t *testing.T) {
+func TestLocationIsOpenedOnce(t *testing.T) {
 	s3test.New(t)
 	cluster := "C"
 	p := &bucketPart{location: "s3://bucket", cluster: func() string { return cluster }}
@@ -199,16 +199,16 @@ func TestAPlaceIsOpenedOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 	if again, err := p.open(); again != first || err != nil {
-		t.Errorf("it was opened again, %v", err)
+		t.Errorf("the location was reopened, %v", err)
 	}
 	cluster = "D"
 	if other, err := p.open(); other == first || err != nil {
-		t.Errorf("another mesh uses the part of the first, %v", err)
+		t.Errorf("another mesh uses the first mesh's client, %v", err)
 	}
 }
 
 // A node that does not read from the store could not read a dropped blob, so it must refuse.
-func TestNodeWithoutTheStoreRefusesDrops(t *testing.T) {
+func TestNodeWithoutStoreRefusesDrops(t *testing.T) {
 	local, err := blob.Open(t.TempDir(), nil)
 	if err != nil {
 		t.Fatal(err)

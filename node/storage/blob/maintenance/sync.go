@@ -47,9 +47,9 @@ const (
 type bucketSync struct {
 	bucket *bucketPart
 	others []*bucketPart // other buckets that may have a blob that no node has
-	// referenced returns the keys of all referenced blobs. whole is false if the logs of a node are
-	// missing.
-	referenced func(ctx context.Context) (named map[string]bool, index uint64, whole bool, err error)
+	// referenced returns the keys of all referenced blobs. complete is false if the logs of a node
+	// are missing.
+	referenced func(ctx context.Context) (keys map[string]bool, index uint64, complete bool, err error)
 	local      func(ctx context.Context, key string) (bool, error) // reports whether this node has a blob
 	open       func(ctx context.Context, key string) (io.ReadCloser, int64, error)
 	openRemote func(ctx context.Context, key string) (io.ReadCloser, error) // from another node
@@ -90,11 +90,11 @@ func (k *bucketSync) round(ctx context.Context) (stats syncStats, err error) {
 			return stats, err
 		}
 	}
-	named, _, _, err := k.referenced(ctx)
+	referenced, _, _, err := k.referenced(ctx)
 	if err != nil {
 		return stats, err
 	}
-	if stats.copied, err = k.copyAll(ctx, b, named); k.holders == nil {
+	if stats.copied, err = k.copyAll(ctx, b, referenced); k.holders == nil {
 		return stats, err
 	}
 	var failed error
@@ -103,9 +103,9 @@ func (k *bucketSync) round(ctx context.Context) (stats syncStats, err error) {
 }
 
 // copyAll copies the missing blobs. It continues after a failure, and gives up after three.
-func (k *bucketSync) copyAll(ctx context.Context, b *s3.Bucket, named map[string]bool) (copied int, err error) {
+func (k *bucketSync) copyAll(ctx context.Context, b *s3.Bucket, referenced map[string]bool) (copied int, err error) {
 	var failed []error
-	for key := range named {
+	for key := range referenced {
 		if k.known[key] {
 			continue
 		}
@@ -145,12 +145,12 @@ func (k *bucketSync) list(ctx context.Context, b *s3.Bucket) (old []string, err 
 func (k *bucketSync) remove(ctx context.Context, b *s3.Bucket, old []string) (removed int, err error) {
 	ctx, cancel := context.WithTimeout(ctx, maxStateAge)
 	defer cancel()
-	named, _, whole, err := k.referenced(ctx)
-	if err != nil || !whole {
+	referenced, _, complete, err := k.referenced(ctx)
+	if err != nil || !complete {
 		return 0, err
 	}
 	for _, key := range old {
-		if named[key] {
+		if referenced[key] {
 			continue
 		}
 		delete(k.known, key) // even if the request fails, because it may have taken effect
@@ -165,11 +165,11 @@ func (k *bucketSync) remove(ctx context.Context, b *s3.Bucket, old []string) (re
 // copy copies a blob to the bucket from this node, falling back to another node and then to another
 // bucket.
 func (k *bucketSync) copy(ctx context.Context, b *s3.Bucket, key string) error {
-	here, err := k.local(ctx, key)
+	isLocal, err := k.local(ctx, key)
 	if err != nil {
 		return err
 	}
-	if here {
+	if isLocal {
 		r, size, err := k.open(ctx, key)
 		if err != nil {
 			return err
@@ -198,11 +198,11 @@ func (k *bucketSync) drop(ctx context.Context, b *s3.Bucket) (dropped int, err e
 	if err != nil {
 		return 0, err
 	}
-	named, index, _, err := k.referenced(ctx)
+	referenced, index, _, err := k.referenced(ctx)
 	if err != nil {
 		return 0, err
 	}
-	stored, err := k.checkStored(ctx, b, perNode, named)
+	stored, err := k.checkStored(ctx, b, perNode, referenced)
 	if err != nil {
 		return 0, err
 	}
@@ -220,23 +220,23 @@ func (k *bucketSync) drop(ctx context.Context, b *s3.Bucket) (dropped int, err e
 
 // checkStored returns which of the nodes' referenced blobs are in the bucket. The next round copies
 // the others.
-func (k *bucketSync) checkStored(ctx context.Context, b *s3.Bucket, perNode map[string][]string, named map[string]bool) (map[string]bool, error) {
-	ask := map[string]bool{}
+func (k *bucketSync) checkStored(ctx context.Context, b *s3.Bucket, perNode map[string][]string, referenced map[string]bool) (map[string]bool, error) {
+	toCheck := map[string]bool{}
 	for _, keys := range perNode {
 		for _, key := range keys {
-			if named[key] && len(ask) < maxKeysPerRound {
-				ask[key] = true
+			if referenced[key] && len(toCheck) < maxKeysPerRound {
+				toCheck[key] = true
 			}
 		}
 	}
 	var (
-		mu     sync.Mutex // guards the next two
-		stored = map[string]bool{}
-		first  error
-		wg     sync.WaitGroup
-		slots  = make(chan struct{}, bucketCheckConcurrency)
+		mu       sync.Mutex // guards the next two variables
+		stored   = map[string]bool{}
+		firstErr error
+		wg       sync.WaitGroup
+		slots    = make(chan struct{}, bucketCheckConcurrency)
 	)
-	for key := range ask {
+	for key := range toCheck {
 		slots <- struct{}{}
 		wg.Go(func() {
 			defer func() { <-slots }()
@@ -245,7 +245,7 @@ func (k *bucketSync) checkStored(ctx context.Context, b *s3.Bucket, perNode map[
 			defer mu.Unlock()
 			switch {
 			case err != nil:
-				first = cmp.Or(first, err)
+				firstErr = cmp.Or(firstErr, err)
 			case has:
 				stored[key] = true
 			default:
@@ -254,7 +254,7 @@ func (k *bucketSync) checkStored(ctx context.Context, b *s3.Bucket, perNode map[
 		})
 	}
 	wg.Wait()
-	return stored, first
+	return stored, firstErr
 }
 
 // Sync copies blobs to the first store and to the archive until ctx is done. It runs on the leader.
@@ -280,33 +280,33 @@ func (j *Jobs) syncBucket(ctx context.Context, bucket *bucketPart, holders store
 		stats, err := k.round(ctx)
 		switch {
 		case err != nil && ctx.Err() == nil:
-			j.Logger.Warn("blobs could not all be synced with a bucket", "bucket", bucket.location, "copied", stats.copied, "removed", stats.removed, "dropped", stats.dropped, "error", err)
+			j.Logger.Warn("could not sync all blobs to a bucket", "bucket", bucket.location, "copied", stats.copied, "removed", stats.removed, "dropped", stats.dropped, "error", err)
 		case stats != syncStats{}:
-			j.Logger.Info("blobs were synced with a bucket", "bucket", bucket.location, "copied", stats.copied, "removed", stats.removed, "dropped", stats.dropped)
+			j.Logger.Info("synced blobs to a bucket", "bucket", bucket.location, "copied", stats.copied, "removed", stats.removed, "dropped", stats.dropped)
 		}
 	}
 }
 
-// allReferenced returns the keys of all blobs referenced by the state or by the nodes' logs. whole
-// is false while a node is away.
-func (j *Jobs) allReferenced(ctx context.Context) (named map[string]bool, index uint64, whole bool, err error) {
-	nodes, whole := j.Present()
+// allReferenced returns the keys of all blobs referenced by the state or by the nodes' logs.
+// complete is false while a node is away.
+func (j *Jobs) allReferenced(ctx context.Context) (referenced map[string]bool, index uint64, complete bool, err error) {
+	nodes, complete := j.Present()
 	view, err := j.Read(ctx)
 	if err != nil {
 		return nil, 0, false, err
 	}
-	if !whole {
+	if !complete {
 		nodes = nil
 	}
-	named, err = j.Referenced(ctx, view, nodes)
-	return named, view.Index(), whole, err
+	referenced, err = j.Referenced(ctx, view, nodes)
+	return referenced, view.Index(), complete, err
 }
 
 // Droppable implements storeHolders.
 func (j *Jobs) Droppable(ctx context.Context, store string) (map[string][]string, error) {
 	nodes, complete := j.Present()
 	if !complete {
-		return nil, errors.New("a node of the mesh is away: whether it reads from the store is not known")
+		return nil, errors.New("a node of the mesh is away, so it is unknown whether it reads from the store")
 	}
 	perNode := map[string][]string{}
 	for _, node := range nodes {

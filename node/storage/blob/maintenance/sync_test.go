@@ -14,33 +14,35 @@ import (
 	"github.com/coflux-mesh/coflux/node/storage/s3/s3test"
 )
 
-func part(place string) *bucketPart {
-	return &bucketPart{location: place, cluster: func() string { return "C" }}
+func part(location string) *bucketPart {
+	return &bucketPart{location: location, cluster: func() string { return "C" }}
 }
 
 // Referenced blobs are archived once. Unreferenced blobs are removed when they are old. Foreign
 // objects are left alone.
-func TestTheArchiveHasWhatIsNamed(t *testing.T) {
+func TestArchiveHasReferencedBlobs(t *testing.T) {
 	store := s3test.New(t)
-	content, named := map[string]string{}, map[string]bool{}
+	content, referenced := map[string]string{}, map[string]bool{}
 	for _, text := range []string{"one", "two", "three"} {
 		key := blob.KeyOf([]byte(text))
-		content[key], named[key] = text, true
+		content[key], referenced[key] = text, true
 	}
 	opened := 0
-	whole := true
+	complete := true
 	a := &bucketSync{bucket: part("s3://bucket/some/where/"), now: time.Now,
-		referenced: func(context.Context) (map[string]bool, uint64, bool, error) { return maps.Clone(named), 7, whole, nil },
-		local:      func(context.Context, string) (bool, error) { return true, nil },
+		referenced: func(context.Context) (map[string]bool, uint64, bool, error) {
+			return maps.Clone(referenced), 7, complete, nil
+		},
+		local: func(context.Context, string) (bool, error) { return true, nil },
 		open: func(_ context.Context, key string) (io.ReadCloser, int64, error) {
 			opened++
 			return io.NopCloser(strings.NewReader(content[key])), int64(len(content[key])), nil
 		}}
 	round := func(copied, removed int) {
 		t.Helper()
-		did, err := a.round(t.Context())
-		if did != (syncStats{copied: copied, removed: removed}) || err != nil {
-			t.Errorf("%+v, %v; want %d copied and %d removed", did, err, copied, removed)
+		stats, err := a.round(t.Context())
+		if stats != (syncStats{copied: copied, removed: removed}) || err != nil {
+			t.Errorf("%+v, %v; want %d copied and %d removed", stats, err, copied, removed)
 		}
 	}
 	if _, err := store.PutObject("bucket", "some/where/C/README", nil, strings.NewReader("x"), 1, nil); err != nil {
@@ -54,21 +56,21 @@ func TestTheArchiveHasWhatIsNamed(t *testing.T) {
 	a.known = nil // another leader
 	round(0, 0)
 	if opened != 3 {
-		t.Errorf("%d blobs were read for 3", opened)
+		t.Errorf("%d blobs were read, want 3", opened)
 	}
 	gone := blob.KeyOf([]byte("two"))
-	delete(named, gone)
+	delete(referenced, gone)
 	a.known = nil
 	round(0, 0) // unreferenced, but recent
 	a.now = func() time.Time { return time.Now().Add(removeAge + time.Minute) }
-	a.known, whole = nil, false
+	a.known, complete = nil, false
 	round(0, 0) // the logs of a node may reference it
-	a.known, whole = nil, true
+	a.known, complete = nil, true
 	round(0, 1)
 	if got := s3test.Objects(t, store); len(got) != 3 || slices.Contains(got, "some/where/C/"+objectKey(gone)) {
 		t.Errorf("%q", got)
 	}
-	named[gone] = true
+	referenced[gone] = true
 	round(1, 0) // it is referenced again
 	for key, text := range content {
 		r, err := a.bucket.get(t.Context(), key)
@@ -85,6 +87,6 @@ func TestTheArchiveHasWhatIsNamed(t *testing.T) {
 	}
 	a.bucket.cluster = func() string { return "" }
 	if _, err := a.round(t.Context()); err == nil {
-		t.Error("a node of no mesh writes into the bucket")
+		t.Error("a node without a mesh wrote to the bucket")
 	}
 }
