@@ -14,7 +14,7 @@ var (
 	// and decide again.
 	ErrUnknown = errors.New("the outcome of the proposal is unknown")
 	// ErrNoQuorum means that no majority of the voters answered in time.
-	ErrNoQuorum = errors.New("a majority of the voters is not responding")
+	ErrNoQuorum = errors.New("cannot reach a majority of the voters")
 	// ErrStopped means that the host was stopped or has halted.
 	ErrStopped = errors.New("the consensus host is stopped")
 	// ErrHeldState is returned by an attempt to create a cluster on a node that has, or once had,

@@ -99,7 +99,7 @@ func (h *Host) reply(from string, raw []byte) (any, error) {
 	err := state.Contain(func() error { a = h.answer(q); return nil })
 	var bug *state.Panic
 	if errors.As(err, &bug) {
-		h.cfg.Logger.Error("recovered from a panic (this is a bug); the node keeps running", "with", "the request "+q.Kind+" of the node "+from, "panic", bug.Value, "stack", bug.Stack)
+		h.cfg.Logger.Error("recovered from a panic (this is a bug); the node keeps running", "with", "the "+q.Kind+" request from node "+from, "panic", bug.Value, "stack", bug.Stack)
 		return answer{Err: "internal error: " + err.Error()}, nil
 	}
 	return a, nil

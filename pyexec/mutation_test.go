@@ -7,10 +7,10 @@ import (
 	"github.com/coflux-mesh/coflux/node/testkit/mutation"
 )
 
-// TestNoticesMutations shows that the tests can fail.
+// TestNoticesMutations checks that the tests catch the planted bugs.
 func TestNoticesMutations(t *testing.T) { mutationSuite.CheckCaught(t) }
 
-// TestMutationsMatchSource fails when a change of the code has left a row behind.
+// TestMutationsMatchSource fails when a mutation no longer matches the source code.
 func TestMutationsMatchSource(t *testing.T) { mutationSuite.CheckSource(t) }
 
 func TestMutationsCompile(t *testing.T) {
@@ -26,41 +26,41 @@ var mutationSuite = mutation.Suite{
 	Bugs:     mutations,
 }
 
-// mutations are the planted bugs, by the tests that are named.
+// mutations are the planted bugs, each with the tests that must catch it.
 var mutations = []mutation.Bug{
 	{"a refusal after the last request is lost", "EveryOutcome", "pyexec/sdk/coflux/_runtime/_execute.py", "        context.settle()\n", ""},
-	{"errors are retried whatever the filter says", "EveryOutcome", "pyexec/sdk/coflux/_runtime/_traceback.py", "    if retryable is not None:\n", "    if False:\n"},
-	{"files of a result go with the process", "ValueFileCleanup", "pyexec/executor.go", "held := e.held\n", "held := 0\n"},
-	{"files of foreign adapters stay", "ValueFileCleanup", "pyexec/fragment.go", "strings.HasPrefix(name, \"coflux_\")", "strings.HasPrefix(name, \"_\")"},
-	{"lines are not cut", "FloodsAreBounded", "pyexec/executor.go", "maxOutputLine = 64 << 10 ", "maxOutputLine = 1 << 30 "},
-	{"output waits in memory", "BackPressure", "pyexec/executor.go", "e.out.onLine = func(line []byte) { e.onOutput(1, line) }", "e.out.onLine = func(line []byte) { line = bytes.Clone(line); go e.onOutput(1, line) }"},
-	{"a forked child is the execution", "UnusualExits", "pyexec/sdk/coflux/_runtime/_execute.py", "            _shutdown.exit_process()", "            pass"},
-	{"a failed child is the execution", "UnusualExits", "pyexec/sdk/coflux/_runtime/_execute.py", "        if os.getpid() != channel.pid:\n            raise\n", ""},
-	{"the fence waits for the grace", "FenceEndsGracePeriods", "pyexec/supervisor/server.go", "\ts.grace.removeAll()\n", ""},
-	{"the supervisor does not look at leases", "LeasesExpireIndividually", "pyexec/supervisor/leases.go", "leased := len(s.leases) > 0", "leased := false"},
-	{"there is no grace", "GracePeriodIsHonored", "pyexec/termination.go", "{ e.proc.Terminate() }", "{ e.proc.Kill() }"},
-	{"the grace has no end", "GracePeriodExpires", "pyexec/supervisor/grace.go", "func() { s.kill(id) })\n\t\t\tunix.Kill(-pid", "func() {})\n\t\t\tunix.Kill(-pid"},
-	{"the group has no grace", "GracePeriodIsHonored", "pyexec/supervisor/reap.go", "ours && !s.grace.active(id) &&", "ours &&"},
+	{"errors are retried regardless of the filter", "EveryOutcome", "pyexec/sdk/coflux/_runtime/_traceback.py", "    if retryable is not None:\n", "    if False:\n"},
+	{"a result's files are deleted when the process exits", "ValueFileCleanup", "pyexec/executor.go", "held := e.held\n", "held := 0\n"},
+	{"files of third-party adapters are not cleaned up", "ValueFileCleanup", "pyexec/fragment.go", "strings.HasPrefix(name, \"coflux_\")", "strings.HasPrefix(name, \"_\")"},
+	{"long lines are not limited", "FloodsAreBounded", "pyexec/executor.go", "maxOutputLine = 64 << 10 ", "maxOutputLine = 1 << 30 "},
+	{"output is buffered without backpressure", "BackPressure", "pyexec/executor.go", "e.out.onLine = func(line []byte) { e.onOutput(1, line) }", "e.out.onLine = func(line []byte) { line = bytes.Clone(line); go e.onOutput(1, line) }"},
+	{"a forked child acts as the execution", "UnusualExits", "pyexec/sdk/coflux/_runtime/_execute.py", "            _shutdown.exit_process()", "            pass"},
+	{"a forked child's failure is reported as the execution's", "UnusualExits", "pyexec/sdk/coflux/_runtime/_execute.py", "        if os.getpid() != channel.pid:\n            raise\n", ""},
+	{"fencing waits for the grace period", "FenceEndsGracePeriods", "pyexec/supervisor/server.go", "\ts.grace.removeAll()\n", ""},
+	{"the supervisor does not check leases", "LeasesExpireIndividually", "pyexec/supervisor/leases.go", "leased := len(s.leases) > 0", "leased := false"},
+	{"there is no grace period", "GracePeriodIsHonored", "pyexec/termination.go", "{ e.proc.Terminate() }", "{ e.proc.Kill() }"},
+	{"the grace period never expires", "GracePeriodExpires", "pyexec/supervisor/grace.go", "func() { s.kill(id) })\n\t\t\tunix.Kill(-pid", "func() {})\n\t\t\tunix.Kill(-pid"},
+	{"the process group gets no grace period", "GracePeriodIsHonored", "pyexec/supervisor/reap.go", "ours && !s.grace.active(id) &&", "ours &&"},
 	{"signals are ignored in executors", "SubProcessesCanBeTerminated", "pyexec/supervisor/main.go", "signal.Notify(make(chan os.Signal, 1), ", "signal.Ignore("},
 	{"started executors have no limits", "Limits", "pyexec/supervisor/start.go", "		limits.Apply(pid)\n", ""},
 	{"forked executors have no limits", "Limits", "pyexec/supervisor/forkserver.go", "		s.Limits.Apply(pid)\n", ""},
-	{"what is not told is not seen", "WaysToSave", "pyexec/watch.go", "			changed = s.scan()\n", ""},
+	{"changes without a file system event are missed", "WaysToSave", "pyexec/watch.go", "			changed = s.scan()\n", ""},
 	{"environments share executors", "SeveralEnvironments", "pyexec/forkserver.go", "		if fs.py == py {\n", "		if fs.py != nil {\n"},
-	{"touched directories are used again", "WorkingDirectories", "pyexec/workdir.go", ", ctim: st.Ctim, mtim: st.Mtim", ""},
-	{"nothing is imported ahead", "ImportedOnce", "pyexec/forkserver.go", "if fs.state == serverUp || len(fs.idle) > 0 {", "if false {"},
-	{"files share a position", "ImportedOnce", "pyexec/sdk/coflux/_runtime/_fork_server.py", "        self._files.reopen()\n        _fork_safety.reseed()\n        while", "        _fork_safety.reseed()\n        while"},
-	{"forked executors have no group", "ForkedIsLikeSpawned", "pyexec/supervisor/forkserver.go", "		unix.Setpgid(pid, pid) //", "		//"},
-	{"forked executors have the mark of their fork server", "NothingIsLeftBehind", "pyexec/supervisor/forkserver.go", "		setMark(pid, markOf(s.Boot, id))\n", ""},
+	{"modified directories are reused", "WorkingDirectories", "pyexec/workdir.go", ", ctim: st.Ctim, mtim: st.Mtim", ""},
+	{"nothing is preloaded", "ImportedOnce", "pyexec/forkserver.go", "if fs.state == serverUp || len(fs.idle) > 0 {", "if false {"},
+	{"forked executors share file offsets", "ImportedOnce", "pyexec/sdk/coflux/_runtime/_fork_server.py", "        self._files.reopen()\n        _fork_safety.reseed()\n        while", "        _fork_safety.reseed()\n        while"},
+	{"forked executors have no process group", "ForkedIsLikeSpawned", "pyexec/supervisor/forkserver.go", "		unix.Setpgid(pid, pid) //", "		//"},
+	{"forked executors keep their fork server's marker", "NothingIsLeftBehind", "pyexec/supervisor/forkserver.go", "		setMark(pid, markOf(s.Boot, id))\n", ""},
 	{"orphans are not listed", "NothingIsLeftBehind", "pyexec/supervisor/children.go", "\t\t\tpids, pid = append(pids, pid), 0\n", "\t\t\tpid = 0\n"},
 	{"forks of user code keep threads", "ExecutorThreads", "pyexec/sdk/coflux/_runtime/_fork_safety.py", "        handler.__code__ = code", "        pass"},
 	{"threads are forked", "ForkUnsafeModules", "pyexec/sdk/coflux/_runtime/_fork_safety.py", "    if _thread._count() > 0:", "    if False:"},
-	{"descriptors of others stay open", "ForkedIsLikeSpawned", "pyexec/sdk/coflux/_runtime/_fork_server.py", "        os.closerange(low, highest + 1)\n", ""},
+	{"unrelated file descriptors stay open", "ForkedIsLikeSpawned", "pyexec/sdk/coflux/_runtime/_fork_server.py", "        os.closerange(low, highest + 1)\n", ""},
 	{"old code stays imported", "ReloadReplacesForkServers", "pyexec/forkserver.go", "\t\t\tp.stopServer(fs, serverOff)\n\t\t\tdelete(", "\t\t\tdelete("},
-	{"groups are left behind", "NoCgroups", "pyexec/confine/cgroup.go", "\t\t\tos.Remove(dir)\n\t\t\treturn Group{}, err", "\t\t\treturn Group{}, err"},
-	{"memory is not bound together", "NoCgroups", "pyexec/executor.go", "\t\te.confine(x)\n", ""},
+	{"cgroups are leaked", "NoCgroups", "pyexec/confine/cgroup.go", "\t\t\tos.Remove(dir)\n\t\t\treturn Group{}, err", "\t\t\treturn Group{}, err"},
+	{"an execution's processes do not share a memory limit", "NoCgroups", "pyexec/executor.go", "\t\te.confine(x)\n", ""},
 	{"deployed code serves before it is imported", "DeployedCodeIsImportedBeforeItServes", "pyexec/codebase.go", "&& slices.ContainsFunc(servers, isStarting)", "&& slices.ContainsFunc(servers, isStarting) && false"},
-	{"a late word ends the next execution of a process", "LateMessagesForReusedProcesses", "pyexec/reuse.go", "\tcurrent := e.execution == x\n", "\tcurrent := true\n"},
+	{"a late message stops the next execution in a reused process", "LateMessagesForReusedProcesses", "pyexec/reuse.go", "\tcurrent := e.execution == x\n", "\tcurrent := true\n"},
 	{"an execution inherits a lease", "LateMessagesForReusedProcesses", "pyexec/reuse.go", "if e.execution != x || e.used.leased", "if e.used.leased"},
-	{"what a call has started lives on in the next one", "ReusedProcessesLeaveNoOrphans", "pyexec/sdk/coflux/_runtime/_reuse.py", "reaped != self._reaped_counter}", "False}"},
-	{"the same code is new code", "ReloadReplacesForkServers", "pyexec/discover.go", "case served && f.digest != \"\" && f.digest == last.digest:", "case false:"},
+	{"a call's subprocesses survive into the next call", "ReusedProcessesLeaveNoOrphans", "pyexec/sdk/coflux/_runtime/_reuse.py", "reaped != self._reaped_counter}", "False}"},
+	{"unchanged code is treated as new", "ReloadReplacesForkServers", "pyexec/discover.go", "case served && f.digest != \"\" && f.digest == last.digest:", "case false:"},
 }

@@ -46,7 +46,7 @@ type backfillOptions struct {
 func (o *backfillOptions) AddFlags(f *pflag.FlagSet) {
 	o.flags = f
 	f.StringVar(&o.each, "each", "", "run once for each value of an argument, `NAME=VALUES`: a range, FIRST..LAST, or a comma-separated list")
-	f.IntVar(&o.atMost, "at-most", 4, "run at most `N` runs concurrently, up to 100")
+	f.IntVar(&o.atMost, "at-most", 4, "allow at most `N` concurrent runs, up to 100")
 	f.IntVar(&o.priority, "priority", 0, "`PRIORITY` of the runs, from 0 (start after others) to 9 (start before others); defaults to the workflow's priority, or 5")
 	f.StringVar(&o.name, "name", "", "name the backfill `NAME`; by default, the name is derived from what it runs")
 	f.StringArrayVarP(&o.named, "arg", "a", nil, "pass another argument by name, as `NAME=VALUE` (repeatable)")

@@ -142,7 +142,7 @@ func controlCommands() []command {
 			make: func() options { return &workspacesUpdateOptions{} }},
 		{name: "workspaces pause", short: "Start nothing new in the workspace; running work continues",
 			run: changeWorkspace("Paused", (*client.Client).PauseWorkspace)},
-		{name: "workspaces resume", short: "Resume after a pause", run: changeWorkspace("Resumed", (*client.Client).ResumeWorkspace)},
+		{name: "workspaces resume", short: "Resume a paused workspace", run: changeWorkspace("Resumed", (*client.Client).ResumeWorkspace)},
 		{name: "workspaces archive", short: "Archive the workspace permanently: running work is abandoned, queued work is canceled",
 			run: changeWorkspace("Archived", (*client.Client).ArchiveWorkspace)},
 		{name: "concurrency list", short: "List the limits on how many executions may run concurrently, by name", run: inWorkspace(listLimits)},

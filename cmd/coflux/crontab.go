@@ -92,7 +92,7 @@ func (a *app) printImported(out crontab.Result, tabs []crontab.Source) error {
 		fmt.Fprintln(a.stdout, printable(fmt.Sprintf("L%s was not imported: %s.", text[1:], l.Reason)))
 	}
 	if len(out.Created)+len(out.Existing) > 0 {
-		text := "\ncron also still runs the lines listed above: remove them from the crontab."
+		text := "\ncron still runs the lines listed above as well: remove them from the crontab."
 		if len(out.Skipped) > 0 {
 			text += " Keep the lines that were not imported."
 		}

@@ -121,7 +121,7 @@ func hintFor(err error) string {
 	case client.IsCode(err, client.CodeNoQuorum):
 		return "a majority of the voting nodes must be up; 'coflux nodes' shows which are missing"
 	case errors.As(err, &unknown):
-		return "a mesh token, which starts with " + trust.APIPrefix + ", identifies the certificate to trust: use coflux login URL, or set COFLUX_TOKEN"
+		return "a mesh token, which starts with " + trust.APIPrefix + ", identifies the certificate to trust: run 'coflux login URL', or set COFLUX_TOKEN"
 	case errors.Is(err, trust.ErrOtherMesh):
 		return "log in with a token for that mesh: coflux login URL"
 	case errors.Is(err, trust.ErrClock):

@@ -116,7 +116,7 @@ func (a *app) resolveWorkflow(ctx context.Context, word string) (module, name st
 		slices.Sort(names)
 		return "", "", didYouMean(refusal, word, names, all)
 	}
-	return "", "", clierr.WithHint(fmt.Errorf("%d modules have a workflow named %s", len(found), word), "write "+strings.Join(found, "/"+word+" or ")+"/"+word)
+	return "", "", clierr.WithHint(fmt.Errorf("%d modules have a workflow named %s", len(found), word), "use "+strings.Join(found, "/"+word+" or ")+"/"+word)
 }
 
 // dottedTarget matches a module and a target separated by a dot or a colon.

@@ -164,7 +164,7 @@ func (o *Deployer) Deploy(ctx context.Context, p *Project) (*Result, error) {
 		}
 		d.Changed = true
 		d.Triggers, err = o.Activate(func(renames client.Renames) (err error) {
-			show("a node is importing " + strings.Join(p.Modules, ", ") + ", and times out after 10 minutes")
+			show("a node is importing " + strings.Join(p.Modules, ", ") + " (times out after 10 minutes)")
 			defer show("")
 			d.Deployed, err = c.Deploy(ctx, workspace, client.Deploy{Name: p.Name, Bundle: p.Bundle.Key, Modules: p.Modules, Environment: spec,
 				Expects: current.Version, Replace: o.Replace, Script: o.Script, Repair: o.Repair, Renames: renames})

@@ -8,7 +8,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/testkit/mutation"
 )
 
-// TestNoticesMutations shows that TestLedger fails without each rule of replay.
+// TestNoticesMutations checks that TestLedger fails when any replay rule is removed.
 func TestNoticesMutations(t *testing.T) {
 	for _, m := range mutations {
 		seed := slices.IndexFunc(constructs(), func(c construct) bool { return c.name == m.construct })
@@ -18,7 +18,7 @@ func TestNoticesMutations(t *testing.T) {
 	}
 }
 
-// TestMutationsMatchSource fails when a change of the code has left a row behind.
+// TestMutationsMatchSource fails when a mutation no longer matches the source code.
 func TestMutationsMatchSource(t *testing.T) {
 	for _, m := range mutations {
 		mutationSuite(m.bug).CheckSource(t)
@@ -43,7 +43,7 @@ func mutationSuite(bugs ...mutation.Bug) mutation.Suite {
 
 const sdkDir = "pyexec/sdk/coflux/"
 
-// mutations are the planted bugs, each with the construct whose program has to notice it.
+// mutations are the planted bugs, each with the construct whose program must catch it.
 var mutations = []struct {
 	construct string
 	bug       mutation.Bug
@@ -52,8 +52,8 @@ var mutations = []struct {
 	{"poll", mutation.Bug{"an empty poll is not recorded", "", sdkDir + "_durable/_history.py", `self.add("empty", key[1], 1)`, "pass"}},
 	{"as_completed", mutation.Bug{"the order of results is not recorded", "", sdkDir + "_durable/_event_order.py", "            if self._is_contended():\n", "            if self._is_contended() and event.kind != 'result':\n"}},
 	{"wait_for", mutation.Bug{"a timer is not recorded", "", sdkDir + "_durable/_event_order.py", "            if self._is_contended():\n", "            if self._is_contended() and event.kind != 'timer':\n"}},
-	{"caught error", mutation.Bug{"a failure does not stand", "", "scheduler/replay.go", "next.ReplaysFrom = cmp.Or(e.ReplaysFrom, e.Attempt)", "next.ReplaysFrom = 0 * cmp.Or(e.ReplaysFrom, e.Attempt)"}},
+	{"caught error", mutation.Bug{"a failure is not replayed", "", "scheduler/replay.go", "next.ReplaysFrom = cmp.Or(e.ReplaysFrom, e.Attempt)", "next.ReplaysFrom = 0 * cmp.Or(e.ReplaysFrom, e.Attempt)"}},
 	{"now", mutation.Bug{"the time is not replayed", "", sdkDir + "_durable/_history.py", `self._replay("now", "") or `, ""}},
-	{"sleep", mutation.Bug{"a sleep starts again", "", sdkDir + "_durable/_history.py", `if found := self._replay("sleep", key):`, "if found := None:"}},
-	{"checkpointed while", mutation.Bug{"a checkpoint completes no turn", "", sdkDir + "_durable/_iterations.py", "events, self._expiring = self._expiring + self._take(frame, block, indexed), []", "events = []"}},
+	{"sleep", mutation.Bug{"a sleep restarts on replay", "", sdkDir + "_durable/_history.py", `if found := self._replay("sleep", key):`, "if found := None:"}},
+	{"checkpointed while", mutation.Bug{"a checkpoint does not complete an iteration", "", sdkDir + "_durable/_iterations.py", "events, self._expiring = self._expiring + self._take(frame, block, indexed), []", "events = []"}},
 }

@@ -44,7 +44,7 @@ func checkSecret(r *http.Request, secret string) error {
 	for _, given := range []struct{ location, value string }{
 		{"the Authorization header", token},
 		{"the Authorization header", r.Header.Get("Authorization")},
-		{"the header " + gitLabToken, r.Header.Get(gitLabToken)},
+		{"the " + gitLabToken + " header", r.Header.Get(gitLabToken)},
 		{"the URL", r.URL.Query().Get("secret")},
 	} {
 		switch {

@@ -149,7 +149,7 @@ func platformOf(platform string) (string, error) {
 		i--
 	}
 	if i < 0 {
-		return "", fmt.Errorf("the C library %s is too old for packages: 2.17 is required", library)
+		return "", fmt.Errorf("the C library %s is too old for packages: 2.17 or newer is required", library)
 	}
 	return fmt.Sprintf("%s-manylinux_2_%d", machine, glibcs[i]), nil
 }

@@ -289,7 +289,7 @@ func (d *deployments) held(v *state.View, workspace, code string) (reason string
 func (d *deployments) suspicion(code string) string {
 	const after = " died while importing this code. Deploy different code. If this code was not the cause, stop and start "
 	if _, is := d.guard.suspected(false)[code]; is {
-		return "the node to retry" + after + "the node, and it is tried again"
+		return "this node" + after + "the node to retry"
 	}
 	if d.guard.isProven(code) {
 		return ""

@@ -52,7 +52,7 @@ func (c Settings) Pool(dir, boot string, log hclog.Logger, written func(executio
 // nothing else in it.
 func restrictDataDir(u *confine.User, dir string) error {
 	if err := os.Chmod(dir, 0o711); err != nil {
-		return fmt.Errorf("cannot restrict the data directory for user %s: %w", u.Name, err)
+		return fmt.Errorf("cannot deny user %s access to the data directory: %w", u.Name, err)
 	}
 	entries, err := os.ReadDir(dir)
 	if err != nil {
