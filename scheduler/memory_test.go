@@ -70,7 +70,7 @@ func TestExpectedMemory(t *testing.T) {
 		"too large runs alone":             {before: repeat(2, 11*gib), started: 1, why: "no node has that much available, so it will run alone"},
 		"one outlier among many":           {before: repeat(9, gib, 7*gib), started: 5},
 		"old peaks are forgotten":          {before: append(repeat(5, 7*gib), repeat(19, 1<<20)...), started: 5},
-		"what the code says counts":        {needs: state.Amounts{state.ResourceMemory: 2 * gib * state.One}, before: repeat(2, 7*gib), started: 4, why: "declared memory takes precedence"},
+		"declared memory takes precedence": {needs: state.Amounts{state.ResourceMemory: 2 * gib * state.One}, before: repeat(2, 7*gib), started: 4, why: "it needs memory=2G"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

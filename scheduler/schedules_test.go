@@ -171,7 +171,7 @@ func TestCatchUp(t *testing.T) {
 		{"the latest", "0 * * * *", hour, "16:30:00", "13:00-16:00 missed, 16:00 run"},
 		{"too old", "0 13 * * *", hour, "14:00:01", "13:00 missed"},
 		{"recent enough", "0 13 * * *", 6 * hour, "14:00:01", "13:00 run"},
-		{"not at all", "0 13 * * *", 0, "13:02:00", "disabled"},
+		{"disabled", "0 13 * * *", 0, "13:02:00", "13:00 missed"},
 		{"a new leader", "0 13 * * *", 0, "13:00:30", "13:00 run"},
 		{"all", "0 * * * *", state.CatchUpAll, "15:30:00", "13:00 run, 14:00 waits, 15:00 waits"},
 	} {

@@ -16,14 +16,14 @@ func TestRun(t *testing.T) {
 		stdout []string
 		stderr string
 	}{
-		"kept":            {[]string{filepath.Join(histories, "no violation")}, 0, []string{"I1   ", "I13  ", "ok"}, ""},
-		"one file":        {[]string{filepath.Join(histories, "clean", "history.jsonl")}, 0, []string{"ok"}, ""},
-		"violated":        {[]string{filepath.Join(histories, "I5")}, 1, []string{"violated", "I5: R1:2:1 has 2 bodies"}, ""},
-		"empty directory": {[]string{t.TempDir()}, 2, nil, "no events found"},
-		"no such place":   {[]string{filepath.Join(histories, "none")}, 2, nil, "missing directory"},
-		"no arguments":    {nil, 2, nil, "Usage:"},
-		"unknown flag":    {[]string{"--fast"}, 2, nil, "--fast"},
-		"help":            {[]string{"--help"}, 0, nil, "Usage:"},
+		"no violation":      {[]string{filepath.Join(histories, "clean")}, 0, []string{"I1   ", "I13  ", "ok"}, ""},
+		"one file":          {[]string{filepath.Join(histories, "clean", "history.jsonl")}, 0, []string{"ok"}, ""},
+		"violated":          {[]string{filepath.Join(histories, "I5")}, 1, []string{"violated", "I5: R1:2:1 has 2 bodies"}, ""},
+		"empty directory":   {[]string{t.TempDir()}, 2, nil, "no events found"},
+		"missing directory": {[]string{filepath.Join(histories, "none")}, 2, nil, "no such file"},
+		"no arguments":      {nil, 2, nil, "Usage:"},
+		"unknown flag":      {[]string{"--fast"}, 2, nil, "--fast"},
+		"help":              {[]string{"--help"}, 0, nil, "Usage:"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -11,8 +11,8 @@ func TestEveryTimeFieldIsClassified(t *testing.T) {
 	// Numbers that are not times, times that may be in the future, and times that the scheduler
 	// adjusts itself.
 	others := map[string]bool{
-		"After": true, "At": true, "ExecuteAfter": true, "ExpiresAt": true, "First": true, "Last": true, "Lease": true, "Size": true, "Request": true, "Opens": true,
-		"Under": true, "Until": true, "Delay": true, "Timeout": true, "Due": true, "ScheduledAt": true, "Value": true, "Time": true, "Count": true, "Item": true, "Expects": true,
+		"After": true, "At": true, "ExecuteAfter": true, "ExpiresAt": true, "First": true, "Last": true, "Lease": true, "Size": true, "Request": true, "OpensAt": true,
+		"LimitsVersion": true, "Until": true, "Delay": true, "Timeout": true, "Due": true, "ScheduledAt": true, "Value": true, "Time": true, "Count": true, "Item": true, "ExpectedMemory": true,
 		"Version": true, "Started": true, "Number": true, "Order": true,
 	}
 	for _, s := range specs {

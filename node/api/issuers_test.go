@@ -138,7 +138,7 @@ func TestIssuerTokenValidation(t *testing.T) {
 		{"no expiry", i.sign(ed.Key, "a", jose.EdDSA, map[string]any{"exp": nil}), 401},
 		{"not yet valid", i.sign(ed.Key, "a", jose.EdDSA, map[string]any{"nbf": in(time.Hour)}), 401},
 		{"another issuer", i.sign(ed.Key, "a", jose.EdDSA, map[string]any{"iss": "https://evil.test"}), 401},
-		{"nobody", i.sign(ed.Key, "a", jose.EdDSA, map[string]any{"no subject": nil}), 401},
+		{"no subject", i.sign(ed.Key, "a", jose.EdDSA, map[string]any{"sub": nil}), 401},
 		{"another key with that ID", i.sign(otherKey.Key, "a", jose.EdDSA, nil), 401},
 		{"an unknown key id", i.sign(ed.Key, "b", jose.EdDSA, nil), 401},
 		{"signed with the public key", i.sign(public, "r", jose.HS256, nil), 401},

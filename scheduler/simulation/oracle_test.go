@@ -114,7 +114,7 @@ func resultText(r *state.Result) string {
 		text += " " + string(r.Value.Data)
 	}
 	if r.Error != nil {
-		message, _, _ := strings.Cut(r.Error.Message, ". It had ") // drop the amount of memory
+		message, _, _ := strings.Cut(r.Error.Message, ". It was using ") // drop the amount of memory
 		text += " " + message
 	}
 	return text

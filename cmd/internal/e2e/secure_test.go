@@ -75,7 +75,7 @@ func TestSecureMesh(t *testing.T) {
 	m.verify(false)
 	m.checkNoKeysLeaked(first, before)
 	if o := exe(t, m.dir, nil, waitTimeout, "coflux-node", "--insecure", "--bind", w.subnet+"254", "--data-dir", filepath.Join(m.dir, "open"),
-		"--secret-file", filepath.Join(first.dir, "mesh-secret"), "--join", net.JoinHostPort(first.ip, strconv.Itoa(firstrun.gossip)),
+		"--secret-file", filepath.Join(first.dir, "mesh-secret"), "--join", net.JoinHostPort(first.ip, strconv.Itoa(first.gossip)),
 		"--http-port", "0", "--gossip-port", "0", "--peer-port", "0"); o.status != 1 || !strings.Contains(o.stderr, "this mesh requires tokens") {
 		t.Errorf("a node with --insecure opens the mesh: %s", o)
 	}

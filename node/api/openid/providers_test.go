@@ -27,7 +27,7 @@ func TestDiscovery(t *testing.T) {
 		// Auth0's issuer URLs end with a slash.
 		"a missing slash": {200, `{"issuer":"%[1]s/","jwks_uri":"%[1]s/.well-known/jwks.json"}`, "identifies itself as %[1]s/: use exactly that URL"},
 		"another name":    {200, `{"issuer":"https://login.example.com","jwks_uri":"%[1]s/.well-known/jwks.json"}`, "identifies itself as https://login.example.com: use"},
-		"out of order":    {503, "unavailable", "/.well-known/openid-configuration answers 503 Service Unavailable"},
+		"unavailable":     {503, "come back later", "/.well-known/openid-configuration returned 503 Service Unavailable"},
 		"too busy":        {429, "unavailable", "429 Too Many Requests"},
 	} {
 		var issuerURL string

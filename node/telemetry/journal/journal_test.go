@@ -108,12 +108,12 @@ func TestEntriesRoundTrip(t *testing.T) {
 		q    Query
 		want []Entry
 	}{
-		"all":        {Query{RunID: "r"}, want},
-		"execution":  {Query{RunID: "r", ExecutionID: "r:2:1"}, want[1:]},
-		"step":       {Query{RunID: "r", ExecutionID: "r:2"}, want[1:]},
-		"workspaces": {Query{RunID: "r", Workspaces: []string{"w0", "w1"}}, want[:1]},
-		"from":       {Query{RunID: "r", From: 4}, want[:1]},
-		"nobody":     {Query{RunID: "unknown run"}, nil},
+		"all":         {Query{RunID: "r"}, want},
+		"execution":   {Query{RunID: "r", ExecutionID: "r:2:1"}, want[1:]},
+		"step":        {Query{RunID: "r", ExecutionID: "r:2"}, want[1:]},
+		"workspaces":  {Query{RunID: "r", Workspaces: []string{"w0", "w1"}}, want[:1]},
+		"from":        {Query{RunID: "r", From: 4}, want[:1]},
+		"unknown run": {Query{RunID: "none"}, nil},
 	} {
 		if diff := cmp.Diff(q.want, readAll(t, j, q.q), noIdentity); diff != "" {
 			t.Errorf("%s: %s", what, diff)
