@@ -22,10 +22,10 @@ func TestSearchResults(t *testing.T) {
 		"--data-dir":                 "./configuration#data-dir",
 		"runs rerun":                 "./cli#coflux-runs-rerun",
 		"ExecutionAbandoned":         "./reference-python#executionabandoned",
-		"how do I restore a backup?": "./recovering#backups",
+		"how do I restore a backup?": "./recovering#backup-and-restore",
 		"shedule":                    "./schedules",
 		"ngin":                       "./https",
-		"docker xylophone":           "./programs#containers",
+		"docker xylophone":           "./programs#docker-containers",
 	} {
 		var found []string
 		for _, link := range resultLinks.FindAllStringSubmatch(get(handler, "/docs/search?q="+url.QueryEscape(query)).Body.String(), -1) {
