@@ -62,7 +62,7 @@ func TestLeadershipSurvivesShortPauses(t *testing.T) {
 }
 
 // A wait for the end of a leadership returns as soon as the next leader is known.
-func TestLedByIsCanceledOnLeaderChange(t *testing.T) {
+func TestLedByIsCancelledOnLeaderChange(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, voters(3))

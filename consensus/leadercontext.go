@@ -21,7 +21,7 @@ type leaderContext struct {
 // that transfers leadership has just sent some.
 const leaderGrace = 50 * time.Millisecond
 
-// LedBy returns a context that is canceled soon after this node observes a leader other than id.
+// LedBy returns a context that is cancelled soon after this node observes a leader other than id.
 func (h *Host) LedBy(id string) context.Context {
 	l := &h.leaderContext
 	l.mu.Lock()
@@ -36,9 +36,9 @@ func (h *Host) LedBy(id string) context.Context {
 	if id == l.leaderID {
 		return l.ctx
 	}
-	canceled, cancel := context.WithCancel(context.Background())
+	cancelled, cancel := context.WithCancel(context.Background())
 	cancel()
-	return canceled
+	return cancelled
 }
 
 // watchLeader observes leader changes while the host is running.

@@ -157,7 +157,7 @@ func TestTrialImportRunsOnServingNode(t *testing.T) {
 
 // If the client of a deployment disconnects, the import that it waits for is cancelled. The same
 // code can be deployed again.
-func TestImportIsCanceledWithItsRequest(t *testing.T) {
+func TestImportIsCancelledWithItsRequest(t *testing.T) {
 	t.Parallel()
 	n := startNode(t, "a", func(*Config) {})
 	testkit.Eventually(t, 30*time.Second, "the workspace exists", func() bool { return n.modules.ServedWorkspace(n.store.View()) != "" })

@@ -12,7 +12,7 @@ import (
 )
 
 // Background processes of a shell command keep running, as with cron, until the node exits. If the
-// execution is canceled, they are all killed immediately.
+// execution is cancelled, they are all killed immediately.
 func TestBackground(t *testing.T) { forEachMode(t, background) }
 
 func background(t *testing.T, setMode func(*Config)) {
@@ -24,9 +24,9 @@ func background(t *testing.T, setMode func(*Config)) {
 		return e.start(Job{Module: "coflux.shell", Target: "run", Arguments: values(t, command+then, map[string]string{"FILE": file})}), waitPids(t, file)
 	}
 	h, left := start("true")
-	canceled, killed := start("wait")
-	e.pool.Kill(canceled.id)
-	canceled.wait(t)
+	cancelled, killed := start("wait")
+	e.pool.Kill(cancelled.id)
+	cancelled.wait(t)
 	h.wait(t)
 	if h.res == nil || h.res.Error != nil || len(left) != 2 || !running(left[0]) || !running(left[1]) {
 		t.Errorf("processes %v exited with their execution: %+v, logs %q", left, h.res, h.logs)
@@ -34,7 +34,7 @@ func background(t *testing.T, setMode func(*Config)) {
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 	defer cancel()
 	if running(killed[0]) || running(killed[1]) {
-		t.Errorf("processes %v are alive after their execution was canceled", killed)
+		t.Errorf("processes %v are alive after their execution was cancelled", killed)
 	}
 	if err := e.pool.Stop(ctx); err != nil {
 		t.Error(err)
@@ -44,8 +44,8 @@ func background(t *testing.T, setMode func(*Config)) {
 	}
 }
 
-// With --kill-grace, a canceled command is asked to terminate and can clean up.
-func TestCanceledCommandGetsSIGTERM(t *testing.T) {
+// With --kill-grace, a cancelled command is asked to terminate and can clean up.
+func TestCancelledCommandGetsSIGTERM(t *testing.T) {
 	t.Parallel()
 	e := newEngine(t, func(c *Config) { c.Modules, c.KillGrace = []string{"coflux.shell"}, 20*time.Second })
 	file := filepath.Join(t.TempDir(), "pids")

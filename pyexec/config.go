@@ -35,7 +35,7 @@ type Config struct {
 	// Limits apply to every execution and discovery. A target's own limits can only be tighter.
 	Limits confine.Limits
 
-	// KillGrace is the grace period between SIGTERM and SIGKILL for an execution that is canceled
+	// KillGrace is the grace period between SIGTERM and SIGKILL for an execution that is cancelled
 	// or times out, and for processes that a function leaves running. Zero means SIGKILL
 	// immediately. Fencing (KillAll, AliveUntil, the node exiting) never waits for it.
 	KillGrace time.Duration

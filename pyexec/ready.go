@@ -38,7 +38,7 @@ func checkReady(m message) (next bool, err error) {
 	case "":
 		return false, fmt.Errorf("adapter version mismatch: no protocol version was sent, expected %s or %s; update the coflux package", apiVersion, nextVersion)
 	}
-	return false, fmt.Errorf("adapter version mismatch: the adapter uses protocol version %s, but this node supports %s and %s; install a coflux package with one of these versions",
+	return false, fmt.Errorf("adapter version mismatch: the adapter uses protocol version %s, but this node supports %s and %s; install a coflux package that uses a supported protocol version",
 		p.Version, apiVersion, nextVersion)
 }
 

@@ -12,7 +12,7 @@ const exitTimeout = 5 * time.Second
 
 func (e *executor) kill() { e.proc.Kill() }
 
-// terminate stops the process of an execution that was canceled or timed out, with SIGTERM and,
+// terminate stops the process of an execution that was cancelled or timed out, with SIGTERM and,
 // after Config.KillGrace, SIGKILL.
 func (e *executor) terminate() { e.proc.Terminate() }
 

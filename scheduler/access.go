@@ -14,7 +14,7 @@ import (
 const (
 	// RoleRead allows reading everything.
 	RoleRead = "read"
-	// RoleSubmit also allows starting, canceling and rerunning runs, answering inputs, and
+	// RoleSubmit also allows starting, cancelling and rerunning runs, answering inputs, and
 	// registering workflows.
 	RoleSubmit = "submit"
 	// RoleWorker also allows running what others submit, and sending Python objects, which can run

@@ -80,7 +80,7 @@ func (r *PutAlert) decide(d *decision) (Answer, error) {
 // Check validates the rule itself.
 func (r *PutAlert) Check() error {
 	if !alertName.MatchString(r.Name) {
-		return &Error{Code: CodeBadRequest, Message: "an alert's name must be at most 100 letters, digits, _, - and dots", Details: map[string]string{"name": "invalid"}}
+		return &Error{Code: CodeBadRequest, Message: "an alert's name must consist of at most 100 letters, digits, _, - and dots", Details: map[string]string{"name": "invalid"}}
 	}
 	if len(r.On) == 0 || r.After < 0 || len(r.To) == 0 || len(r.To) > 8<<10 {
 		return refuse(CodeBadRequest, "an alert requires an event kind, a destination of at most 8 KiB, and a non-negative duration")

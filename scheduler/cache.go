@@ -81,7 +81,7 @@ func (d *decision) candidate(e *state.Execution, workspace, key string, age *int
 		case x.Run == e.Run && x.Step == e.Step, HasTruncatedStream(&d.View, x):
 		case d.Run(x.Run) == nil: // being archived
 		case x.Result != nil && age != nil && (*age == 0 || d.now-x.CompletedAt > *age):
-		case x.Result == nil && (d.isOutOfContact(x) || d.archived(x.Workspace) || d.isBeingCanceled(x) || d.waitsFor(x, e)):
+		case x.Result == nil && (d.isOutOfContact(x) || d.archived(x.Workspace) || d.isBeingCancelled(x) || d.waitsFor(x, e)):
 		default:
 			return x
 		}

@@ -19,7 +19,7 @@ const (
 	maxDayName      = 100
 	maxImports      = 50
 
-	calendarNames = "a calendar's name must be at most 100 letters, digits, _, - and dots"
+	calendarNames = "a calendar's name must consist of at most 100 letters, digits, _, - and dots"
 	// skippedFree is the reason for skipping a due time on a holiday that a new version introduced.
 	skippedFree = "a free day"
 	// skippedMoved is the reason for skipping a due time that a calendar change has moved from an
@@ -127,7 +127,7 @@ func (r *SetCalendar) setDays(c *state.Calendar) (err error) {
 		total += len(i.Days)
 	}
 	if total > maxCalendarDays || len(c.Imports) > maxImports {
-		return refuse(CodeTooLarge, "a calendar can have at most %d custom days and %d files, but this one would have %d and %d: remove old ones first",
+		return refuse(CodeTooLarge, "a calendar can have at most %d custom days and %d files, but this one would have %d and %d: first remove old ones with 'coflux calendars set --forget'",
 			maxCalendarDays, maxImports, total, len(c.Imports))
 	}
 	return nil

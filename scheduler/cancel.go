@@ -56,8 +56,8 @@ func (r *CancelHandles) decide(d *decision) (Answer, error) {
 }
 
 // cancel ends one execution and marks its descendants. From this entry on, every decision treats
-// them as canceled, and the sweep records that row by row (RULES.md 3). Attempts linked by retries
-// are one call: whichever of them is canceled, the last one ends, along with everything that any of
+// them as cancelled, and the sweep records that row by row (RULES.md 3). Attempts linked by retries
+// are one call: whichever of them is cancelled, the last one ends, along with everything that any of
 // them called. A run that the call spawned ends too, but another call that has superseded it does
 // not.
 func (d *decision) cancel(e *state.Execution, reason string) {
@@ -112,9 +112,9 @@ func (d *decision) cancelDescendants(first state.ExecutionID, through int) {
 	}
 }
 
-// isBeingCanceled reports whether a cancellation in progress covers the execution. It costs nothing
+// isBeingCancelled reports whether a cancellation in progress covers the execution. It costs nothing
 // while there is none.
-func (d *decision) isBeingCanceled(e *state.Execution) bool {
+func (d *decision) isBeingCancelled(e *state.Execution) bool {
 	var all cancelTargets
 	for s := range d.Sweeps() {
 		if s.Kind == state.SweepCancel {
@@ -124,7 +124,7 @@ func (d *decision) isBeingCanceled(e *state.Execution) bool {
 	return all != nil && covered(&d.View, e, all, map[state.StepID]bool{})
 }
 
-// cancelTargets are the executions whose descendants are being canceled, as ranges of attempts of a
+// cancelTargets are the executions whose descendants are being cancelled, as ranges of attempts of a
 // step in a workspace.
 type cancelTargets map[cancelTarget][][2]int
 

@@ -20,7 +20,7 @@ func (d *decision) collapse(e *state.Execution) {
 	var others []*state.Execution
 	survivor := e
 	for x := range d.Deferrable(e.Class(), e.DeferKey) {
-		if x.ID() == e.ID() || d.isBeingCanceled(x) {
+		if x.ID() == e.ID() || d.isBeingCancelled(x) {
 			continue
 		}
 		others = append(others, x)

@@ -309,7 +309,7 @@ func (f *firing) outdated(run string) bool {
 }
 
 // stillLacks reports whether the current code of a target also has a requirement that no node
-// meets. If so, the next run would wait too, and canceling this run would waste its completed work.
+// meets. If so, the next run would wait too, and cancelling this run would waste its completed work.
 func (f *firing) stillLacks(c state.Class) bool {
 	c = c.Untagged()
 	c.Code = f.CodeFor(c.Workspace, c.Module)

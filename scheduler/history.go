@@ -238,7 +238,7 @@ func (r *replay) forget(drop func(placedObservation) bool) {
 // keep, failures stay if calls were made after them. With timeout, the last empty poll or timer
 // counts as a failure if there is no other.
 func (r *replay) retry(keep, timeout bool) {
-	losers := map[string]bool{} // canceling them was intentional, not a failure
+	losers := map[string]bool{} // cancelling them was intentional, not a failure
 	uncaught := map[string]bool{}
 	r.forget(func(o placedObservation) bool {
 		if o.Kind == state.ObservedUncaught {

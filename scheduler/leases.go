@@ -94,7 +94,7 @@ func (d *decision) endLease(old *state.Execution, reason string) {
 		return
 	}
 	result := &state.Result{Type: state.ResultAbandoned, Reason: reason}
-	if d.isBeingCanceled(&e) {
+	if d.isBeingCancelled(&e) {
 		result = &state.Result{Type: state.ResultCancelled, Reason: "an ancestor was cancelled"}
 	}
 	d.finish(&e, result)

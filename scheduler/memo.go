@@ -46,7 +46,7 @@ func (d *decision) findMemoized(by *state.Execution, key string, own bool, argum
 }
 
 // canReuse reports whether e may answer a call made by the execution by: its outcome is pending or
-// a value, it is not being canceled, and it does not wait for the caller. For the caller's own call
+// a value, it is not being cancelled, and it does not wait for the caller. For the caller's own call
 // (own), the loss of a call that must not be repeated is reused too. The caller's own earlier calls
 // do not wait for it, so that search is skipped for them.
 func (d *decision) canReuse(e, by *state.Execution, own bool) bool {
@@ -60,7 +60,7 @@ func (d *decision) canReuse(e, by *state.Execution, own bool) bool {
 		return false
 	case last.Result != nil && last.Result.Type != state.ResultValue:
 		return false
-	case last.Result == nil && (d.isBeingCanceled(last) || !own && d.waitsFor(last, by)):
+	case last.Result == nil && (d.isBeingCancelled(last) || !own && d.waitsFor(last, by)):
 		return false
 	}
 	return true

@@ -65,7 +65,7 @@ const reservationRecheckInterval = 60_000
 // of its processes is alive.
 func (d *decision) assign(m move) error {
 	e, s := m.execution, m.to.session
-	if d.isBeingCanceled(e) {
+	if d.isBeingCancelled(e) {
 		return refuse(CodeCancelled, "execution %s is being cancelled", e.ID())
 	}
 	assigned := *e

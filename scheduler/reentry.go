@@ -11,7 +11,7 @@ import (
 // succeeded. It returns nil if the call needs a new step.
 func (d *decision) reenter(parent *state.Execution, r *SubmitStep, number int, requires state.Tags) (*state.Execution, error) {
 	call := d.LatestAttempt(state.StepID{Run: parent.Run, Number: number})
-	if call == nil || r.Replay.Call == "" || call.Workspace != parent.Workspace || d.isBeingCanceled(call) {
+	if call == nil || r.Replay.Call == "" || call.Workspace != parent.Workspace || d.isBeingCancelled(call) {
 		return nil, nil
 	}
 	step := *d.Step(call.ID().StepID())

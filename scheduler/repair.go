@@ -165,7 +165,7 @@ func (r *RepairStep) check(d *decision, chain []*state.Execution) error {
 		count = max(count, a.Index+1)
 	}
 	for i, e := range chain {
-		if caller := parentOf(&d.View, e.ID().StepID()); caller != nil && d.isBeingCanceled(caller) {
+		if caller := parentOf(&d.View, e.ID().StepID()); caller != nil && d.isBeingCancelled(caller) {
 			return refuse(CodeCancelled, "step %s is being cancelled through an ancestor: repair it once the cancellation has finished", r.Step)
 		}
 		if s := d.Step(e.ID().StepID()); r.manual() && (i < len(chain)-1 || r.Alone) && s.Parent != "" && (s.MemoKey == "" || wasRepaired(s)) && refersToCalls(s) {

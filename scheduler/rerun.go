@@ -8,7 +8,7 @@ import (
 
 // RerunStep creates a new attempt of a step, regardless of the outcome of earlier ones. It may run
 // in the workspace of the step's caller (of the run, for a root step) or in one that inherits from
-// it. Unfinished attempts in the same workspace are canceled first, with their descendants. Handles
+// it. Unfinished attempts in the same workspace are cancelled first, with their descendants. Handles
 // held by callers keep their existing outcome.
 type RerunStep struct {
 	// RequestID is a ULID. A duplicate request with the same ID returns the same attempt.
@@ -43,7 +43,7 @@ func (r *RerunStep) decide(d *decision) (Answer, error) {
 	if w := d.Workspace(r.Workspace); w == nil || !w.Live() || !d.Inherits(w.ID, home) {
 		return Answer{}, refuse(CodeNotFound, "step %s does not exist in this workspace", r.Step)
 	}
-	if parent != nil && home == r.Workspace && d.isBeingCanceled(parent) {
+	if parent != nil && home == r.Workspace && d.isBeingCancelled(parent) {
 		// Whether the sweep would cancel the new attempt depends on how far it has progressed.
 		return Answer{}, refuse(CodeCancelled, "step %s is being cancelled through an ancestor: rerun it once the cancellation has finished", r.Step)
 	}

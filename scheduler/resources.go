@@ -239,7 +239,7 @@ const maxAmount = math.MaxInt64 / state.One / 2
 
 func parseAmount(name, text string) (int64, error) {
 	if !tagName.MatchString(name) {
-		return 0, errors.New("the name must be 1 to 20 letters, digits, _ and -")
+		return 0, errors.New("the name must consist of 1 to 20 letters, digits, _ and -")
 	}
 	shift := 0
 	if name == state.ResourceMemory {

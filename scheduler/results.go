@@ -24,7 +24,7 @@ func (r *ReportResult) decide(d *decision) (Answer, error) {
 	}
 	e = d.withUsage(e, r.Used)
 	if err != nil {
-		// An ancestor was canceled, and its sweep has not reached this execution yet. A result that
+		// An ancestor was cancelled, and its sweep has not reached this execution yet. A result that
 		// arrives after the cancellation is ignored.
 		d.finish(e, &state.Result{Type: state.ResultCancelled, Reason: "an ancestor was cancelled"})
 		return Answer{}, nil

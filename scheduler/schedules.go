@@ -40,7 +40,7 @@ func (r *PutSchedule) decide(d *decision) (Answer, error) {
 		case r.Create && old != nil:
 			return "", scheduleNameTaken(old, &r.Plan)
 		case r.Create && !scheduleName.MatchString(r.Name):
-			return "", &Error{Code: CodeBadRequest, Message: "a schedule's name must be at most 100 letters, digits, _, - and dots", Details: map[string]string{"name": "invalid"}}
+			return "", &Error{Code: CodeBadRequest, Message: "a schedule's name must consist of at most 100 letters, digits, _, - and dots", Details: map[string]string{"name": "invalid"}}
 		case !r.Create && old == nil:
 			return "", noSchedule(r.Name)
 		case !r.Create && old.Declared:

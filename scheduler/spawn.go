@@ -15,7 +15,7 @@ func (d *decision) onDue(id state.ExecutionID) {
 		d.useCache(e)
 		e = d.Execution(id)
 	}
-	if e.Queued() && e.Type == state.TypeWorkflow && !d.isBeingCanceled(e) && !d.archived(e.Workspace) {
+	if e.Queued() && e.Type == state.TypeWorkflow && !d.isBeingCancelled(e) && !d.archived(e.Workspace) {
 		if step := d.Step(id.StepID()); step.Parent != "" {
 			d.spawn(e, step)
 		}

@@ -228,7 +228,7 @@ func (d *decision) live(session, execution string) (*state.Execution, error) {
 	if e.Result != nil && !d.streaming(e) {
 		return e, refuse(CodeFenced, "execution %s already has a result (%s)", execution, e.Result.Type)
 	}
-	if d.isBeingCanceled(e) {
+	if d.isBeingCancelled(e) {
 		return e, refuse(CodeCancelled, "execution %s is being cancelled", execution)
 	}
 	return e, nil

@@ -238,7 +238,7 @@ func (d *decision) startTriggerEvent(t *state.Trigger, a *state.TriggerEvent) er
 	if id, ok := state.ParseExecutionID(a.ResultOf); ok && !t.Source.Bare {
 		result := Outcome(&d.View, id)
 		if result == nil || result.Value == nil {
-			return refuse(CodeNotFound, "the large result of run %s has since been archived: start its follower manually, and clear the trigger's state", id.Run)
+			return refuse(CodeNotFound, "the large result of run %s has since been archived: start its follower manually, and clear the trigger's state with 'coflux triggers forget'", id.Run)
 		}
 		r.Arguments[0] = *result.Value
 	}

@@ -163,7 +163,7 @@ func PollCandidates(v *state.View, t *state.Trigger) (eligible []*state.Session,
 		return nil, "the only nodes that can poll " + drainingReason(draining), true
 	}
 	if why = NoSession(v, class); why == "" {
-		why = "the nodes that could poll have different code for module " + t.Module + " than the newest, or run an older version of coflux-node"
+		why = "the nodes that could poll do not have the latest code for module " + t.Module + ", or run an older version of coflux-node"
 	}
 	return nil, why, false
 }

@@ -215,7 +215,7 @@ func (d *decision) resolveWait(w *state.Wait) (rows int) {
 	}
 	if next.Wait == state.WaitNone {
 		d.Put(&next)
-		if !d.isBeingCanceled(&next) {
+		if !d.isBeingCancelled(&next) {
 			d.onDue(id)
 		}
 	}

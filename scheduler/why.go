@@ -71,13 +71,13 @@ func (y *Why) fullReason(workspace, name string) (reason, held string) {
 	case b.Most == 0:
 		return fmt.Sprintf("the limit of '%s' was set to 0, so nothing that needs it can start until it is changed with 'coflux concurrency set' or 'clear'", name), name
 	case y.limits.running[limitKey{workspace, name}] >= b.Most:
-		return fmt.Sprintf("the limit of '%s' is full: at most %d executions that need it can run at a time (change it with 'coflux concurrency set')", name, b.Most), name
+		return fmt.Sprintf("the limit of '%s' is full: executions that need it can run at most %d at a time (change it with 'coflux concurrency set')", name, b.Most), name
 	}
 	n, _, per := periodOf(b.Rate)
 	if n != 1 {
 		per = fmt.Sprintf("%d %ss", n, per)
 	}
-	return fmt.Sprintf("the rate limit of '%s' has been reached: at most %d executions that need it can start per %s (change it with 'coflux concurrency set'). The next one starts at %s",
+	return fmt.Sprintf("the rate limit of '%s' has been reached: executions that need it can start at a rate of at most %d per %s (change it with 'coflux concurrency set'). The next one starts at %s",
 		name, b.Rate.Count, per, y.describeStarts(workspace, name)), ""
 }
 

@@ -292,7 +292,7 @@ func (d *decision) sweepWorkspace(s *state.Sweep, limit int) (used int, done boo
 			return used, false
 		}
 		result := &state.Result{Type: state.ResultCancelled, Reason: s.Reason}
-		if e.Session != "" && !d.isBeingCanceled(e) {
+		if e.Session != "" && !d.isBeingCancelled(e) {
 			result = &state.Result{Type: state.ResultAbandoned, Reason: s.Reason}
 		}
 		d.finish(e, result)

@@ -143,7 +143,7 @@ func controlCommands() []command {
 		{name: "workspaces pause", short: "Start nothing new in the workspace; running work continues",
 			run: changeWorkspace("Paused", (*client.Client).PauseWorkspace)},
 		{name: "workspaces resume", short: "Resume a paused workspace", run: changeWorkspace("Resumed", (*client.Client).ResumeWorkspace)},
-		{name: "workspaces archive", short: "Archive the workspace permanently: running work is abandoned, queued work is canceled",
+		{name: "workspaces archive", short: "Archive the workspace permanently: running work is abandoned, queued work is cancelled",
 			run: changeWorkspace("Archived", (*client.Client).ArchiveWorkspace)},
 		{name: "concurrency list", short: "List the limits on how many executions may run concurrently, by name", run: inWorkspace(listLimits)},
 		{name: "concurrency set", args: "NAME LIMIT", short: "Set how many executions that use a named limit may run concurrently", long: concurrencySetHelp, min: 2, max: 2,

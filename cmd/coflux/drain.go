@@ -39,7 +39,7 @@ func (o *nodesDrainOptions) run(ctx context.Context, a *app, c *client.Client, a
 		name := doc.Value.NameOf(args[0])
 		drain, drained := doc.Value.Drains[name]
 		if !drained {
-			return fmt.Errorf("the drain of %s was canceled by someone else", name)
+			return fmt.Errorf("the drain of %s was cancelled by someone else", name)
 		}
 		takesWork := func(n client.Node) bool {
 			_, drained := doc.Value.Drains[n.Name]

@@ -14,7 +14,7 @@ import (
 )
 
 const linksHelp = `Anyone with the link can start this one workflow from the desk, without logging in, and sees only
-the runs started from their own browser. The link is a token, so it is shown only once.
+the runs started from their own browser. The link contains a secret, so it is shown only once.
 'coflux tokens list' lists it, and 'coflux tokens revoke' revokes it before it expires.
 
   coflux links create office/monthly_report --expires 2027-01-31 --name "tax adviser"`

@@ -55,7 +55,7 @@ func (o *nodesRemoveOptions) run(ctx context.Context, a *app, c *client.Client, 
 		var refused *client.Error
 		switch {
 		case err == nil && doc.Value.Stays:
-			return fmt.Errorf("the removal of node %s was canceled: it stays in the mesh", args[0])
+			return fmt.Errorf("the removal of node %s was cancelled: it stays in the mesh", args[0])
 		case err == nil && doc.Value.Removed:
 			if a.json() {
 				return a.printJSON(doc.Raw)

@@ -56,11 +56,11 @@ func formatObservation(o client.Observation) string {
 	case "winner":
 		return name + " won a select"
 	case "loser":
-		return name + " lost a select, and was canceled"
+		return name + " lost a select, and was cancelled"
 	case "empty":
 		return fmt.Sprintf("%s had no result in %s", name, human.Count(int(o.Count), "poll"))
 	case "failure":
-		return name + " failed or was canceled"
+		return name + " failed or was cancelled"
 	case "uncaught":
 		return "the failure of " + name + " was not handled"
 	case "result":

@@ -240,9 +240,9 @@ func (o *runsCancelOptions) run(ctx context.Context, a *app, args []string) erro
 	case !finished:
 		fmt.Fprintln(a.stdout, "Execution cancelled.")
 	case nothing:
-		fmt.Fprintf(a.stdout, "Nothing was canceled: run %s has already finished.\n", e.run)
+		fmt.Fprintf(a.stdout, "Nothing was cancelled: run %s has already finished.\n", e.run)
 	default:
-		fmt.Fprintln(a.stdout, "The execution had already finished. Its descendants that were still running were canceled.")
+		fmt.Fprintln(a.stdout, "The execution had already finished. Its descendants that were still running were cancelled.")
 	}
 	return nil
 }

@@ -306,9 +306,9 @@ func TestWatchingFiresOnlyForRowsRead(t *testing.T) {
 	for range v.RunExecutions("R1", 0) {
 	}
 	commit(t, s, 2, put(exec("R2", 2)))
-	canceled, cancel := context.WithCancel(t.Context())
+	cancelled, cancel := context.WithCancel(t.Context())
 	cancel()
-	if err := v.Changed().Wait(canceled); err == nil {
+	if err := v.Changed().Wait(cancelled); err == nil {
 		t.Error("fired for another run")
 	}
 	e := *s.View().Execution(ExecutionID{"R1", 1, 1})

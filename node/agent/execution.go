@@ -41,7 +41,7 @@ type execution struct {
 	// saveErr records why checkpoints were not saved, and is cleared once the process has been
 	// notified. It is accessed only from effects.
 	saveErr error
-	ctx     context.Context // canceled when the process exits or the agent stops
+	ctx     context.Context // cancelled when the process exits or the agent stops
 	cancel  context.CancelFunc
 	series  *series // of its metrics
 	// mask redacts the secrets available to the process. Only Log accesses lines.

@@ -258,8 +258,8 @@ func TestReadersInOtherProjectsAreIgnored(t *testing.T) {
 	}
 }
 
-// A writer that waits for readers would otherwise never learn that its stream was canceled.
-func TestStreamCanceledWhileWriterIsDisconnected(t *testing.T) {
+// A writer that waits for readers would otherwise never learn that its stream was cancelled.
+func TestStreamCancelledWhileWriterIsDisconnected(t *testing.T) {
 	t.Parallel()
 	for reason, want := range map[string]string{scheduler.StreamCancelled: "abort", scheduler.StreamComplete: ""} {
 		h, _ := agentsWith(t, clock.Boot, writerAndReaders(&state.Ending{Reason: reason})...)

@@ -24,7 +24,7 @@ type RaftHost interface {
 	ConfirmTerm(ctx context.Context) (consensus.Confirmation, error)
 	VotersTime(ctx context.Context) (consensus.Clocks, error)
 	Leader() (id string, term uint64, isSelf bool)
-	// LedBy returns a context that is canceled when a node other than id becomes the leader.
+	// LedBy returns a context that is cancelled when a node other than id becomes the leader.
 	LedBy(id string) context.Context
 	LeadershipEvents() <-chan bool
 	Alone() bool
@@ -70,7 +70,7 @@ type Config struct {
 	// HashSeed returns Welcome.HashSeed. It may be nil.
 	HashSeed func() uint32
 	// Jobs returns the jobs of other packages that run while this node is the leader. Each gets a
-	// context that is canceled when the leadership ends. It may be nil.
+	// context that is cancelled when the leadership ends. It may be nil.
 	Jobs func() []func(context.Context)
 }
 

@@ -151,7 +151,7 @@ func (k *poller) startPollLocked(view *state.View, key triggerKey) bool {
 		w.Looking = true
 		k.sendLocked(view, t, a)
 	case temporary:
-		w.Last, w.due = wire.PollResult{Waits: "waiting because " + why}, k.l.Clock()+idlePollTick
+		w.Last, w.due = wire.PollResult{Waits: "waits because " + why}, k.l.Clock()+idlePollTick
 	case why != "":
 		k.concludeLocked(t, w, &wire.PollResult{Error: why}, "")
 	default:

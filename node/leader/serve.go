@@ -79,7 +79,7 @@ func (l *leader) hello(ctx context.Context, s wire.Conn) (h *wire.Hello, rest []
 		return nil, nil, err
 	}
 	if !l.Agents.renewed(h.Open.Session, heard) {
-		return nil, nil, fmt.Errorf("session %s is being expired", h.Open.Session)
+		return nil, nil, fmt.Errorf("session %s is expiring", h.Open.Session)
 	}
 	view := l.Store.View()
 	welcome := &wire.Welcome{Term: l.term}

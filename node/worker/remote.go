@@ -96,7 +96,7 @@ func (r remoteBlobs) Put(ctx context.Context, _, key string, open func() (io.Rea
 	err = r.client.UploadBlob(ctx, key, body)
 	var refused *client.Error
 	if errors.As(err, &refused) && refused.Status == http.StatusInsufficientStorage {
-		err = fmt.Errorf("%w on the peer: %w", blob.ErrFull, err)
+		err = fmt.Errorf("%w on the node: %w", blob.ErrFull, err)
 	}
 	return err
 }

@@ -18,7 +18,7 @@ type runState struct {
 	outcome outcome
 }
 
-// runModel models one run: submit creates it, it eventually finishes or is canceled, and its
+// runModel models one run: submit creates it, it eventually finishes or is cancelled, and its
 // outcome never changes afterward.
 var runModel = porcupine.Model{
 	Init: func() any { return runState{} },

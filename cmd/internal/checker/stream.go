@@ -34,7 +34,7 @@ func checkFencing(h *History, f *finding) {
 	}
 }
 
-// Grace is how long, in nanoseconds, a descendant of a canceled execution may still be observed
+// Grace is how long, in nanoseconds, a descendant of a cancelled execution may still be observed
 // after the cancellation is acknowledged.
 const Grace = int64(5e9)
 
@@ -75,12 +75,12 @@ func (h *History) cancelledByClient(op Operation, isWithin func(id, subject stri
 	f.countFact()
 	for _, e := range h.Effects {
 		if e.At > op.At+Grace && isWithin(e.Execution, subject) {
-			f.problem("%s was canceled, but %d ms later %s is still running (%s)", subject, (e.At-op.At)/1e6, e.Execution, e.Event)
+			f.problem("%s was cancelled, but %d ms later %s is still running (%s)", subject, (e.At-op.At)/1e6, e.Execution, e.Event)
 		}
 	}
 	for _, e := range h.Finals {
 		if isWithin(e.Execution, subject) && e.Status == "" {
-			f.problem("%s was canceled, but %s has no result on %s", subject, e.Execution, e.Node)
+			f.problem("%s was cancelled, but %s has no result on %s", subject, e.Execution, e.Node)
 		}
 	}
 }
@@ -100,7 +100,7 @@ func (h *History) cancelledInStream(isWithin func(id, subject string) bool, f *f
 				case e.Event == "result" && e.Status == "cancelled":
 				case e.Event == "created" && attemptOf(e.Execution) > 1: // a re-run
 				default:
-					f.problem("%s was canceled at index %d, but index %d has %s %s for %s", subject, at, e.Index, e.Event, e.Status, e.Execution)
+					f.problem("%s was cancelled at index %d, but index %d has %s %s for %s", subject, at, e.Index, e.Event, e.Status, e.Execution)
 				}
 			}
 			ended[e.Execution] = ended[e.Execution] || e.Event == "result"

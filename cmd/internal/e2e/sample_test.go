@@ -130,7 +130,7 @@ func TestWebUIUndo(t *testing.T) {
 		page.awaitEval("true", `(() => { const b = [...document.querySelectorAll("button")].find((b) => b.textContent === "`+text+`" && !b.disabled); b?.click(); return Boolean(b); })()`)
 	}
 	press("Cancel")
-	page.shows("Canceling order in")
+	page.shows("Cancelling order in")
 	press("Undo")
 	page.awaitEval("null", `String(document.querySelector(".toasts"))`)
 	press("Decline")

@@ -16,7 +16,7 @@ type deployedCode struct {
 	environment []byte // from apitype.DeploymentCode
 	users       int    // requests that test it, plus the node while it awaits the import
 	cancel      func() // cancels the import
-	abandoned   bool   // canceled because no waiters were left
+	abandoned   bool   // cancelled because no waiters were left
 	// The remaining fields are set before ready is closed.
 	discovery pyexec.Discovery
 	size      int64
@@ -33,7 +33,7 @@ func (c *deployedCode) isReady() bool {
 }
 
 // use imports code, unless the import is done or in progress, and waits for the result. The import
-// is canceled once the contexts of all waiters are done. The code stays loaded at least until
+// is cancelled once the contexts of all waiters are done. The code stays loaded at least until
 // release is called.
 func (d *deployments) use(ctx context.Context, code apitype.DeploymentCode) (c *deployedCode, release func(), err error) {
 	name := state.CodeOf(code.Deployment, code.Bundle, code.Imports, code.Environment)

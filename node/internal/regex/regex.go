@@ -71,28 +71,28 @@ func (p *Pattern) Steps(text string) int64 { return int64(p.size) * int64(len(te
 // stepsPerCheck is how many steps run between checks for cancellation.
 const stepsPerCheck = 1 << 20
 
-// Match reports whether text contains a match. It calls canceled periodically, and returns false
+// Match reports whether text contains a match. It calls cancelled periodically, and returns false
 // once that returns true.
-func (p *Pattern) Match(text string, canceled func() bool) bool {
+func (p *Pattern) Match(text string, cancelled func() bool) bool {
 	if p.Steps(text) <= stepsPerCheck {
 		return p.MatchString(text)
 	}
-	r := &reader{text: text, canceled: canceled, every: stepsPerCheck / p.size}
+	r := &reader{text: text, cancelled: cancelled, every: stepsPerCheck / p.size}
 	return p.MatchReader(r) && !r.ended
 }
 
-// reader yields the runes of a string until it is canceled.
+// reader yields the runes of a string until it is cancelled.
 type reader struct {
-	text     string
-	canceled func() bool
-	every    int // runes between checks for cancellation
-	read     int
-	ended    bool
+	text      string
+	cancelled func() bool
+	every     int // runes between checks for cancellation
+	read      int
+	ended     bool
 }
 
 // ReadRune implements io.RuneReader.
 func (r *reader) ReadRune() (rune, int, error) {
-	if r.read++; r.read%r.every == 0 && r.canceled() {
+	if r.read++; r.read%r.every == 0 && r.cancelled() {
 		r.ended = true
 	}
 	if r.text == "" || r.ended {

@@ -12,10 +12,10 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// transport wraps memberlist's transport with dials that are canceled when gossip stops.
+// transport wraps memberlist's transport with dials that are cancelled when gossip stops.
 type transport struct {
 	*memberlist.NetTransport
-	ctx     context.Context // canceled by Stop, which a dial cannot detect otherwise
+	ctx     context.Context // cancelled by Stop, which a dial cannot detect otherwise
 	streams chan net.Conn   // incoming streams
 	joining func(net.Conn)  // see Config.OnJoining
 	down    chan struct{}   // closed by Shutdown

@@ -64,7 +64,7 @@ func (c Settings) RequestJoin(ctx context.Context, log hclog.Logger) error {
 	if secrets, err := readSecrets(filepath.Join(c.DataDir, SecretFile)); err == nil {
 		known := &identities{}
 		if err := known.use(secrets); err != nil || !slices.Contains(known.meshes(), token.Mesh) {
-			return errors.Join(err, fmt.Errorf("the join token is for a different mesh than the data directory %s: omit the token, or use a different --data-dir", c.DataDir))
+			return errors.Join(err, fmt.Errorf("the join token is for a different mesh than the one that data directory %s belongs to: omit the token, or use a different --data-dir", c.DataDir))
 		}
 		return nil
 	}

@@ -16,7 +16,7 @@
 //
 // The leader polls all live nodes twice a second for their remaining work, and removes the node
 // when there is none left. The node sees the removal in its own copy of the state, and exits with
-// status 31. Until then, the removal can be canceled.
+// status 31. Until then, the removal can be cancelled.
 //
 // Removing an unresponsive node asserts that its machine is off, so its sessions end immediately.
 // The leader then checks that every blob referenced by the state and the logs is on a live node or

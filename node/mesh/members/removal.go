@@ -294,7 +294,7 @@ func (rm *Removal) lostBlobs(ctx context.Context) (keys []string, err error) {
 
 // departure is the state of this node's own removal.
 type departure struct {
-	abort      context.CancelCauseFunc // called when the removal is canceled
+	abort      context.CancelCauseFunc // called when the removal is cancelled
 	drained    atomic.Bool             // no executions are left on this node
 	logsCopied atomic.Bool             // other nodes have this node's log lines
 }
@@ -341,7 +341,7 @@ func (rm *Removal) depart(ctx context.Context, view *state.View) {
 		rm.departure.Store(d)
 		rm.preparing.Go(func() { rm.prepare(ctx, d) })
 	case self.LeavingAt == 0 && d != nil:
-		rm.Log.Info("removal of this node was canceled: accepting work again")
+		rm.Log.Info("removal of this node was cancelled: accepting work again")
 		d.abort(agent.ErrRemovalCancelled)
 		rm.departure.Store(nil)
 		if a := rm.Agent(); a != nil {

@@ -90,7 +90,7 @@ func (t *Table) Leaving(id string) bool {
 }
 
 // Leavers returns the time at which removal was requested for each node that is being removed, by
-// ID. If a removal is canceled and requested again, the time changes.
+// ID. If a removal is cancelled and requested again, the time changes.
 func Leavers(v *state.View) map[string]int64 {
 	since := map[string]int64{}
 	for m := range v.Members() {

@@ -106,7 +106,7 @@ func (r *Router) Linear(ctx context.Context) (*state.View, error) {
 }
 
 // retryOnLeader calls try with the leader's ID until it succeeds. It retries errors that another
-// leader or a later attempt may not produce, and returns all others. An attempt is canceled when
+// leader or a later attempt may not produce, and returns all others. An attempt is cancelled when
 // the leader changes, so a hung leader does not block the caller.
 func (r *Router) retryOnLeader(ctx context.Context, try func(ctx context.Context, id string, self bool) error) error {
 	wait := 5 * time.Millisecond

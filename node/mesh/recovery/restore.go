@@ -29,7 +29,7 @@ func Restore(ctx context.Context, file string, bases []string, dataDir string) (
 	}
 	work := filepath.Join(filepath.Dir(dir), "."+filepath.Base(dir)+".restoring")
 	if err := os.RemoveAll(work); err != nil { // left by a restore that was killed
-		return contents, fmt.Errorf("cannot create a temporary file next to %s: %w", dataDir, err)
+		return contents, fmt.Errorf("cannot remove an unfinished restore next to %s: %w", dataDir, err)
 	}
 	defer os.RemoveAll(work) // already renamed, unless there was an error
 	r := &restorer{ctx: ctx, dir: work, missing: map[string]bool{}}

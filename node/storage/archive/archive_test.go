@@ -74,7 +74,7 @@ func (k *archiveFixture) do(r scheduler.Request) scheduler.Answer {
 	return reply.Answer
 }
 
-// finished creates n finished runs of a workflow. They are canceled, so that no Python is needed.
+// finished creates n finished runs of a workflow. They are cancelled, so that no Python is needed.
 func (k *archiveFixture) finished(target string, n int) (runs []string) {
 	k.Helper()
 	for range n {

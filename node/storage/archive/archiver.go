@@ -56,7 +56,7 @@ type Config struct {
 // one. The leader has one for its term.
 type Archiver struct {
 	Config
-	ctx     context.Context  // canceled when the term ends
+	ctx     context.Context  // cancelled when the term ends
 	blocked map[string]int64 // runs that could not be archived, with the log time of their next check
 	restoring
 }

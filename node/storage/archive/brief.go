@@ -12,7 +12,7 @@ import (
 type Brief struct {
 	// Arguments is a preview of the workflow's arguments, such as `30, "eu"`.
 	Arguments string `json:"arguments,omitempty"`
-	// Error is the first line of the error, or the reason why the run was canceled or abandoned.
+	// Error is the first line of the error, or the reason why the run was cancelled or abandoned.
 	Error string `json:"error,omitempty"`
 	// Call is the task that raised the error, as in `read("b.csv")`, or "" if it was the workflow
 	// itself.

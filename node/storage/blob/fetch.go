@@ -69,7 +69,7 @@ func (m *Mesh) fetchRound(ctx context.Context, key string) error {
 	return noCopyError(key, failed)
 }
 
-// startFetch requests a blob from a node, and sends the response to offers. The request is canceled
+// startFetch requests a blob from a node, and sends the response to offers. The request is cancelled
 // if the response does not start within peerTimeout.
 func (m *Mesh) startFetch(ctx context.Context, node, key string, offers chan<- offer) {
 	ctx, stop := context.WithCancel(ctx)
@@ -114,7 +114,7 @@ func (m *Mesh) OpenRemote(ctx context.Context, key string) (io.ReadCloser, error
 	return download, nil
 }
 
-// transfer is a download that is canceled when a single read takes too long. The caller may pause
+// transfer is a download that is cancelled when a single read takes too long. The caller may pause
 // between reads indefinitely.
 type transfer struct {
 	r        io.ReadCloser

@@ -156,10 +156,10 @@ func checkConformance(t *testing.T, s Store) {
 	if _, _, err := s.Put(ctx, broken); !errors.Is(err, errBroken) {
 		t.Errorf("put from a broken reader: %v", err)
 	}
-	canceled, cancel := context.WithCancel(ctx)
+	cancelled, cancel := context.WithCancel(ctx)
 	cancel()
-	if _, _, err := s.Put(canceled, strings.NewReader("late")); !errors.Is(err, context.Canceled) {
-		t.Errorf("put after the context was canceled: %v", err)
+	if _, _, err := s.Put(cancelled, strings.NewReader("late")); !errors.Is(err, context.Canceled) {
+		t.Errorf("put after the context was cancelled: %v", err)
 	}
 	for _, key := range badKeys() {
 		_, _, open := s.Open(ctx, key)

@@ -67,7 +67,7 @@ func (d *Disk) CheckSpace(own bool) error {
 		humanize.IBytes(uint64(d.left)), d.dir, humanize.IBytes(uint64(d.Reserve)))
 }
 
-// CancelWhenFull returns a context that is canceled when there is no space left for this node's own
+// CancelWhenFull returns a context that is cancelled when there is no space left for this node's own
 // work. The caller must call done.
 func (d *Disk) CancelWhenFull(ctx context.Context) (watched context.Context, done func()) {
 	watched, cancel := context.WithCancelCause(ctx)

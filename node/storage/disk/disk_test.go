@@ -47,6 +47,6 @@ func TestReserveIsKeptFree(t *testing.T) {
 	ctx, done := d.CancelWhenFull(t.Context())
 	defer done()
 	if <-ctx.Done(); !errors.Is(context.Cause(ctx), blob.ErrFull) {
-		t.Errorf("the write that fills the disk was canceled with %v", context.Cause(ctx))
+		t.Errorf("the write that fills the disk was cancelled with %v", context.Cause(ctx))
 	}
 }

@@ -55,20 +55,20 @@ func newFilter(q Query) (filter, error) {
 // escapeSequence is the JSON form of the character that begins color codes, which may split a word.
 const escapeSequence = `\u001b`
 
-// match decodes an entry if it matches. It may report no match once canceled returns true.
-func (f filter) match(h head, canceled func() bool) (Entry, bool, error) {
+// match decodes an entry if it matches. It may report no match once cancelled returns true.
+func (f filter) match(h head, cancelled func() bool) (Entry, bool, error) {
 	if h.level < int64(f.Level) || h.at < f.From || f.Until > 0 && h.at >= f.Until || !f.matchesSteps(h.execution) ||
 		!f.mayContainLiteral(h.json) && !strings.Contains(h.json, `"values":`) && !strings.Contains(h.json, escapeSequence) {
 		return Entry{}, false, nil
 	}
 	e, err := h.entry(f.RunID)
-	return e, err == nil && f.matches(e, canceled), err
+	return e, err == nil && f.matches(e, cancelled), err
 }
 
-func (f filter) matches(e Entry, canceled func() bool) bool {
+func (f filter) matches(e Entry, cancelled func() bool) bool {
 	return (f.ExecutionID == "" || e.ExecutionID == f.ExecutionID || strings.HasPrefix(e.ExecutionID, f.ExecutionID+":")) &&
 		(len(f.Workspaces) == 0 || slices.Contains(f.Workspaces, e.WorkspaceID)) &&
-		f.matchesMetric(e.Metric) && f.matchesText(e, canceled)
+		f.matchesMetric(e.Metric) && f.matchesText(e, cancelled)
 }
 
 // mayContainLiteral reports whether text may contain f.literal. It allows false positives but no
@@ -87,13 +87,13 @@ func (f filter) mayContainLiteral(text string) bool {
 
 // matchesText reports whether the pattern matches the entry's text, either as displayed or as it
 // was printed.
-func (f filter) matchesText(e Entry, canceled func() bool) bool {
+func (f filter) matchesText(e Entry, cancelled func() bool) bool {
 	if f.grep == nil {
 		return true
 	}
 	text := Text(e)
 	plain := escape.Plain(text)
-	return f.grep.Match(plain, canceled) || plain != text && f.grep.Match(text, canceled)
+	return f.grep.Match(plain, cancelled) || plain != text && f.grep.Match(text, cancelled)
 }
 
 // matchesSteps reports whether an execution, RUN:STEP:ATTEMPT, belongs to one of f.Steps.

@@ -43,7 +43,7 @@ func (r *reader) collectLate(rec record, segment uint64) bool {
 		if h.at <= oldest || taken || r.seen[c.Origin].has(c.To) {
 			continue
 		}
-		if e, matches, err := r.match(h, r.canceled); matches && err == nil {
+		if e, matches, err := r.match(h, r.cancelled); matches && err == nil {
 			r.page.Late = append(r.page.Late, e)
 			r.page.LateCovers = append(r.page.LateCovers, c)
 		}

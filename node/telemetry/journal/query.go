@@ -112,7 +112,7 @@ func (j *Journal) Query(ctx context.Context, q Query) (Page, error) {
 	}
 	q.From = max(q.From, read.From)
 	f.Query = q
-	r := reader{filter: f, canceled: func() bool { return ctx.Err() != nil }, start: read.Positions[j.id], seen: read.Seen, bytesLeft: q.Bytes, passed: map[string]Cover{}, skipped: map[string]seqSet{},
+	r := reader{filter: f, cancelled: func() bool { return ctx.Err() != nil }, start: read.Positions[j.id], seen: read.Seen, bytesLeft: q.Bytes, passed: map[string]Cover{}, skipped: map[string]seqSet{},
 		page: Page{Entries: []Entry{}, Journal: j.id, Back: q.Back}}
 	if q.Timeout > 0 {
 		r.deadline = time.Now().Add(q.Timeout)
@@ -217,7 +217,7 @@ func (j *Journal) indexShard(shard int) error {
 // reader builds a page.
 type reader struct {
 	filter
-	canceled  func() bool // reports whether the request has ended
+	cancelled func() bool // reports whether the request has ended
 	deadline  time.Time   // when to stop searching; zero: never
 	read      int         // entries scanned
 	ahead     int         // bytes scanned after the page was full
@@ -243,8 +243,8 @@ func (r *reader) take(h head, c Cover, at Position) (bool, error) {
 	if before, known := r.passed[c.Origin]; known && before.From <= c.To && c.To <= before.To+1 { // at most To if the entry is stored twice
 		c.From, newest = before.From, max(before.To, c.To)
 	}
-	e, matches, err := r.match(h, r.canceled)
-	if r.canceled() {
+	e, matches, err := r.match(h, r.cancelled)
+	if r.cancelled() {
 		return false, nil
 	}
 	if !matches || r.Back && r.seen[c.Origin].has(c.To) { // an earlier page included it because of its timestamp
@@ -310,7 +310,7 @@ func (j *Journal) scanRange(r *reader, part segmentRange) error {
 		if !r.page.More && r.takeRecord(rec, part.seq, &bad) {
 			continue
 		}
-		if r.canceled() || !r.collectLate(rec, part.seq) {
+		if r.cancelled() || !r.collectLate(rec, part.seq) {
 			break
 		}
 	}

@@ -131,9 +131,9 @@ func TestDrainIsCutShort(t *testing.T) {
 	})
 }
 
-// A node whose removal is canceled while an execution runs on it kills nothing, and accepts work
+// A node whose removal is cancelled while an execution runs on it kills nothing, and accepts work
 // again.
-func TestDrainIsCanceled(t *testing.T) {
+func TestDrainIsCancelled(t *testing.T) {
 	agentAlone(t, func(t *testing.T, a *agent.Agent, streams <-chan wire.Conn) {
 		s := <-streams
 		testkit.Next(t, s, wire.IsHello)
@@ -170,7 +170,7 @@ func TestDrainIsCanceled(t *testing.T) {
 	})
 }
 
-// A node that has closed its session opens a new one when its removal is canceled.
+// A node that has closed its session opens a new one when its removal is cancelled.
 func TestAgentResumesAfterDrain(t *testing.T) {
 	agentAlone(t, func(t *testing.T, a *agent.Agent, streams <-chan wire.Conn) {
 		s := <-streams

@@ -20,7 +20,7 @@ export function showToast(title, text) {
 }
 
 /**
- * Runs an action after the undo window. text describes it, as in "Canceling crawl". Resolves to
+ * Runs an action after the undo window. text describes it, as in "Cancelling crawl". Resolves to
  * false if the user undoes the action or it fails; a failure is shown as a toast.
  */
 export function undoable(text, action) {

@@ -232,7 +232,7 @@ class Target(Generic[P, T, C]):
 
         With several iterables, the function receives one item from each, as with the built-in map.
 
-        Each item gets its own step and process, up to a few hundred. If there are more and they are
+        Each item gets its own step and process, up to 64 items. If there are more and they are
         quick, they are batched, about a second's worth to a step.
 
         chunksize: the number of items per step. With 1, every item gets its own process, however

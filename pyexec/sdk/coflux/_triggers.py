@@ -109,8 +109,8 @@ def new_files(
         complete. The default is 10 seconds, or 0 for S3. Use 0 if files are renamed into place when
         they are complete.
     marker: the file that marks others as complete: a suffix such as ".done", or a name such as
-        "_SUCCESS", which applies to its folder and all folders below. With a marker, rest is an
-        additional wait.
+        "_SUCCESS", which applies to its folder and all folders below. With a marker, rest defaults
+        to 0. It is an additional wait after a suffix marker, and replaces the wait after a name.
     batch: True passes all new files to one run, as a list; a number limits the list's length.
     existing: whether files that already exist at the first poll also start runs.
     exclude: patterns of files and folders to ignore, such as "done" or "*.bak". They match at any

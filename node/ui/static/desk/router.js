@@ -68,13 +68,13 @@ export function usePolling(path, interval, version) {
   const [state, setState] = useState({});
   useEffect(() => {
     let timer = null;
-    let canceled = false;
+    let cancelled = false;
     const poll = async () => {
       const next = await get(path).then(
         (value) => ({ value }),
         (error) => ({ error }),
       );
-      if (canceled) return;
+      if (cancelled) return;
       const transient = next.error && !(next.error.status >= 400 && next.error.status < 500);
       setState((old) => (transient ? { ...next, value: old.value } : next));
       const delay = transient ? 3000 : next.value && interval(next.value);
@@ -82,7 +82,7 @@ export function usePolling(path, interval, version) {
     };
     poll();
     return () => {
-      canceled = true;
+      cancelled = true;
       clearTimeout(timer);
     };
   }, [path, version]);

@@ -191,7 +191,8 @@ export function friendlyError({ status, code, message, hint }) {
       `${argument[1] ? "part of this" : "this"} ${argument[2].replace(" or null", "")}`,
     );
   }
-  return [message, !hint?.startsWith("it is ") && hint].filter(Boolean).map(sentence).join(" ");
+  const advice = !hint?.startsWith("the signature is ") && hint;
+  return [message, advice].filter(Boolean).map(sentence).join(" ");
 }
 
 /** The label of each run status. */

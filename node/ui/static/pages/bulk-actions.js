@@ -59,7 +59,7 @@ export function BulkActions({ workspace, runs, all, onSelect, done }) {
   const cancelAll = () => {
     const cancelActive = () => forEachRun(active, cancel);
     if (active.length < CONFIRM_THRESHOLD) {
-      act(() => undoable(`Canceling ${count(active.length, "run")}`, cancelActive));
+      act(() => undoable(`Cancelling ${count(active.length, "run")}`, cancelActive));
     } else if (confirm(`Cancel ${active.length} runs? Their progress will be lost.`)) {
       act(cancelActive);
     }

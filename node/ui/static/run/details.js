@@ -36,17 +36,17 @@ export function useDetails(steps, step) {
     step && `${step.attempts.length} ${step.state} ${Object.values(step.streams).join(" ")}`;
   useEffect(() => {
     if (!path) return undefined;
-    let canceled = false;
+    let cancelled = false;
     fetchCached(path, version).then(
       (doc) => {
-        if (!canceled) setState({ path, doc });
+        if (!cancelled) setState({ path, doc });
       },
       (error) => {
-        if (!canceled) setState({ path, problem: errorMessage(error) });
+        if (!cancelled) setState({ path, problem: errorMessage(error) });
       },
     );
     return () => {
-      canceled = true;
+      cancelled = true;
     };
   }, [path, version]);
   return state.path === path ? state : {};

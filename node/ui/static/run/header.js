@@ -201,7 +201,7 @@ function Actions({ workspace, run, model }) {
     setBusy(false);
   };
   const cancel = act(() =>
-    undoable(`Canceling ${step.name}`, () =>
+    undoable(`Cancelling ${step.name}`, () =>
       post("/api/cancel_execution", {
         workspaceId: workspace,
         executionId: `${run}:1:${step.last.number}`,

@@ -125,18 +125,18 @@ export function usePoints(run, path, model) {
       points.add(batch).forEach((pending) => pending.then(scheduleDraw));
       scheduleDraw();
     };
-    let canceled = false;
+    let cancelled = false;
     const loadAll = () => {
       timer = 0;
       fetchPoints(run).then(
         (all) => {
-          if (canceled) return;
+          if (cancelled) return;
           points.clear();
           points.complete = true;
           addPoints(all);
         },
         () => {
-          if (!canceled) timer = setTimeout(loadAll, RETRY_DELAY);
+          if (!cancelled) timer = setTimeout(loadAll, RETRY_DELAY);
         },
       );
     };
@@ -149,7 +149,7 @@ export function usePoints(run, path, model) {
           onEvent: addPoints,
         });
     return () => {
-      canceled = true;
+      cancelled = true;
       stop();
       clearTimeout(timer);
     };

@@ -125,14 +125,14 @@ export function Preview({ path, entry }) {
   useEffect(() => {
     setContent(null);
     if (image || report) return undefined;
-    let canceled = false;
+    let cancelled = false;
     fetchHead(path, url)
       .catch((error) => ({ problem: error.message }))
       .then((result) => {
-        if (!canceled) setContent(result);
+        if (!cancelled) setContent(result);
       });
     return () => {
-      canceled = true;
+      cancelled = true;
     };
   }, [blobKey]);
   if (image) return html`<div class="preview"><img src=${url} alt=${path} /></div>`;
@@ -184,7 +184,7 @@ const MAX_ATTACHMENTS = 4;
 export function Attachments({ assets }) {
   const [files, setFiles] = useState([]);
   useEffect(() => {
-    let canceled = false;
+    let cancelled = false;
     const listFiles = ({ assetId, asset }) =>
       asset.entry
         ? [asset.entry]
@@ -194,14 +194,14 @@ export function Attachments({ assets }) {
           );
     Promise.all(assets.map(listFiles)).then((all) => {
       const previewable = all.flat().filter(({ path }) => isImage(path) || /\.[ct]sv$/i.test(path));
-      if (!canceled) {
+      if (!cancelled) {
         setFiles(
           previewable.sort((a, b) => isImage(b.path) - isImage(a.path)).slice(0, MAX_ATTACHMENTS),
         );
       }
     });
     return () => {
-      canceled = true;
+      cancelled = true;
     };
   }, [assets.map(({ assetId }) => assetId).join()]);
   return (
