@@ -41,15 +41,43 @@ func TestSearchResults(t *testing.T) {
 	}
 }
 
+// Each topic is found by the term that other systems use for it.
+func TestSearchFindsStandardTerms(t *testing.T) {
+	t.Parallel()
+	handler := Handler()
+	for query, want := range map[string]string{
+		"cluster":           "./machines",
+		"failover":          "./machines",
+		"high availability": "./machines",
+		"rate limit":        "./limits",
+		"authentication":    "./tokens",
+		"backpressure":      "./streams",
+		"sensor":            "./triggers",
+		"file watcher":      "./triggers",
+		"polling":           "./triggers",
+		"parallel map":      "./map",
+		"out of memory":     "./costs",
+	} {
+		var pages []string
+		for _, link := range resultLinks.FindAllStringSubmatch(get(handler, "/docs/search?q="+url.QueryEscape(query)).Body.String(), 3) {
+			page, _, _ := strings.Cut(link[1], "#")
+			pages = append(pages, page)
+		}
+		if !slices.Contains(pages, want) {
+			t.Errorf("the first results for %q are %v, want %s among them", query, pages, want)
+		}
+	}
+}
+
 // The page shows the query, escaped as text whatever it contains.
 func TestSearchPage(t *testing.T) {
 	t.Parallel()
 	handler := Handler()
 	for query, want := range map[string]string{
 		"":                                "Type a few words",
-		"docker":                          "Programs and containers › Containers</a>",
+		"docker":                          "Subprocesses and containers › Docker containers</a>",
 		"dockers":                         "<mark>docker</mark>",
-		"shedule":                         "have “schedule”. These are the best 30.",
+		"shedule":                         "have “schedule”. Showing the top 30.",
 		"docker xylophone":                "only some of the words of “docker xylophone”",
 		"xylophone":                       "Nothing was found for “xylophone”",
 		"?!":                              "Nothing was found for “?!”",
