@@ -20,7 +20,8 @@ const tokensHelp = `A token grants a user or a program access to the mesh. Its r
 
   read     view everything
   submit   also start, cancel and rerun runs, answer questions, change schedules, register workflows
-  worker   also run tasks ('coflux worker') and send any Python object: like a shell on every node
+  worker   also deploy, run tasks ('coflux worker') and send any Python object: like a shell on
+           every node
   operate  like submit, plus manage secrets, limits, calendars, webhooks and workspaces,
            repair steps, drain nodes, declare a machine lost
   admin    everything, including alerts, tokens, backups and the machines of the mesh
