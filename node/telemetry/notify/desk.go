@@ -55,5 +55,5 @@ func (a Address) SendDeskMail(ctx context.Context, id string, createdAt int64, c
 	a.mail.to = []*mail.Address{{Address: deskMail.To}}
 	ctx, cancel := context.WithTimeout(ctx, deliveryTimeout)
 	defer cancel()
-	return a.send(ctx, a.mail.compose(id, createdAt, subject, body+"You received this email because someone chose \"Tell me when it is done\" and entered this address.\n"))
+	return a.send(ctx, a.mail.compose(id, createdAt, subject, body+"You received this email because someone chose \"Notify me when it is done\" and entered this address.\n"))
 }

@@ -20,7 +20,7 @@ group_id: contextvars.ContextVar[int | None] = contextvars.ContextVar("coflux_gr
 
 # How long a wait may take before the execution is suspended. None means forever.
 suspense_timeout_ms: contextvars.ContextVar[int | None] = contextvars.ContextVar(
-    "coflux_patience", default=None
+    "coflux_suspense_timeout", default=None
 )
 
 _current: Context | None = None

@@ -32,9 +32,9 @@ _FUNCTIONS = [
 ]
 
 
-def apply(processors: float) -> None:
+def apply(cpus: float) -> None:
     """Limits the thread pools, except for libraries whose variable is already set."""
-    threads = max(1, -int(-processors // 1))
+    threads = max(1, -int(-cpus // 1))
     for variable in _OTHERS:
         os.environ.setdefault(variable, str(threads))
     if _VARIABLE in os.environ:
