@@ -37,9 +37,9 @@ type costsOptions struct {
 
 func (o *costsOptions) AddFlags(f *pflag.FlagSet) {
 	o.runSelection.AddFlags(f)
-	f.StringVar(&o.by, "by", "", "group by `KIND`: workflow, task, run, person, node, label, or label:NAME (default workflow, or task for a single run)")
+	f.StringVar(&o.by, "by", "", "group by `KIND`: workflow, task, run, person, node, label, or label:NAME (default workflow, and task for one run)")
 	f.BoolVar(&o.csv, "csv", false, "write CSV, for spreadsheets")
-	f.IntVar(&o.limit, "limit", 0, "show at most `N` rows (default 100, or all with --csv)")
+	f.IntVar(&o.limit, "limit", 0, "show at most `N` rows (default 100, and all with --csv)")
 }
 
 func (o *costsOptions) run(ctx context.Context, a *app, args []string) error {
