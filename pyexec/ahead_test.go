@@ -157,7 +157,7 @@ func TestForkUnsafeModules(t *testing.T) {
 			"import random, tempfile\nr = random.SystemRandom()\nwith tempfile.TemporaryFile(): pass\n", "",
 		},
 		"hang":  {detectForkServer + "import time\nwhile ahead: time.sleep(1)\n", "it was not imported within 10s"},
-		"exit":  {detectForkServer + "if ahead: os._exit(7)\n", "it has ended (exit status 7)"},
+		"exit":  {detectForkServer + "if ahead: os._exit(7)\n", "it exited (exit status 7)"},
 		"crash": {detectForkServer + "import ctypes\nif ahead: ctypes.string_at(0)\n", "segmentation fault"},
 		"raise": {detectForkServer + "if ahead: 1/0\n", "ZeroDivisionError: division by zero"},
 		// OpenBLAS and similar libraries: native threads with fork handlers.

@@ -76,7 +76,7 @@ def version(wait):
 	if err := load("three", broken); !errors.As(err, &failed) || failed.Traceback == "" {
 		t.Errorf("broken code was loaded: %v", err)
 	}
-	if err := load("four", source(t, map[string]string{"shop.py": shop, "json.py": ""})); !errors.As(err, &failed) || !strings.Contains(failed.Reason, "json.py hides the module json") {
+	if err := load("four", source(t, map[string]string{"shop.py": shop, "json.py": ""})); !errors.As(err, &failed) || !strings.Contains(failed.Reason, "json.py shadows the standard library module json") {
 		t.Errorf("code that shadows a standard library module: %v", err)
 	}
 	if err := load("five", source(t, nil)); err == nil || !strings.Contains(err.Error(), "[tool.coflux]") {

@@ -95,8 +95,8 @@ func TestWrongEnvironment(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	for env, want := range map[string]string{
-		filepath.Join(dir, "absent"): "the environment of module m: " + dir + "/absent does not exist: create it with python3 -m venv",
-		dir:                          "the environment of module m: the directory " + dir + " is not a virtual environment",
+		filepath.Join(dir, "absent"): "cannot use the environment of module m: " + dir + "/absent does not exist: create it with python3 -m venv",
+		dir:                          "cannot use the environment of module m: directory " + dir + " is not a virtual environment",
 		"/bin/true":                  "cannot use interpreter /bin/true: it does not appear to be a Python",
 	} {
 		_, err := New(Config{Modules: []string{"m"}, Environments: map[string]string{"m": env}, Scratch: dir, Logger: hclog.NewNullLogger()})

@@ -147,7 +147,7 @@ type logRecorder struct {
 func (l *logRecorder) Write(b []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if strings.Contains(string(b), "no fork server") || strings.Contains(string(b), "") || strings.Contains(string(b), "limits apply to") {
+	if strings.Contains(string(b), "no fork server") || strings.Contains(string(b), "cannot fork executions") || strings.Contains(string(b), "memory limits apply") {
 		l.all = append(l.all, strings.TrimSpace(string(b)))
 	}
 	return len(b), nil

@@ -54,7 +54,7 @@ func limits(t *testing.T, setMode func(*Config)) {
 		{tight, "bounded", own},
 		{tight, "unbounded", max},
 		{tight, "greedy", max},
-		{free, "fills", "terminated builtins.MemoryError no more memory: the limit is 128 MiB limited.py:fills"},
+		{free, "fills", "terminated builtins.MemoryError out of memory: the limit is 128 MiB limited.py:fills"},
 		{free, "opens", "terminated builtins.OSError [Errno 24] Too many open files: '/dev/null'"},
 		{free, "burns", eof + "(killed by signal 24, CPU time limit exceeded: it exceeded its CPU time limit (cpu) of 1 s)"},
 		{free, "burns_stubbornly", eof + "(killed by signal 9, killed: it exceeded its CPU time limit (cpu) of 1 s)"},

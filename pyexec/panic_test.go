@@ -25,7 +25,7 @@ func TestPanicWhileHandlingMessage(t *testing.T) {
 		t.Fatal(err)
 	}
 	h.wait(t)
-	if h.res == nil || h.res.Error == nil || !strings.Contains(h.res.Error.Message, "which is a bug: planted") {
+	if h.res == nil || h.res.Error == nil || !strings.Contains(h.res.Error.Message, "(this is a bug): planted") {
 		t.Errorf("the execution ended with %+v", h.res)
 	}
 	if again := e.run("fan", 1); again.res == nil || again.res.Error != nil {

@@ -35,7 +35,7 @@ func TestWrongPython(t *testing.T) {
 		t.Errorf("interpreter: %v", err)
 	}
 	_, err = New(Config{Adapter: []string{filepath.Join(dir, "absent")}, Scratch: dir, Logger: hclog.NewNullLogger()})
-	if err == nil || !strings.Contains(err.Error(), "cannot be run") {
+	if err == nil || !strings.Contains(err.Error(), "cannot run adapter") {
 		t.Errorf("adapter: %v", err)
 	}
 }

@@ -24,7 +24,7 @@ func (n *fakeNode) costRoutes(mux *http.ServeMux, text func(string) http.Handler
 		rows, more, total := fakeCostLarge+","+fakeCostSmall, 0, fakeCostTotal
 		switch {
 		case query.Get("by") == "colour":
-			refuse(w, 400, `{"error":"bad_request","message":"costs by \"colour\"","details":{"by":"invalid"}}`)
+			refuse(w, 400, `{"error":"bad_request","message":"cannot group costs by \"colour\"","details":{"by":"invalid"}}`)
 			return
 		case query.Get("runId") == "Rnone":
 			refuse(w, 404, `{"error":"not_found","message":"there is no run Rnone"}`)

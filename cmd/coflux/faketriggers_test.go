@@ -92,7 +92,7 @@ func (n *fakeNode) triggerRoutes(mux *http.ServeMux, text func(string) http.Hand
 		mux.HandleFunc("POST /api/"+verb+"_webhook", n.changeNamed(func(w http.ResponseWriter, r namedRequest) {
 			switch exists := r.Name == "orders" || r.Name == "pushes"; {
 			case verb == "add" && exists:
-				refuse(w, 400, `{"error":"bad_request","message":"webhook `+r.Name+` already","hint":"'coflux webhooks update' to change it"}`)
+				refuse(w, 400, `{"error":"bad_request","message":"webhook `+r.Name+` already exists","hint":"use 'coflux webhooks update' to change it"}`)
 			case verb != "add" && !exists:
 				refuse(w, 404, `{"error":"not_found","message":"the workspace has no webhook `+r.Name+`"}`)
 			case verb == "add" || verb == "renew":

@@ -119,18 +119,18 @@ func TestRepairOnARealNode(t *testing.T) {
 	expectOutput(2, "would revert it", "fix", stale, "--dir", dir, "--done")
 
 	id = gjson.Get(run(t, host, "submit", "--no-wait", "-o", "json", "shop/idle"), "runId").String()
-	expectOutput(0, "goes on", "runs", "repair", id+":1", "--arg", "seconds=0")
+	expectOutput(0, "continues", "runs", "repair", id+":1", "--arg", "seconds=0")
 	if got := run(t, host, "runs", "inspect", id); !strings.Contains(got, "arguments added") || strings.Contains(got, "loss") {
 		t.Errorf("a run that was repaired before it ended: %s", got)
 	}
 
 	id = fail("shop/collect")
 	expectOutput(2, "no code change can fix: fetch", "runs", "repair", id, "--value", "paid")
-	expectOutput(0, "goes on", "runs", "repair", id, "--value", "paid", "--note", "by phone", "--yes")
+	expectOutput(0, "continues", "runs", "repair", id, "--value", "paid", "--note", "by phone", "--yes")
 	expectOutput(0, "result provided: by phone", "runs", "inspect", id)
 	expectOutput(0, "paid", "runs", "result", id)
 	id = fail("shop/collect")
-	expectOutput(0, "goes on", "runs", "repair", id+":charge", "--arg", "1=007", "--arg", "2=2030-01-01", "--yes")
+	expectOutput(0, "continues", "runs", "repair", id+":charge", "--arg", "1=007", "--arg", "2=2030-01-01", "--yes")
 	expectOutput(0, "007 25", "runs", "result", id)
 
 	id = fail("shop/split")

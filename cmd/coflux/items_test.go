@@ -120,7 +120,7 @@ func TestRepairOfItemsInBatches(t *testing.T) {
 	expectOutput(1, "down", "1", "fix", id+":1", "--dir", dir)
 	expectOutput(1, "down", "1", "fix", id+":2", "--dir", dir)
 	write("fix-"+id+"/code/shop.py", fixed)
-	expectOutput(0, "in the mesh", "1", "fix", id, "--dir", dir)
+	expectOutput(0, "reruns the step in the mesh", "1", "fix", id, "--dir", dir)
 	answer = "\n"
 	expectOutput(1, "nothing was changed", "", "fix", id, "--dir", dir, "--done")
 	answer = "u\n"

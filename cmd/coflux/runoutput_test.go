@@ -26,7 +26,7 @@ func TestMissingOutputIsReported(t *testing.T) {
 	a, _, stderr := terminalApp(other, 24)
 	a.stdoutTTY = false
 	code := a.main(t.Context(), []string{"--host", n.Listener.Addr().String(), "submit", "example1.repo/my_workflow"})
-	if text := stderr.String(); code != 0 || !strings.Contains(text, "Hello, Joe!") || !strings.Contains(text, "lines are missing") || !strings.Contains(text, "the disk is broken") {
+	if text := stderr.String(); code != 0 || !strings.Contains(text, "Hello, Joe!") || !strings.Contains(text, "some output lines are missing") || !strings.Contains(text, "the disk is broken") {
 		t.Errorf("status %d: %s", code, text)
 	}
 }

@@ -108,7 +108,7 @@ func TestChoice(t *testing.T) {
 			write(t, dir+"/here/poetry.lock", "")
 			write(t, dir+"/here/uv.lock", "")
 			return ""
-		}, "/uv/python, uv manages the current directory; passed over: poetry manages the current directory, but poetry says: no environment", ""},
+		}, "/uv/python, uv manages the current directory; passed over: poetry manages the current directory, but poetry failed: no environment", ""},
 		{"uv is not installed", func(dir string) string {
 			write(t, dir+"/here/pyproject.toml", "[tool.uv]\n")
 			return ""

@@ -119,7 +119,7 @@ func TestFormerNames(t *testing.T) {
 // A misspelled key in the configuration file is reported with a suggestion.
 func TestUnknownConfigKey(t *testing.T) {
 	t.Parallel()
-	for text, want := range map[string]string{"http_prot = 1": "(did you mean http-port?)", "colour = 1": ": the keys are"} {
+	for text, want := range map[string]string{"http_prot = 1": "(did you mean http-port?)", "colour = 1": ".toml: the keys are"} {
 		file := filepath.Join(t.TempDir(), "node.toml")
 		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 			t.Fatal(err)

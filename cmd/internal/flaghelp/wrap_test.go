@@ -9,23 +9,23 @@ import (
 func TestProse(t *testing.T) {
 	t.Parallel()
 	const text = `
-The mesh starts the workflow exactly once at each due time, even if
-even if machines fail. 'coflux schedules list' shows them.
+The mesh starts the workflow at each due time, once,
+whichever machines are lost. 'coflux schedules list' shows them.
 
   coflux schedules create nightly report --cron '0 2 * * *'
   read     look at everything that there is in the mesh
   coflux-node --repo example1.repo     # a complete engine
 `
 	for width, want := range map[int]string{
-		100: `The mesh starts the workflow exactly once at each due time, even if machines fail.
+		100: `The mesh starts the workflow at each due time, once, whichever machines are lost.
 'coflux schedules list' shows them.
 
   coflux schedules create nightly report --cron '0 2 * * *'
   read     look at everything that there is in the mesh
   coflux-node --repo example1.repo     # a complete engine
 `,
-		40: `The mesh starts the workflow exactly once at each due
-time, even if machines fail.
+		40: `The mesh starts the workflow at each due
+time, once, whichever machines are lost.
 'coflux schedules list' shows them.
 
   coflux schedules create nightly \

@@ -111,7 +111,7 @@ func TestReadErrors(t *testing.T) {
 	for text, want := range map[string]string{
 		"Date,Name\n": "not an iCalendar file", file("DTSTART:20270514")[:60]: "it may be truncated", file("SUMMARY:Trip"): `"Trip" has no valid start`,
 		file("DTSTART:20270514 DTEND:20310101"): "within two years", file("DTSTART:20270514 DTEND:20270513"): "no valid end",
-		file("DTSTART:20270514 EXDATE:soon"): "not valid", file("DTSTART:20270514") + "BEGIN:VCALENDAR": "it may be truncated",
+		file("DTSTART:20270514 EXDATE:soon"): "invalid excluded date", file("DTSTART:20270514") + "BEGIN:VCALENDAR": "it may be truncated",
 		file("DTSTART:20270514 DTEND:2027"): "no valid end", file("DTSTART:20270514 RRULE:FREQ=SECONDLY"): "has an unsupported recurrence rule",
 	} {
 		if _, err := read(text); err == nil || !strings.Contains(err.Error(), want) {

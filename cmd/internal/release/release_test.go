@@ -86,7 +86,7 @@ func TestUsageErrors(t *testing.T) {
 		"--all --platform linux/amd64":       "use only one",
 		"--platform darwin/arm64 --only deb": "nothing to build",
 		"wheel":                              `unexpected argument "wheel"`,
-		"--out go.mod":                       "--out directory",
+		"--out go.mod":                       "cannot create the --out directory",
 		"--notes=":                           "--notes needs a tag",
 		"--notes v0.0.1":                     "the tag is v0.0.1, but the source version is " + version.Release,
 	} {

@@ -633,7 +633,9 @@ class AddressTest(unittest.TestCase):
             file.flush()
             with mock.patch.dict(os.environ, COFLUX_CONFIG=file.name, COFLUX_WORKSPACE="mine"):
                 if sys.version_info < (3, 11):
-                    with self.assertWarnsRegex(UserWarning, "is not read: that needs Python 3.11"):
+                    with self.assertWarnsRegex(
+                        UserWarning, "is ignored because reading it requires Python 3.11"
+                    ):
                         cf.Client()
                     return
                 client = cf.Client()
