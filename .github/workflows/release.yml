@@ -1,5 +1,6 @@
-# A tag such as v0.1.0 becomes a release: all packages are built once, tried on each system, and published. Started by hand, the workflow
-# builds and tries them, and publishes nothing. CONTRIBUTING.md has the steps.
+# Pushing a tag such as v0.1.0 creates a release: all packages are built once, tested on each
+# platform, and published. A manual run builds and tests them but publishes nothing. See
+# CONTRIBUTING.md for the steps.
 name: release
 
 on:
@@ -20,12 +21,12 @@ jobs:
     timeout-minutes: 240
     steps:
       - uses: actions/checkout@v5
-        with: {fetch-depth: 0} # the tests of upgrades and speed build older commits
+        with: {fetch-depth: 0} # the upgrade and performance tests build older commits
       - uses: actions/setup-go@v6
         with: {go-version: "1.26.x"}
       - uses: actions/setup-python@v6
         with:
-          python-version: | # the oldest one that is supported, and the default
+          python-version: | # the oldest supported version, and the default
             3.10
             3.12
       - name: All checks, whether or not their inputs have changed

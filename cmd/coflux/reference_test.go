@@ -12,16 +12,16 @@ import (
 
 const referenceHead = `# Command line
 
-` + "`coflux`" + ` talks to any node of a mesh. This page has every command, as ` + "`coflux help COMMAND`" + ` explains it. The program that is a node,
-` + "`coflux-node`" + `, has [a page of its own](configuration.md).
+` + "`coflux`" + ` talks to any node of a mesh. This page lists every command, with the same text as ` + "`coflux help COMMAND`" + `. For the node daemon,
+` + "`coflux-node`" + `, see [Configuration](configuration.md).
 
-Flags may stand anywhere in the line. ` + "`--`" + ` ends them, so that an argument can start with ` + "`-`" + `. [Commands in scripts](scripts.md) explains how to write
-workflows, arguments and times, what the exit status says, and what ` + "`-o json`" + ` gives.
+Flags can appear anywhere on the command line. ` + "`--`" + ` ends flag parsing, so that an argument can start with ` + "`-`" + `. [Commands in scripts](scripts.md) explains how to specify
+workflows, arguments and times, what each exit status means, and what ` + "`-o json`" + ` prints.
 
 ## Global flags
 
-Every command takes these. Each can also be a variable (` + "`COFLUX_HOST=node2`" + `), or a line of the file ` + "`coflux.toml`" + ` in the current directory
-(` + "`host = \"node2\"`" + `). A flag wins over a variable, and a variable over the file.
+Every command accepts these flags. Each can also be set as an environment variable (` + "`COFLUX_HOST=node2`" + `) or in ` + "`coflux.toml`" + ` in the current directory
+(` + "`host = \"node2\"`" + `). Flags take precedence over environment variables, which take precedence over the file.
 
 `
 

@@ -2,7 +2,9 @@ package state
 
 import "iter"
 
-// Issuer is an OpenID provider whose tokens grant access.
+// Issuer is an OpenID provider whose tokens grant access. The leader accepts a principal from the
+// provider's token as long as this row exists. The public keys are stored in the row so that only
+// one node has to reach the provider, and none has to after a restart.
 type Issuer struct {
 	rowCommon
 	ID string `codec:"id"`

@@ -20,6 +20,11 @@ import (
 
 // desk lists the workflows that the caller may start at the desk (self-service forms), and the runs
 // that the caller has started there.
+//
+// The desk roles satisfy only permDesk, so every other route refuses them, including routes added
+// later. The desk routes build their own documents instead of filtering those of other routes. A
+// role carries its groups in its name (desk:office), because an older node grants nothing to an
+// unknown role, but would ignore a new field.
 func (s *Server) desk(w http.ResponseWriter, r *http.Request) (*apitype.Desk, error) {
 	access, err := s.scope(r)
 	if err != nil {

@@ -259,7 +259,9 @@ func (s *Server) findInput(r *http.Request, id string) (*state.Input, error) {
 	return nil, notFound("input", id)
 }
 
-// respondInput answers an input with any JSON that its schema accepts.
+// respondInput answers an input with any JSON that its schema accepts. The answer is validated
+// here, against the replicated schema. Schemas never change, so a check against any replica stays
+// valid, and the scheduler only has to check that the input is still open.
 func (s *Server) respondInput(w http.ResponseWriter, r *http.Request, req *apitype.RespondInputRequest) (*struct{}, error) {
 	q := &scheduler.RespondInput{Input: req.InputID, RequestID: req.RequestID}
 	in, err := s.findInput(r, q.Input)
@@ -286,7 +288,9 @@ func (s *Server) respondInput(w http.ResponseWriter, r *http.Request, req *apity
 	return &struct{}{}, err
 }
 
-// checkAnswer refuses an answer that does not match the input's schema.
+// checkAnswer refuses an answer that does not match the input's schema. Package schema fetches
+// nothing, and bounds the size of numbers (its arithmetic is exact), the work done by patterns
+// (node/internal/regex) and the duration of a check.
 func checkAnswer(in *state.Input, text []byte) error {
 	if in.Schema == "" {
 		return nil

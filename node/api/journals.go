@@ -49,7 +49,8 @@ func (s entrySource) Query(ctx context.Context, q journal.Query) (journal.Page, 
 // searchTimeout limits a journal search. It is shorter than the client's timeout.
 const searchTimeout = 10 * time.Second
 
-// entries serves or streams the log lines or metric points of a run's executions.
+// entries serves or streams the log lines or metric points of a run's executions. A search checks
+// the request's context on each line, and stops when it is done.
 func (s *Server) entries(w http.ResponseWriter, r *http.Request, q journal.Query, from entrySource) error {
 	if err := s.authorizeQuery(r, &q); err != nil {
 		return err
@@ -104,7 +105,8 @@ func splitCommas(text string) (out []string) {
 }
 
 // streamEntries sends the existing entries and then new ones, until the client disconnects or the
-// node stops.
+// node stops. Our clients resume from an event's cursor, and page through the rest of a log once
+// its run has finished.
 func (s *Server) streamEntries(w http.ResponseWriter, r *http.Request, q journal.Query, from entrySource) error {
 	ctx, done, err := s.beginStream(r)
 	if err != nil {

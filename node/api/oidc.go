@@ -106,6 +106,8 @@ func signinCookie(value string, maxAge int) *http.Cookie {
 }
 
 // finishLogin issues a new token to the browser of a user whom a provider has authenticated.
+// It is an ordinary mesh token that records the issuer, so revoking it, listing it and closing its
+// streams need no special handling.
 func (s *Server) finishLogin(w http.ResponseWriter, r *http.Request) error {
 	ctx, cancel := context.WithTimeout(r.Context(), decideTimeout)
 	defer cancel()

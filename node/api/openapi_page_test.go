@@ -10,31 +10,31 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 )
 
-const pageHead = `# HTTP interface
+const pageHead = `# HTTP API
 
-Every node answers these requests on its HTTP port, 7777 by default. The same description for programs, an OpenAPI 3.1 document, is at
-[/openapi.json](openapi.json) of every node. Generators make clients from it.
+Every node serves this API on its HTTP port, 7777 by default. Every node also serves a machine-readable OpenAPI 3.1 description at
+[/openapi.json](openapi.json), from which you can generate clients.
 
 ` + "```sh" + `
-curl http://localhost:7777/topics/workspaces                        # the id of the workspace: {"Wb3k": {"name": "default", ...}}
+curl http://localhost:7777/topics/workspaces                        # the workspace ID: {"Wb3k": {"name": "default", ...}}
 curl http://localhost:7777/api/submit_workflow -H 'Content-Type: application/json' \
      -d '{"workspaceId": "Wb3k", "module": "shop.flows", "target": "ship", "arguments": [["json", "7"]]}'
 curl 'http://localhost:7777/api/await_run?workspaceId=Wb3k&runId=RUN'  # its result
 ` + "```" + `
 
-* **Bodies** are JSON objects, sent with ` + "`Content-Type: application/json`" + `. Times are milliseconds since 1970, durations are milliseconds.
-* **Changes** can be sent again without harm if they have a ` + "`requestId`" + `: within ten minutes, the mesh makes each one once. It is a
-  [ULID](https://github.com/ulid/spec), which libraries for most languages make. Make a new one for each change.
-* **Reads** see every change that was answered before, through whichever node it was made. Without a majority of the voting nodes they are refused,
-  unless they have ` + "`?consistency=stale`" + `.
-* **Live**: a request with ` + "`Accept: text/event-stream`" + ` gets what exists and then what changes, as server-sent events, where the list below says so.
-* **Tokens**: if the mesh needs tokens, send one with each request, as ` + "`Authorization: Bearer TOKEN`" + `. The list below says which role it needs.
-* **Projects**: the header ` + "`X-Project`" + ` names the project. Without it, the node's own project is meant.
-* **Compression**: documents come compressed if the request has ` + "`Accept-Encoding: gzip`" + `, unless they are short. With curl, add ` + "`--compressed`" + `.
-* **Older nodes**: a node ignores fields and parameters that it does not know. To have a request below ` + "`/api/`" + ` refused instead, name the fields that
-  were added after its route in a header: ` + "`X-API-Version: 0.11; requires=labels.*,priority`" + `. A node that lacks one answers 409 with ` + "`upgrade_needed`" + `, and a
-  build that cannot check answers 409 with ` + "`version_mismatch`" + `. The names are in ` + "`node/api/compat/added.go`" + `. The command line and the Go and Python clients do this for you.
-* **Browsers**: pages of other origins are refused, unless the node was started with ` + "`--allow-origin`" + `.
+* **Bodies** are JSON objects, sent with ` + "`Content-Type: application/json`" + `. Timestamps are in milliseconds since the Unix epoch, and durations are in milliseconds.
+* **Writes** are safe to retry if they include a ` + "`requestId`" + `: within ten minutes, the mesh applies each write only once. The ID is a
+  [ULID](https://github.com/ulid/spec), for which most languages have a library. Generate a new ID for each write.
+* **Reads** reflect every previously acknowledged write, whichever node handled it. Without a quorum (a majority of the voting nodes), reads are refused
+  unless they specify ` + "`?consistency=stale`" + `.
+* **Live updates**: on endpoints that support them, a request with ` + "`Accept: text/event-stream`" + ` receives the current state and then each change, as server-sent events.
+* **Authentication**: if the mesh requires tokens, send one with each request, as ` + "`Authorization: Bearer TOKEN`" + `. Each endpoint below lists the role that it requires.
+* **Projects**: the ` + "`X-Project`" + ` header selects the project. The default is the node's own project.
+* **Compression**: documents are compressed if the request has ` + "`Accept-Encoding: gzip`" + `, unless they are small. With curl, add ` + "`--compressed`" + `.
+* **Older nodes**: a node ignores unknown fields and parameters. To make it refuse such a request under ` + "`/api/`" + ` instead, use a header to list the fields that
+  are newer than the endpoint: ` + "`X-API-Version: 0.11; requires=labels.*,priority`" + `. A node that does not support one of them returns 409 with ` + "`upgrade_needed`" + `, and a
+  build that cannot check them returns 409 with ` + "`version_mismatch`" + `. The field names are in ` + "`node/api/compat/added.go`" + `. The CLI and the Go and Python clients do this for you.
+* **Browsers**: cross-origin requests are refused unless the node was started with ` + "`--allow-origin`" + `.
 
 `
 
@@ -43,7 +43,7 @@ var explainedFields = []string{"consistency", "requestId"}
 
 const errorsHead = `## Errors
 
-A request that is refused changes nothing. The reply has a status of 400 or more and says why:
+A refused request changes nothing. The response has a status of 400 or higher, and its body describes the error:
 
 `
 
@@ -68,7 +68,7 @@ func (r description) markdown() string {
 		slices.Sort(byStatus[status])
 		fmt.Fprintf(out, "| %d | %s |\n", status, strings.Join(byStatus[status], ", "))
 	}
-	out.WriteString("\n## Documents\n\nThese are parts of the replies and bodies above.\n")
+	out.WriteString("\n## Documents\n\nThese types appear in the requests and responses above.\n")
 	for _, name := range slices.Sorted(maps.Keys(r.schemas.components)) {
 		switch t := r.schemas.types[name]; {
 		case t == nil:
@@ -92,11 +92,11 @@ func (r description) route(out *strings.Builder, e route) {
 	fmt.Fprintf(out, "### %s %s\n\n%s", e.method, strings.ReplaceAll(e.path, "...", ""), sentence(e.summary))
 	switch {
 	case e.needs == permSuper:
-		out.WriteString(" It needs the super token.")
+		out.WriteString(" Requires the super token.")
 	case e.needs.meshWide:
-		fmt.Fprintf(out, " It needs the role `%s` for all workspaces.", e.needs.role)
+		fmt.Fprintf(out, " Requires the `%s` role for all workspaces.", e.needs.role)
 	case e.needs != permOpen:
-		fmt.Fprintf(out, " It needs the role `%s`.", e.needs.role)
+		fmt.Fprintf(out, " Requires the `%s` role.", e.needs.role)
 	}
 	out.WriteString(strings.TrimRight(" "+e.notes, " ") + "\n\n")
 	if e.query != nil {
@@ -105,9 +105,9 @@ func (r description) route(out *strings.Builder, e route) {
 		out.WriteString("\n")
 	}
 	r.body(out, "Body", e.body)
-	r.body(out, "Reply", e.reply)
+	r.body(out, "Response", e.reply)
 	if e.events != nil {
-		fmt.Fprintf(out, "Live: each event has %s.\n\n", describeSchema(r.schemas.of(reflect.TypeOf(e.events))))
+		fmt.Fprintf(out, "Live updates: each event contains %s.\n\n", describeSchema(r.schemas.of(reflect.TypeOf(e.events))))
 	}
 }
 

@@ -78,13 +78,13 @@ var openAPI = sync.OnceValue(func() description {
 	return description{schemas: s, document: object{
 		"openapi": "3.1.0",
 		"info": object{"title": "Coflux", "version": fullVersion, "license": object{"name": "Apache-2.0", "identifier": "Apache-2.0"},
-			"description": "The HTTP interface of every node. The page /docs/http explains it."},
+			"description": "The HTTP API that every node serves. See /docs/http for the documentation."},
 		"servers":  []object{{"url": "/"}},
 		"security": []object{{"token": []string{}}, {}}, // the empty one is for a mesh that needs no tokens
 		"tags":     tags,
 		"paths":    paths,
 		"components": object{"schemas": s.components, "securitySchemes": object{"token": object{"type": "http", "scheme": "bearer"}}, "parameters": object{"project": object{"name": "X-Project", "in": "header", "schema": object{"type": "string"},
-			"description": "The project that is meant; if it is left out, the node's own."}}},
+			"description": "The project to use. Defaults to the node's own project."}}},
 	}}
 })
 
@@ -132,21 +132,21 @@ func (s *schemas) operation(r route, tag string) object {
 }
 
 func (s *schemas) responses(r route) object {
-	refusal := object{"description": "Refused, or failed.", "content": object{"application/json": object{"schema": s.of(reflect.TypeFor[apitype.Error]())}}}
+	refusal := object{"description": "The request was refused or failed.", "content": object{"application/json": object{"schema": s.of(reflect.TypeFor[apitype.Error]())}}}
 	switch {
 	case r.reply == nil:
-		return object{"204": object{"description": "Done."}, "default": refusal}
+		return object{"204": object{"description": "Success."}, "default": refusal}
 	case r.reply == content(""):
-		return object{"200": object{"description": "It is there."}, "default": object{"description": "It is not there, or cannot be found now."}}
+		return object{"200": object{"description": "The resource exists."}, "default": object{"description": "The resource does not exist or is currently unavailable."}}
 	case r.reply == content("websocket"):
-		return object{"101": object{"description": "The connection becomes a WebSocket."}, "default": refusal}
+		return object{"101": object{"description": "The connection is upgraded to a WebSocket."}, "default": refusal}
 	}
 	body := s.content(r.reply)
 	if r.events != nil {
-		body["text/event-stream"] = object{"schema": object{"type": "string", "contentMediaType": "application/json", "description": "Each event has data of this form.",
+		body["text/event-stream"] = object{"schema": object{"type": "string", "contentMediaType": "application/json", "description": "The data of each event matches this schema.",
 			"contentSchema": s.of(reflect.TypeOf(r.events))}}
 	}
-	return object{"200": object{"description": "The reply.", "content": body}, "default": refusal}
+	return object{"200": object{"description": "Success.", "content": body}, "default": refusal}
 }
 
 func (s *schemas) content(value any) object {

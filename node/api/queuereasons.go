@@ -9,7 +9,8 @@ import (
 )
 
 // reasons explains why executions cannot start even though slots are free. It caches the result for
-// each run.
+// each run. Reasons depend on the sessions rather than on the execution's row, so they are
+// recomputed for each document, and a stream resends a step when its reason changes.
 type reasons struct {
 	view *state.View
 	why  *scheduler.Why
@@ -58,7 +59,7 @@ func (r reasons) ofRun(id string) []string {
 }
 
 // questionsOf returns the open inputs that a run is waiting for, including those of the workflows
-// that it called.
+// that it called. A user who is waiting for the run needs to see those too.
 func questionsOf(v *state.View, run string) (ids []string) {
 	seen := map[string]bool{run: true}
 	for runs := []string{run}; len(runs) > 0; runs = runs[1:] {

@@ -59,6 +59,11 @@ func (s *Server) checkWebhook(w http.ResponseWriter, r *http.Request) error {
 }
 
 // callWebhook authenticates the sender and starts the webhook's workflow.
+//
+// The node authenticates the sender, because only nodes can decrypt the secret; the leader checks
+// that the secret has not changed since. The node also extracts the delivery ID, so the options for
+// its location and for the signature scheme require schema 3, which ensures that no node in the
+// mesh would ignore them.
 func (s *Server) callWebhook(w http.ResponseWriter, r *http.Request) error {
 	v, h, err := s.findWebhook(r)
 	if err != nil {

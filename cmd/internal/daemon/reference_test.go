@@ -16,7 +16,7 @@ var update = flag.Bool("update", false, "regenerate the reference")
 
 const referenceHead = `# Configuration
 
-These are the settings of a node. Each one is a flag of ` + "`coflux-node`" + `, a variable, and a key of a TOML file:
+This page lists the node settings. Each can be set as a ` + "`coflux-node`" + ` flag, an environment variable, or a key in a TOML file:
 
 ` + "```sh" + `
 coflux-node --http-port 8000 --repo shop.flows --repo shop.reports
@@ -32,11 +32,11 @@ reload = true
 drain-timeout = "5m"
 ` + "```" + `
 
-A flag wins over a variable, and a variable over the file. The packages for Debian and Red Hat run the node as a service that reads
-` + "`/etc/coflux/node.toml`" + `. A key that does not exist, or a value that does not fit, ends the node with status 64 and a sentence that says what is wrong.
+Flags take precedence over environment variables, which take precedence over the file. The Debian and Red Hat packages run the node as a service that reads
+` + "`/etc/coflux/node.toml`" + `. If a key is unknown or a value is invalid, the node prints an error message and exits with status 64.
 
-The secret of the mesh and join tokens are not among them: they come from the variables ` + "`COFLUX_MESH_SECRET` and `COFLUX_JOIN_TOKEN`" + `, or from the files that
-` + "`secret-file` and `join-token-file`" + ` name. [Security](security.md) explains both.
+The mesh secret and join tokens are not settings: they are read from the environment variables ` + "`COFLUX_MESH_SECRET` and `COFLUX_JOIN_TOKEN`" + `, or from the files specified by
+` + "`secret-file` and `join-token-file`" + `. [Security](security.md) explains both.
 `
 
 // TestReference compares node/docs/configuration.md with the flags of a node.
@@ -65,7 +65,7 @@ func TestReference(t *testing.T) {
 	out.WriteString("\n## coflux-node recover\n\n" + reference.Prose(fmt.Sprintf(recoverHelp, "  coflux-node recover")) + "\n" + reference.Flags(flaghelp.Visible(o.flags)))
 	out.WriteString("\n## coflux-node init\n\n" + reference.Prose(fmt.Sprintf(initHelp, "  coflux-node init")) + "\n" + reference.Flags(flaghelp.Visible(newInitOptions().flags)))
 	out.WriteString("\n## coflux-node check-upgrade\n\n" + strings.TrimRight(reference.Prose(fmt.Sprintf(checkUpgradeHelp, "  coflux-node check-upgrade")), "\n") + "\n")
-	text := strings.ReplaceAll(out.String(), "`"+s.cfg.Name+"`", "the name of the host")
+	text := strings.ReplaceAll(out.String(), "`"+s.cfg.Name+"`", "the hostname")
 	reference.CheckUpToDate(t, "configuration.md", text, "./cmd/internal/daemon -run TestReference", *update)
 }
 
@@ -92,7 +92,7 @@ func sentence(usage string) string {
 
 func defaultOf(f *pflag.Flag) string {
 	if f.Name == "concurrency" { // the default depends on the machine
-		return " Default: the number of processors + 4, at most 32."
+		return " Default: the number of CPUs + 4, at most 32."
 	}
 	return reference.Default(f)
 }

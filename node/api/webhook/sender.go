@@ -137,6 +137,7 @@ type Delivery struct {
 }
 
 // defaultIDs lists the locations of the delivery id for all senders. A signed id comes first.
+// The list must never change, because nodes of all versions have to find the same ID in a request.
 var defaultIDs = []string{"header:Webhook-Id", "header:Idempotency-Key", "header:X-GitHub-Delivery"}
 
 // Identify returns the id and the kind of a request. It fails if the request has no id at the

@@ -1,4 +1,5 @@
-# Alerts for Prometheus. Name this file under rule_files, and scrape any or all nodes of the mesh under the job "coflux".
+# Prometheus alerting rules. List this file under rule_files, and scrape any or all nodes of the
+# mesh with the job name "coflux".
 groups:
   - name: coflux
     rules:
@@ -6,22 +7,22 @@ groups:
         expr: max(coflux_node_leader) == 0
         for: 1m
         annotations:
-          summary: No node leads the mesh, so nothing new begins. Look at 'coflux nodes' and start the missing nodes again.
+          summary: The mesh has no leader, so no new work can start. Check 'coflux nodes' and restart the missing nodes.
       - alert: CofluxNoSpareNode
         expr: max(coflux_survivable_losses) < 1
         for: 15m
         annotations:
-          summary: The mesh does not survive the loss of another node. 'coflux nodes' says what to do.
+          summary: The mesh cannot tolerate another node failure. Run 'coflux nodes' for next steps.
       - alert: CofluxNodeDown
         expr: up{job="coflux"} == 0
         for: 5m
         annotations:
-          summary: "{{ $labels.instance }} does not answer."
+          summary: "{{ $labels.instance }} is not responding."
       - alert: CofluxQueueStuck
         expr: max(coflux_queue_oldest_seconds) > 900
         for: 5m
         annotations:
-          summary: An execution has been ready for 15 minutes and was given to no node. 'coflux queue' says why.
+          summary: An execution has been ready for 15 minutes but has not been assigned to a node. Run 'coflux queue' to see why.
       - alert: CofluxRunsFail
         expr: max without (instance) (increase(coflux_runs_ended_total{outcome=~"failed|abandoned"}[15m])) > 0
         annotations:
@@ -35,8 +36,8 @@ groups:
         expr: rate(coflux_node_commit_seconds_sum[5m]) / rate(coflux_node_commit_seconds_count[5m]) > 0.1
         for: 10m
         annotations:
-          summary: "Decisions of the leader take more than 0.1 s. Look at the disks (coflux_node_raft_append_seconds) and the network."
+          summary: "The leader's decisions take more than 0.1 s to commit. Check the disks (coflux_node_raft_append_seconds) and the network."
       - alert: CofluxDiverged
         expr: coflux_node_diverged == 1
         annotations:
-          summary: "{{ $labels.instance }} has another state than the other nodes, which is a bug. Keep its data directory and report it."
+          summary: "The state of {{ $labels.instance }} has diverged from the other nodes, which is a bug. Keep its data directory and report the bug."

@@ -42,7 +42,7 @@ SECTIONS = {
         "StreamSuperseded",
         "InputDismissed",
     ],
-    "Questions to people": ["Prompt", "Input", "ModelSchema"],
+    "Approvals and questions": ["Prompt", "Input", "ModelSchema"],
     "Files": ["File", "asset", "Asset", "AssetEntry", "AssetMetadata"],
     "Logs and metrics": [
         "log_debug",

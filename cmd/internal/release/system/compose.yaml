@@ -1,5 +1,6 @@
-# Three nodes on one machine, for a try: podman compose up (or docker compose up). The page is at http://localhost:7777.
-# ./code holds the module flow.py. COFLUX_MESH_SECRET has to be set: export COFLUX_MESH_SECRET=$(openssl rand -hex 32)
+# Try out three nodes on one machine: podman compose up (or docker compose up). The web UI is at
+# http://localhost:7777. Put the module flow.py in ./code. COFLUX_MESH_SECRET must be set:
+#   export COFLUX_MESH_SECRET=$(openssl rand -hex 32)
 x-node: &node
   build: {context: ., dockerfile: Containerfile}
   environment: {COFLUX_MESH_SECRET: "${COFLUX_MESH_SECRET:?}"}

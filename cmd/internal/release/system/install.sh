@@ -1,14 +1,14 @@
 #!/bin/sh
-# Installs the programs of coflux-node from a release, after it has compared the archive with its checksum.
+# Installs the coflux-node binaries from a release, after verifying the archive's checksum.
 set -eu
 
 usage() {
 	cat <<END
 Usage: sh install.sh [--from FOLDER|URL] [--to FOLDER]
 
-  --from  where SHA256SUMS and the archives are. If not given: the folder of this script if it has them, otherwise
-          $latest
-  --to    where the programs go. If not given: ~/.local/bin, or /usr/local/bin for root
+  --from  location of SHA256SUMS and the archives. Default: this script's folder if it contains
+          them, otherwise $latest
+  --to    installation folder. Default: ~/.local/bin, or /usr/local/bin for root
 END
 }
 
@@ -17,7 +17,7 @@ fail() {
 	exit 1
 }
 
-# fetch NAME copies a file of the release into the scratch folder.
+# fetch NAME copies a release file into the scratch directory.
 fetch() {
 	case $from in
 	http://* | https://*)
@@ -26,11 +26,11 @@ fetch() {
 		elif command -v wget >/dev/null; then
 			wget -q -O "$scratch/$1" "$from/$1"
 		else
-			fail "downloads need curl or wget: install one of them, or give a folder with --from"
+			fail "downloads need curl or wget: install one of them, or pass a local folder to --from"
 		fi
 		;;
 	*) cp -- "$from/$1" "$scratch/$1" 2>/dev/null ;;
-	esac || fail "$from/$1 cannot be read: check --from, which names a folder or an address with the files of a release"
+	esac || fail "$from/$1 cannot be read: check --from, which must be a folder or URL that contains the release files"
 }
 
 checksum() {
@@ -65,27 +65,27 @@ main() {
 	fetch SHA256SUMS
 	line=$(grep -E "^[0-9a-f]{64}  coflux-[0-9A-Za-z.-]+-$system-$processor\.tar\.gz\$" "$scratch/SHA256SUMS") ||
 		fail "$from/SHA256SUMS lists no archive for this machine, which is $system-$processor: check --from"
-	[ "$(echo "$line" | wc -l)" -eq 1 ] || fail "$from/SHA256SUMS lists several versions for this machine: give each release a folder of its own"
+	[ "$(echo "$line" | wc -l)" -eq 1 ] || fail "$from/SHA256SUMS lists several versions for this machine: put each release in its own folder"
 	archive=${line##* }
 	fetch "$archive"
 	[ "$(checksum <"$scratch/$archive")" = "${line%% *}" ] ||
 		fail "$from/$archive does not match its checksum, so nothing was installed: fetch it again"
 	tar -xzf "$scratch/$archive" -C "$scratch"
 
-	{ mkdir -p -- "$to" 2>/dev/null && [ -w "$to" ]; } || fail "$to cannot be written: name another folder with --to, or use sudo"
+	{ mkdir -p -- "$to" 2>/dev/null && [ -w "$to" ]; } || fail "$to cannot be written: choose another folder with --to, or use sudo"
 	to=$(CDPATH='' cd -- "$to" && pwd)
 	for program in coflux coflux-node; do
 		file=$scratch/${archive%.tar.gz}/$program
 		[ -f "$file" ] || continue # macOS has the client only
 		# A program that is running cannot be overwritten, but it can be replaced.
 		{ cp "$file" "$to/.$program.new" && chmod 755 "$to/.$program.new" && mv -f "$to/.$program.new" "$to/$program"; } ||
-			{ rm -f "$to/.$program.new" && fail "$to/$program cannot be written: the line above says why"; }
+			{ rm -f "$to/.$program.new" && fail "$to/$program cannot be written: see the error above"; }
 		echo "Installed $to/$program"
 	done
 	"$to/coflux" version
 	found=$(command -v coflux) || found=
-	[ "$found" = "$to/coflux" ] || echo "Your shell does not find these programs yet. This changes that: export PATH=\"$to:\$PATH\""
+	[ "$found" = "$to/coflux" ] || echo "Your shell does not find these programs yet. To fix this, run: export PATH=\"$to:\$PATH\""
 }
 
-# The last line, so that half a download does nothing.
+# Call main on the last line, so that a partially downloaded script does nothing.
 main "$@"

@@ -1,4 +1,5 @@
-# The packages for Debian and Red Hat, by https://nfpm.goreleaser.com. The release command sets the variables.
+# The Debian and Red Hat packages, built with https://nfpm.goreleaser.com. The release command sets
+# the environment variables.
 name: coflux-node
 arch: ${PROCESSOR}
 platform: linux

@@ -10,9 +10,9 @@ if ! getent passwd coflux-run >/dev/null; then
 fi
 if [ -d /run/systemd/system ]; then
 	systemctl daemon-reload
-	# Debian's tool asks the policy of the machine (policy-rc.d) first. Others do not have it.
+	# deb-systemd-invoke honors the local policy (policy-rc.d). Only Debian-based systems have it.
 	"$(command -v deb-systemd-invoke || echo systemctl)" try-restart coflux-node.service
 fi
 if ! [ -e /var/lib/coflux/data ]; then
-	echo "coflux-node: say in /etc/coflux/node.toml what this machine runs, then: systemctl enable --now coflux-node"
+	echo "coflux-node: configure this machine's modules in /etc/coflux/node.toml, then run: systemctl enable --now coflux-node"
 fi

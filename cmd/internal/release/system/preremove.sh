@@ -1,5 +1,6 @@
 #!/bin/sh
-# Runs before the package is removed, or replaced by another version, which goes on with the running service.
+# Runs before the package is removed or replaced by another version. In the latter case, the service
+# is left running.
 set -e
 case "$1" in
 remove | purge | 0)
