@@ -212,7 +212,7 @@ func (s schemaNode) kind() string {
 const genericDescription = "what its schema describes"
 
 var kinds = map[string]string{
-	"boolean": "true or false", "integer": "an integer", "number": "a number", "string": "text", "null": "null", "array": "a list",
+	"boolean": "true or false", "integer": "a whole number", "number": "a number", "string": "text", "null": "null", "array": "a list",
 	"object": "an object", "string date": "a date like 2026-12-31", "string time": "a time like 10:00",
 }
 
