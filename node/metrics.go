@@ -39,7 +39,7 @@ const (
 )
 
 var metricDefs = []metricDef{
-	{"coflux_survivable_losses", "Number of additional node failures that the whole mesh can currently survive, as reported by 'coflux nodes'. Also 0 when there is no majority.", gauge, nil,
+	{"coflux_survivable_losses", "Number of additional node failures that can currently be tolerated across the mesh, as reported by 'coflux nodes'. Also 0 when there is no majority.", gauge, nil,
 		func(n *snapshot) []value {
 			ctx, cancel := context.WithTimeout(context.Background(), 2*members.LeaderTimeout)
 			defer cancel()

@@ -96,8 +96,8 @@ func TestPrometheusMetrics(t *testing.T) {
 			if _, meshWide := want[name]; meshWide {
 				got[name] = total(f)
 			}
-			if meshWide := strings.Contains(f.GetHelp(), "whole mesh"); strings.HasPrefix(name, "coflux_") && meshWide == strings.HasPrefix(name, "coflux_node_") {
-				t.Errorf("%s: either the name must start with coflux_node_ or the help must mention the whole mesh: %q", name, f.GetHelp())
+			if meshWide := strings.Contains(f.GetHelp(), "across the mesh"); strings.HasPrefix(name, "coflux_") && meshWide == strings.HasPrefix(name, "coflux_node_") {
+				t.Errorf("%s: either the name must start with coflux_node_ or the help must say \"across the mesh\": %q", name, f.GetHelp())
 			}
 		}
 		if diff := cmp.Diff(want, got); diff != "" {

@@ -42,7 +42,7 @@ var (
 	runsDesc = prometheus.NewDesc("coflux_runs", "Unfinished runs across the mesh, by state: scheduled for later, waiting for something else, queued for a free slot, running.",
 		[]string{"state"}, nil)
 	executionsDesc = prometheus.NewDesc("coflux_executions", "Unfinished executions across the mesh, by the same states as coflux_runs.", []string{"state"}, nil)
-	queueAgeDesc   = prometheus.NewDesc("coflux_queue_oldest_seconds", "How long the oldest queued execution in the mesh has been ready to run. Paused workspaces are excluded.", nil, nil)
+	queueAgeDesc   = prometheus.NewDesc("coflux_queue_oldest_seconds", "How long the oldest queued execution across the mesh has been ready to run. Paused workspaces are excluded.", nil, nil)
 	slotsDesc      = prometheus.NewDesc("coflux_slots", "Slots of all connected nodes and workers across the mesh.", nil, nil)
 	sessionsDesc   = prometheus.NewDesc("coflux_sessions", "Agents that run tasks across the mesh, by state: connected, silent (unreachable), draining.", []string{"state"}, nil)
 )
