@@ -162,7 +162,7 @@ func TestTwoOfThreeBecomeActive(t *testing.T) {
 		n := c.nodes[0]
 		n.start()
 		time.Sleep(10 * replayGrace)
-		if _, err := n.host.stream.Dial("n1", time.Second); err == nil || !strings.Contains(err.Error(), "takes no part") {
+		if _, err := n.host.stream.Dial("n1", time.Second); err == nil || !strings.Contains(err.Error(), "this node is passive") {
 			t.Fatalf("a passive voter did not refuse to dial a peer: %v", err)
 		}
 		caller := testerTransport(c, n)

@@ -59,8 +59,8 @@ func TestDeploymentErrors(t *testing.T) {
 	}{
 		"a path that leads out":        {rawBundle(t, tar.Header{Name: "../evil.py"}), "null", `the path \"../evil.py\", which points outside`},
 		"a link that leads out":        {rawBundle(t, tar.Header{Name: "link", Linkname: "/etc"}), "null", `the link \"link\" in the bundle points outside`},
-		"half a bundle":                {good[:len(good)/2], "null", "damaged"},
-		"not a bundle":                 {[]byte("import coflux"), "null", "damaged"},
+		"half a bundle":                {good[:len(good)/2], "null", "is corrupt"},
+		"not a bundle":                 {[]byte("import coflux"), "null", "is corrupt"},
 		"without the module":           {rawBundle(t, tar.Header{Name: "other.py"}), "null", "shop"},
 		"a syntax error in the code":   {code("def pay(:"), "null", "shop.py"},
 		"the import kills the process": {code("import os; os._exit(3)"), "null", "shop"},

@@ -76,10 +76,10 @@ func TestJoinByToken(t *testing.T) {
 		edit        func(*Config)
 		want        string
 	}{
-		{"used up", token, nil, ""},
+		{"used up", token, nil, "has already been used by its maximum number of machines"},
 		{"unknown", trust.NewToken(trust.JoinPrefix, first.keys.Mesh()).Text(), nil, "is unknown or has expired; create a new token with 'coflux join-token'"},
 		{"of another mesh", foreign, nil, "belongs to a different mesh than the join token"},
-		{"for a node of another mesh", foreign, func(c *Config) { c.DataDir = joined.DataDir }, "is for a different mesh than the data directory"},
+		{"for a node of another mesh", foreign, func(c *Config) { c.DataDir = joined.DataDir }, "is for a different mesh than the one that data directory"},
 		{"no token", "cflx_abc", nil, "COFLUX_JOIN_TOKEN does not contain a join token: it is a token for a user or program"},
 		{"without --join", token, func(c *Config) { c.Join = nil }, "requires --join"},
 		{"from a file", "", func(c *Config) { c.JoinTokenFile = file }, ""},

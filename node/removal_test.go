@@ -128,6 +128,6 @@ func TestRemovalIsCancelled(t *testing.T) {
 			return n.removal.Ready() && n.removal.Waiting()[id] != ""
 		})
 		mustDecide(t, n, &scheduler.KeepMember{ID: id})
-		testkit.Eventually(t, time.Minute, "the progress of its removal cancelled", func() bool { return !n.removal.Ready() && n.removal.Waiting()[id] == "" })
+		testkit.Eventually(t, time.Minute, "its removal is cancelled", func() bool { return !n.removal.Ready() && n.removal.Waiting()[id] == "" })
 	}
 }

@@ -93,7 +93,7 @@ func TestRotateSecret(t *testing.T) {
 		t.Error("a dialer with the old secret accepts a node")
 	}
 	late := Config{DataDir: t.TempDir(), Join: []string{nodes[0].GossipAddress()}, JoinToken: join}
-	if err := Join(t.Context(), late, hclog.NewNullLogger()); err == nil || !strings.Contains(err.Error(), "been rotated since") {
+	if err := Join(t.Context(), late, hclog.NewNullLogger()); err == nil || !strings.Contains(err.Error(), "has since been rotated") {
 		t.Errorf("joining with a token from before the rotation: %v", err)
 	}
 

@@ -37,7 +37,7 @@ func TestSchedulePinnedToNodeID(t *testing.T) {
 	submit := submitRun(workspace, r.now)
 	submit.Requires = state.Tags{"node": {"node-A"}}
 	e := r.execution(r.ok(submit).ExecutionID)
-	want := "no node that serves the workflow m/flow provides node:db.1 (node-A); there is node:db-1"
+	want := "no node that serves the workflow m/flow provides node:db.1 (node-A); available: node:db-1"
 	if got := NoSession(r.store.View(), e.Class()); e.Session != "" || got != want {
 		t.Errorf("on %q: %s", e.Session, got)
 	}

@@ -80,11 +80,11 @@ func TestNewFeatureWaitsForEveryNode(t *testing.T) {
 		}
 		r.schema(1)
 	}
-	refused("b (0.1.0), c, the worker w1")
+	refused("b (0.1.0), c, worker w1")
 	r.ok(&SeeMember{ID: "N2", Name: "b", Version: "0.3.0", Schema: 3})
-	refused("c, the worker w1")
+	refused("c, worker w1")
 	r.ok(&SeeMember{ID: "N3", Name: "c", Version: "0.2.0", Schema: 2})
-	refused("the worker w1")
+	refused("worker w1")
 	r.ok(&LoseSession{Session: "S"})
 	r.ok(pause)
 	r.schema(2)

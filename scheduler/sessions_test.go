@@ -145,7 +145,7 @@ func TestLostSessionIsFencedAndItsWorkAbandoned(t *testing.T) {
 	if got != [4]string{"abandoned", "abandoned", "value", "none"} {
 		t.Errorf("results %v", got)
 	}
-	if e := r.execution(root); !strings.HasPrefix(e.Result.Reason, "lease; retries=") || e.Node != "node-S1" {
+	if e := r.execution(root); !strings.HasPrefix(e.Result.Reason, "lease; with retries=") || e.Node != "node-S1" {
 		t.Errorf("execution is %+v %+v", e, e.Result)
 	}
 	if r.sessionState("S1") != "gone" || r.sessionState("S2") != "open" {

@@ -102,10 +102,10 @@ func TestWhyNoSessionFits(t *testing.T) {
 			r.tagged("S1", "", "")
 			r.ok(&UpdateSession{Session: "S1", Targets: []state.DeclaredTarget{{Module: "m", Name: "other", Type: state.TypeTask}}})
 		}},
-		"the only nodes that serve " + flow + " are being stopped":                     {"", func(r *rig) { r.tagged("S1", "", ""); r.drains("S1") }},
-		"no node that serves " + flow + " provides gpu:a; there is gpu:b":              {"gpu:a", func(r *rig) { r.tagged("S1", "gpu:b", "") }},
-		"no node that serves " + flow + " provides gpu:a or gpu:b; there is region:eu": {"gpu:a gpu:b region:eu", func(r *rig) { r.tagged("S1", "region:eu", "") }},
-		"no node that serves " + flow + " provides all of gpu:a and region:eu":         {"gpu:a region:eu", func(r *rig) { r.tagged("S1", "region:eu", ""); r.tagged("S2", "gpu:a", "") }},
+		"the only nodes that serve " + flow + " are being stopped":                       {"", func(r *rig) { r.tagged("S1", "", ""); r.drains("S1") }},
+		"no node that serves " + flow + " provides gpu:a; available: gpu:b":              {"gpu:a", func(r *rig) { r.tagged("S1", "gpu:b", "") }},
+		"no node that serves " + flow + " provides gpu:a or gpu:b; available: region:eu": {"gpu:a gpu:b region:eu", func(r *rig) { r.tagged("S1", "region:eu", "") }},
+		"no node that serves " + flow + " provides all of gpu:a and region:eu":           {"gpu:a region:eu", func(r *rig) { r.tagged("S1", "region:eu", ""); r.tagged("S2", "gpu:a", "") }},
 		"the nodes that serve " + flow + " accept only work that requires their tags (--accepts), but this requires none": {"",
 			func(r *rig) { r.tagged("S1", "", "gpu:a") }},
 		"the nodes that serve " + flow + " and provide gpu:a accept only work that requires other tags too (--accepts)": {"gpu:a",

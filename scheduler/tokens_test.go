@@ -178,7 +178,7 @@ func TestRequestsNeedTheirWorkspace(t *testing.T) {
 	limited := r.token(nil, RoleAdmin, "p", "dev", "dev/*")
 	for name, make := range requests {
 		reply := r.step(&Asked{*limited, make(prod)})[0]
-		if reply.Err == nil || reply.Err.Code != CodeForbidden || !strings.Contains(reply.Err.Message, "dev, dev/* of the project p") {
+		if reply.Err == nil || reply.Err.Code != CodeForbidden || !strings.Contains(reply.Err.Message, "dev, dev/* in project p") {
 			t.Errorf("%s in another workspace: %+v %v", name, reply.Answer, reply.Err)
 		}
 	}

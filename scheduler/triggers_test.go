@@ -156,7 +156,7 @@ func TestNewCodeKeepsTriggerState(t *testing.T) {
 		t.Errorf("%+v", got)
 	}
 	// A client may register any definition, so no node polls a trigger that is not in its own code.
-	if candidates, why, _ := PollCandidates(r.store.View(), r.trigger()); len(candidates) > 0 || !strings.Contains(why, "different code") {
+	if candidates, why, _ := PollCandidates(r.store.View(), r.trigger()); len(candidates) > 0 || !strings.Contains(why, "do not have the latest code") {
 		t.Errorf("%d sessions may poll: %s", len(candidates), why)
 	}
 }

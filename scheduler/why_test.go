@@ -21,13 +21,13 @@ func TestWhy(t *testing.T) {
 		after  func(r *rig, root, child string)
 		want   []string
 	}{
-		"it is running": {want: []string{"running R:2 runs on S1"}},
+		"it is running": {want: []string{"running R:2 is running on S1"}},
 		"its node is out of contact": {after: func(r *rig, _, _ string) { r.ok(&NoteContact{Session: "S1", Silent: 1}) },
 			want: []string{"running R:2 is on S1, which is out of contact", "coflux nodes lost S1"}},
 		"a full limit": {limits: []state.DeclaredLimit{db}, busy: func(r *rig, root string) { r.calls(root, 50, 1) },
-			want: []string{"queued R:3 is queued: the limit of 'db' is full: at most 1", "coflux concurrency set", "held by R:2:1"}},
+			want: []string{"queued R:3 is queued: the limit of 'db' is full: executions that need it can run at most 1 at a time", "coflux concurrency set", "held by R:2:1"}},
 		"an exhausted rate limit": {limits: []state.DeclaredLimit{rated("api", 1, 900_000)}, busy: func(r *rig, root string) { r.calls(root, 50, 1) },
-			want: []string{"queued R:3 is queued: the rate limit of 'api' has been reached: at most 1 executions that need it can start per 15 minutes", "The next one starts at 2023-11-14 22:28:20 UTC, held by ,"}},
+			want: []string{"queued R:3 is queued: the rate limit of 'api' has been reached: executions that need it can start at a rate of at most 1 per 15 minutes", "The next one starts at 2023-11-14 22:28:20 UTC, held by ,"}},
 		"a rate limit with other waiters": {limits: []state.DeclaredLimit{rated("api", 2, 60_000)}, busy: func(r *rig, root string) { r.calls(root, 50, 1, 2, 3, 4) },
 			want: []string{"The next one starts at 2023-11-14 22:14:20 UTC, and the last of the 3 waiting at about 2023-11-14 22:15:20 UTC"}},
 		"a limit of zero": {limits: []state.DeclaredLimit{db}, busy: func(r *rig, root string) {
@@ -66,7 +66,7 @@ func TestWhy(t *testing.T) {
 			r.ok(valueOf("S1", child, "1"))
 			r.ok(write("S1", child, 0, 0, 3, ""))
 			r.ok(&AddDependency{Session: "S1", Execution: root, On: []string{id, "Rnone:1_0"}})
-		}, want: []string{"running R:1 runs on S1 and reads stream R:2_0 (items so far: 3)", "running R:2 has returned on S1 and is writing stream R:2_0 (items so far: 3). Without a buffer"}},
+		}, want: []string{"running R:1 is running on S1 and reading stream R:2_0 (items so far: 3)", "running R:2 has returned on S1 and is writing stream R:2_0 (items so far: 3). Without a buffer"}},
 		"it has finished": {after: func(r *rig, root, child string) {
 			r.ok(valueOf("S1", child, "1"))
 			r.ok(valueOf("S1", root, "1"))
@@ -153,7 +153,7 @@ func TestWhyResources(t *testing.T) {
 	r.checkWhy(first, "queued R:2 is queued: no node that serves the task m/task has gpu=2, which it needs: S1 has gpu=1, held by , others 0")
 	r.offering("S2", amounts(t, "gpu=2"), state.Amounts{"gpu": 2 * state.One})
 	r.step()
-	r.checkWhy(first, "running R:2 runs on S2")
+	r.checkWhy(first, "running R:2 is running on S2")
 	second := r.ok(call("S2", first, 1)).ExecutionID
 	r.checkWhy(second, "queued R:3 is queued: it needs gpu=2, but other executions are using gpu=2 of 2 on S2, held by R:2:1, others 0, forever false")
 	r.ok(&AddDependency{Session: "S2", Execution: first, On: []string{second}})

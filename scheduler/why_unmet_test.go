@@ -101,7 +101,7 @@ func TestRunWaitingForNodeIsReportedAsMissed(t *testing.T) {
 	serve("a", state.Amounts{"cpus": state.One}, nil)
 	r.at("12:10:00")
 	r.wantNotifications(r.notifications(strandedGracePeriod - 1))
-	r.wantNotifications(r.notifications(1), "1 missed m/flow s the run of schedule s waits: no node that serves the workflow m/flow has cpus=1, which it needs: S1 has none")
+	r.wantNotifications(r.notifications(1), "1 missed m/flow s the run of schedule s is waiting: no node that serves the workflow m/flow has cpus=1, which it needs: S1 has none")
 	r.wantNotifications(r.notifications(60_000))
 
 }
@@ -116,8 +116,8 @@ func TestUnmet(t *testing.T) {
 	}{
 		"all available":  {"cpu=4", state.Amounts{"cpu": 4 * state.One}, "disk:ssd", ""},
 		"too much":       {"cpu=4", state.Amounts{"cpu": 5 * state.One}, "", "no node that serves the task m/task has cpu=5, which it needs: S1 has cpu=4"},
-		"a typo":         {"cpu=4", state.Amounts{"cpus": state.One}, "", "no node that serves the task m/task has cpus=1, which it needs: S1 has none; there is cpu"},
-		"a typo in tags": {"cpu=4", nil, "disc:ssd", "no node that serves the task m/task provides disc:ssd; there is disk:ssd"},
+		"a typo":         {"cpu=4", state.Amounts{"cpus": state.One}, "", "no node that serves the task m/task has cpus=1, which it needs: S1 has none; available: cpu"},
+		"a typo in tags": {"cpu=4", nil, "disc:ssd", "no node that serves the task m/task provides disc:ssd; available: disk:ssd"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -25,7 +25,7 @@ func TestNamedArgumentsAreSubmitted(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if w := ask(s, "POST", "/api/submit_workflow", string(text)); w.Code != 400 || !strings.Contains(w.Body.String(), `"hint":"it is ship(item, who = None)"`) {
+	if w := ask(s, "POST", "/api/submit_workflow", string(text)); w.Code != 400 || !strings.Contains(w.Body.String(), `"hint":"the signature is ship(item, who = None)"`) {
 		t.Errorf("%d %s", w.Code, w.Body)
 	}
 }

@@ -57,7 +57,7 @@ func TestForwardingToOlderNode(t *testing.T) {
 	body := `{"workspaceId":"` + w + `","module":"m","target":"t","arguments":[],`
 	before := leader.store.Index()
 	rep := ask(lagging, "POST", "/api/submit_workflow", body+`"labels":{"a":"b"}}`)
-	if rep.Code != 409 || !strings.Contains(rep.Body.String(), "the node beta, which runs an older version that does not support labels") || leader.store.Index() != before {
+	if rep.Code != 409 || !strings.Contains(rep.Body.String(), "node beta, which runs an older version that does not support labels") || leader.store.Index() != before {
 		t.Errorf("a field that the leader lacks: %d %s", rep.Code, rep.Body)
 	}
 	if rep := ask(lagging, "POST", "/api/submit_workflow", body+`"priority":7}`); rep.Code != 200 || leader.store.Index() != before+1 {

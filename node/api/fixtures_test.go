@@ -299,7 +299,7 @@ var notAccepted = map[string]string{
 	"POST /api/lose_node":        "the node is in contact",
 	"POST /api/open_link":        "it is not the token of a link",
 	"POST /api/rotate_epoch":     "needs the super token",
-	"needs the super token":      "likewise",
+	"POST /api/rotate_logs":      "likewise",
 }
 
 // Each route accepts a request with only the fields that its description requires.

@@ -37,7 +37,7 @@ func TestWorkflowSuggestions(t *testing.T) {
 		t.Errorf("%d %s", rep.Code, rep.Body)
 	}
 	m.openSession("s9", scheduler.WorkerPrefix+"9", "gpu-box") // it registers before it declares anything
-	if rep := ask(s, "GET", "/topics/workspaces/"+w+"/workflows/new/flow", ""); rep.Code != 503 || !strings.Contains(rep.Body.String(), "the worker gpu-box is still importing module new") {
+	if rep := ask(s, "GET", "/topics/workspaces/"+w+"/workflows/new/flow", ""); rep.Code != 503 || !strings.Contains(rep.Body.String(), "worker gpu-box is still importing module new") {
 		t.Errorf("%d %s", rep.Code, rep.Body)
 	}
 }

@@ -40,7 +40,7 @@ func TestTags(t *testing.T) {
 	if diff := cmp.Diff(map[string][]string{"gpu": {"true"}, "cpu": {"false"}, "region": {"eu"}, "disk": {"nvme", "ssd"}}, entry.Requires); diff != "" {
 		t.Error(diff)
 	}
-	if entry.Reason == nil || *entry.Reason != "no node that serves the workflow m/t provides cpu:false; there is region:eu" {
+	if entry.Reason == nil || *entry.Reason != "no node that serves the workflow m/t provides cpu:false; available: region:eu" {
 		t.Errorf("the reason is %v", entry.Reason)
 	}
 	var sessions map[string]apitype.Session

@@ -156,7 +156,7 @@ func TestWebhookRepeatsAndLimits(t *testing.T) {
 		time.Sleep(20 * time.Second)
 		h.checkResponse(h.call(order), 202, "")
 		rep := h.call(order, "Idempotency-Key", "b")
-		if h.checkResponse(rep, 429, "2 a minute"); rep.Header().Get("Retry-After") != "40" {
+		if h.checkResponse(rep, 429, "2 per minute"); rep.Header().Get("Retry-After") != "40" {
 			t.Error(rep.Header())
 		}
 		h.checkResponse(h.call("{}", "X-GitHub-Delivery", "a"), 202, repeated)
@@ -223,7 +223,7 @@ func TestWebhookSecrets(t *testing.T) {
 		for range 20 {
 			h.checkResponse(h.call(`{"item":1}`), 401, "is wrong")
 		}
-		if got := h.store.Index() - before; got != 1 || *h.listed().Refusal != "secret in the address is invalid" {
+		if got := h.store.Index() - before; got != 1 || *h.listed().Refusal != "the secret in the URL is wrong" {
 			t.Errorf("%d entries, and %+v", got, h.listed())
 		}
 		h.Secret = renewed.Secret

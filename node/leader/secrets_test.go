@@ -53,8 +53,8 @@ func TestSecretsForExecutions(t *testing.T) {
 		return c.secretsFor(store.View(), &state.Execution{Workspace: "W2", Session: "S", Module: "m", Target: target, Type: state.TypeTask})
 	}
 	want := []wire.Secret{{Name: "A", Value: "base"}, {Name: "B", Value: "nearer"},
-		{Name: "C", Missing: "secret C in the workspace staging cannot be read because it was encrypted with a different mesh's secret: set it again with 'coflux secrets set C --workspace staging'"},
-		{Name: "D", Missing: "the workspace staging has no secret D: set it with 'coflux secrets set D --workspace staging'"}}
+		{Name: "C", Missing: "secret C in workspace staging cannot be read because it was encrypted with a different mesh's secret: set it again with 'coflux secrets set C --workspace staging'"},
+		{Name: "D", Missing: "workspace staging has no secret D: set it with 'coflux secrets set D --workspace staging'"}}
 	if diff := cmp.Diff(want, secretsFor("pay")); diff != "" {
 		t.Error(diff)
 	}

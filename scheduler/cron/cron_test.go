@@ -83,7 +83,7 @@ func TestParseErrors(t *testing.T) {
 		{"0 0 * * 1;", 0, "", `"1;"`},
 		{"30~10 * * * *", 0, "", `"30~10"`},
 		// cron accepts ranges that wrap, but never runs them.
-		{"0 0 * * 5-1", 0, "", `no valid day of the week: "5-1" ends before it starts, so write 5,6,0,1`},
+		{"0 0 * * 5-1", 0, "", `an invalid day of the week: "5-1" ends before it starts, so write 5,6,0,1`},
 		{"0 0 1 nov-feb *", 0, "", "write 11,12,1,2"},
 		{"0 22-2/2 * * *", 0, "", "write 22,0,2"},
 		{"50-10 * * * *", 0, "", "write 50-59,0-10"},
@@ -94,7 +94,7 @@ func TestParseErrors(t *testing.T) {
 		{"0 0 30 2 *", 0, "", "never"},
 		{"* 2 31 3 */7", 0, "Europe/Berlin", "never"}, // the hour that is skipped each year
 		{"@reboot", 0, "", "not one of @yearly"},
-		{"@daily", 0, "Local", "name"},
+		{"@daily", 0, "Local", "specify it by name"},
 		{"@daily", 0, "Berlin", `unknown time zone "Berlin"`},
 		{"", 10, "", "second"},
 	} {

@@ -12,7 +12,7 @@ func TestErrorsForOtherCronDialects(t *testing.T) {
 		"H 2 * * *":                        `write "~ 2 * * *"`,
 		"H(0-29) 2 * * *":                  `write "0~29 2 * * *"`,
 		"H/15 * * * *":                     `write "*/15 * * * *"`,
-		"@reboot":                          "submit the workflow",
+		"@reboot":                          "submit the workflow from a service on that machine",
 		"every 5 minutes":                  "use every 5m instead",
 		"@every 5m":                        "use every 5m instead",
 		"rate(1 day)":                      "use every 1d instead",

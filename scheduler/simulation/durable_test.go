@@ -48,7 +48,7 @@ func (o *oracle) recordLoss(e *oracleExec, r *state.Result, now int64) bool {
 		e.losses = 0
 	}
 	if e.losses == 3 {
-		if e.result = gaveUp + ", the last time: " + r.Reason; vanished {
+		if e.result = gaveUp + "; last reason: " + r.Reason; vanished {
 			e.result += r.Error.Message
 		}
 		if reportedGaveUp {

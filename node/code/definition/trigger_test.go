@@ -11,7 +11,7 @@ func TestParseSource(t *testing.T) {
 	for text, want := range map[string]string{
 		`{"kind":"files","what":["/a/*"],"every":1000,"node":"scan.example.com"}`: "map[node:[scan-example-com]]",
 		`{"kind":"files","what":["a/*"],"every":1000}`:                            "must start with / or s3://",
-		`{"kind":"files","what":["s3://*/a"],"every":1000}`:                       "has no wildcards",
+		`{"kind":"files","what":["s3://*/a"],"every":1000}`:                       "a bucket name cannot contain wildcards",
 		`{"kind":"function","what":["f"],"every":1}`:                              "at most once a second",
 		`{"kind":"finished"}`:                                                     "must list 1 to 100",
 		`[]`:                                                                      "is not an object",

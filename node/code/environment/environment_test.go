@@ -44,7 +44,7 @@ func TestSpecCoversNodes(t *testing.T) {
 		t.Errorf("excluded node: got %v", err)
 	}
 	s.Targets[0].Wheels = []int{1}
-	if _, err := s.target("3.12.0", "x86_64 glibc 2.31"); err == nil || !strings.Contains(err.Error(), "damaged") {
+	if _, err := s.target("3.12.0", "x86_64 glibc 2.31"); err == nil || !strings.Contains(err.Error(), "is corrupt") {
 		t.Errorf("missing wheel: %v", err)
 	}
 }

@@ -52,7 +52,7 @@ func TestRegistrable(t *testing.T) {
 		want   string
 	}{
 		{flow(`{"cron":"0 2 * * 1-5"}`, pyexec.Parameter{Name: "day", Default: &one}), ""},
-		{flow(`{"cron":"0 2 * * 1-5,8"}`), `no valid day of the week: "8"`},
+		{flow(`{"cron":"0 2 * * 1-5,8"}`), `an invalid day of the week: "8"`},
 		{flow(`{"cron":"0 2 * * *","timezone":"Berlin"}`), "Berlin"},
 		{flow(`{"cron":"0 2 * * *"}`, pyexec.Parameter{Name: "day"}), "it has a schedule, so its parameter day needs a default"},
 	} {

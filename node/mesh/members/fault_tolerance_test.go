@@ -20,7 +20,7 @@ func TestFaultToleranceSummary(t *testing.T) {
 	}{
 		{"", false, 0, "has not started: this node is still looking for the other nodes"},
 		{"A", false, 0, "does not survive the loss of its only node; start two more with --join"},
-		{"A b", false, 0, "does not survive the loss of a, the only voter; with a third node it survives the loss of any one"},
+		{"A b", false, 0, "does not survive the loss of a, the only voter; with a third node it survives the loss of any one node"},
 		{"A b1 c2", false, 0, "does not survive the loss of a, the only voter; wait until two more nodes become voters (about 2 s)"},
 		{"A B C", false, 1, "survives the loss of any one node"},
 		{"A B C d", true, 1, "survives the loss of any one node; values are still being replicated, so wait before removing a node"},

@@ -233,7 +233,7 @@ func TestPutWithoutMajorityWaitsAndReportsWhy(t *testing.T) {
 		defer cancel()
 		_, _, err := m.store("n0").Put(ctx, strings.NewReader("content"))
 		if !errors.Is(err, ErrUnderReplicated) || !errors.Is(err, context.DeadlineExceeded) || !errors.Is(err, errNodeDown) ||
-			!strings.Contains(err.Error(), "is on 1 of 2 nodes") || !strings.Contains(err.Error(), "node n2") {
+			!strings.Contains(err.Error(), "is on 1 of 2 required nodes") || !strings.Contains(err.Error(), "node n2") {
 			t.Errorf("got %v", err)
 		}
 		time.AfterFunc(time.Hour, func() { m.set("n2", nil) })

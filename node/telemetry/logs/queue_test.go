@@ -167,7 +167,7 @@ func TestRemoteLogsContinueAfterRefusal(t *testing.T) {
 		l.Add(textLine(strings.Repeat("\x01", 1<<20)))
 		l.Flush(t.Context())
 		stop()
-		if got := n.received(); len(got) != 1 || len(got[0]) > 200<<10 || !strings.Contains(got[0], "[cut: ") {
+		if got := n.received(); len(got) != 1 || len(got[0]) > 200<<10 || !strings.Contains(got[0], "[truncated: ") {
 			t.Errorf("received: %d lines", len(got))
 		}
 	})

@@ -323,7 +323,7 @@ func TestEmptyResponseBodyIsShownWithoutColon(t *testing.T) {
 			w.WriteHeader(http.StatusInternalServerError)
 			_, _ = io.WriteString(w, body)
 		}))
-		if err := deliver(t, server.URL); err == nil || err.Error() != server.URL+" answered "+want {
+		if err := deliver(t, server.URL); err == nil || err.Error() != server.URL+" returned "+want {
 			t.Errorf("the error is %v, want %s", err, want)
 		}
 		server.Close()
