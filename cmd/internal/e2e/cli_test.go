@@ -175,7 +175,7 @@ func (m *mesh) checkCLIFailures(n *node) {
 		args   []string
 	}{
 		{`^failed to get workflow: `, []string{"submit", "flows/missing"}},
-		{`^failed to submit workflow: argument 1 is not JSON: True`, []string{"submit", "flows/hello", "True"}},
+		{`^failed to submit workflow: argument 1 is not valid JSON: True`, []string{"submit", "flows/hello", "True"}},
 		{`^failed to get run: `, []string{"runs", "result", "Rnothing"}},
 		{`^failed to get run: `, []string{"logs", "Rnothing"}},
 		{`^failed to cancel execution: `, []string{"runs", "cancel", "Rnothing"}},

@@ -169,5 +169,5 @@ func TestWebUIConfirmsRetryOfCaughtFailure(t *testing.T) {
 	page.shows("Retry from failure")
 	page.eval(`window.confirm = (text) => { window.asked = text; return true; }; document.querySelector(".actions .primary").click()`)
 	page.shows("This attempt does not replay that failure")
-	page.awaitEval("true", `/charge .* went on to call release/.test(window.asked)`)
+	page.awaitEval("true", `/charge .* continued and called release/.test(window.asked)`)
 }

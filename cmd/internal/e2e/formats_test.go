@@ -155,7 +155,7 @@ func (f *format) checkUpgradeNeeds() {
 		status int
 		others string
 	}{
-		{[]string{"--data-dir", "n1"}, "(?s)November 2026.*no other nodes.*converts the options", 0, "(?s)December 2026.*no other nodes"},
+		{[]string{"--data-dir", "n1"}, "(?s)November 2026.*no other nodes.*Workflow options are converted", 0, "(?s)December 2026.*no other nodes"},
 		{[]string{"--data-dir", "second", "--bind", "0.0.0.0", "--insecure"}, "(?s)stop all nodes.*Before upgrading: the 2 nodes of this mesh need a shared secret.*coflux-node init", 1, "one machine at a time"},
 	} {
 		want, status := tt.others, 0

@@ -77,7 +77,7 @@ func TestLoginWithAProvider(t *testing.T) {
 		t.Fatal(err)
 	}
 	url := "http://localhost:" + port + "/"
-	n.expectCLI("have access now", "issuers", "add", url, "--client-id", "web", "--client-secret-file", secret,
+	n.expectCLI("now have access", "issuers", "add", url, "--client-id", "web", "--client-secret-file", secret,
 		"--grant", "submit if email=test-user2@example.com", "--grant", "admin if email=other@example.com")
 	n.expectCLI(`submit if email=test-user2@example.com`, "issuers", "list")
 
@@ -94,7 +94,7 @@ func TestLoginWithAProvider(t *testing.T) {
 		t.Errorf("the page can read %s", cookies)
 	}
 	n.expectCLI("test-user2@example.com", "tokens", "list")
-	n.expectCLI("access", "issuers", "remove", url)
+	n.expectCLI("no longer have access", "issuers", "remove", url)
 	page.eval(`location.reload()`)
 	page.shows("Log in", "Token")
 }

@@ -30,7 +30,7 @@ func TestWebUIUnderPathPrefix(t *testing.T) {
 	t.Cleanup(encrypted.Close)
 	m.write("secret", "secret\n")
 	port := startProvider(m, encrypted.URL+"/flows/")
-	n.expectCLI("have access now", "issuers", "add", "http://localhost:"+port+"/", "--client-id", "web", "--client-secret-file", filepath.Join(m.code, "secret"), "--grant", "submit if email=test-user2@example.com")
+	n.expectCLI("now have access", "issuers", "add", "http://localhost:"+port+"/", "--client-id", "web", "--client-secret-file", filepath.Join(m.code, "secret"), "--grant", "submit if email=test-user2@example.com")
 
 	page := openTab(t, encrypted.URL+"/flows/", "--ignore-certificate-errors")
 	page.login("test-user2", port)
@@ -47,6 +47,6 @@ func TestWebUIUnderPathPrefix(t *testing.T) {
 		t.Errorf("the documentation link leads to %s", path)
 	}
 	page.eval(`document.querySelector("[type=search]").value = "docker"; document.querySelector("[role=search]").requestSubmit()`)
-	page.shows("Programs and containers › Containers")
+	page.shows("Subprocesses and containers › Docker containers")
 	page.awaitEval("/flows/docs/programs", `new URL(document.querySelector(".results a").href).pathname`)
 }

@@ -67,7 +67,7 @@ func TestDeploymentThatKillsNodes(t *testing.T) {
 	runs("one")
 	first.start()
 	m.ready()
-	if _, err = m.coflux(second, "deploy", dir); err == nil || !strings.Contains(err.Error(), "the node n1 died while importing this code") {
+	if _, err = m.coflux(second, "deploy", dir); err == nil || !strings.Contains(err.Error(), "node n1 died while importing this code") {
 		t.Errorf("the second try: %v", err)
 	}
 

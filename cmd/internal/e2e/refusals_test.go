@@ -41,10 +41,10 @@ func TestRefusals(t *testing.T) {
 		args   []string
 	}{
 		{"data directory in use", 1, `in use`, append([]string{"--data-dir", n.dir}, anyPorts...)},
-		{"HTTP port in use", 1, `the HTTP port: .*` + port + `.*; choose another port with --http-port`, fresh("--http-port", port)},
-		{"peer port in use", 1, `the peer port: .*` + port + `.*; choose another port with --peer-port`, fresh("--peer-port", port)},
+		{"HTTP port in use", 1, `cannot open the HTTP port: .*` + port + `.*; choose another port with --http-port`, fresh("--http-port", port)},
+		{"peer port in use", 1, `cannot open the peer port: .*` + port + `.*; choose another port with --peer-port`, fresh("--peer-port", port)},
 		{"gossip port in use", 1, `gossip.*` + port + `.*--gossip-port`, fresh("--gossip-port", port)},
-		{"non-local address", 1, `the peer port: .*; use --bind with an address of this machine`, fresh("--bind", "::2", "--insecure", "--new-mesh")},
+		{"non-local address", 1, `cannot open the peer port: .*; use --bind with an address of this machine`, fresh("--bind", "::2", "--insecure", "--new-mesh")},
 		{"unknown flag", 64, `unknown flag: --walk; --help explains the flags`, []string{"--walk"}},
 		{"port out of range", 64, `--http-port 70000 is not a valid port`, fresh("--http-port", "70000")},
 		{"argument", 64, `unexpected argument "flows"`, fresh("flows")},

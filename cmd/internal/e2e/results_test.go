@@ -64,10 +64,10 @@ func TestFailureNamesStep(t *testing.T) {
 	n := m.add("--repo", "needy")
 	m.ready()
 	o := n.cli("submit", "needy/total")
-	if want := `in rate("USD"), step ` + strings.TrimSpace(o.stdout) + ":2, on node n1:\nthe workspace default has no secret"; !strings.Contains(o.stderr, want) {
+	if want := `in rate("USD"), step ` + strings.TrimSpace(o.stdout) + ":2, on node n1:\nworkspace default has no secret"; !strings.Contains(o.stderr, want) {
 		t.Errorf("%s\nwant %q", o, want)
 	}
-	if o := n.cli("runs", "list"); !strings.Contains(o.stdout, "  the workspace default has no secret") {
+	if o := n.cli("runs", "list"); !strings.Contains(o.stdout, "  workspace default has no secret") {
 		t.Errorf("the list: %s", o)
 	}
 }

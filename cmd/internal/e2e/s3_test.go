@@ -55,10 +55,10 @@ func TestBackupInS3(t *testing.T) {
 	m.value(n, second)
 	ok("(one.backup)", "save", "s3://saved/two.backup", "--base", "s3://saved/one.backup")
 	ok("Builds on: ", "inspect", "s3://saved/two.backup")
-	refused("is there already", "save", "s3://saved/one.backup")
+	refused("already exists", "save", "s3://saved/one.backup")
 	refused("cannot read s3://saved/none: ", "inspect", "s3://saved/none")
 	refused("does not name an object", "save", "s3://saved")
-	refused("cannot look for s3://nowhere/x: ", "save", "s3://nowhere/x")
+	refused("cannot check for s3://nowhere/x: ", "save", "s3://nowhere/x")
 	refused("cannot write s3://nowhere/x: ", "save", "s3://nowhere/x", "--force")
 	key = "writer"
 	refused("use --force to write without checking", "save", "s3://saved/three.backup")

@@ -66,13 +66,13 @@ func TestWebUIWithBusyMesh(t *testing.T) {
 		"runs":                                {"export_table", "waiting 1 h", "in 19 h"},
 		"workflows":                           {"close_month"},
 		"schedules":                           {"paused by joe", " 06:30"},
-		"questions":                           {"Pay 129.9 EUR back for order 94711?"},
+		"questions":                           {"Refund 129.9 EUR for order 94711?"},
 		"nodes":                               {"lisbon", "Out of contact for 5 h"},
 		"run/" + runOf("crawl", "failed"):     {"The same error in 6 of 5,000 read_page steps", "HTTPError: 404 for this page"},
 		"run/" + runOf("refund", "completed"): {"waited ", "refund", " by "},
 		"run/" + runOf("train", "running"):    {"No progress for 5 h", "which is out of contact"},
 		"run/" + runOf("clean_up", "queued"):  {"Starts ", "by eva"},
-		"run/" + runOf("refund", "waiting"):   {"Waiting for an answer", "EUR back for order"},
+		"run/" + runOf("refund", "waiting"):   {"Waiting for an answer", "EUR for order"},
 		"run/" + runOf("train", "completed") + "?tab=graph": {"fit_model"},
 		"run/" + runOf("close_month", "cancelled"):          {"Cancelled by joe"},
 	}
@@ -93,8 +93,8 @@ func TestWebUIWithBusyMesh(t *testing.T) {
 	page.overrideFields("/api/discover", `{ who: "eve", role: "read" }`)
 	page.eval(`location.hash = "#/run/` + runOf("train", "running") + `"`)
 	page.awaitEval("true This requires the role submit, but eve has the role read.", `(() => { const b = document.querySelector(".run .actions button"); return b?.disabled + " " + b?.title; })()`)
-	page.overrideFields("/api/nodes", `{ faults: [{ kind: "time", text: "the time of the mesh is 2 hours ahead of rome" }] }`)
-	page.shows("Times may be wrong: the time of the mesh is 2 hours ahead of rome.")
+	page.overrideFields("/api/nodes", `{ faults: [{ kind: "time", text: "mesh time is 2 hours ahead of rome" }] }`)
+	page.shows("Times may be wrong: mesh time is 2 hours ahead of rome.")
 	if len(page.scriptErrors) > 0 {
 		t.Errorf("script errors: %s", strings.Join(page.scriptErrors, "\n"))
 	}

@@ -98,7 +98,7 @@ func TestTriggerDocumentationExamples(t *testing.T) {
 	}
 	await(t, waitTimeout, func() string {
 		doc, err := n.client.Triggers(t.Context(), m.workspace, "drop/load")
-		if problem := doc.Value["drop/load"].Trouble; !strings.Contains(problem, "the folder "+drop+" does not exist") {
+		if problem := doc.Value["drop/load"].Trouble; !strings.Contains(problem, ": folder "+drop+" does not exist") {
 			return fmt.Sprintf("the last error is %q, %v", problem, err)
 		}
 		return ""

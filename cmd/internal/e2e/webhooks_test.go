@@ -78,7 +78,7 @@ func TestWebhooks(t *testing.T) {
 	}
 	renewed := document[createdWebhook](other, "webhooks", "renew", "orders")
 	m.sendForm(orders.AddressWithSecret, "item=tea", 401)
-	other.expectCLI(`orders +kiosk/order +active .* refused: secret in the address is invalid`, "webhooks", "list")
+	other.expectCLI(`orders +kiosk/order +active .* refused: the secret in the URL is wrong`, "webhooks", "list")
 	other.expectCLI(`orders +kiosk/order`, "triggers")
 	other.expectCLI("Paused webhook 'orders'", "webhooks", "pause", "orders")
 	m.sendForm(renewed.AddressWithSecret, "item=tea", 409)
@@ -119,7 +119,7 @@ func TestWebhooks(t *testing.T) {
 		}
 		page.eval(`document.querySelector("section form button").click()`)
 		page.awaitEval("true", `document.querySelector("section form button").disabled`)
-		other.expectCLI(`Sender:? +shopify, delivery id in body:item`, "webhooks", "inspect", "orders")
+		other.expectCLI(`Sender:? +shopify, delivery ID in body:item`, "webhooks", "inspect", "orders")
 	})
 
 	_ = filepath.WalkDir(m.dir, func(path string, entry fs.DirEntry, err error) error {

@@ -40,7 +40,7 @@ func TestSchedulingInWebUI(t *testing.T) {
 	page.shows("every 6 h")
 	n.expectCLI("(?s)every 6h", "schedules", "inspect", "greetings")
 	press("Pause all")
-	page.shows("Workspace default is paused")
+	page.shows("The workspace default is paused")
 	press("Delete")
 	press("Now")
 	page.shows("Nothing is scheduled")
