@@ -109,7 +109,8 @@ def crawl():
     return [page.result() for page in pages]
 `
 
-// TestRerunAllFailedSteps reruns the steps of a run that have failed in the same way.
+// TestRerunAllFailedSteps reruns the steps of a run that have failed in the same way. The first try
+// is refused, which must show the error and leave the button enabled.
 func TestRerunAllFailedSteps(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -121,7 +122,18 @@ func TestRerunAllFailedSteps(t *testing.T) {
 	run, _, _ := strings.Cut(n.cli("submit", "visits/crawl").stdout, "\n")
 	page := openTab(t, "http://"+n.host()+"/#/run/"+run)
 	page.shows("The same error in 4 of 4 visit steps")
-	page.eval(`[...document.querySelectorAll(".answer button")].find((b) => b.textContent === "Run these 4 again").click()`)
+	const button = `[...document.querySelectorAll(".answer button")].find((b) => b.textContent === "Run these 4 again")`
+	page.eval(`window.realFetch = fetch;
+	  window.fetch = async (url, options) => url.endsWith("api/rerun_step")
+	    ? Response.json({ error: "conflict", message: "refused by the test" }, { status: 409 })
+	    : realFetch(url, options);`)
+	page.eval(button + `.click()`)
+	page.shows("4 steps could not be run again.", "refused by the test")
+	page.awaitEval("false", button+`.disabled`)
+
+	page.eval(`window.fetch = realFetch`)
+	page.eval(button + `.click()`)
+	page.awaitEval("null", `String(document.querySelector(".answer .problem"))`)
 	await(t, waitTimeout, func() string {
 		reruns := 0
 		for _, step := range document[struct {

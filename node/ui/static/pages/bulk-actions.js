@@ -12,8 +12,11 @@ const ACTIVE_STATES = ["queued", "running", "waiting"];
 const CONCURRENCY = 6;
 const CONFIRM_THRESHOLD = 10; // number of runs that requires confirmation
 
-/** Applies an action to each run, with limited concurrency. A failure does not stop the others. */
-export async function forEachRun(runs, action) {
+/**
+ * Applies an action to each run, with limited concurrency, and returns the error messages. A
+ * failure does not stop the others.
+ */
+export async function tryEachRun(runs, action) {
   const queue = [...runs];
   const errors = [];
   const worker = async () => {
@@ -26,6 +29,12 @@ export async function forEachRun(runs, action) {
     }
   };
   await Promise.all(Array.from({ length: CONCURRENCY }, worker));
+  return errors;
+}
+
+/** Like tryEachRun, but throws if any action failed, and otherwise returns true. */
+async function forEachRun(runs, action) {
+  const errors = await tryEachRun(runs, action);
   if (errors.length > 0) {
     throw new Error(`${count(errors.length, "run")} could not be changed. ${errors[0]}`);
   }

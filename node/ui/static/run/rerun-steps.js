@@ -2,7 +2,7 @@
 
 import { postIdempotent } from "../api.js";
 import { count } from "../format.js";
-import { forEachRun } from "../pages/bulk-actions.js";
+import { tryEachRun } from "../pages/bulk-actions.js";
 import { useDeniedReason } from "../permissions.js";
 import { html, useState } from "../view.js";
 
@@ -20,7 +20,7 @@ export function RerunSteps({ workspace, run, steps }) {
       return;
     }
     setBusy(true);
-    const errors = await forEachRun(
+    const errors = await tryEachRun(
       steps.map((step) => ({ runId: `${run}:${step.number}` })),
       ({ runId }) => postIdempotent("/api/rerun_step", { workspaceId: workspace, stepId: runId }),
     );
