@@ -35,7 +35,7 @@ func isBehind(err error) bool {
 }
 
 // needsForwarding reports whether err means that another node must serve the request: the leader,
-// because this node is behind, or the node named by Ask.
+// because this node is behind, or the node named by ForwardTo.
 func needsForwarding(err error) bool {
 	var e *apitype.Error
 	return isBehind(err) || errors.As(err, &e) && e.ForwardTo != ""

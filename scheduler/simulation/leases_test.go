@@ -44,7 +44,7 @@ func (l *simLeases) act() {
 }
 
 // fallSilent disconnects an agent for the duration of a short lease. Its fence kills the executions
-// that have no longer lease, and the leader abandons some.
+// that have no extended lease, and the leader abandons some of them.
 func (l *simLeases) fallSilent(a *simAgent) {
 	l.tracef("%s is silent for %d ms", a.node, scheduler.ShortLease)
 	a.disconnect()
@@ -66,8 +66,8 @@ func (l *simLeases) fallSilent(a *simAgent) {
 	}
 }
 
-// leaderChanged resets the state: a new leader restarts the silence timers, and abandons nothing
-// that the previous leader was about to.
+// leaderChanged resets the state: a new leader restarts the heartbeat timeouts, and discards the
+// previous leader's pending lease expirations.
 func (l *simLeases) leaderChanged() {
 	clear(l.silent)
 	clear(l.ending)

@@ -7,11 +7,11 @@ import (
 	"github.com/coflux-mesh/coflux/node/storage/blob"
 )
 
-// pythonValue is a value as it appears in documents, plus the fields that they omit. The client in
+// pythonValue is a value as in API responses, plus the fields that those omit. The client in
 // the Python package sends arguments in this form, so that they arrive just as they do between
 // tasks. Bytes are stored as blobs first.
 //
-// An exact form is a pickle, and so are some fragments: a client that may send them can run code on
+// Exact holds a pickle, as do some fragments: a client that is allowed to send them can run code on
 // the nodes.
 type pythonValue struct {
 	Data       json.RawMessage   `json:"data"`         // in the executor format, unless stored in a blob

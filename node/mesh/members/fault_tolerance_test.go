@@ -11,7 +11,7 @@ import (
 func TestFaultToleranceSummary(t *testing.T) {
 	t.Parallel()
 	// Capitals are voters; ! is unhealthy, # has a full disk, - is being removed, ~ is being
-	// stopped. A number is when a replica may vote or a voter may be replaced.
+	// stopped. A number is the seconds until a replica may vote or a voter may be replaced.
 	for _, c := range []struct {
 		servers  string
 		copying  bool
@@ -70,7 +70,7 @@ func TestFaultToleranceJustAfterLeaderDeath(t *testing.T) {
 	}{{false, 0}, {true, 1}} {
 		s := consensus.Health{Target: 5, Servers: []consensus.ServerHealth{voter("a", true, true), voter("b", true, true), voter("c", false, c.heard)}}
 		if got := Describe(s, name, NodeReports{}); got.Survives != c.survives {
-			t.Errorf("heard %v: %+v", c.heard, got)
+			t.Errorf("responded %v: %+v", c.heard, got)
 		}
 	}
 	stopped := voter("c", true, true)

@@ -17,7 +17,7 @@ import (
 const DeskSecret = "DESK_MAIL"
 
 // ParseMailServer parses smtp://USER:PASSWORD@HOST/?from=A, which has no recipients. Its errors do
-// not include text.
+// not include the URL, which may contain a password.
 func ParseMailServer(text string) (a Address, err error) {
 	a.kind = "mail"
 	if a.url, err = url.Parse(strings.TrimSpace(text)); err != nil || a.url.Hostname() == "" || a.url.Scheme != "smtp" && a.url.Scheme != "smtps" {

@@ -1,4 +1,4 @@
-"""Hints for files that an execution does not find."""
+"""Hints for file-not-found errors in executions."""
 
 import os
 import sqlite3

@@ -1,12 +1,12 @@
 """new_rows: a trigger for the rows of a table, through any DB-API connection.
 
-A database assigns ids and timestamps at the insert, and shows the row at the commit. A cursor alone
+A database assigns ids and timestamps on insert, but a row is visible only on commit. A cursor alone
 therefore skips rows that commit late. So the state has three parts:
 
 * The window: all rows above `floor`. Each poll reads their keys and compares them with the digests
   in the state. A row is new if it has no digest, wherever it sorts.
-* The floor. It moves up to a row once that row was found `lookback` ago: every lower id had been
-  assigned by then, so its transaction has ended or is longer than `lookback`.
+* The floor (low watermark). It advances to a row `lookback` after it was seen: all lower ids were
+  assigned by then, so their transactions have ended or have exceeded `lookback`.
 * The bands: row counts for some ranges below the floor. A count that grows reveals rows that came
   too late. They cannot be identified anymore, but they are reported.
 """
@@ -179,7 +179,7 @@ class _Spec(NamedTuple):
 
 
 class _Entry(NamedTuple):
-    """What the state knows about a row of the window that was delivered."""
+    """The stored record of a delivered row in the window."""
 
     content: bytes  # a digest of all its columns at that time
     since: int  # when it was found, or when it was first missing
@@ -266,7 +266,7 @@ def _describe(spec: _Spec) -> str:
 
 
 def _check_state(spec: _Spec, state: dict[str, Any]) -> None:
-    """Refuses a state whose position means nothing in this table."""
+    """Rejects state that was saved for a different table, key or function."""
     if not state or state.get("reads") == _describe(spec) or list(state) == ["last"]:
         return
     before = (
@@ -324,7 +324,7 @@ def _note_missing(
 def _retire(
     entries: dict[bytes, _Entry], window: dict[bytes, tuple[Any, ...]], expired: float
 ) -> list[tuple[Any, int]]:
-    """Drops the lowest entries that need no more tracking.
+    """Drops the lowest entries that no longer need tracking.
 
     Returns their values, with row counts.
     """
@@ -441,7 +441,7 @@ class _Table:
             self._check_deleted(lost)
 
     def _check_deleted(self, lost: list[bytes]) -> None:
-        """Refuses a column whose values change on the way back, such as MySQL's FLOAT."""
+        """Rejects a column whose values do not round-trip, such as MySQL's FLOAT."""
         again = {_digest(key): key for key in self.keys(*self._scanned)}
         for digest in lost:
             if digest in again:
@@ -452,7 +452,7 @@ class _Table:
                 )
 
     def check_id_reuse(self) -> None:
-        """Refuses a SQLite id that can stand for one row in this poll and another in the next."""
+        """Rejects an id column whose values SQLite may reuse between polls."""
         spec = self._spec
         if self._driver != "sqlite3" or spec.key:
             return
@@ -486,7 +486,7 @@ class _Table:
         return conditions or f"{self._order_by} IS NOT NULL", list(bounds.values())
 
     def _select(self, columns: str, where: str, values: Sequence[Any]) -> list[tuple[Any, ...]]:
-        """Runs a query in whose condition a NUL character stands for each value."""
+        """Runs a query whose WHERE clause uses NUL characters as parameter placeholders."""
         sql, placeholder = (
             f"SELECT {columns} {self._from} WHERE {where}",
             _PLACEHOLDERS[self._paramstyle],
