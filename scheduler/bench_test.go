@@ -1,6 +1,8 @@
 package scheduler
 
 import (
+	"fmt"
+	"slices"
 	"testing"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
@@ -41,10 +43,55 @@ func BenchmarkPlaceBehindBacklog(b *testing.B) {
 	r.soft = Soft{}
 	r.tree(root, 10_000, false)
 	r.soft = ready
+	r.soft.Working = func() []state.ExecutionID { return nil }
 	r.occupy("S1", 7, 1)
 	b.ResetTimer()
 	for range b.N {
 		Step(r.store.Scratch(), Input{Now: r.now, Random: r.ids, Soft: r.soft})
+	}
+}
+
+// BenchmarkPlaceAmongRuns measures a batch that records a result and places the next of 100,000
+// queued calls, which belong to one run or to many.
+func BenchmarkPlaceAmongRuns(b *testing.B) {
+	for _, runs := range []int{1, 10, 1000} {
+		b.Run(fmt.Sprint(runs, " runs"), func(b *testing.B) {
+			r := newRig(&testing.T{})
+			w := r.workspace()
+			r.session("S1", 8)
+			var roots []string
+			for range runs {
+				r.now++
+				roots = append(roots, r.ok(submitRun(w, r.now)).ExecutionID)
+			}
+			r.occupy("S1", 8, 0)
+			for _, root := range roots {
+				var calls []Request
+				for n := range 100_000 / runs {
+					calls = append(calls, call("S1", root, int64(n+1)))
+				}
+				for chunk := range slices.Chunk(calls, 250) {
+					r.now++
+					r.step(chunk...)
+				}
+			}
+			r.occupy("S1", 0, 0)
+			r.step()
+			var working []state.ExecutionID
+			r.soft.Working = func() []state.ExecutionID { return working }
+			r.occupy("S1", 7, 0)
+			for b.Loop() {
+				for _, event := range r.last.Events {
+					if event.Kind == EventAssigned {
+						working = append(working, event.Execution)
+					}
+				}
+				ended := working[0]
+				working = working[1:]
+				r.now++
+				r.step(valueOf("S1", ended.String(), "1"))
+			}
+		})
 	}
 }
 
@@ -64,9 +111,9 @@ func BenchmarkBehindFullLimit(b *testing.B) {
 			if name == "of all customers" {
 				r.ok(&SetLimit{Workspace: r.execution(root).Workspace, Name: "customer:{id}"})
 			}
-			for n := int64(0); n < 100_000 && limits != nil; n += 400 {
+			for n := int64(0); n < 100_000 && limits != nil; n += 250 {
 				var calls []Request
-				for i := range int64(400) {
+				for i := range int64(250) {
 					c := call("S1", root, n+i+1)
 					if c.Arguments = number(7); name == "of many customers" || name == "of all customers" {
 						c.Arguments = number(int(n + i))

@@ -2,7 +2,6 @@ package scheduler
 
 import (
 	"fmt"
-	"iter"
 	"math"
 	"slices"
 
@@ -72,7 +71,11 @@ func (p *placer) openGates() {
 	for c := range p.view.Gated() {
 		_, open := slices.BinarySearch(p.open, c.Workspace)
 		served := slices.ContainsFunc(p.candidates[c.Workspace], func(a *candidate) bool { return a.free() && a.soft.Serves[c] })
-		if !open || !served || p.limits.closed(c) {
+		if !open || !served {
+			continue
+		}
+		closed := p.limits.closed(c)
+		if closed && !p.limits.needsSeveral(c) {
 			continue
 		}
 		n := 0
@@ -88,6 +91,9 @@ func (p *placer) openGates() {
 			if p.openGate(c, g) {
 				n++
 			}
+			if closed && n > 0 { // it can only make a reservation
+				break
+			}
 		}
 	}
 }
@@ -98,7 +104,7 @@ func (p *placer) openGate(c state.Class, g *state.Gate) (opened bool) {
 	hasWaiters := false
 	for behind := range p.view.ClassesBlockedBy(c, g.Name) {
 		hasWaiters = true
-		if fit, _ := p.fitting(behind); len(fit) > 0 && !p.limits.closed(behind) {
+		if fit, _ := p.fitting(behind); len(fit) > 0 && !p.limits.gateClosed(behind) {
 			p.add(behind, fit)
 			opened = true
 		}
@@ -134,26 +140,19 @@ func (p *placer) createMissingGates(first state.Class) {
 // add adds the executions of a class to the placement. Draining sessions accept only a few of them,
 // so the queue is searched past its head for those.
 func (p *placer) add(c state.Class, fit []*candidate) {
-	queue := p.view.Queue(c)
+	class := &openClass{fit: fit}
 	if slices.ContainsFunc(fit, (*candidate).isDraining) {
 		awaited := p.awaitedRuns(fit)
 		if awaited == nil {
 			return
 		}
-		called := p.view.QueueFrom(c, state.TierChild)
-		queue = func(yield func(*state.Execution) bool) {
-			for e := range called {
-				if !awaited(e.Run) {
-					continue
-				}
-				if to, _ := p.choose(fit, demandOf(p.view, e, *p.target(e)), true); to != nil && !yield(e) {
-					return
-				}
+		class.accepts = func(e *state.Execution) bool {
+			if !awaited(e.Run) {
+				return false
 			}
+			to, _ := p.choose(fit, demandOf(p.view, e, p.queue.target(e).Served), true)
+			return to != nil
 		}
 	}
-	next, stop := iter.Pull(queue)
-	if e, ok := next(); ok {
-		p.heads = append(p.heads, &queueHead{head: e, turn: p.turn(e), fit: fit, next: next, stop: stop})
-	}
+	p.queue.add(c, class)
 }

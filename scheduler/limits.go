@@ -18,6 +18,10 @@ type Limits struct {
 	view    *state.View
 	now     int64
 	targets map[state.Class][]state.DeclaredLimit
+	// resources holds the names of the resources that a target needs on some node.
+	resources map[state.Class]map[string]bool
+	// reserved counts as used in Full.
+	reserved reservations
 	// declared holds the limits of all targets, by workspace.
 	declared map[string][]state.DeclaredLimit
 	running  map[limitKey]int
@@ -58,6 +62,9 @@ func NewLimits(v *state.View, now int64) *Limits {
 			if len(t.Limits) > 0 {
 				l.declare(t.Class(s.Workspace), t.Limits)
 			}
+			for name := range t.Needs {
+				l.need(t.Class(s.Workspace), name)
+			}
 		}
 	}
 	for h := range v.Holds() {
@@ -81,6 +88,16 @@ func (l *Limits) declare(c state.Class, limits []state.DeclaredLimit) {
 			l.declared[c.Workspace] = append(l.declared[c.Workspace], d)
 		}
 	}
+}
+
+func (l *Limits) need(c state.Class, resource string) {
+	if l.resources == nil {
+		l.resources = map[state.Class]map[string]bool{}
+	}
+	if l.resources[c] == nil {
+		l.resources[c] = map[string]bool{}
+	}
+	l.resources[c][resource] = true
 }
 
 // Targets returns the limits that apply to the executions of each target, by untagged class.
@@ -150,10 +167,17 @@ func ConfiguredConcurrency(s *state.Limit) int {
 
 // Full reports whether the named limit prevents another execution from starting now.
 func (l *Limits) Full(workspace, name string) bool {
-	if l.running[limitKey{workspace, name}] >= l.Bound(workspace, name).Most {
+	key, bound := limitKey{workspace, name}, l.Bound(workspace, name)
+	if l.running[key]+l.reserved.permits[key] >= bound.Most {
 		return true
 	}
 	at := l.NextStart(workspace, name)
+	if n := l.reserved.tokens[key]; n > 0 {
+		if n >= bound.Rate.Count {
+			return true
+		}
+		at = nextAllowedStart(l.startsOf(workspace, name), &state.Rate{Count: bound.Rate.Count - n, Period: bound.Rate.Period}, l.now)
+	}
 	if at > 0 {
 		l.opensAt(at)
 	}
@@ -182,11 +206,17 @@ func (l *Limits) NamesFor(e *state.Execution) (names []string) {
 // from starting.
 func (l *Limits) closed(c state.Class) bool {
 	for _, d := range l.targets[c.Untagged()] {
-		if len(d.Params) == 0 && l.Full(c.Workspace, d.Name) || c.Behind != "" && Covers(d.Name, c.Behind) && l.Full(c.Workspace, c.Behind) {
+		if len(d.Params) == 0 && l.Full(c.Workspace, d.Name) {
 			return true
 		}
 	}
-	return false
+	return l.gateClosed(c)
+}
+
+// gateClosed reports whether a class waits behind a limit that still applies to it and is full.
+func (l *Limits) gateClosed(c state.Class) bool {
+	applies := func(d state.DeclaredLimit) bool { return Covers(d.Name, c.Behind) }
+	return c.Behind != "" && slices.ContainsFunc(l.targets[c.Untagged()], applies) && l.Full(c.Workspace, c.Behind)
 }
 
 // firstFull returns the first of names whose limit is full, or "" if there is none.

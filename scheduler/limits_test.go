@@ -185,7 +185,7 @@ func TestBacklogBehindLimitBlocksNothing(t *testing.T) {
 		c.Arguments = number(7)
 		batch = append(batch, c)
 	}
-	for chunk := range slices.Chunk(batch, 400) {
+	for chunk := range slices.Chunk(batch, 250) {
 		r.step(chunk...)
 	}
 	r.now++

@@ -2,7 +2,6 @@ package scheduler
 
 import (
 	"cmp"
-	"container/heap"
 	"errors"
 	"maps"
 	"slices"
@@ -10,18 +9,17 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// place assigns queued executions to agents. Executions that others wait for come first, then the
-// rest by priority and time, round-robin between targets. Each goes to the least loaded agent that
-// serves it. The cost is proportional to the number of non-empty classes and of placed executions,
-// regardless of the backlog.
+// place assigns queued executions to agents. They go by priority, and within a priority by fair
+// share. Each goes to the least loaded agent that serves it. The cost is proportional to the number
+// of competing lanes and of placed executions, regardless of the backlog.
 func (b *batch) place() {
 	p := newPlacer(b.scratch.View(), b.Soft, b.Now)
-	defer p.close()
 	defer func() {
-		if p.limits != nil {
-			b.out.Again = p.limits.reopens
+		if p.limits == nil {
+			return
 		}
-		if p.capacity != nil && len(p.capacity.reserved) > 0 && (b.out.Again == 0 || b.out.Again > b.Now+reservationRecheckInterval) {
+		b.out.Again = p.limits.reopens
+		if p.capacity != nil && len(p.capacity.reserved)+len(p.limits.reserved.targets) > 0 && (b.out.Again == 0 || b.out.Again > b.Now+reservationRecheckInterval) {
 			b.out.Again = b.Now + reservationRecheckInterval
 		}
 	}()
@@ -58,7 +56,7 @@ func (b *batch) place() {
 }
 
 // reservationRecheckInterval is the time, in milliseconds, after which placement checks whether
-// memory is still reserved for an overdue execution.
+// its reservations still apply.
 const reservationRecheckInterval = 60_000
 
 // assign assigns an execution to a session. The execution holds its limits and resources until none
@@ -78,7 +76,7 @@ func (d *decision) assign(m move) error {
 	}
 	d.Put(tally) // written once for all of the batch's assignments to the session
 	served := d.Served(e.Workspace, e.Module, e.Target)
-	served.At = d.now
+	served.RecordTurn(e, m.backlog, d.now)
 	d.Put(&served)
 	if m.hold != nil {
 		d.Put(m.hold)
@@ -105,7 +103,11 @@ func (c *candidate) free() bool { return c.soft.Running < c.session.Slots }
 func (c *candidate) isDraining() bool { return c.session.State == state.SessionDraining }
 
 func (c *candidate) canTake(e *state.Execution) bool {
-	return c.free() && (e.Tier != state.TierRoot || c.soft.Roots < RootsPerSlot*c.session.Slots)
+	return c.free() && !c.atRootLimit(e)
+}
+
+func (c *candidate) atRootLimit(e *state.Execution) bool {
+	return e.Tier == state.TierRoot && c.soft.Roots >= RootsPerSlot*c.session.Slots
 }
 
 // needsOf returns the resources that e needs on this agent.
@@ -124,17 +126,15 @@ type placer struct {
 	open       []string                // workspaces in which something may be placed, sorted
 	limits     *Limits
 	capacity   *capacity // nil until something needs a resource or is expected to use much memory
-	heads      queueHeap
+	queue      fairQueue
+	free       int        // the number of candidates with a free slot
 	unplaced   []unplaced // the first of each kind
 	more       bool       // work remains for the next batch
 	// gates holds the pending changes to the gates that were checked. gated reports that more gates
 	// may open once something has been placed.
 	gates []func(*decision) error
 	gated bool
-	// served records when each target was last served, so that many calls of one target do not
-	// starve another.
-	served map[state.Class]*state.Served
-	now    int64
+	now   int64
 }
 
 // move is the placement decision for a queued execution: it is assigned to an agent or waits behind
@@ -147,6 +147,7 @@ type move struct {
 	starts    []*state.Starts // updated rows of its rate limits
 	gate      *state.Gate
 	served    *state.Gate // the gate it waited behind
+	backlog   bool        // its lane has more executions
 }
 
 // maxBehind is the maximum number of executions of a class that are moved behind full limits in one
@@ -154,11 +155,14 @@ type move struct {
 const maxBehind = 200
 
 func newPlacer(v *state.View, soft Soft, now int64) *placer {
-	p := &placer{view: v, soft: soft, candidates: map[string][]*candidate{}, served: map[state.Class]*state.Served{}, now: now}
+	p := &placer{view: v, soft: soft, candidates: map[string][]*candidate{}, now: now}
 	for _, id := range slices.Sorted(maps.Keys(soft.Sessions)) {
 		if s := v.Session(id); s != nil && s.State != state.SessionLost {
 			c := &candidate{s, soft.Sessions[id], needsOf(s)}
 			p.candidates[s.Workspace] = append(p.candidates[s.Workspace], c)
+			if c.free() {
+				p.free++
+			}
 			if c.needs != nil && p.capacity == nil {
 				p.capacity = newCapacity(v, now)
 			}
@@ -169,16 +173,16 @@ func newPlacer(v *state.View, soft Soft, now int64) *placer {
 	}
 	if len(p.open) > 0 {
 		p.limits = NewLimits(v, now)
+		p.queue.shares = newShares(v, now, p.limits, soft.working(v))
 	}
 	for c, ok := p.classFrom(""); ok; {
 		fit, past := p.fitting(c)
-		if len(fit) > 0 && !p.limits.closed(c) {
+		if len(fit) > 0 && (!p.limits.closed(c) || p.limits.needsSeveral(c)) {
 			p.add(c, fit)
 		}
 		c, ok = p.classFrom(past)
 	}
 	p.openGates()
-	heap.Init(&p.heads)
 	return p
 }
 
@@ -217,11 +221,13 @@ func (p *placer) classFrom(from string) (state.Class, bool) {
 
 // fitting returns the free agents that may run a class, and the queue position after the class. If
 // there are no such agents, the position is after all classes that fail for the same reason, so
-// that any number of requirement sets with a tag that no agent has cost one seek.
+// that any number of requirement sets with a tag that no agent has cost one seek. For a class with
+// limits, busy agents are included, so that it can reserve its permits while it waits for a slot.
 func (p *placer) fitting(c state.Class) (fit []*candidate, after string) {
 	var serving []*candidate
+	limited := len(p.limits.targets[c.Untagged()]) > 0
 	for _, a := range p.candidates[c.Workspace] {
-		if a.free() && a.soft.Serves[c.Untagged()] {
+		if (a.free() || limited) && a.soft.Serves[c.Untagged()] {
 			serving = append(serving, a)
 		}
 	}
@@ -265,54 +271,49 @@ func (d *decision) abandonClass(c state.Class) {
 	}
 }
 
-func (p *placer) close() {
-	for _, h := range p.heads {
-		h.stop()
-	}
-}
-
 // next returns the next execution to place and the agent for it, or false if there is none or no
 // agent is free. When no agent can take more from a class, the rest of its queue is skipped.
 func (p *placer) next() (m move, ok bool) {
-	for len(p.heads) > 0 {
-		h := p.heads[0]
-		e := h.head
-		wants := demandOf(p.view, e, *p.target(e))
+	for p.free > 0 {
+		l := p.queue.first()
+		if l == nil {
+			break
+		}
+		e, class := l.head, l.class
+		wants := demandOf(p.view, e, p.queue.target(e).Served)
 		var a *candidate
-		short := slices.Contains(h.short, wants.demandKind)
-		if !short {
-			if a, short = p.choose(h.fit, wants, false); short {
-				h.short, p.unplaced = append(h.short, wants.demandKind), append(p.unplaced, unplaced{wants, h.fit})
+		closed := p.limits.closed(e.Class())
+		short := !closed && slices.Contains(class.short, wants.demandKind)
+		if !closed && !short {
+			if a, short = p.choose(class.fit, wants, false); short {
+				class.short, p.unplaced = append(class.short, wants.demandKind), append(p.unplaced, unplaced{wants, class.fit})
 			}
 		}
-		// A root that is held back by the cap is followed only by roots, because a queue is ordered
-		// by tier first. An execution that is short of memory may be followed by one that needs
-		// less, or that others wait for.
-		skipped := short && h.skipped < maxBehind
-		if a == nil && !skipped || p.limits.closed(e.Class()) || h.moved == maxBehind {
-			p.more = p.more || h.moved == maxBehind
-			h.stop()
-			heap.Pop(&p.heads)
-			continue
+		switch {
+		case class.moved == maxBehind:
+			class.done, p.more = true, true
+		case short: // it may be followed by one that needs less memory, or that others wait for
+			class.skipped++
+			class.done = class.skipped > maxBehind
+			p.queue.advance(l)
+		case a == nil: // the cap on roots holds back no calls
+			p.reserve(l)
+			class.done = closed || e.Tier != state.TierRoot
+			p.queue.drop(l)
+		case !p.earlierAttemptsGone(e):
+			p.queue.advance(l)
+		default:
+			m = p.moveOf(wants, a)
+			// Moving on to another gate would give up the place at this one.
+			stays := m.gate != nil && e.BlockedBy != "" && p.reserve(l)
+			p.queue.takeTurn(e)
+			if m.backlog = p.queue.advance(l); m.gate != nil {
+				class.moved++
+			}
+			if !stays {
+				return m, true
+			}
 		}
-		if skipped {
-			h.skipped++
-		} else {
-			p.serve(e)
-		}
-		if following, ok := h.next(); ok {
-			h.head, h.turn = following, p.turn(following)
-			heap.Fix(&p.heads, 0)
-		} else {
-			heap.Pop(&p.heads)
-		}
-		if skipped || !p.earlierAttemptsGone(e) {
-			continue
-		}
-		if m = p.moveOf(wants, a); m.gate != nil {
-			h.moved++
-		}
-		return m, true
 	}
 	return p.nextOvercommitted()
 }
@@ -327,7 +328,7 @@ func (p *placer) nextOvercommitted() (m move, ok bool) {
 	for _, u := range p.unplaced {
 		if a, _ := p.choose(u.fit, u.demand, true); a != nil && !p.limits.closed(u.Class()) && p.earlierAttemptsGone(u.Execution) {
 			p.unplaced, p.more = nil, true // others may be next, on other nodes
-			p.serve(u.Execution)
+			p.queue.takeTurn(u.Execution)
 			return p.moveOf(u.demand, a), true
 		}
 	}
@@ -362,25 +363,6 @@ func (p *placer) moveOf(wants demand, a *candidate) move {
 		m.served = p.limits.gate(e.Class().Untagged(), e.BlockedBy)
 	}
 	return m
-}
-
-// target returns the row of an execution's target, including the changes made in this batch.
-func (p *placer) target(e *state.Execution) *state.Served {
-	class := e.Class().Untagged()
-	if p.served[class] == nil {
-		row := p.view.Served(e.Workspace, e.Module, e.Target)
-		p.served[class] = &row
-	}
-	return p.served[class]
-}
-
-// turn returns the sort key of an execution relative to those of other classes.
-func (p *placer) turn(e *state.Execution) int64 { return e.SortKey(p.target(e).At) }
-
-// serve records that a target has had its turn, so that other targets come first next time.
-func (p *placer) serve(e *state.Execution) {
-	target := p.target(e)
-	target.At = max(target.At, p.now) + 1
 }
 
 // earlierAttemptsGone reports whether no earlier attempt of the step in its workspace can still be
@@ -444,6 +426,7 @@ func (p *placer) choose(among []*candidate, wants demand, overcommit bool) (best
 			continue
 		}
 		switch _, ok := p.capacity.findGrant(c.session, c.needsOf(e)); {
+		case p.limits.reserved.blocks(p.capacity.Allocations, c.session, c.needsOf(e)):
 		case ok && p.capacity.fits(c.session, c.needsOf(e), wants):
 			best = c
 		case ok:
@@ -478,7 +461,10 @@ func (c *candidate) preferredTo(other *candidate, e *state.Execution, avoid stri
 }
 
 func (p *placer) recordMove(m move) {
-	m.to.soft.Running++
+	if m.to.soft.Running++; !m.to.free() {
+		p.free--
+	}
+	p.queue.started = append(p.queue.started, m.execution)
 	if m.execution.Tier == state.TierRoot {
 		m.to.soft.Roots++
 	}
@@ -491,40 +477,4 @@ func (p *placer) recordMove(m move) {
 	for _, s := range m.starts {
 		p.limits.starts[limitKey{s.Workspace, s.Name}] = s
 	}
-}
-
-// queueHead is the first unplaced execution of a class.
-type queueHead struct {
-	head *state.Execution
-	turn int64
-	fit  []*candidate
-	next func() (*state.Execution, bool)
-	stop func()
-	// moved is the number of executions of the class that were moved behind a limit.
-	moved int
-	// skipped is the number of executions left in the queue for lack of memory, and short holds
-	// their kinds.
-	skipped int
-	short   []demandKind
-}
-
-type queueHeap []*queueHead
-
-func (h queueHeap) Len() int      { return len(h) }
-func (h queueHeap) Swap(i, j int) { h[i], h[j] = h[j], h[i] }
-func (h *queueHeap) Push(x any)   { *h = append(*h, x.(*queueHead)) }
-func (h *queueHeap) Pop() any {
-	old := *h
-	last := old[len(old)-1]
-	*h = old[:len(old)-1]
-	return last
-}
-func (h queueHeap) Less(i, j int) bool {
-	a, b := h[i].head, h[j].head // turns as of when these reached the head
-	return cmp.Or(
-		cmp.Compare(h[i].turn, h[j].turn),
-		cmp.Compare(a.SortKey(0), b.SortKey(0)), // within one target
-		cmp.Compare(a.Order, b.Order),
-		cmp.Compare(a.Run, b.Run), cmp.Compare(a.Step, b.Step), cmp.Compare(a.Attempt, b.Attempt),
-	) < 0
 }

@@ -72,8 +72,9 @@ func TestChildrenComeBeforeRootsThenTheOldest(t *testing.T) {
 		want = append(want, "S1 "+id)
 	}
 	var got []string
-	for range 3 {
-		r.occupy("S1", 6, 1) // two slots at a time
+	r.soft.Working = func() []state.ExecutionID { return nil }
+	for range 6 {
+		r.occupy("S1", 7, 1) // each has ended before the next one starts
 		r.step()
 		got = append(got, r.assigned()...)
 	}
@@ -329,12 +330,14 @@ func TestPriorities(t *testing.T) {
 	r.refused(CodeBadRequest, q)
 }
 
-// A new run yields to the calls of other runs, but not forever, and not if its priority is higher.
+// A new run yields to the calls of runs that have nothing working, but not forever, and not if its
+// priority is higher.
 func TestManyCallsDoNotStarveNewRun(t *testing.T) {
 	t.Parallel()
 	for priority, want := range map[int]int{state.NormalPriority: state.NewRunsWait / 10_000, state.NormalPriority + 1: 0} {
 		r := newRig(t)
 		root := r.running()
+		r.soft.Working = func() []state.ExecutionID { return nil }
 		soft := r.soft.Sessions["S1"]
 		soft.Running = 8
 		r.soft.Sessions["S1"] = soft

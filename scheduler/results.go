@@ -128,7 +128,7 @@ func (d *decision) follow(e *state.Execution, result *state.Result) (next *state
 // milliseconds. An assigned execution that did not end on its own is killed.
 func (d *decision) end(e *state.Execution, result *state.Result, next *state.Execution, delay int64) {
 	done := *e
-	done.Result, done.CompletedAt = result, d.now
+	done.Result, done.CompletedAt, done.Job = result, d.now, state.Job{}
 	d.settleStreams(&done)
 	d.Put(&done)
 	d.emit(EventFinished, "", e.ID())

@@ -71,6 +71,10 @@ func (t rewinder) row(old state.Row) (state.Row, bool) {
 		}
 	case *state.Served:
 		changed = clamp(&row.At, t.to) || changed
+		row.Turns = slices.Clone(row.Turns)
+		for i := range row.Turns {
+			changed = clamp(&row.Turns[i].At, t.to) || changed
+		}
 	case *state.Deployment:
 		row.Versions = slices.Clone(row.Versions)
 		for i := range row.Versions {

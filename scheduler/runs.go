@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"cmp"
 	"strconv"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
@@ -178,17 +179,39 @@ func (d *decision) existingRunAnswer(workspace, run string, err error) (Answer, 
 
 // newAttempt creates an attempt of a step, to be queued.
 func (d *decision) newAttempt(s *state.Step, workspace string, attempt int, tier state.Tier) *state.Execution {
+	run := d.Run(s.Run)
 	e := &state.Execution{
 		Run: s.Run, Step: s.Number, Attempt: attempt, Workspace: workspace, Module: s.Module, Target: s.Target,
-		Type: s.Type, Tier: tier, CreatedAt: d.now, Due: true, Requires: effectiveTags(d.Run(s.Run), s).Text(),
-		MemoKey: s.MemoKey, Once: s.Once, DeferKey: s.DeferKey, CacheKey: s.CacheKey, Priority: d.Run(s.Run).Priority,
-		Code: d.codeFor(s, workspace, attempt),
+		Type: s.Type, Tier: tier, CreatedAt: d.now, Due: true, Requires: effectiveTags(run, s).Text(),
+		MemoKey: s.MemoKey, Once: s.Once, DeferKey: s.DeferKey, CacheKey: s.CacheKey, Priority: run.Priority,
+		Code: d.codeFor(s, workspace, attempt), Job: state.Job{Owner: cmp.Or(run.CreatedBy, run.FirstBy)},
 	}
+	d.inheritJob(e, cmp.Or(s.Parent, run.Parent))
 	e.Files = d.filesFor(e, s)
 	if len(s.WaitFor) > 0 {
 		e.Wait = state.WaitAll
 	}
 	return e
+}
+
+// inheritJob makes a new attempt part of the job of the attempt that it follows, or of its caller.
+func (d *decision) inheritJob(e *state.Execution, parent string) {
+	for before := range d.AttemptsBefore(e.ID()) {
+		if before.Result == nil {
+			e.Job = before.Job
+			return
+		}
+		break
+	}
+	id, ok := state.ParseExecutionID(parent)
+	if !ok {
+		return
+	}
+	if caller := d.Execution(id); caller != nil {
+		if e.Job.Start = cmp.Or(caller.Job.Start, caller.AssignedAt); caller.JobID() != e.Run {
+			e.Job.Run = caller.JobID()
+		}
+	}
 }
 
 // queue adds a new attempt to the queue, or sets its timer if it has a delay, in milliseconds.

@@ -11,12 +11,29 @@ type Soft struct {
 	// Holds reports whether the agent of one of Sessions still holds an execution, that is, whether
 	// its process may be alive. If it is nil, no agent does.
 	Holds func(session, execution string) bool
+	// Working returns the executions that use a slot on one of Sessions. If it is nil, all their
+	// unfinished executions do.
+	Working func() []state.ExecutionID
 	// Silence returns the time since the last message from a session, in milliseconds. If it is
 	// nil, all sessions are in contact.
 	Silence func(session string) int64
 	// Visibility reports whether a session sees the directories of a file trigger. If it is nil,
 	// all sessions do.
 	Visibility func(t *state.Trigger, session string) Visibility
+}
+
+// working returns Working, or its default as of the current state.
+func (s Soft) working(v *state.View) func() []state.ExecutionID {
+	if s.Working != nil {
+		return s.Working
+	}
+	var ids []state.ExecutionID
+	for session := range s.Sessions {
+		for e := range v.Assigned(session) {
+			ids = append(ids, e.ID())
+		}
+	}
+	return func() []state.ExecutionID { return ids }
 }
 
 // SoftSession is one reachable agent.

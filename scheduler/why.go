@@ -1,7 +1,6 @@
 package scheduler
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -17,8 +16,10 @@ type Why struct {
 	limits    *Limits
 	capacity  *capacity
 	classes   map[state.Class]string
-	started   map[limitKey]string      // start times of executions waiting for a rate limit
-	contended map[contentionKey]string // resource contention, for executions that classes does not block
+	started   map[limitKey]string          // start times of executions waiting for a rate limit
+	contended map[contentionKey]string     // resource contention, for executions that classes does not block
+	lines     map[string]*line             // by workspace
+	orders    map[state.ExecutionID]string // by the head of a lane
 }
 
 // contentionKey identifies the executions that wait for the same resources.
@@ -29,7 +30,8 @@ type contentionKey struct {
 
 // NewWhy returns a Why for the state v.
 func NewWhy(v *state.View) *Why {
-	return &Why{view: v, classes: map[state.Class]string{}, started: map[limitKey]string{}, contended: map[contentionKey]string{}}
+	return &Why{view: v, classes: map[state.Class]string{}, started: map[limitKey]string{}, contended: map[contentionKey]string{},
+		lines: map[string]*line{}, orders: map[state.ExecutionID]string{}}
 }
 
 // Queued returns the reason why a queued execution cannot start, even with free slots, or "" if it
@@ -42,16 +44,14 @@ func (y *Why) Queued(e *state.Execution) string {
 	if _, known := y.contended[c]; !known {
 		y.contended[c], _ = y.resourcesInUse(e)
 	}
+	if y.contended[c] == "" {
+		return y.reservedReason(e)
+	}
 	return y.contended[c]
 }
 
 func (y *Why) queued(e *state.Execution) (reason, name string) {
-	c := e.Class()
-	c.Behind = ""
-	if _, known := y.classes[c]; !known {
-		y.classes[c] = y.classReason(c)
-	}
-	if reason := y.classes[c]; reason != "" && !y.runsDuringDrain(e) {
+	if reason := y.classReasonOf(e.Class()); reason != "" && !y.runsDuringDrain(e) {
 		return reason, ""
 	}
 	if y.limits == nil {
@@ -94,6 +94,15 @@ func (y *Why) open(s *state.Session, e *state.Execution) bool {
 		return last != nil && last.ID == s.ID
 	}
 	return s.State == state.SessionOpen
+}
+
+// classReasonOf is a cached classReason.
+func (y *Why) classReasonOf(c state.Class) string {
+	c.Behind = ""
+	if _, known := y.classes[c]; !known {
+		y.classes[c] = y.classReason(c)
+	}
+	return y.classes[c]
 }
 
 func (y *Why) classReason(c state.Class) string {
@@ -139,8 +148,10 @@ type Cause struct {
 	Forever bool
 	// Others is the number of other executions that wait for the same thing.
 	Others int
-	// Ahead is the number of queued executions that get a slot before it, up to maxSearch.
+	// Ahead estimates the number of queued executions that get a slot before it, up to maxSearch.
 	Ahead int
+	// Order explains its run's place in the queue, or is "" if no other run competes with it.
+	Order string
 }
 
 // maxCauses is the maximum number of causes to search for.
@@ -248,10 +259,13 @@ func (y *Why) cause(e *state.Execution, now int64) Cause {
 			reason, holds = y.resourcesInUse(e)
 		}
 		if reason == "" {
+			reason = y.reservedReason(e)
+		}
+		if reason == "" {
 			c.Kind = CauseSlot
 			reason, c.Holders, c.Ahead = y.slots(e)
 		}
-		c.Reason = "is queued: " + reason
+		c.Reason, c.Order = "is queued: "+reason, y.Order(e)
 		if holds != nil {
 			c.Holders, c.Forever = y.holders(e, name, holds)
 		}
@@ -315,29 +329,6 @@ func (y *Why) running(on []*state.Session) (ids []string) {
 		}
 	}
 	return ids
-}
-
-// ahead counts the queued executions that come before e on one of the sessions, up to maxSearch.
-func (y *Why) ahead(e *state.Execution, on []*state.Session) (n int) {
-	turn := func(q *state.Execution) int64 { return q.SortKey(y.view.Served(q.Workspace, q.Module, q.Target).At) }
-	mine := turn(e)
-	for c, ok := y.view.ClassFrom(state.QueueOf(e.Workspace)); ok && c.Workspace == e.Workspace; {
-		if c.Behind != "" { // blocked by a named limit
-			c, ok = y.view.ClassFrom(c.Past(""))
-			continue
-		}
-		required := state.ParseRequires(c.Requires)
-		if slices.ContainsFunc(on, func(s *state.Session) bool { return s.Serves(c) && fits(s, required) }) {
-			for q := range y.view.Queue(c) {
-				if cmp.Or(cmp.Compare(turn(q), mine), cmp.Compare(q.Run, e.Run), cmp.Compare(q.Step, e.Step)) >= 0 || n == maxSearch {
-					break
-				}
-				n++
-			}
-		}
-		c, ok = y.view.ClassFrom(c.Next())
-	}
-	return n
 }
 
 func (y *Why) nodeOf(e *state.Execution) string {

@@ -263,7 +263,7 @@ func TestManyProjectsCostNothing(t *testing.T) { // not parallel: it counts allo
 	}
 	r.session("S1", 4) // of project p
 	w := r.store.View().Session("S1").Workspace
-	allocs := testing.AllocsPerRun(5, func() { newPlacer(r.store.View(), r.soft, r.now).close() })
+	allocs := testing.AllocsPerRun(5, func() { newPlacer(r.store.View(), r.soft, r.now) })
 	if e := r.execution(r.ok(submitRun(w, r.now)).ExecutionID); e.Session != "S1" {
 		t.Errorf("not placed: %+v", e)
 	}

@@ -72,7 +72,9 @@ func queueStatus(q client.Queued, paused bool, now time.Time) (status, waits str
 	case paused:
 		return "paused", "'coflux workspaces resume'"
 	case q.Reason != nil:
-		return "queued: " + *q.Reason, "-"
+		return "queued: " + *q.Reason, orDash(q.Order)
+	case called == "-" && q.Order != "":
+		return "waiting", "its turn: " + q.Order
 	case called == "-":
 		return "waiting", "its turn"
 	}

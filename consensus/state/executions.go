@@ -100,6 +100,8 @@ type Execution struct {
 	ForgetsFailures bool `codec:"~g,omitempty"`
 	// Warnings describe where a replay may have repeated or dropped a call.
 	Warnings []string `codec:"~w,omitempty"`
+	// Job determines its lane in the queue. It is cleared when the execution finishes.
+	Job Job `codec:"~~j,omitempty"`
 }
 
 // LeaseEnded is the Lease of an execution whose processes can no longer be alive.
@@ -117,6 +119,7 @@ func (e *Execution) shared(share func(*string)) {
 	share(&e.Requires)
 	share(&e.Code)
 	share(&e.Files)
+	share(&e.Job.Owner)
 }
 
 func (e *Execution) key() string { return executionKey(e.ID()) }
@@ -145,7 +148,7 @@ type Class struct {
 	Code string
 	// Requires is the canonical string of the required tags.
 	Requires string
-	// BlockedBy is the name of the limit that the class is waiting for, or "" for none.
+	// Behind is the name of the limit that the class is waiting for, or "" for none.
 	Behind string
 }
 
@@ -191,10 +194,6 @@ func (e *Execution) Class() Class {
 	return Class{e.Workspace, e.Module, e.Target, e.Type, e.Code, e.Requires, e.BlockedBy}
 }
 
-func (e *Execution) queueKey() string {
-	return e.Class().key() + string([]byte{byte(e.Tier)}) + be8(e.SortKey(0)) + be8(e.Order) + e.key()
-}
-
 // priorityLead is the head start, in milliseconds of waiting time, that each level of priority is
 // worth.
 const priorityLead = 10 * 60 * 1000
@@ -204,7 +203,7 @@ const priorityLead = 10 * 60 * 1000
 const NewRunsWait = 60 * 1000
 
 // SortKey returns the execution's sort key in the queue; the lowest goes first. It is the time at
-// which the execution started waiting, or at which its target was last served if that is later,
+// which the execution started waiting, or the given time of the last turn if that is later,
 // minus a head start for its priority.
 func (e *Execution) SortKey(served int64) int64 {
 	turn := max(e.ExecuteAfter, e.CreatedAt, served) - int64(e.Priority)*priorityLead
@@ -225,6 +224,8 @@ type Served struct {
 	// Peaks are the peak memory usages of its latest executions in bytes, newest last. It is empty
 	// if all of them were below NotableMemory.
 	Peaks []int64 `codec:"p,omitempty"`
+	// Turns records which owners and jobs were served recently, oldest first.
+	Turns []Turn `codec:"~t,omitempty"`
 }
 
 func (*Served) table() Table  { return TableServed }
@@ -337,7 +338,7 @@ func (v *View) Unfinished(workspace string) iter.Seq[*Execution] {
 	return walk[*Execution](v, TableExecutions, "open", join(workspace), "")
 }
 
-// Queue walks one class, children before roots, oldest first.
+// Queue walks one class lane by lane, children before roots.
 func (v *View) Queue(c Class) iter.Seq[*Execution] {
 	return walk[*Execution](v, TableExecutions, "queue", c.key(), "")
 }

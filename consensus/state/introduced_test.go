@@ -25,6 +25,8 @@ var kept = []string{
 	"executions ReplaysFrom",
 	"executions Warnings",
 	"executions Order",
+	"executions Job",
+	"served Turns",
 	"triggers Resembles",
 	// These matter only with expect=, name= or --carry-over, which need schema 3.
 	"triggers ExpectingSince",

@@ -36,8 +36,3 @@ func (s *Store) changed(before, after Row) {
 func (v *View) Open() iter.Seq[*Execution] {
 	return walk[*Execution](v, TableExecutions, "open", "", "")
 }
-
-// QueueFrom walks the executions of a class that are queued in a tier, oldest first.
-func (v *View) QueueFrom(c Class, tier Tier) iter.Seq[*Execution] {
-	return walk[*Execution](v, TableExecutions, "queue", c.key()+string([]byte{byte(tier)}), "")
-}

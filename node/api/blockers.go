@@ -65,6 +65,9 @@ func (s *Server) newCauseDoc(ctx context.Context, v *state.View, c scheduler.Cau
 	if c.Ahead > 0 {
 		text += fmt.Sprintf(" Its position in the queue for a slot there is %d.", c.Ahead+1)
 	}
+	if c.Order != "" {
+		text += " In the queue, " + c.Order + "."
+	}
 	if c.Kind == scheduler.CauseQueued {
 		text += s.importErrors(ctx, c.Execution)
 	}

@@ -34,7 +34,7 @@ func newQueueDoc(v *state.View, workspace string, limit int) (doc map[string]api
 		entry := apitype.Queued{Module: e.Module, Target: e.Target, RunID: e.Run, StepID: id.StepID().String(), StepNumber: e.Step,
 			Attempt: e.Attempt, ExecuteAfter: timeOrNil(e.ExecuteAfter), CreatedAt: e.CreatedAt,
 			AssignedAt: timeOrNil(e.AssignedAt), Node: nodeName(v, e.Node), Dependencies: []string{},
-			Reason: apitype.OrNil(reasons.of(e))}
+			Reason: apitype.OrNil(reasons.of(e)), Order: reasons.why.Order(e)}
 		required := state.Tags{}
 		for _, r := range state.ParseRequires(e.Requires) {
 			required[r.Name] = r.Values

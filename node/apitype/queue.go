@@ -17,6 +17,8 @@ type Queued struct {
 	Requires     map[string][]string `json:"requires"`
 	// Reason explains why no session could run the execution, even with free slots.
 	Reason *string `json:"reason"`
+	// Order explains which run gets the next free capacity, if runs compete for it.
+	Order string `json:"order,omitempty"`
 }
 
 // QueueQuery is the query of GET /topics/workspaces/{workspace}/queue.

@@ -95,7 +95,7 @@ func (a *agents) SendValuesKeys() {
 func (a *agents) Soft() scheduler.Soft {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	soft := scheduler.Soft{Sessions: make(map[string]scheduler.SoftSession, len(a.conns)), Holds: a.holds, Silence: func(session string) int64 {
+	soft := scheduler.Soft{Sessions: make(map[string]scheduler.SoftSession, len(a.conns)), Holds: a.holds, Working: a.working, Silence: func(session string) int64 {
 		silence, _ := a.silence(session)
 		return silence.Milliseconds()
 	}}
@@ -107,6 +107,21 @@ func (a *agents) Soft() scheduler.Soft {
 		break
 	}
 	return soft
+}
+
+// working returns the executions that use a slot.
+func (a *agents) working() (ids []state.ExecutionID) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for _, k := range a.conns {
+		for name, e := range k.held {
+			if !e.blocked {
+				id, _ := state.ParseExecutionID(name)
+				ids = append(ids, id)
+			}
+		}
+	}
+	return ids
 }
 
 // holds reports whether an agent may still hold an execution. The scheduler calls it for agents

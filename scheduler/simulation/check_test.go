@@ -262,6 +262,7 @@ func (o *oracle) placement(t *turn, v *state.View) error {
 		if ev.Kind == scheduler.EventAssigned {
 			assigned[ev.Session]++
 			e := v.Execution(ev.Execution)
+			delete(o.overtaken, e.JobID())
 			if e.Tier == state.TierRoot && v.Time() < max(e.CreatedAt, e.ExecuteAfter)+state.NewRunsWait {
 				newRuns[ev.Session] = append(newRuns[ev.Session], e)
 			}
@@ -291,11 +292,20 @@ func (o *oracle) placement(t *turn, v *state.View) error {
 			if o.liveEarlierAttempt(t, v, e) != nil || !o.suits(id, o.execs[e.ID().String()]) || o.held(t, v, e) || !hasCapacity(v, s, e) {
 				continue
 			}
+			if mayBeReservedAgainst(v, e) {
+				continue
+			}
 			if soft.Running+assigned[id] < s.Slots {
 				return fmt.Errorf("%s waits although session %s has a free slot", e.ID(), id)
 			}
+			if e.Tier == state.TierRoot || o.jobIsWorking(v, e) {
+				continue
+			}
+			if err := o.checkBoundedWait(t, v, e, id); err != nil {
+				return err
+			}
 			for _, root := range newRuns[id] {
-				if e.Tier == state.TierChild && root.Priority <= e.Priority {
+				if root.Priority <= e.Priority {
 					return fmt.Errorf("%s waits although session %s was assigned the new run %s", e.ID(), id, root.Run)
 				}
 			}

@@ -24,6 +24,8 @@ type oracle struct {
 	runTags    map[string]state.Tags
 	runMemo    map[string]bool
 	inputs     map[string]*oracleInput
+	// overtaken counts, for each waiting job, the starts of other jobs' targets since its last start.
+	overtaken map[string]map[string]int
 	// runDurable marks the runs whose calls are identified by position.
 	runDurable map[string]bool
 	index      uint64
@@ -101,7 +103,7 @@ type oracleExec struct {
 func newOracle() *oracle {
 	return &oracle{execs: map[string]*oracleExec{}, sessions: map[string]*oracleSession{}, workspaces: map[string]*oracleWorkspace{}, byULID: map[string]string{},
 		byKey: map[string]oracleKey{}, runs: map[string]int{}, runTags: map[string]state.Tags{}, runMemo: map[string]bool{}, runDurable: map[string]bool{}, inputs: map[string]*oracleInput{}, rates: simRates{},
-		checkpoints: map[string]map[string]string{}}
+		checkpoints: map[string]map[string]string{}, overtaken: map[string]map[string]int{}}
 }
 
 // resultText formats a result for comparison.

@@ -191,15 +191,15 @@ func outcomeOf(t state.ResultType) string {
 func seconds(ms int64) float64 { return float64(max(ms, 0)) / 1000 }
 
 // oldest returns the log time at which the oldest queued execution became ready to run, or 0 if
-// none is queued. Each queue is ordered by when its executions were created or due, so only its
+// none is queued. Each lane is ordered by when its executions were created or due, so only its
 // head is read.
 func (x *Executions) oldest(v *state.View) (at int64) {
 	for class := range v.Classes() {
 		if w := v.Workspace(class.Workspace); w == nil || w.State != state.WorkspaceActive {
 			continue
 		}
-		for _, tier := range []state.Tier{state.TierChild, state.TierRoot} {
-			for e := range v.QueueFrom(class, tier) {
+		for head := range v.Lanes(class) {
+			for e := range v.Lane(head) {
 				x.mu.Lock()
 				since := x.readySince(e)
 				_, waited := x.ready[e.ID()]

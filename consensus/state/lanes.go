@@ -1,0 +1,148 @@
+package state
+
+import (
+	"cmp"
+	"iter"
+	"slices"
+	"strings"
+)
+
+// The queue of a class is divided into lanes, between which the scheduler shares capacity. Within
+// a lane, executions start in order. For each tier, priority and owner, the roots of all runs form
+// one lane, and the calls of each job form another.
+
+// Job is a run together with the runs that it has called, so that a sweep cannot multiply its share
+// by calling workflows.
+type Job struct {
+	Owner string `codec:"o,omitempty"` // the CreatedBy of the outermost run
+	Run   string `codec:"r,omitempty"` // the outermost run, or "" if it is the execution's own
+	Start int64  `codec:"s,omitempty"` // when its root was assigned; 0 for the root itself
+}
+
+// JobID returns the ID of the outermost run that led to the execution.
+func (e *Execution) JobID() string { return cmp.Or(e.Job.Run, e.Run) }
+
+// ownerKey returns the key prefix shared by the lanes of e's class, tier, priority and owner,
+// without its terminator.
+func (e *Execution) ownerKey() string {
+	return e.Class().key() + string([]byte{byte(e.Tier), byte(MaxPriority - e.Priority)}) + e.Job.Owner
+}
+
+// laneKey returns the key prefix of e's lane, without its terminator.
+func (e *Execution) laneKey() string {
+	if e.Tier == TierRoot {
+		return e.ownerKey()
+	}
+	return e.ownerKey() + "\x00" + be8(e.Job.Start) + e.JobID()
+}
+
+func (e *Execution) queueKey() string {
+	if !e.Queued() {
+		return "" // not indexed
+	}
+	return e.laneKey() + "\x00" + be8(e.SortKey(0)) + be8(e.Order) + e.key()
+}
+
+// queuedFrom returns the first queued execution at or after a position whose key has the prefix.
+// Unlike a walk, it does not make the next change of a scratch copy the tree.
+func (v *View) queuedFrom(prefix, position string) (found *Execution) {
+	n := TableExecutions.tree("queue")
+	v.watch.add(topicOfAll(n, prefix))
+	if tr := v.txn.trees[n]; tr != nil {
+		tr.Ascend(entry{key: max(prefix, position)}, func(e entry) bool {
+			if strings.HasPrefix(e.key, prefix) {
+				found = e.row.(*Execution)
+			}
+			return false
+		})
+	}
+	return found
+}
+
+// Owners walks the first execution of each tier, priority and owner in a class.
+func (v *View) Owners(c Class) iter.Seq[*Execution] {
+	return func(yield func(*Execution) bool) {
+		prefix := c.key()
+		for e := v.queuedFrom(prefix, ""); e != nil && yield(e); {
+			e = v.queuedFrom(prefix, e.ownerKey()+"\x01")
+		}
+	}
+}
+
+// NextLane returns the first execution of the owner's next younger job in e's class, tier and
+// priority, or nil if there is none.
+func (v *View) NextLane(e *Execution) *Execution {
+	return v.queuedFrom(e.ownerKey()+"\x00", e.laneKey()+"\x01")
+}
+
+// Lanes walks the first execution of each lane of a class.
+func (v *View) Lanes(c Class) iter.Seq[*Execution] {
+	return func(yield func(*Execution) bool) {
+		prefix := c.key()
+		for e := v.queuedFrom(prefix, ""); e != nil && yield(e); {
+			e = v.queuedFrom(prefix, e.laneKey()+"\x01")
+		}
+	}
+}
+
+// Lane walks the lane of a queued execution from its start.
+func (v *View) Lane(e *Execution) iter.Seq[*Execution] {
+	return walk[*Execution](v, TableExecutions, "queue", e.laneKey()+"\x00", "")
+}
+
+// NextInLane returns the execution that is queued after e in its lane, or nil if there is none.
+func (v *View) NextInLane(e *Execution) *Execution {
+	return v.queuedFrom(e.laneKey()+"\x00", e.queueKey()+"\x00")
+}
+
+// Sharer identifies an owner, or one of the owner's jobs, at one priority.
+type Sharer struct {
+	Owner    string `codec:"o,omitempty"`
+	Priority int    `codec:"p,omitempty"`
+	Job      string `codec:"j,omitempty"` // "" for the owner as a whole
+}
+
+// Sharers returns the owner and the job that are charged for the execution.
+func (e *Execution) Sharers() (owner, job Sharer) {
+	return Sharer{e.Job.Owner, e.Priority, ""}, Sharer{e.Job.Owner, e.Priority, e.JobID()}
+}
+
+// Turn records when an execution of a sharer was last assigned, in log time.
+type Turn struct {
+	Sharer Sharer `codec:"s"`
+	At     int64  `codec:"a"`
+}
+
+// These limits keep a Served row small. A forgotten sharer counts as never served.
+const (
+	maxTurns   = 256
+	maxTurnAge = 24 * 60 * 60 * 1000
+)
+
+// LastTurn returns the log time at which the target last started an execution of the sharer, or 0
+// if that is not recorded.
+func (s *Served) LastTurn(of Sharer) int64 {
+	for _, t := range slices.Backward(s.Turns) {
+		if t.Sharer == of {
+			return t.At
+		}
+	}
+	return 0
+}
+
+// RecordTurn records that an execution is assigned. Its job is recorded only while it has a
+// backlog: a later call starts waiting after this turn anyway.
+func (s *Served) RecordTurn(e *Execution, backlog bool, now int64) {
+	owner, job := e.Sharers()
+	turns := make([]Turn, 0, len(s.Turns)+2)
+	for _, t := range s.Turns {
+		if t.Sharer != owner && t.Sharer != job && now-t.At < maxTurnAge {
+			turns = append(turns, t)
+		}
+	}
+	if backlog && e.Tier != TierRoot {
+		turns = append(turns, Turn{job, now})
+	}
+	turns = append(turns, Turn{owner, now})
+	s.At, s.Turns = now, turns[max(0, len(turns)-maxTurns):]
+}

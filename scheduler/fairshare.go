@@ -1,0 +1,168 @@
+package scheduler
+
+import (
+	"cmp"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+)
+
+// This file ranks the lanes of the queue. Both placement and Why use it (RULES.md 12).
+
+// rank is the claim of a lane to the next free capacity, among the lanes of its priority. Lower
+// values go first.
+type rank struct {
+	// ownerUse and jobUse count the working executions that use what the lane needs.
+	ownerUse, jobUse int
+	// ownerTurn and jobTurn are sort keys: the longest without a start goes first.
+	ownerTurn, jobTurn int64
+}
+
+func (r rank) compare(other rank) int {
+	return cmp.Or(cmp.Compare(r.ownerUse, other.ownerUse), cmp.Compare(r.jobUse, other.jobUse),
+		cmp.Compare(r.ownerTurn, other.ownerTurn), cmp.Compare(r.jobTurn, other.jobTurn))
+}
+
+// compareQueued orders executions whose ranks are equal.
+func compareQueued(a, b *state.Execution) int {
+	return cmp.Or(cmp.Compare(a.SortKey(0), b.SortKey(0)), cmp.Compare(a.Order, b.Order),
+		cmp.Compare(a.Run, b.Run), cmp.Compare(a.Step, b.Step), cmp.Compare(a.Attempt, b.Attempt))
+}
+
+// pool groups the executions of a workspace whose usage is compared. It is a limit, a resource, a
+// target, or, if kind is "", the slots.
+type pool struct{ workspace, kind, name string }
+
+type useKey struct {
+	pool
+	state.Sharer
+}
+
+// contender is a target that competes for capacity.
+type contender struct {
+	state.Served
+	pool pool
+	// turns holds the turns taken since the row was read.
+	turns map[state.Sharer]int64
+}
+
+// shares tracks what each owner and job uses, and when each last had a turn. It is valid for a
+// single state, plus the starts that were reported to it.
+type shares struct {
+	view   *state.View
+	now    int64
+	limits *Limits
+	// working returns the executions that use a slot. It is called at most once, and only if lanes
+	// compete.
+	working func() []state.ExecutionID
+	use     map[useKey]int     // nil until it is needed
+	started []*state.Execution // not yet counted in use
+	targets map[targetKey]*contender
+	// latest is the time of the last start among the targets. clock numbers the turns taken since.
+	latest, clock int64
+}
+
+type targetKey struct{ workspace, module, target, code string }
+
+func newShares(v *state.View, now int64, limits *Limits, working func() []state.ExecutionID) *shares {
+	return &shares{view: v, now: now, limits: limits, working: working, clock: now, targets: map[targetKey]*contender{}}
+}
+
+// target returns an execution's target, which from then on counts as competing.
+func (s *shares) target(e *state.Execution) *contender {
+	key := targetKey{e.Workspace, e.Module, e.Target, e.Code}
+	c := s.targets[key]
+	if c == nil {
+		c = &contender{Served: s.view.Served(e.Workspace, e.Module, e.Target), pool: s.poolOf(e)}
+		s.targets[key], s.latest = c, max(s.latest, c.At)
+	}
+	return c
+}
+
+// rank returns the rank of the lane that starts with e. Usage is left at zero unless contested is
+// set.
+func (s *shares) rank(e *state.Execution, contested bool) (r rank) {
+	target := s.target(e)
+	owner, job := e.Sharers()
+	ownerSince, jobSince := s.waitingSince(e, target, owner), s.waitingSince(e, target, job)
+	r.ownerTurn, r.jobTurn = e.SortKey(ownerSince), e.SortKey(jobSince)
+	if !contested {
+		return r
+	}
+	// Usage no longer counts after a long time without a start, because the executions that cause
+	// it may be polling for this one.
+	s.countUse()
+	if s.now-ownerSince < longRunningAfter {
+		r.ownerUse = s.use[useKey{target.pool, owner}]
+	}
+	if e.Tier != state.TierRoot && s.now-jobSince < longRunningAfter {
+		r.jobUse = s.use[useKey{target.pool, job}]
+	}
+	return r
+}
+
+// waitingSince returns the time since which a sharer has waited for e to start. The sharer that had
+// the latest turn is not waiting yet, so that a call that arrived since then goes first.
+func (s *shares) waitingSince(e *state.Execution, target *contender, of state.Sharer) int64 {
+	if at, ok := target.turns[of]; ok {
+		return at
+	}
+	since, at := waitingSince(e), target.LastTurn(of)
+	if at >= since && at == s.latest {
+		return s.now
+	}
+	return max(since, at)
+}
+
+// takeTurn sends e's owner and job to the back of the line for e's target.
+func (s *shares) takeTurn(e *state.Execution) {
+	target := s.target(e)
+	if target.turns == nil {
+		target.turns = map[state.Sharer]int64{}
+	}
+	owner, job := e.Sharers()
+	s.clock++
+	target.turns[owner], target.turns[job] = s.clock, s.clock
+}
+
+// countUse brings use up to date. A root is not charged to its job, so that its own calls do not
+// rank behind new runs.
+func (s *shares) countUse() {
+	if s.use == nil {
+		s.use = map[useKey]int{}
+		for _, id := range s.working() {
+			if e := s.view.Execution(id); e != nil && e.Result == nil {
+				s.started = append(s.started, e)
+			}
+		}
+	}
+	for _, e := range s.started {
+		pool := s.poolOf(e)
+		owner, job := e.Sharers()
+		if s.use[useKey{pool, owner}]++; e.Tier != state.TierRoot {
+			s.use[useKey{pool, job}]++
+		}
+	}
+	s.started = s.started[:0]
+}
+
+// poolOf returns the pool of an execution: the one limit or resource that it needs, or else the
+// slots. Someone who uses many slots therefore still gets an equal share of the GPUs. If e needs
+// several things, only its own target counts: others could keep one of them in use forever.
+func (s *shares) poolOf(e *state.Execution) pool {
+	c := e.Class().Untagged()
+	limits, resources := s.limits.targets[c], s.limits.resources[c]
+	switch {
+	case len(limits) == 1 && len(limits[0].Params) == 0 && len(resources) == 0:
+		return pool{c.Workspace, "limit", limits[0].Name}
+	case len(limits) > 0:
+	case resources[state.ResourceGPU]: // the others accompany it
+		return pool{c.Workspace, "resource", state.ResourceGPU}
+	case len(resources) == 0:
+		return pool{workspace: c.Workspace}
+	case len(resources) == 1:
+		for name := range resources {
+			return pool{c.Workspace, "resource", name}
+		}
+	}
+	return pool{c.Workspace, "target", c.Module + "/" + c.Target}
+}

@@ -1,0 +1,407 @@
+package scheduler
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+)
+
+// farm is a node that runs tasks for given durations of log time. Roots start, make their calls and
+// then wait without a slot.
+type farm struct {
+	*rig
+	w       string
+	ends    map[string]int64 // by working execution
+	lasts   func(*state.Execution) int64
+	started []*state.Execution // tasks, in order
+	numbers int64
+}
+
+const farmSlots = 6
+
+var farmTasks = func() []state.DeclaredTarget {
+	task := func(name string, gpus int64, limits ...state.DeclaredLimit) state.DeclaredTarget {
+		t := state.DeclaredTarget{Module: "m", Name: name, Type: state.TypeTask, Limits: limits}
+		if gpus > 0 {
+			t.Needs = state.Amounts{state.ResourceGPU: gpus}
+		}
+		return t
+	}
+	db, lock := state.DeclaredLimit{Name: "db", Max: 2}, state.DeclaredLimit{Name: "lock", Max: 1}
+	api := state.DeclaredLimit{Name: "api", Rate: &state.Rate{Count: 2, Period: 30_000}}
+	mail := state.DeclaredLimit{Name: "mail", Rate: &state.Rate{Count: 1, Period: 170_000}}
+	from := state.DeclaredLimit{Name: "from:{a}", Max: 1, Params: []state.LimitParam{{Index: 0}}}
+	to := state.DeclaredLimit{Name: "to:{a}", Max: 1, Params: []state.LimitParam{{Index: 0}}}
+	return []state.DeclaredTarget{
+		task("plain", 0), task("other", 0), task("half", state.One/2), task("gpu", state.One), task("gpus", 2*state.One),
+		task("db", 0, db), task("lock", 0, lock), task("api", 0, api), task("mail", 0, mail), task("from", 0, from), task("to", 0, to),
+		task("db_lock", 0, db, lock), task("db_gpu", state.One, db), task("lock_api", 0, lock, api), task("api_mail", 0, api, mail),
+		task("from_to", 0, from, to), task("db_from", 0, db, from),
+	}
+}()
+
+func newFarm(t *testing.T) *farm {
+	f := &farm{rig: newRig(t), ends: map[string]int64{}}
+	// The durations differ, so that tasks rarely end together.
+	f.lasts = func(*state.Execution) int64 { return 10_000 + f.ids.Int64N(10_000) }
+	f.w = f.ok(&OpenSession{Session: "S1", Project: "p", Workspace: "w", Node: "node-S1", NodeName: "S1", Boot: "1", Slots: farmSlots,
+		Resources: state.Amounts{state.ResourceGPU: 2 * state.One}, Targets: farmTasks}).WorkspaceID
+	f.ready("S1", f.w)
+	for _, task := range farmTasks {
+		f.soft.Sessions["S1"].Serves[task.Class(f.w)] = true
+	}
+	f.soft.Holds = func(_, execution string) bool { return f.ends[execution] > 0 }
+	f.soft.Working = func() (ids []state.ExecutionID) {
+		for name := range f.ends {
+			ids = append(ids, f.execution(name).ID())
+		}
+		return ids
+	}
+	return f
+}
+
+// commit decides requests a millisecond later, and starts the tasks that are assigned.
+func (f *farm) commit(requests ...Request) (replies []Reply) {
+	f.Helper()
+	for more := true; more; more = f.last.More || len(replies) < len(requests) {
+		f.now++
+		f.occupy("S1", len(f.ends), 0)
+		replies = append(replies, f.step(requests[len(replies):]...)...)
+		for _, event := range f.last.Events {
+			if e := f.store.View().Execution(event.Execution); event.Kind == EventAssigned && e.Type == state.TypeTask {
+				f.ends[e.ID().String()], f.started = f.now+f.lasts(e), append(f.started, e)
+			}
+		}
+	}
+	return replies
+}
+
+// tick advances to the next end of a task, or to the time at which the scheduler asked to run.
+func (f *farm) tick() {
+	f.Helper()
+	next, at := "", f.now+3_600_000
+	if f.last.Again > 0 {
+		at = f.last.Again
+	}
+	for id, end := range f.ends {
+		if end < at || end == at && id > next {
+			next, at = id, end
+		}
+	}
+	if f.now = max(f.now, at); next == "" {
+		f.commit()
+		return
+	}
+	delete(f.ends, next)
+	f.commit(valueOf("S1", next, "1"))
+}
+
+func (f *farm) user() *Principal { return f.token(nil, RoleSubmit, "", AllWorkspaces) }
+
+// start submits a run and waits until its root has started.
+func (f *farm) start(by *Principal) (root string) {
+	f.Helper()
+	root = f.commit(f.asked(by, submitRun(f.w, f.now)))[0].Answer.ExecutionID
+	f.await(root, 100)
+	return root
+}
+
+func (f *farm) sweep(root, target string, n int) (ids []string) {
+	f.Helper()
+	var calls []Request
+	for range n {
+		f.numbers++
+		c := call("S1", root, f.numbers)
+		if c.Target, c.Arguments = target, number(7); target == "flow" {
+			c.Type = state.TypeWorkflow
+		}
+		calls = append(calls, c)
+	}
+	for _, reply := range f.commit(calls...) {
+		ids = append(ids, reply.Answer.ExecutionID)
+	}
+	return ids
+}
+
+// await runs until an execution has started, and returns how many other tasks started first.
+func (f *farm) await(id string, ticks int) (before int) {
+	f.Helper()
+	from := len(f.started)
+	for ; f.execution(id).Session == ""; f.tick() {
+		if ticks--; ticks < 0 {
+			f.Fatalf("%s %s starves: %s", id, f.execution(id).Target, f.why(id))
+		}
+	}
+	if i := slices.IndexFunc(f.started[from:], func(e *state.Execution) bool { return e.ID().String() == id }); i >= 0 {
+		return i
+	}
+	return len(f.started) - from
+}
+
+func (f *farm) why(id string) string {
+	c := NewWhy(f.store.View()).Causes(f.execution(id).ID(), f.now)[0]
+	return c.Reason + "; " + c.Order
+}
+
+// working returns the number of working tasks of each root's job.
+func (f *farm) working(roots ...string) (counts []int) {
+	for _, root := range roots {
+		n := 0
+		for id := range f.ends {
+			if f.execution(id).JobID() == f.execution(root).Run {
+				n++
+			}
+		}
+		counts = append(counts, n)
+	}
+	return counts
+}
+
+func (f *farm) run(ticks int) {
+	f.Helper()
+	for range ticks {
+		f.tick()
+	}
+}
+
+func TestSingleCallGetsTheNextCapacity(t *testing.T) {
+	t.Parallel()
+	for _, target := range []string{"plain", "half", "gpu", "gpus", "db", "lock", "api", "mail", "from", "db_lock"} {
+		for _, users := range []bool{false, true} {
+			t.Run(fmt.Sprint(target, " with users: ", users), func(t *testing.T) {
+				f := newFarm(t)
+				var ann, bob *Principal
+				if users {
+					ann, bob = f.user(), f.user()
+				}
+				f.sweep(f.start(ann), target, 300)
+				f.run(20)
+				from := len(f.started)
+				small := f.start(bob)
+				if target == "plain" && len(f.started) > from+1 { // a root that waits frees its slot again
+					t.Errorf("%d calls of the sweep started with the new run", len(f.started)-from)
+				}
+				f.commit()
+				if n := f.await(f.sweep(small, target, 1)[0], 10); n > 0 {
+					t.Errorf("%d calls of the sweep started first", n)
+				}
+			})
+		}
+	}
+}
+
+func TestSlotsAreSharedByUserAndThenByRun(t *testing.T) {
+	t.Parallel()
+	f := newFarm(t)
+	ann, bob := f.user(), f.user()
+	roots := []string{f.start(ann), f.start(ann), f.start(ann), f.start(bob)}
+	// Long tasks must not accumulate more than their share.
+	f.lasts = func(e *state.Execution) int64 {
+		if e.Run == f.execution(roots[0]).Run {
+			return 50_000 + f.ids.Int64N(10_000)
+		}
+		return 5000 + f.ids.Int64N(1000)
+	}
+	for i, root := range roots {
+		f.sweep(root, []string{"plain", "other"}[i%2], 200)
+	}
+	f.run(20)
+	for range 50 {
+		if f.tick(); !slices.Equal(f.working(roots...), []int{1, 1, 1, 3}) {
+			t.Fatalf("the runs have %v working tasks, want one for each of the first user's and three for the other's", f.working(roots...))
+		}
+	}
+}
+
+func TestSlotsInUseDoNotReduceTheShareOfGPUs(t *testing.T) {
+	t.Parallel()
+	f := newFarm(t)
+	anns, bobs := f.start(f.user()), f.start(f.user())
+	f.sweep(anns, "gpu", 100)
+	f.sweep(bobs, "plain", 100)
+	f.run(10)
+	f.await(f.sweep(bobs, "gpu", 1)[0], 8)
+}
+
+func TestCalledWorkflowsShareTheJobOfTheirCaller(t *testing.T) {
+	t.Parallel()
+	f := newFarm(t)
+	large, small := f.start(nil), f.start(nil)
+	for _, id := range f.sweep(large, "flow", 5) {
+		f.sweep(f.execution(id).Result.Link, "plain", 50)
+	}
+	f.sweep(small, "plain", 100)
+	if f.run(20); !slices.Equal(f.working(large, small), []int{3, 3}) {
+		t.Errorf("the jobs have %v working tasks, want three each", f.working(large, small))
+	}
+}
+
+// With a single permit, nobody uses anything when it is handed out.
+func TestRunsTakeTurnsForOnePermit(t *testing.T) {
+	t.Parallel()
+	f := newFarm(t)
+	for range 4 {
+		f.sweep(f.start(nil), "lock", 20)
+	}
+	f.run(41)
+	counts := map[string]int{}
+	for _, e := range f.started[len(f.started)-40:] {
+		counts[e.Run]++
+	}
+	for run, n := range counts {
+		if n != 10 {
+			t.Errorf("run %s got %d of 40 turns, want 10", run, n)
+		}
+	}
+}
+
+// More runs wait than compete at once.
+func TestSingleCallsOfManyRunsStartInOrder(t *testing.T) {
+	t.Parallel()
+	f := newFarm(t)
+	var want, got []string
+	for range 2 * maxLanes {
+		want = append(want, f.sweep(f.start(nil), "lock", 1)...)
+	}
+	f.run(len(want))
+	for _, e := range f.started {
+		got = append(got, e.ID().String())
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("the calls started in the order\n%v, want\n%v", got, want)
+	}
+}
+
+func TestPriorityOutranksFairShare(t *testing.T) {
+	t.Parallel()
+	f := newFarm(t)
+	urgent := submitRun(f.w, f.now)
+	urgent.Priority = new(state.NormalPriority + 1)
+	high, normal := f.commit(urgent)[0].Answer.ExecutionID, f.start(nil)
+	f.sweep(high, "plain", 1000)
+	id, since := f.sweep(normal, "plain", 1)[0], f.now
+	if why := f.why(id); !strings.HasSuffix(why, "goes first, because it has a higher priority") {
+		t.Errorf("the call %s", why)
+	}
+	if f.await(id, 900); f.now-since < 9*60_000 || f.now-since > 11*60_000 {
+		t.Errorf("the call started after %d s, want ten minutes", (f.now-since)/1000)
+	}
+}
+
+// Without a reservation, the sweeps would take each part as soon as it is free.
+func TestReservationPreventsStarvation(t *testing.T) {
+	t.Parallel()
+	for large, sweeps := range map[string][]string{
+		"gpus": {"gpu"}, "gpu": {"half"}, "db_lock": {"db", "lock"}, "db_gpu": {"db", "gpu"}, "lock_api": {"lock", "api"},
+		"api_mail": {"api", "mail"}, "from_to": {"from", "to"}, "db_from": {"db", "from"},
+	} {
+		t.Run(large, func(t *testing.T) {
+			f := newFarm(t)
+			for _, target := range sweeps {
+				f.sweep(f.start(nil), target, 300)
+			}
+			f.run(5)
+			id, since := f.sweep(f.start(nil), large, 1)[0], f.now
+			if f.await(id, 200); f.now-since > reserveAfter+2*170_000 {
+				t.Errorf("the call started after %d s", (f.now-since)/1000)
+			}
+		})
+	}
+}
+
+func TestReservationIsExplainedAndYieldsToLighterUsers(t *testing.T) {
+	t.Parallel()
+	f := newFarm(t)
+	f.lasts = func(*state.Execution) int64 { return 1_000_000 + int64(len(f.started))*100_000 }
+	anns, bobs := f.start(f.user()), f.start(f.user())
+	small := f.sweep(anns, "gpu", 3)[2]
+	large := f.sweep(bobs, "gpus", 1)[0]
+	for len(f.ends) == 2 {
+		f.tick()
+	}
+	want := fmt.Sprintf("is queued: the free resources on S1 are reserved for %[1]s:2 m/gpus, which is ahead in the queue and is waiting for more capacity; "+
+		"run %[1]s goes first, because its user has fewer executions running (0 versus 1)", f.execution(large).Run)
+	if got := f.why(small); got != want {
+		t.Errorf("the small call\n%s, want\n%s", got, want)
+	}
+	if n := f.await(large, 50); n > 0 {
+		t.Errorf("%d small calls started first", n)
+	}
+	f.sweep(bobs, "gpus", 5)
+	if n := f.await(small, 50); n > 0 {
+		t.Errorf("%d more large calls started first", n)
+	}
+}
+
+// A holder of one GPU calls a task that needs the other. Reserving both would deadlock.
+func TestReservationDoesNotBlockWhatItsHoldersWaitFor(t *testing.T) {
+	t.Parallel()
+	for large, small := range map[string]string{"gpus": "gpu", "db_lock": "db"} {
+		f := newFarm(t)
+		f.lasts = func(*state.Execution) int64 { return 1_000_000 }
+		holder := f.sweep(f.start(nil), map[string]string{"gpu": "gpu", "db": "db_lock"}[small], 1)[0]
+		f.sweep(f.start(nil), large, 1)
+		f.now += 2 * reserveAfter
+		if id := f.sweep(holder, small, 1)[0]; f.execution(id).Session == "" {
+			t.Errorf("next to %s, the holder's call %s", large, f.why(id))
+		}
+	}
+}
+
+func TestReservationLapsesBehindAService(t *testing.T) {
+	t.Parallel()
+	f := newFarm(t)
+	f.lasts = func(*state.Execution) int64 { return 10 * serviceAfter }
+	root, since := f.start(nil), f.now
+	f.sweep(root, "gpu", 1)
+	f.sweep(f.start(nil), "gpus", 1)
+	f.now += 2 * reserveAfter
+	if f.await(f.sweep(root, "gpu", 1)[0], 2000); f.now-since < serviceAfter {
+		t.Errorf("the reservation lapsed after %d s", (f.now-since)/1000)
+	}
+}
+
+// The tasks that fill a run's share poll for another of its calls.
+func TestUsageStopsCountingAfterALongWait(t *testing.T) {
+	t.Parallel()
+	f := newFarm(t)
+	f.lasts = func(e *state.Execution) int64 {
+		return map[string]int64{"other": serviceAfter, "plain": 60_000}[e.Target] + f.ids.Int64N(1000)
+	}
+	polling, sweep := f.start(nil), f.start(nil)
+	f.sweep(polling, "other", 4)
+	f.sweep(sweep, "plain", 1000)
+	f.await(f.sweep(polling, "plain", 1)[0], 200)
+}
+
+// Whatever random sweeps keep the node busy, a call of a new run starts within a time that does not
+// depend on their size.
+func TestWaitIsBounded(t *testing.T) {
+	t.Parallel()
+	// The slowest rate has a period of 170 s, and each of the four sweeps may have a turn first.
+	const bound = reserveAfter + 5*170_000
+	for seed := range uint64(40) {
+		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
+			t.Parallel()
+			f, random := newFarm(t), rand.New(rand.NewPCG(seed, 2))
+			users := []*Principal{nil, f.user(), f.user()}
+			submit := func(n int) string {
+				return f.sweep(f.start(users[random.IntN(len(users))]), farmTasks[random.IntN(len(farmTasks))].Name, n)[0]
+			}
+			for range 4 {
+				submit(500)
+				f.run(random.IntN(10))
+			}
+			for range 3 {
+				since, id := f.now, submit(1)
+				if f.await(id, 500); f.now-since > bound {
+					t.Errorf("%s started after %d s", f.execution(id).Target, (f.now-since)/1000)
+				}
+			}
+		})
+	}
+}

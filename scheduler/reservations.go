@@ -1,0 +1,185 @@
+package scheduler
+
+import (
+	"slices"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+)
+
+// An execution that needs several things at once would starve if others took each as soon as it was
+// free. When it is next in line but cannot start, what it needs is therefore kept from the
+// executions that rank behind it. A reservation is not stored: each batch derives it again
+// (RULES.md 13).
+
+// These durations are in milliseconds.
+const (
+	// reserveAfter is how long an execution waits before it gets a reservation. It is also how long
+	// permits and resources may stay idle while the execution waits for a rate limit.
+	reserveAfter = 60 * 1000
+	// serviceAfter is the age from which an execution is not expected to release what it holds.
+	serviceAfter = 24 * 60 * 60 * 1000
+)
+
+// reservation is the capacity that is kept free for an execution.
+type reservation struct {
+	execution *state.Execution
+	permits   []string // concurrency limits
+	tokens    []string // rate limits
+	session   *state.Session
+	needs     state.Amounts // on session
+}
+
+// planReservation returns the reservation for a queued execution on one of the usable sessions. It
+// returns nil if keeping capacity free would not let the execution start.
+func (r *capacity) planReservation(limits *Limits, e *state.Execution, usable func(*state.Session) bool) *reservation {
+	names, ready := limits.NamesFor(e), r.now
+	for _, name := range names {
+		ready = max(ready, limits.NextStart(e.Workspace, name))
+	}
+	plan := &reservation{execution: e, session: r.closestSession(e, usable)}
+	if plan.session == nil || slices.ContainsFunc(names, func(name string) bool { return !r.willHavePermit(limits, e.Workspace, name) }) {
+		return nil
+	}
+	for _, name := range names {
+		// A token that is taken earlier than this is available again in time.
+		if rate := limits.Bound(e.Workspace, name).Rate; rate != nil && ready-r.now < rate.Period {
+			plan.tokens = append(plan.tokens, name)
+		}
+	}
+	if ready-r.now <= reserveAfter {
+		plan.permits, plan.needs = names, needsOf(plan.session)[e.Class().Untagged()]
+	}
+	return plan
+}
+
+// mayNotEnd reports whether an execution cannot be relied on to end while a reservation holds back
+// queued work.
+func (r *capacity) mayNotEnd(e *state.Execution) bool {
+	return e != nil && (r.now-e.AssignedAt >= serviceAfter || r.waitsForQueue(e))
+}
+
+func (r *capacity) mayNotRelease(h *state.Hold) bool {
+	id, _ := state.ParseExecutionID(h.Execution)
+	return r.mayNotEnd(r.view.Execution(id))
+}
+
+// willHavePermit reports whether a concurrency limit will have room if nothing else starts.
+func (r *capacity) willHavePermit(limits *Limits, workspace, name string) bool {
+	left := limits.Bound(workspace, name).Most
+	if limits.running[limitKey{workspace, name}] < left {
+		return true
+	}
+	for h := range r.view.Holds() {
+		if h.Workspace == workspace && slices.Contains(h.Limits(), name) && r.mayNotRelease(h) {
+			left--
+		}
+	}
+	return left > 0
+}
+
+// closestSession returns the usable session that lacks the smallest part of the resources that e
+// needs, among those that will have them if nothing else starts. A reserved session only gets
+// closer, so the choice is stable.
+func (r *capacity) closestSession(e *state.Execution, usable func(*state.Session) bool) (closest *state.Session) {
+	var least float64
+	for _, s := range eligibleSessions(r.view, e) {
+		needs, kept, lacks := needsOf(s)[e.Class().Untagged()], Allocations{}, 0.0
+		for name, n := range needs {
+			lacks = max(lacks, float64(r.Used(s.ID, name)+n-s.Resources[name])/float64(max(n, 1)))
+		}
+		if closest != nil && lacks >= least || !usable(s) {
+			continue
+		}
+		for _, h := range r.holds(s.ID) {
+			if len(h.Uses) > 0 && r.mayNotRelease(h) {
+				kept.take(h)
+			}
+		}
+		if _, ok := kept.findGrant(s, needs); ok {
+			closest, least = s, lacks
+		}
+	}
+	return closest
+}
+
+// reservations is the sum of the reservations of the executions that rank ahead.
+type reservations struct {
+	permits, tokens map[limitKey]int
+	needs           map[string]state.Amounts // by session
+	targets         map[state.Class]bool     // each has at most one reservation
+}
+
+func (r *reservations) add(plan *reservation) {
+	if r.targets == nil {
+		*r = reservations{map[limitKey]int{}, map[limitKey]int{}, map[string]state.Amounts{}, map[state.Class]bool{}}
+	}
+	e := plan.execution
+	r.targets[e.Class().Untagged()] = true
+	for _, name := range plan.permits {
+		r.permits[limitKey{e.Workspace, name}]++
+	}
+	for _, name := range plan.tokens {
+		r.tokens[limitKey{e.Workspace, name}]++
+	}
+	for name, n := range plan.needs {
+		if r.needs[plan.session.ID] == nil {
+			r.needs[plan.session.ID] = state.Amounts{}
+		}
+		r.needs[plan.session.ID][name] += n
+	}
+}
+
+// blocks reports whether a session lacks the given resources once the reserved ones are set aside.
+func (r *reservations) blocks(used Allocations, s *state.Session, needs state.Amounts) bool {
+	for name, reserved := range r.needs[s.ID] {
+		if n := needs[name]; n > 0 && used.Used(s.ID, name)+reserved+n > s.Resources[name] {
+			return true
+		}
+	}
+	return false
+}
+
+// mayReserve reports whether an execution has waited long enough for a reservation, and needs a
+// limit or resource.
+func (l *Limits) mayReserve(e *state.Execution) bool {
+	c := e.Class().Untagged()
+	return l.now-waitingSince(e) >= reserveAfter && len(l.targets[c])+len(l.resources[c]) > 0 && !l.reserved.targets[c]
+}
+
+// needsSeveral reports whether a class needs more than one limit, or a limit and a resource.
+func (l *Limits) needsSeveral(c state.Class) bool {
+	return len(l.targets[c.Untagged()])+len(l.resources[c.Untagged()]) > 1
+}
+
+// reserve keeps what the head of a lane needs from the lanes that rank behind it. It reports whether
+// it made a reservation.
+func (p *placer) reserve(l *lane) bool {
+	e := l.head
+	if !p.limits.mayReserve(e) || !p.earlierAttemptsGone(e) {
+		return false
+	}
+	if p.capacity == nil {
+		p.capacity = newCapacity(p.view, p.now)
+	}
+	fit := p.filterByVisibility(l.class.fit, e)
+	plan := p.capacity.planReservation(p.limits, e, func(s *state.Session) bool {
+		return slices.ContainsFunc(fit, func(c *candidate) bool { return c.session.ID == s.ID && p.willHaveSlot(c, e) })
+	})
+	if plan != nil {
+		p.limits.reserved.add(plan)
+	}
+	return plan != nil
+}
+
+// willHaveSlot reports whether an agent can take e now, or will once an execution has ended.
+func (p *placer) willHaveSlot(c *candidate, e *state.Execution) bool {
+	if c.free() || c.atRootLimit(e) {
+		return c.canTake(e)
+	}
+	for running := range p.view.Assigned(c.session.ID) {
+		if !p.capacity.mayNotEnd(running) {
+			return true
+		}
+	}
+	return false
+}

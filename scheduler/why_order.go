@@ -1,0 +1,239 @@
+package scheduler
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+)
+
+// This file explains the order of the queue. It ranks lanes as placement does, but infers from the
+// state which executions are working.
+
+// rankedLane is the head of a lane with its rank.
+type rankedLane struct {
+	head *state.Execution
+	rank
+}
+
+// before reports whether a goes before b.
+func (a rankedLane) before(b rankedLane) bool {
+	if a.head.Priority != b.head.Priority {
+		return cmp.Or(cmp.Compare(a.ownerTurn, b.ownerTurn), compareQueued(a.head, b.head)) < 0
+	}
+	return cmp.Or(a.compare(b.rank), compareQueued(a.head, b.head)) < 0
+}
+
+// line is the lanes of a workspace that compete, and the reservations that they would make.
+type line struct {
+	*shares
+	lanes        []rankedLane // in order
+	reservations []rankedReservation
+}
+
+type rankedReservation struct {
+	rankedLane
+	*reservation
+}
+
+// lineOf returns the line of a workspace.
+func (y *Why) lineOf(workspace string) *line {
+	if l := y.lines[workspace]; l != nil {
+		return l
+	}
+	v := y.view
+	limits := NewLimits(v, v.Time())
+	l := &line{shares: newShares(v, v.Time(), limits, func() (ids []state.ExecutionID) {
+		for _, name := range y.running(slices.Collect(v.SessionsByWorkspace(workspace))) {
+			id, _ := state.ParseExecutionID(name)
+			ids = append(ids, id)
+		}
+		return ids
+	})}
+	y.lines[workspace] = l
+	queue, gates := fairQueue{shares: l.shares}, 0
+	for c, ok := v.ClassFrom(state.QueueOf(workspace)); ok && c.Workspace == workspace; {
+		next := c.Next()
+		if c.Behind == "" {
+			gates = 0
+		} else if gates++; gates == maxGates {
+			next, gates = c.Past(""), 0
+		}
+		if y.classReasonOf(c) == "" {
+			queue.add(c, &openClass{})
+		}
+		c, ok = v.ClassFrom(next)
+	}
+	capacity := newCapacity(v, v.Time())
+	for first := queue.first(); first != nil; first = queue.first() {
+		lane := rankedLane{first.head, l.rank(first.head, true)}
+		l.lanes = append(l.lanes, lane)
+		if limits.mayReserve(lane.head) && !limits.gateClosed(lane.head.Class()) && y.earlierAttemptAlive(lane.head) == "" {
+			if plan := capacity.planReservation(limits, lane.head, func(*state.Session) bool { return true }); plan != nil {
+				limits.reserved.add(plan)
+				l.reservations = append(l.reservations, rankedReservation{lane, plan})
+			}
+		}
+		queue.drop(first)
+	}
+	return l
+}
+
+// laneOf returns the lane of a queued execution.
+func (l *line) laneOf(e *state.Execution) rankedLane {
+	for head := range l.view.Lane(e) {
+		e = head
+		break
+	}
+	return rankedLane{e, l.rank(e, true)}
+}
+
+// competes reports whether two executions need the same limit or resource or, if e needs none,
+// whether other can take a slot now.
+func (y *Why) competes(l *line, e, other *state.Execution) bool {
+	names, resources := l.limits.NamesFor(e), l.limits.resources[e.Class().Untagged()]
+	if len(names)+len(resources) == 0 {
+		return y.Queued(other) == ""
+	}
+	for name := range l.limits.resources[other.Class().Untagged()] {
+		if resources[name] {
+			return true
+		}
+	}
+	return slices.ContainsFunc(l.limits.NamesFor(other), func(name string) bool { return slices.Contains(names, name) })
+}
+
+// crowdedOut reports whether the lane that starts with head is not among the maxLanes oldest of its
+// owner.
+func (l *line) crowdedOut(head *state.Execution) bool {
+	older := 0
+	for _, other := range l.lanes {
+		if other.head == head {
+			return false
+		}
+		if o := other.head; o.Class() == head.Class() && o.Tier == head.Tier && o.Priority == head.Priority && o.Job.Owner == head.Job.Owner {
+			older++
+		}
+	}
+	return older >= maxLanes
+}
+
+// Order explains which run gets the next capacity that a queued execution needs, and why. It
+// returns "" if no other run competes for it.
+func (y *Why) Order(e *state.Execution) string {
+	if !e.Queued() || y.classReasonOf(e.Class()) != "" {
+		return ""
+	}
+	l := y.lineOf(e.Workspace)
+	mine := l.laneOf(e)
+	if mine.head.JobID() != e.JobID() {
+		return fmt.Sprintf("run %s goes first, because it was submitted earlier", mine.head.Run)
+	}
+	if text, known := y.orders[mine.head.ID()]; known {
+		return text
+	}
+	text := ""
+	i := slices.IndexFunc(l.lanes, func(other rankedLane) bool {
+		return other.head.JobID() != e.JobID() && y.competes(l, e, other.head)
+	})
+	switch {
+	case i < 0:
+	case l.crowdedOut(mine.head):
+		text = fmt.Sprintf("older runs go first, because only the %d oldest runs of a user compete for a task", maxLanes)
+	case mine.before(l.lanes[i]):
+		text = fmt.Sprintf("this run goes before run %s, because %s", l.lanes[i].head.JobID(), precedence(mine, l.lanes[i]))
+	default:
+		text = fmt.Sprintf("run %s goes first, because %s", l.lanes[i].head.JobID(), precedence(l.lanes[i], mine))
+	}
+	y.orders[mine.head.ID()] = text
+	return text
+}
+
+// precedence returns the reason why the first lane goes before the second.
+func precedence(first, second rankedLane) string {
+	switch {
+	case first.head.Priority > second.head.Priority:
+		return "it has a higher priority"
+	case first.head.Priority < second.head.Priority:
+		return "its waiting time outweighs its lower priority"
+	case first.ownerUse < second.ownerUse && first.head.Job.Owner != second.head.Job.Owner:
+		return fmt.Sprintf("its user has fewer executions running (%d versus %d)", first.ownerUse, second.ownerUse)
+	case first.jobUse < second.jobUse:
+		return fmt.Sprintf("it has fewer executions running (%d versus %d)", first.jobUse, second.jobUse)
+	case first.ownerUse < second.ownerUse:
+		return "fewer executions like it are running"
+	case first.head.Tier < second.head.Tier:
+		return "it has already started"
+	}
+	return "it has waited longer for its turn"
+}
+
+// reservedReason describes the reservation that keeps free capacity from an execution, or returns
+// "" if there is none.
+func (y *Why) reservedReason(e *state.Execution) string {
+	if c := e.Class().Untagged(); len(y.limits.targets[c])+len(y.limits.resources[c]) == 0 {
+		return ""
+	}
+	l := y.lineOf(e.Workspace)
+	if len(l.reservations) == 0 {
+		return ""
+	}
+	mine, names, sessions := l.laneOf(e), y.limits.NamesFor(e), eligibleSessions(y.view, e)
+	sessions = slices.DeleteFunc(sessions, func(s *state.Session) bool { return !y.hasRoom(s, e) })
+	defer func() { y.limits.reserved = reservations{} }()
+	for _, r := range l.reservations {
+		if r.head.Class().Untagged() == e.Class().Untagged() || !r.before(mine) {
+			continue
+		}
+		y.limits.reserved.add(r.reservation)
+		what := ""
+		if name := y.limits.firstFull(e.Workspace, names); name != "" {
+			what = fmt.Sprintf("the free capacity of '%s' is", name)
+		} else if len(sessions) > 0 && !slices.ContainsFunc(sessions, func(s *state.Session) bool {
+			return !y.limits.reserved.blocks(y.capacity.Allocations, s, needsOf(s)[e.Class().Untagged()])
+		}) {
+			what = "the free resources on " + r.session.NodeName + " are"
+		}
+		if what != "" {
+			return fmt.Sprintf("%s reserved for %s %s/%s, which is ahead in the queue and is waiting for more capacity",
+				what, r.head.ID().StepID(), r.head.Module, r.head.Target)
+		}
+	}
+	return ""
+}
+
+// ahead estimates how many queued executions get a slot on one of the sessions before e, up to
+// maxSearch. It assumes that the lanes of a priority take turns.
+func (y *Why) ahead(e *state.Execution, on []*state.Session) int {
+	l := y.lineOf(e.Workspace)
+	count := func(head *state.Execution, limit int, before func(*state.Execution) bool) (n int) {
+		for q := range y.view.Lane(head) {
+			if n == limit || !before(q) {
+				break
+			}
+			n++
+		}
+		return n
+	}
+	mine := l.laneOf(e)
+	turns := count(e, maxSearch, func(q *state.Execution) bool { return q.ID() != e.ID() })
+	n := turns
+	for _, other := range l.lanes {
+		c, limit := other.head.Class(), turns
+		required := state.ParseRequires(c.Requires)
+		if other.head == mine.head || c.Behind != "" || !slices.ContainsFunc(on, func(s *state.Session) bool { return s.Serves(c) && fits(s, required) }) {
+			continue
+		}
+		switch first := other.before(mine); {
+		case first && other.head.Priority > e.Priority:
+			limit = maxSearch
+		case first:
+			limit++
+		case other.head.Priority < e.Priority:
+			limit = 0
+		}
+		n += count(other.head, min(limit, maxSearch-n), func(*state.Execution) bool { return true })
+	}
+	return n
+}
