@@ -101,6 +101,9 @@ func (d *decision) cancelRun(root *state.Execution, reason string) {
 // to and including through, if there may be any.
 func (d *decision) cancelDescendants(first state.ExecutionID, through int) {
 	sweep := &state.Sweep{ID: "cancel " + first.String(), Kind: state.SweepCancel, Subject: first.String(), NextStep: first.Step + 1}
+	if running := d.Sweep(sweep.ID); running != nil { // it is replaced, so it must not be narrowed
+		through = max(through, running.Through)
+	}
 	if through > first.Attempt {
 		sweep.Through = through
 		d.Put(sweep)

@@ -11,6 +11,22 @@ func (r *rig) cancel(id string) *Cancel {
 	return &Cancel{Workspace: r.execution(id).Workspace, Execution: id}
 }
 
+// Both cancellations start at the first attempt, so they share a sweep.
+func TestSecondCancelDoesNotNarrowTheFirst(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	first := r.durable()
+	r.ok(call("S1", first, 1))
+	second := r.rerunAfterFailure(first)
+	q := call("S1", second, 1)
+	q.Arguments = number(2)
+	child := r.ok(q).ExecutionID
+	r.step(r.cancel(second), r.cancel(first))
+	if r.drain(); r.result(child) != "cancelled" {
+		t.Errorf("the result of the second attempt's call is %s, want cancelled", r.result(child))
+	}
+}
+
 func TestCancelStopsExecutionAndDescendants(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
