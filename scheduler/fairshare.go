@@ -57,6 +57,9 @@ type shares struct {
 	use     map[useKey]int     // nil until it is needed
 	started []*state.Execution // not yet counted in use
 	targets map[targetKey]*contender
+	// owners holds the owners that compete. The usage of a single owner is ignored, because it would
+	// only favor some of its pools over others.
+	owners map[string]bool
 	// latest is the time of the last start among the targets. clock numbers the turns taken since.
 	latest, clock int64
 }
@@ -64,7 +67,7 @@ type shares struct {
 type targetKey struct{ workspace, module, target, code string }
 
 func newShares(v *state.View, now int64, limits *Limits, working func() []state.ExecutionID) *shares {
-	return &shares{view: v, now: now, limits: limits, working: working, clock: now, targets: map[targetKey]*contender{}}
+	return &shares{view: v, now: now, limits: limits, working: working, clock: now, targets: map[targetKey]*contender{}, owners: map[string]bool{}}
 }
 
 // target returns an execution's target, which from then on counts as competing.
@@ -91,7 +94,7 @@ func (s *shares) rank(e *state.Execution, contested bool) (r rank) {
 	// Usage no longer counts after a long time without a start, because the executions that cause
 	// it may be polling for this one.
 	s.countUse()
-	if s.now-ownerSince < longRunningAfter {
+	if len(s.owners) > 1 && s.now-ownerSince < longRunningAfter {
 		r.ownerUse = s.use[useKey{target.pool, owner}]
 	}
 	if e.Tier != state.TierRoot && s.now-jobSince < longRunningAfter {
@@ -107,7 +110,7 @@ func (s *shares) waitingSince(e *state.Execution, target *contender, of state.Sh
 		return at
 	}
 	since, at := waitingSince(e), target.LastTurn(of)
-	if at >= since && at == s.latest {
+	if at > 0 && at == s.latest {
 		return s.now
 	}
 	return max(since, at)

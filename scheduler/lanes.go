@@ -70,6 +70,7 @@ func (l *level) Less(i, j int) bool {
 func (q *fairQueue) add(c state.Class, class *openClass) {
 	for first := range q.view.Owners(c) {
 		q.target(first)
+		q.owners[first.Job.Owner] = true
 		for n := 0; n < maxLanes && first != nil; n++ {
 			q.open(class, &first)
 		}
