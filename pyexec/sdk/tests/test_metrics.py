@@ -72,7 +72,6 @@ class MetricTest(EngineTest):
         # The rejected definition left nothing behind.
         cf.Metric("n", group=cf.MetricGroup("new", units="y")).record(1)
 
-    @mock.patch.object(_metrics, "PROGRESS_INTERVAL", 1000)
     def test_labels(self):
         self.handlers["label"] = lambda params: {}
         cf.label(customer=4711, region=" eu\n", old=None)
@@ -84,6 +83,7 @@ class MetricTest(EngineTest):
             with self.assertRaisesRegex(ValueError, "the label customer cannot be"):
                 cf.label(customer=wrong)
 
+    @mock.patch.object(_metrics, "PROGRESS_INTERVAL", 1000)
     def test_progress(self):
         seen = []
         for item in cf.progress(x for x in "abc"):
