@@ -3,11 +3,13 @@ package node
 import (
 	"context"
 	"crypto/rand"
+	"io"
 	"net/http"
 
 	"github.com/coder/websocket"
 	"github.com/coflux-mesh/coflux/node/agent"
 	"github.com/coflux-mesh/coflux/node/api"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/docs"
 	"github.com/coflux-mesh/coflux/node/mesh/recovery"
 	"github.com/coflux-mesh/coflux/node/storage/streams"
@@ -32,22 +34,28 @@ func newAPI(n *Node) *api.Server {
 		Log:        n.log,
 	}
 	return api.New(api.Config{
-		State:          replica{n},
-		Archive:        n.archive,
-		Nodes:          nodes{n},
-		Modules:        n.modules,
-		Logs:           n.logs,
-		Metrics:        n.metrics,
-		Blobs:          n.blobs,
-		Secrets:        n.keys.Vault,
-		Project:        n.cfg.Project,
-		HashSeed:       n.hashSeed,
-		StoreValue:     agent.Values{Blobs: n.blobs}.Text,
-		ReadsStream:    n.notifyStreamRead,
-		Looks:          n.poller,
-		AttachWorker:   n.attachWorker,
-		Trace:          n.trace.Events,
-		Backup:         backup.Save,
+		State:        replica{n},
+		Archive:      n.archive,
+		Nodes:        nodes{n},
+		Modules:      n.modules,
+		Logs:         n.logs,
+		Metrics:      n.metrics,
+		Blobs:        n.blobs,
+		Secrets:      n.keys.Vault,
+		Project:      n.cfg.Project,
+		HashSeed:     n.hashSeed,
+		StoreValue:   agent.Values{Blobs: n.blobs}.Text,
+		ReadsStream:  n.notifyStreamRead,
+		Looks:        n.poller,
+		AttachWorker: n.attachWorker,
+		Trace:        n.trace.Events,
+		Backup: func(ctx context.Context, w io.Writer, q apitype.BackupQuery) error {
+			err := backup.Save(ctx, w, q)
+			if err == nil {
+				n.recordBackup()
+			}
+			return err
+		},
 		ReplaceSecret:  n.replacer.Rotate,
 		Logger:         n.log.Named("http"),
 		Version:        n.cfg.Version,

@@ -18,6 +18,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/mesh/keys"
 	"github.com/coflux-mesh/coflux/node/mesh/members"
 	"github.com/coflux-mesh/coflux/node/storage/s3"
+	"github.com/coflux-mesh/coflux/node/telemetry/support"
 	"github.com/coflux-mesh/coflux/node/text/bytesize"
 	"github.com/hashicorp/go-hclog"
 )
@@ -26,6 +27,10 @@ import (
 // and are not part of it.
 type Config struct {
 	modules.Settings
+	// Flags holds the value of each flag, and RecentLog the end of the node's log, for support
+	// bundles. Both may be nil.
+	Flags     map[string]string
+	RecentLog *support.Log
 	// DataDir holds everything that outlives the process.
 	DataDir string
 	// BlobStores lists the locations that store blobs instead of the nodes, each

@@ -11,8 +11,10 @@ import (
 
 // Paths that a node serves on the peer port, in addition to those of its subpackages.
 const (
-	pathManifest = "/v1/manifest/" // GET a manifest by hash
-	pathAudit    = "/v1/audit"     // POST a query of this node's audit log
+	pathManifest    = "/v1/manifest/"   // GET a manifest by hash
+	pathAudit       = "/v1/audit"       // POST a query of this node's audit log
+	pathDiagnostics = "/v1/diagnostics" // GET this node's diagnostics
+	pathSupport     = "/v1/support"     // GET this node's settings and recent log
 )
 
 func (n *Node) routes() peers.Routes {
@@ -26,7 +28,9 @@ func (n *Node) routes() peers.Routes {
 			}
 			_, _ = w.Write(content)
 		},
-		"POST " + pathAudit: peers.PostJSONHandler(func(_ context.Context, q audit.Query) (any, error) { return n.localAudit(q) }),
+		"POST " + pathAudit:      peers.PostJSONHandler(func(_ context.Context, q audit.Query) (any, error) { return n.localAudit(q) }),
+		"GET " + pathDiagnostics: peers.GetJSONHandler(func(r *http.Request) (any, error) { return n.localDiagnostics(r.Context()), nil }),
+		"GET " + pathSupport:     peers.GetJSONHandler(func(r *http.Request) (any, error) { return n.localSupport(r.Context()), nil }),
 		// Client requests forwarded by another node, which has already checked their Host header.
 		"/": func(w http.ResponseWriter, r *http.Request) {
 			if !api.HasForwardedHeader(r) {

@@ -49,7 +49,7 @@ func groups() []group {
 		{"Control", "runs cancel, runs rerun, inputs respond, workspaces pause", controlCommands()},
 		{"Schedules", "schedules, schedules create, schedules pause", scheduleCommands()},
 		{"Triggers", "triggers, triggers test, triggers pause", triggerCommands()},
-		{"Machines", "nodes, worker, join-token, backup save", machineCommands()},
+		{"Machines", "doctor, nodes, worker, join-token, backup save", machineCommands()},
 		{"Access", "login, tokens, secrets, audit", accessCommands()},
 		{"This program", "", programCommands()},
 	}
@@ -203,6 +203,7 @@ func scheduleCommands() []command {
 // machineCommands returns the commands that manage nodes and their data.
 func machineCommands() []command {
 	return []command{
+		{name: "doctor", short: "Check the health of the mesh, and suggest remedies", long: doctorHelp, make: func() options { return clientCommand{&doctorOptions{}} }},
 		{name: "nodes", lists: true, short: "List the nodes of the mesh, and how many failures it tolerates", make: func() options { return clientCommand{&nodesOptions{}} }},
 		{name: "nodes inspect", args: "NODE", short: "Show a node: its state, its resources, and what it serves", min: 1, max: 1, make: func() options { return clientCommand{&nodesInspectOptions{}} }},
 		{name: "nodes drain", args: "NODE", short: "Stop assigning new work to a node, for example before maintenance", long: nodesDrainHelp, min: 1, max: 1,

@@ -25,6 +25,9 @@ type Nodes interface {
 	// AuditLog reads the audit logs of all nodes, and also returns the names of the nodes that did
 	// not respond.
 	AuditLog(ctx context.Context, q audit.Query) (entries []audit.Entry, missing []string)
+	// Diagnostics and Support query all nodes, and need no quorum.
+	Diagnostics(ctx context.Context) []apitype.NodeDiagnostics
+	Support(ctx context.Context) []apitype.NodeSupport
 }
 
 // nodes serves this node's local view, without a quorum. Every caller sees the machines, but a

@@ -59,6 +59,10 @@ func (n *fakeNodes) Standing(context.Context) apitype.Standing {
 
 func (n *fakeNodes) Ready(context.Context) (bool, string) { return n.unready == "", n.unready }
 
+func (n *fakeNodes) Diagnostics(context.Context) []apitype.NodeDiagnostics { return nil }
+
+func (n *fakeNodes) Support(context.Context) []apitype.NodeSupport { return nil }
+
 func (n *fakeNodes) AuditLog(_ context.Context, q audit.Query) ([]audit.Entry, []string) {
 	entries, err := n.audit.Read(q)
 	if err != nil {

@@ -344,6 +344,10 @@ var sections = []section{
 	{"Mesh", []route{
 		get("/api/nodes", permRead, (*Server).nodes,
 			"the nodes of the mesh, as this node sees them"),
+		get("/api/diagnostics", permRead, (*Server).diagnostics,
+			"the readiness, certificate and last backup of each node, and the runs that are stuck"),
+		get("/api/support", permAdminMesh, (*Server).support,
+			"the settings and recent log of each node"),
 		raw("POST", "/api/rotate_secret", permAdminMesh, (*Server).rotateSecret,
 			"rotate the mesh secret, so that the old one no longer grants access").
 			withReply(apitype.Rotated{}),

@@ -110,6 +110,23 @@ func (s *settings) group(title string) *pflag.FlagSet {
 	return f
 }
 
+// values returns the effective value of each setting, by flag. Those that hold credentials are
+// masked.
+func (s *settings) values() map[string]string {
+	values := map[string]string{}
+	for _, g := range s.groups {
+		g.flags.VisitAll(func(f *pflag.Flag) {
+			if !configurable(f.Name) {
+				return
+			}
+			if values[f.Name] = f.Value.String(); values[f.Name] != "" && strings.Contains(f.Name, "token") {
+				values[f.Name] = "***"
+			}
+		})
+	}
+	return values
+}
+
 // parse reads the settings. Flags take precedence over the environment, then the configuration
 // file, then the defaults.
 func (s *settings) parse(args []string, env func(string) (string, bool)) error {

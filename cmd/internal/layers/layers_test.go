@@ -25,7 +25,7 @@ var allowedImports = map[string][]string{
 	"cmd/coflux-checker": {"cmd/internal/..."},
 	// Starts a node from its flags. It needs consensus and logstore for the exit statuses of their
 	// errors, transport to query the mesh about a damaged node, and trust to recognise tokens.
-	"cmd/internal/daemon": {"node", "node/text/decode", "node/mesh/keys", "node/mesh/recovery", "consensus", "consensus/logstore", "consensus/transport", "consensus/trust", "pyexec/confine", "pyexec/interpreter", "cmd/internal/..."},
+	"cmd/internal/daemon": {"node", "node/telemetry/support", "node/text/decode", "node/mesh/keys", "node/mesh/recovery", "consensus", "consensus/logstore", "consensus/transport", "consensus/trust", "pyexec/confine", "pyexec/interpreter", "cmd/internal/..."},
 	// Sample data for developers: runs the scheduler and writes what a node would write.
 	"cmd/internal/sample": {"node/storage/asset", "node/storage/blob", "node/telemetry/journal", "scheduler", "consensus", "consensus/state", "cmd/internal/version", "node/apitype", "node/code/definition"},
 	// Command errors, with hints.
@@ -47,6 +47,7 @@ var allowedImports = map[string][]string{
 	// The local directory in which a failed step is debugged.
 	"cmd/internal/fix": {"cmd/internal/clierr", "cmd/internal/deploy", "cmd/internal/download", "cmd/internal/jsonfile", "cmd/internal/runview", "node/api/client", "node/code/bundle", "node/code/environment", "pyexec/interpreter", "pyexec/sdk"},
 	// Parses crontabs and imports them as schedules.
+	"cmd/internal/doctor":  {"cmd/internal/human", "consensus/atomicfile", "node/api/client", "node/telemetry/support"},
 	"cmd/internal/crontab": {"cmd/internal/clierr", "cmd/internal/human", "cmd/internal/wait", "node/api/client", "node/text/decode", "scheduler/cron", "scheduler/timezones"},
 	// Runs and compares benchmarks.
 	"cmd/internal/bench": {"cmd/internal/clierr", "cmd/internal/human", "cmd/internal/localmesh", "cmd/internal/version", "node/api/client"},
@@ -80,7 +81,8 @@ var allowedImports = map[string][]string{
 	// Measures machine load.
 	"node/telemetry/machine": {"node/apitype"},
 	// Stages of executions, as clients see them.
-	"node/telemetry/trace": {"node/apitype"},
+	"node/telemetry/support": {},
+	"node/telemetry/trace":   {"node/apitype"},
 	// Keeps a panic from crashing the node.
 	"node/internal/panics": {"consensus/state"},
 	// For tests.

@@ -12,6 +12,11 @@ type (
 	AssetSummary      = apitype.AssetSummary
 	Audit             = apitype.Audit
 	AuditEntry        = apitype.AuditEntry
+	Diagnostics       = apitype.Diagnostics
+	NodeDiagnostics   = apitype.NodeDiagnostics
+	NodeSupport       = apitype.NodeSupport
+	StuckRun          = apitype.StuckRun
+	Support           = apitype.Support
 	Awaited           = apitype.Awaited
 	BatchItem         = apitype.BatchItem
 	Bound             = apitype.Bound

@@ -1,0 +1,122 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/pflag"
+
+	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
+	"github.com/coflux-mesh/coflux/cmd/internal/doctor"
+	"github.com/coflux-mesh/coflux/cmd/internal/human"
+	"github.com/coflux-mesh/coflux/cmd/internal/version"
+	"github.com/coflux-mesh/coflux/cmd/internal/wait"
+	"github.com/coflux-mesh/coflux/node/api/client"
+)
+
+const doctorHelp = `The checks are quorum, nodes, modules, drains, network, disks, clocks, timezones, versions,
+certificates, runs, triggers and backups. Each finding comes with a remedy. The exit status is 0 if
+the mesh is healthy, 1 if there are findings, and 3 if it has no majority or no node responds.
+
+--wait is for rolling upgrades. It waits until the checks quorum, nodes and modules pass, so that it
+is safe to restart the next node. It then exits with 0, and prints the other findings.
+
+  coflux doctor
+  coflux doctor --wait --timeout 10m
+  coflux doctor --bundle support.tar.gz`
+
+// doctorOptions implements 'coflux doctor', which checks the health of the mesh.
+type doctorOptions struct {
+	wait         bool
+	timeout      human.DurationFlag
+	maxBackupAge human.DurationFlag
+	skip         []string
+	bundle       string
+}
+
+func (o *doctorOptions) AddFlags(f *pflag.FlagSet) {
+	o.maxBackupAge = human.DurationFlag(7 * 24 * time.Hour)
+	f.BoolVar(&o.wait, "wait", false, "wait until all nodes are online and serve their modules")
+	f.Var(&o.timeout, "timeout", "with --wait, give up after this `DURATION`; by default, wait forever")
+	f.StringSliceVar(&o.skip, "skip", nil, "do not run these `CHECKS`, such as backups,versions")
+	f.Var(&o.maxBackupAge, "max-backup-age", "report a last backup that is older than this `DURATION`")
+	f.StringVar(&o.bundle, "bundle", "", "also write the versions, settings and recent logs of all nodes to this `FILE` (.tar.gz); requires the admin role")
+}
+
+func (o *doctorOptions) run(ctx context.Context, a *app, c *client.Client, _ []string) error {
+	for _, name := range o.skip {
+		if !slices.Contains(doctor.Names(), name) {
+			return clierr.WithHint(fmt.Errorf("--skip: there is no check %q", name), "the checks are "+strings.Join(doctor.Names(), ", "))
+		}
+	}
+	if o.timeout != 0 && !o.wait {
+		return errors.New("--timeout requires --wait")
+	}
+	facts, report, err := o.check(ctx, a, c)
+	if err != nil {
+		return err
+	}
+	if err := a.printDoctorReport(report); err != nil {
+		return err
+	}
+	if o.bundle != "" {
+		missing, err := doctor.WriteBundle(ctx, c, o.bundle, version.String(), facts, report)
+		if err != nil {
+			return clierr.Failed(fmt.Errorf("failed to write the bundle: %w", err))
+		}
+		for _, why := range missing {
+			a.logf("the bundle has no settings or log of %s", printable(why))
+		}
+		a.logf("Wrote %s. Tokens, passwords and URL paths are masked, but logs can quote your code: read it before you share it.", o.bundle)
+	}
+	switch {
+	case !report.Quorum:
+		return &client.Error{Status: http.StatusServiceUnavailable, Code: client.CodeNoQuorum, Message: "the mesh has no majority"}
+	case o.wait && report.Pending() != "":
+		return clierr.Failed(fmt.Errorf("timed out: %s", report.Pending()))
+	case !o.wait && !report.Healthy:
+		return clierr.Failed(errors.New("the mesh is not healthy"))
+	}
+	return nil
+}
+
+// check runs the checks, with --wait until another node can be restarted or the time is up.
+func (o *doctorOptions) check(ctx context.Context, a *app, c *client.Client) (doctor.Facts, doctor.Report, error) {
+	deadline, shown := time.Now().Add(time.Duration(o.timeout)), ""
+	for {
+		facts, err := doctor.Gather(ctx, c, a.now())
+		report := doctor.Check(facts, doctor.Options{Skip: o.skip, MaxBackupAge: time.Duration(o.maxBackupAge)})
+		pending := report.Pending()
+		if err != nil {
+			pending = clierr.Message(err)
+		}
+		if !o.wait || pending == "" || err != nil && exitStatus(err) != statusNoResponse || o.timeout > 0 && time.Now().After(deadline) {
+			return facts, report, err
+		}
+		if pending != shown {
+			a.logf("waiting: %s", printable(pending))
+			shown = pending
+		}
+		if err := wait.Sleep(ctx, time.Second); err != nil {
+			return facts, report, err
+		}
+	}
+}
+
+func (a *app) printDoctorReport(report doctor.Report) error {
+	if a.json() {
+		return a.printJSONValue(report)
+	}
+	for _, r := range report.Checks {
+		fmt.Fprintln(a.stdout, strings.TrimRight(fmt.Sprintf("%-7s  %-12s  %s", r.Status, r.Name, printable(r.Summary)), " "))
+		for _, f := range r.Findings {
+			fmt.Fprintf(a.stdout, "         %s\n           remedy: %s\n", printable(f.Problem), printable(f.Remedy))
+		}
+	}
+	return nil
+}

@@ -1,0 +1,389 @@
+package doctor
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/coflux-mesh/coflux/cmd/internal/human"
+	"github.com/coflux-mesh/coflux/node/api/client"
+)
+
+// The statuses of a check.
+const (
+	OK      = "ok"
+	Failed  = "failed"
+	Unknown = "unknown" // the facts were not available
+	Skipped = "skipped"
+)
+
+// Report is the outcome of all checks.
+type Report struct {
+	// Healthy reports that no check failed or is unknown.
+	Healthy bool     `json:"healthy"`
+	Quorum  bool     `json:"quorum"`
+	Checks  []Result `json:"checks"`
+}
+
+// Result is the outcome of one check.
+type Result struct {
+	Name     string    `json:"name"`
+	Status   string    `json:"status"`
+	Summary  string    `json:"summary,omitempty"`
+	Findings []Finding `json:"findings"`
+}
+
+// Finding is a problem and what to do about it.
+type Finding struct {
+	Problem string `json:"problem"`
+	Remedy  string `json:"remedy"`
+}
+
+func (r *Result) add(remedy, format string, args ...any) {
+	r.Status, r.Findings = Failed, append(r.Findings, Finding{fmt.Sprintf(format, args...), remedy})
+}
+
+// Options configure the checks.
+type Options struct {
+	Skip         []string // names of checks
+	MaxBackupAge time.Duration
+}
+
+type checker struct {
+	Facts
+	Options
+}
+
+var checks = []struct {
+	name string
+	run  func(checker, *Result)
+	// restart marks the checks that must pass before the next node is restarted.
+	restart bool
+}{
+	{"quorum", checker.quorum, true},
+	{"nodes", checker.nodes, true},
+	{"modules", checker.modules, true},
+	{"drains", checker.drains, false},
+	{"network", checker.network, false},
+	{"disks", checker.disks, false},
+	{"clocks", checker.clocks, false},
+	{"timezones", checker.timezones, false},
+	{"versions", checker.versions, false},
+	{"certificates", checker.certificates, false},
+	{"runs", checker.runs, false},
+	{"triggers", checker.triggers, false},
+	{"backups", checker.backups, false},
+}
+
+// Names returns the names of all checks.
+func Names() (names []string) {
+	for _, c := range checks {
+		names = append(names, c.name)
+	}
+	return names
+}
+
+// Check runs the checks.
+func Check(f Facts, o Options) Report {
+	f.Mesh.Nodes = slices.DeleteFunc(slices.Clone(f.Mesh.Nodes), func(n client.Node) bool { return n.Past })
+	f.Workspaces = slices.SortedFunc(slices.Values(f.Workspaces), func(a, b Workspace) int { return strings.Compare(a.Name, b.Name) })
+	report := Report{Healthy: true, Quorum: f.Mesh.Quorum}
+	for _, c := range checks {
+		r := Result{Name: c.name, Status: OK, Findings: []Finding{}}
+		if slices.Contains(o.Skip, c.name) {
+			r.Status = Skipped
+		} else {
+			c.run(checker{f, o}, &r)
+		}
+		report.Healthy = report.Healthy && (r.Status == OK || r.Status == Skipped)
+		report.Checks = append(report.Checks, r)
+	}
+	return report
+}
+
+// Pending returns the first reason why it is not safe to restart another node, or "" if it is.
+func (r Report) Pending() string {
+	for i, result := range r.Checks {
+		if checks[i].restart && result.Status == Failed {
+			return result.Findings[0].Problem
+		}
+	}
+	if !r.Quorum {
+		return "the mesh has no quorum"
+	}
+	return ""
+}
+
+// unavailable marks a check as unknown, and reports whether it did.
+func (c checker) unavailable(r *Result, needsQuorum, needsDiagnostics bool) bool {
+	switch {
+	case needsQuorum && !c.Mesh.Quorum:
+		r.Status, r.Summary = Unknown, "cannot be checked without a quorum"
+	case needsDiagnostics && c.Diagnostics == nil:
+		r.Status, r.Summary = Unknown, "this node is too old to report it: use --host with an upgraded node"
+	}
+	return r.Status == Unknown
+}
+
+func (c checker) quorum(r *Result) {
+	if !c.Mesh.Quorum {
+		r.add("start the voters that are offline, or check the network; if most are gone for good, see 'coflux-node recover --help'",
+			"this node cannot reach a majority of the voters")
+		return
+	}
+	r.Summary = "the mesh " + c.Mesh.Standing
+	if slices.ContainsFunc(c.Mesh.Nodes, func(n client.Node) bool { return n.Divided }) {
+		r.add("save a backup with 'coflux backup save', and report this as a bug", "the state replicas have diverged, and no majority of the voters agrees on one")
+	}
+}
+
+func (c checker) nodes(r *Result) {
+	r.Summary = human.Count(len(c.Mesh.Nodes), "node")
+	for _, n := range c.Mesh.Nodes {
+		name := n.Name
+		if name == "" {
+			name = n.ID
+		}
+		switch d := c.diagnosticsOf(n); {
+		case n.State == "gone" || n.SilentSince != nil:
+			r.add(fmt.Sprintf("start it; if it is gone for good, run 'coflux nodes remove %s'", human.ShellQuote(name)), "%s is offline", name)
+		case n.State != "alive" || n.Slots == nil:
+			r.add("check its load, its log and the network", "%s is not responding", name)
+		case n.Role == "other mesh":
+			r.add("stop it, or join it with an empty data directory", "%s belongs to a different mesh", name)
+		case n.Leaving != "":
+			r.add(fmt.Sprintf("wait, or run 'coflux nodes remove %s --cancel'", human.ShellQuote(name)), "%s is being removed: %s", name, n.Leaving)
+		case n.Draining:
+			r.add("wait until it has restarted", "%s is stopping", name)
+		case n.Role == "none":
+			r.add("wait; if this persists, read its log", "%s has not joined the cluster yet", name)
+		case d.NotReady != "" && c.Mesh.Quorum:
+			r.add("wait; if this persists, read its log", "%s is not ready: %s", name, d.NotReady)
+		}
+	}
+}
+
+func (c checker) diagnosticsOf(n client.Node) client.NodeDiagnostics {
+	if c.Diagnostics != nil {
+		for _, d := range c.Diagnostics.Nodes {
+			if d.ID == n.ID {
+				return d
+			}
+		}
+	}
+	return client.NodeDiagnostics{Error: "not reported"}
+}
+
+func (c checker) modules(r *Result) {
+	for _, n := range c.Mesh.Nodes {
+		if n.State != "alive" {
+			continue
+		}
+		for _, m := range n.Modules {
+			switch {
+			case m.Error != nil:
+				lines := strings.Split(strings.TrimSpace(*m.Error), "\n")
+				r.add("fix the code or install what is missing; 'coflux nodes' shows the whole error", "%s cannot import module %s: %s", n.Name, m.Name, lines[len(lines)-1])
+			case len(m.Refused) > 0:
+				r.add("fix the definition", "%s does not serve all of module %s: %s", n.Name, m.Name, m.Refused[0])
+			case !m.Serving && len(m.Plain) == 0 || m.Targets > 0 && c.Mesh.Quorum && !c.connected(n, m.Name):
+				r.add("wait; if this persists, read its log", "%s is not serving module %s yet", n.Name, m.Name)
+			}
+		}
+	}
+	for _, w := range c.Workspaces {
+		for _, name := range slices.Sorted(maps.Keys(w.Deployments)) {
+			nodes := w.Deployments[name].Nodes
+			for _, node := range slices.Sorted(maps.Keys(nodes)) {
+				if nodes[node] != "" {
+					r.add("wait if it is importing; otherwise fix the code and deploy again, or run 'coflux rollback'",
+						"%s does not have deployment %s of workspace %s: %s", node, name, w.Name, nodes[node])
+				}
+			}
+		}
+	}
+}
+
+// connected reports whether the leader can send the node work for a module.
+func (c checker) connected(n client.Node, module string) bool {
+	for _, w := range c.Workspaces {
+		if w.Name != n.Workspace {
+			continue
+		}
+		for _, s := range w.Sessions {
+			if s.Node == n.Name && s.Connected && len(s.Targets[module]) > 0 {
+				return true
+			}
+		}
+		return false
+	}
+	return false
+}
+
+func (c checker) drains(r *Result) {
+	if c.Mesh.Paused {
+		r.add("check the runs and schedules, then run 'coflux resume'", "nothing starts, because the mesh was recovered or restored")
+	}
+	for _, name := range slices.Sorted(maps.Keys(c.Mesh.Drains)) {
+		r.add(fmt.Sprintf("when its maintenance is finished, run 'coflux nodes back %s'", human.ShellQuote(name)),
+			"%s has been drained since %s", name, human.FormatTime(c.Mesh.Drains[name].At))
+	}
+}
+
+// faults adds the faults whose kind matches. Each is a sentence that ends with its remedy.
+func (c checker) faults(r *Result, matches func(kind string) bool) {
+	for _, f := range c.Mesh.Faults {
+		if !matches(f.Kind) {
+			continue
+		}
+		problem, remedy := f.Text, "see 'coflux nodes'"
+		if i := strings.LastIndex(f.Text, ": "); i >= 0 {
+			problem, remedy = f.Text[:i], f.Text[i+2:]
+		}
+		r.add(remedy, "%s", problem)
+	}
+}
+
+func isClockFault(kind string) bool    { return kind == "clock" || kind == "time" }
+func isTimeZoneFault(kind string) bool { return kind == "time zones" }
+
+func (c checker) clocks(r *Result)    { c.faults(r, isClockFault) }
+func (c checker) timezones(r *Result) { c.faults(r, isTimeZoneFault) }
+
+func (c checker) network(r *Result) {
+	c.faults(r, func(kind string) bool { return !isClockFault(kind) && !isTimeZoneFault(kind) })
+	if c.Mesh.Insecure {
+		r.add("start the nodes without --insecure to require tokens", "any machine that can reach this node can run any command on it")
+	}
+}
+
+// A disk is nearly full if it has less free space than both of these.
+const (
+	minFreeShare = 0.1
+	minFreeBytes = 20 << 30
+)
+
+func (c checker) disks(r *Result) {
+	const remedy = "free space on that disk, or keep less history with 'coflux history set'"
+	for _, n := range c.Mesh.Nodes {
+		switch m := n.Machine; {
+		case n.DiskFull:
+			r.add(remedy, "the disk of %s is full, so it refuses values, files and log lines", n.Name)
+		case m != nil && float64(m.DiskTotal-m.DiskUsed) < min(minFreeShare*float64(m.DiskTotal), minFreeBytes):
+			r.add(remedy, "the disk of %s has only %s of %s free", n.Name, human.FormatSize(float64(m.DiskTotal-m.DiskUsed)), human.FormatSize(float64(m.DiskTotal)))
+		}
+	}
+}
+
+func (c checker) versions(r *Result) {
+	names := map[string][]string{}
+	for _, n := range c.Mesh.Nodes {
+		if n.Version != "" {
+			names[n.Version], r.Summary = append(names[n.Version], n.Name), n.Version
+		}
+	}
+	if len(names) < 2 {
+		return
+	}
+	var parts []string
+	for _, version := range slices.Sorted(maps.Keys(names)) {
+		parts = append(parts, version+" on "+strings.Join(names[version], ", "))
+	}
+	r.Summary = ""
+	r.add("upgrade the older nodes, one at a time", "the nodes run different versions: %s", strings.Join(parts, "; "))
+}
+
+// certificateWarning is how long before its expiry a certificate is reported. Automatic renewals
+// happen earlier.
+const certificateWarning = 14 * 24 * time.Hour
+
+func (c checker) certificates(r *Result) {
+	if c.unavailable(r, false, true) {
+		return
+	}
+	const remedy = "replace the files of --tls-cert and --tls-key; the node reloads them"
+	for _, d := range c.Diagnostics.Nodes {
+		switch left := time.UnixMilli(d.CertificateExpires).Sub(c.Now); {
+		case d.CertificateError != "":
+			r.add(remedy, "%s cannot load its certificate: %s", d.Name, d.CertificateError)
+		case d.CertificateExpires == 0:
+		case left <= 0:
+			r.add(remedy, "the certificate of %s expired at %s", d.Name, human.FormatTime(d.CertificateExpires))
+		case left < certificateWarning:
+			r.add(remedy, "the certificate of %s expires at %s", d.Name, human.FormatTime(d.CertificateExpires))
+		}
+	}
+	c.noteUnreported(r)
+}
+
+// noteUnreported says in the summary which nodes were left out of a check.
+func (c checker) noteUnreported(r *Result) {
+	var names []string
+	for _, n := range c.Mesh.Nodes {
+		if c.diagnosticsOf(n).Error != "" {
+			names = append(names, n.Name)
+		}
+	}
+	if len(names) > 0 {
+		r.Summary = strings.TrimPrefix(r.Summary+"; no report from "+strings.Join(names, ", "), "; ")
+	}
+}
+
+func (c checker) runs(r *Result) {
+	if c.unavailable(r, true, true) {
+		return
+	}
+	for _, s := range c.Diagnostics.Stuck {
+		r.add(fmt.Sprintf("see 'coflux why %s%s', then remove the cause or cancel the run", s.RunID, workspaceFlag(s.Workspace)),
+			"run %s has been stuck since %s: %s", s.RunID, human.FormatTime(s.Since), s.Reason)
+	}
+}
+
+func workspaceFlag(name string) string {
+	if name == "default" {
+		return ""
+	}
+	return " -w " + human.ShellQuote(name)
+}
+
+func (c checker) triggers(r *Result) {
+	if c.unavailable(r, true, false) {
+		return
+	}
+	for _, w := range c.Workspaces {
+		for _, name := range slices.Sorted(maps.Keys(w.Triggers)) {
+			remedy := fmt.Sprintf("see 'coflux triggers inspect %s%s'", human.ShellQuote(name), workspaceFlag(w.Name))
+			switch t := w.Triggers[name]; {
+			case t.Paused && t.Reason != "":
+				r.add(remedy, "trigger %s is paused: %s", name, t.Reason)
+			case t.Paused:
+			case t.Trouble != "":
+				r.add(remedy, "trigger %s is failing: %s", name, t.Trouble)
+			case t.Overdue != "":
+				r.add(remedy, "trigger %s is overdue: %s", name, t.Overdue)
+			}
+		}
+	}
+}
+
+func (c checker) backups(r *Result) {
+	if c.unavailable(r, false, true) {
+		return
+	}
+	const remedy = "run 'coflux backup save FILE' regularly, and keep the file on another machine"
+	var last int64
+	for _, d := range c.Diagnostics.Nodes {
+		last = max(last, d.LastBackup)
+	}
+	switch {
+	case last == 0:
+		r.add(remedy, "no node has a record of a backup")
+	case c.Now.Sub(time.UnixMilli(last)) > c.MaxBackupAge:
+		r.add(remedy, "the last backup was saved at %s", human.FormatTime(last))
+	default:
+		r.Summary = "last saved at " + human.FormatTime(last)
+	}
+	c.noteUnreported(r)
+}

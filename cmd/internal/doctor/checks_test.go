@@ -1,0 +1,109 @@
+package doctor
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/coflux-mesh/coflux/node/api/client"
+)
+
+const day = 24 * time.Hour
+
+var now = time.Date(2026, 12, 1, 12, 0, 0, 0, time.UTC)
+
+func healthy() Facts {
+	f := Facts{Now: now, Mesh: client.Nodes{Quorum: true}, Diagnostics: &client.Diagnostics{}}
+	w := Workspace{Name: "prod", Sessions: map[string]client.Session{}}
+	for _, name := range []string{"a", "b"} {
+		f.Mesh.Nodes = append(f.Mesh.Nodes, client.Node{ID: "id-" + name, Name: name, Role: "voter", State: "alive", Version: "0.2.0", Slots: new(4), Workspace: "prod",
+			Modules: []client.NodeModule{{Name: "shop", Targets: 1, Serving: true}}, Machine: &client.MachineUse{DiskTotal: 1000 << 30, DiskUsed: 950 << 30}})
+		f.Diagnostics.Nodes = append(f.Diagnostics.Nodes, client.NodeDiagnostics{ID: "id-" + name, Name: name})
+		w.Sessions[name] = client.Session{Node: name, Connected: true, Targets: map[string][]string{"shop": {"report"}}}
+	}
+	f.Diagnostics.Nodes[1].LastBackup = now.Add(-day).UnixMilli()
+	f.Workspaces = []Workspace{w}
+	return f
+}
+
+// Each problem fails exactly one check, and only some hold up a rolling upgrade.
+func TestChecks(t *testing.T) {
+	t.Parallel()
+	fault := func(kind string) func(*Facts) {
+		return func(f *Facts) {
+			f.Mesh.Faults = []client.Fault{{Kind: kind, Text: "b at 10.0.0.2:7946 is wrong: fix it"}}
+		}
+	}
+	for _, c := range []struct {
+		check, want string
+		blocks      bool
+		change      func(*Facts)
+	}{
+		{"", "", false, func(*Facts) {}},
+		{"", "", false, func(f *Facts) { f.Mesh.Nodes[1].State, f.Mesh.Nodes[1].Past = "gone", true }},
+		{"", "", false, func(f *Facts) { f.Mesh.Nodes[1].Hidden, f.Mesh.Nodes[1].Modules = true, nil }},
+		{"", "", false, func(f *Facts) { f.Diagnostics.Nodes[0].CertificateExpires = now.Add(20 * day).UnixMilli() }},
+		{"", "", false, func(f *Facts) {
+			f.Workspaces[0].Triggers = map[string]client.Trigger{"t": {Paused: true, Trouble: "old"}}
+		}},
+		{"quorum", "diverged", true, func(f *Facts) { f.Mesh.Nodes[0].Divided = true }},
+		{"nodes", "b is offline; start it", true, func(f *Facts) { f.Mesh.Nodes[1].State = "gone" }},
+		{"nodes", "b is not responding", true, func(f *Facts) { f.Mesh.Nodes[1].Slots = nil }},
+		{"nodes", "b is stopping", true, func(f *Facts) { f.Mesh.Nodes[1].Draining = true }},
+		{"nodes", "b is not ready: no leader", true, func(f *Facts) { f.Diagnostics.Nodes[1].NotReady = "no leader" }},
+		{"modules", "b is not serving module shop yet", true, func(f *Facts) { delete(f.Workspaces[0].Sessions, "b") }},
+		{"modules", "a cannot import module shop: ImportError: x", true, func(f *Facts) { f.Mesh.Nodes[0].Modules[0].Error = new("Traceback\nImportError: x\n") }},
+		{"modules", "b does not have deployment etl", true, func(f *Facts) {
+			f.Workspaces[0].Deployments = map[string]client.Deployment{"etl": {Nodes: map[string]string{"a": "", "b": "it is importing the modules"}}}
+		}},
+		{"drains", "'coflux nodes back b'", false, func(f *Facts) { f.Mesh.Drains = map[string]client.Drain{"b": {}} }},
+		{"drains", "'coflux resume'", false, func(f *Facts) { f.Mesh.Paused = true }},
+		{"network", "b at 10.0.0.2:7946 is wrong; fix it", false, fault("UDP")},
+		{"clocks", "is wrong", false, fault("clock")},
+		{"timezones", "is wrong", false, fault("time zones")},
+		{"disks", "the disk of b is full", false, func(f *Facts) { f.Mesh.Nodes[1].DiskFull = true }},
+		{"disks", "has only 10.0GiB", false, func(f *Facts) { f.Mesh.Nodes[1].Machine.DiskUsed = 990 << 30 }},
+		{"versions", "0.1.0 on b; 0.2.0 on a", false, func(f *Facts) { f.Mesh.Nodes[1].Version = "0.1.0" }},
+		{"certificates", "of a expires", false, func(f *Facts) { f.Diagnostics.Nodes[0].CertificateExpires = now.Add(day).UnixMilli() }},
+		{"certificates", "of a expired", false, func(f *Facts) { f.Diagnostics.Nodes[0].CertificateExpires = now.Add(-day).UnixMilli() }},
+		{"runs", "'coflux why R1 -w prod'", false, func(f *Facts) { f.Diagnostics.Stuck = []client.StuckRun{{Workspace: "prod", RunID: "R1"}} }},
+		{"triggers", "trigger t is failing: refused", false, func(f *Facts) { f.Workspaces[0].Triggers = map[string]client.Trigger{"t": {Trouble: "refused"}} }},
+		{"backups", "the last backup was saved", false, func(f *Facts) { f.Diagnostics.Nodes[1].LastBackup = now.Add(-8 * day).UnixMilli() }},
+		{"backups", "no node has a record", false, func(f *Facts) { f.Diagnostics.Nodes[1].LastBackup = 0 }},
+	} {
+		f := healthy()
+		c.change(&f)
+		report := Check(f, Options{MaxBackupAge: 7 * day})
+		var failed, texts []string
+		for _, r := range report.Checks {
+			for _, finding := range r.Findings {
+				failed, texts = append(failed, r.Name), append(texts, finding.Problem+"; "+finding.Remedy)
+			}
+		}
+		if strings.Join(failed, ",") != c.check || !strings.Contains(strings.Join(texts, "\n"), c.want) {
+			t.Errorf("the checks %v found %q, want %q from %q", failed, texts, c.want, c.check)
+		}
+		if report.Healthy != (c.check == "") || (report.Pending() != "") != c.blocks {
+			t.Errorf("%q: healthy is %t, and pending is %q", c.want, report.Healthy, report.Pending())
+		}
+		if !Check(f, Options{Skip: []string{c.check}, MaxBackupAge: 7 * day}).Healthy {
+			t.Errorf("%q: the mesh is not healthy although the check is skipped", c.want)
+		}
+	}
+}
+
+func TestMissingFactsAreNotReportedAsHealthy(t *testing.T) {
+	t.Parallel()
+	f := healthy()
+	f.Diagnostics = nil
+	report := Check(f, Options{})
+	var unknown []string
+	for _, r := range report.Checks {
+		if r.Status == Unknown {
+			unknown = append(unknown, r.Name)
+		}
+	}
+	if got := strings.Join(unknown, ","); got != "certificates,runs,backups" || report.Healthy || report.Pending() != "" {
+		t.Errorf("with an older node, %s are unknown, healthy is %t, and pending is %q", got, report.Healthy, report.Pending())
+	}
+}

@@ -1,0 +1,58 @@
+package e2e
+
+import (
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+func TestDoctor(t *testing.T) {
+	slow(t)
+	t.Parallel()
+	const hash = "5e884898da28047151d0e56f8dc6292773603d0d6aabbdd62a11ef721d1542d8"
+	m := startMesh(t, 3, "--super-token-hash", hash)
+	n, second, third := m.nodes[0], m.nodes[1], m.nodes[2]
+	doctor := func(status int, want string, args ...string) {
+		t.Helper()
+		// The disk of the test machine may be nearly full.
+		args = append([]string{"doctor", "--skip", "disks"}, args...)
+		await(t, waitTimeout, func() string {
+			if o := n.cli(args...); o.status != status || !regexp.MustCompile(want).MatchString(o.stdout+o.stderr) {
+				return "want " + want + " in:\n" + o.stdout + o.stderr
+			}
+			return ""
+		})
+	}
+	doctor(1, `ok +quorum +the mesh survives(?s).*failed +backups\s+no node has a record of a backup\s+remedy: run 'coflux backup save`)
+	second.expectCLI("", "backup", "save", filepath.Join(t.TempDir(), "one.backup"))
+	doctor(0, `"healthy": true`, "-o", "json")
+
+	third.hardKill()
+	doctor(1, third.name+` is offline\s+remedy: start it`)
+	doctor(1, "timed out: "+third.name+" is offline", "--wait", "--timeout", "1s")
+	third.start()
+	if o := n.cli("doctor", "--wait"); o.status != 0 {
+		t.Fatalf("--wait exited with %d: %s", o.status, o.stderr)
+	}
+	// After --wait, the mesh survives the restart of the next node.
+	second.hardKill()
+	n.expectCLI("", "submit", "flows/hello", "Joe")
+
+	third.hardKill()
+	bundle := filepath.Join(t.TempDir(), "support.tar.gz")
+	doctor(3, `cannot reach a majority(?s).*unknown +runs.*the bundle has no settings or log of `+second.name, "--bundle", bundle)
+	content, err := exec.Command("tar", "-xzOf", bundle).Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, want := range []string{`"data-dir": `, `"super-token-hash": "***"`, "serving module", `"quorum": false`} {
+		if !strings.Contains(string(content), want) {
+			t.Errorf("the bundle lacks %s", want)
+		}
+	}
+	if strings.Contains(string(content), hash) || m.token != "" && strings.Contains(string(content), m.token) {
+		t.Error("the bundle contains a credential")
+	}
+}

@@ -1,0 +1,45 @@
+package apitype
+
+// Diagnostics holds the facts about the health of the mesh that no other document has.
+type Diagnostics struct {
+	Nodes []NodeDiagnostics `json:"nodes"`
+	// Stuck lists up to 20 runs that have waited for ten minutes for something that needs a user's
+	// action, in the workspaces that the caller may see. It has one run for each task and cause.
+	Stuck []StuckRun `json:"stuck"`
+}
+
+// NodeDiagnostics is what a node reports about itself.
+type NodeDiagnostics struct {
+	ID   string `json:"id"`
+	Name string `json:"name"`
+	// Error is set if the node did not respond, or is too old to. The other fields are then unknown.
+	Error    string `json:"error,omitempty"`
+	NotReady string `json:"notReady,omitempty"` // why it cannot serve clients yet
+	// CertificateExpires is when the certificate of --tls-cert expires, in ms. CertificateError is
+	// set if that certificate cannot be loaded.
+	CertificateExpires int64  `json:"certificateExpires,omitempty"`
+	CertificateError   string `json:"certificateError,omitempty"`
+	LastBackup         int64  `json:"lastBackup,omitempty"` // when it last finished sending a backup, in ms
+}
+
+// StuckRun is a run that cannot continue on its own.
+type StuckRun struct {
+	Workspace string `json:"workspace"` // name
+	RunID     string `json:"runId"`
+	Since     int64  `json:"since"` // ms
+	Reason    string `json:"reason"`
+}
+
+// Support holds the settings and recent logs of all nodes. Known kinds of credentials are masked.
+type Support struct {
+	Nodes []NodeSupport `json:"nodes"`
+}
+
+// NodeSupport is one node's part of Support.
+type NodeSupport struct {
+	ID       string            `json:"id"`
+	Name     string            `json:"name"`
+	Error    string            `json:"error,omitempty"`    // set if the node did not respond, or is too old to
+	Settings map[string]string `json:"settings,omitempty"` // by flag
+	Log      string            `json:"log,omitempty"`      // the end of its log since it started
+}

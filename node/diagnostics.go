@@ -1,0 +1,96 @@
+package node
+
+import (
+	"context"
+	"crypto/tls"
+	"os"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/mesh/gossip"
+	"github.com/coflux-mesh/coflux/node/telemetry/support"
+)
+
+// diagnosticsTimeout is how long a node waits for the diagnostics of the others.
+const diagnosticsTimeout = 2 * readyTimeout
+
+// lastBackupFile is an empty file in the data directory that is touched after each backup.
+const lastBackupFile = "last-backup"
+
+// recordBackup records that this node has sent a complete backup.
+func (n *Node) recordBackup() {
+	if err := os.WriteFile(filepath.Join(n.cfg.DataDir, lastBackupFile), nil, 0o600); err != nil {
+		n.log.Warn("cannot record the time of the backup", "error", err)
+	}
+}
+
+func (n *Node) localDiagnostics(ctx context.Context) (d apitype.NodeDiagnostics) {
+	if ready, reason := (nodes{n}).Ready(ctx); !ready {
+		d.NotReady = reason
+	}
+	if info, err := os.Stat(filepath.Join(n.cfg.DataDir, lastBackupFile)); err == nil {
+		d.LastBackup = info.ModTime().UnixMilli()
+	}
+	if n.cfg.TLSCert == "" {
+		return d // the mesh renews its own certificates
+	}
+	if cert, err := tls.LoadX509KeyPair(n.cfg.TLSCert, n.cfg.TLSKey); err != nil {
+		d.CertificateError = err.Error()
+	} else {
+		d.CertificateExpires = cert.Leaf.NotAfter.UnixMilli()
+	}
+	return d
+}
+
+func (n *Node) localSupport(context.Context) apitype.NodeSupport {
+	s := apitype.NodeSupport{Settings: map[string]string{}, Log: n.cfg.RecentLog.String()}
+	for name, value := range n.cfg.Flags {
+		s.Settings[name] = support.Mask(value)
+	}
+	return s
+}
+
+// Diagnostics collects the diagnostics of all nodes.
+func (n nodes) Diagnostics(ctx context.Context) []apitype.NodeDiagnostics {
+	return collect(ctx, n.Node, pathDiagnostics, n.localDiagnostics, func(d *apitype.NodeDiagnostics, m gossip.Member, err string) {
+		d.ID, d.Name, d.Error = m.ID, m.Name, err
+	})
+}
+
+// Support collects the settings and logs of all nodes.
+func (n nodes) Support(ctx context.Context) []apitype.NodeSupport {
+	return collect(ctx, n.Node, pathSupport, n.localSupport, func(s *apitype.NodeSupport, m gossip.Member, err string) {
+		s.ID, s.Name, s.Error = m.ID, m.Name, err
+	})
+}
+
+// collect gets a document from every member concurrently, and calls label with the outcome.
+func collect[T any](ctx context.Context, n *Node, path string, local func(context.Context) T, label func(*T, gossip.Member, string)) []T {
+	ctx, cancel := context.WithTimeout(ctx, diagnosticsTimeout)
+	defer cancel()
+	var members []gossip.Member
+	for _, m := range n.gossip.Members() {
+		if !n.members.Removed(m.ID) {
+			members = append(members, m)
+		}
+	}
+	docs := make([]T, len(members))
+	var wg sync.WaitGroup
+	for i, m := range members {
+		wg.Go(func() {
+			problem := ""
+			if m.Self {
+				docs[i] = local(ctx)
+			} else if m.State == gossip.Gone {
+				problem = "it has been offline since " + m.Since.UTC().Format(time.DateTime) + " UTC"
+			} else if err := n.peers.GetJSON(ctx, m.ID, path, &docs[i]); err != nil {
+				problem = "it did not respond, or runs an older version: " + err.Error()
+			}
+			label(&docs[i], m, problem)
+		})
+	}
+	wg.Wait()
+	return docs
+}

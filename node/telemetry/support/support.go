@@ -1,0 +1,70 @@
+// Package support keeps the end of a node's own log for support bundles, and masks credentials in
+// what goes into one.
+package support
+
+import (
+	"bytes"
+	"regexp"
+	"sync"
+)
+
+// maxLog is the number of bytes that a Log returns. Even if JSON escapes every byte, that is less
+// than the maximum size of a peer's response.
+const maxLog = 160 << 10
+
+// Log is an io.Writer that keeps the last lines written to it. The zero value is ready to use.
+type Log struct {
+	mu   sync.Mutex // guards text
+	text []byte
+}
+
+func (l *Log) Write(p []byte) (int, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.text = append(l.text, p...); len(l.text) > 2*maxLog {
+		l.text = bytes.Clone(tail(l.text))
+	}
+	return len(p), nil
+}
+
+// String returns the last lines, masked. A nil Log is empty.
+func (l *Log) String() string {
+	if l == nil {
+		return ""
+	}
+	l.mu.Lock()
+	text := string(tail(l.text))
+	l.mu.Unlock()
+	return Mask(text)
+}
+
+// tail returns the whole lines among the last maxLog bytes. Part of a credential could not be
+// recognized.
+func tail(text []byte) []byte {
+	if len(text) <= maxLog {
+		return text
+	}
+	_, lines, _ := bytes.Cut(text[len(text)-maxLog:], []byte("\n"))
+	return lines
+}
+
+var masks = []struct {
+	pattern     *regexp.Regexp
+	replacement string
+}{
+	{regexp.MustCompile(`(cfl[a-z]_)[\w-]{16,}`), "$1***"},
+	{regexp.MustCompile(`(\b[a-z][a-z0-9+]*://)[^\s/"]*@`), "$1***@"},
+	// The paths of chat webhooks, and the queries of signed URLs, are credentials.
+	{regexp.MustCompile(`(\bhttps?://[^\s/?"]+)[/?][^\s"]+`), "$1/***"},
+	{regexp.MustCompile(`(/hooks/)[^\s"]+`), "$1***"},
+	{regexp.MustCompile(`(?i)((?:password|passwd|secret|token|api_?key|access_key)\w*(?:=|\\?": ?| = )\\?["']?)[^\s"'&,]+`), "$1***"},
+	{regexp.MustCompile(`(?i)(\b(?:bearer|basic) )[\w.~+/=-]{16,}`), "$1***"},
+}
+
+// Mask replaces tokens, passwords and the paths of URLs with ***.
+func Mask(text string) string {
+	for _, m := range masks {
+		text = m.pattern.ReplaceAllString(text, m.replacement)
+	}
+	return text
+}

@@ -1,0 +1,58 @@
+package scheduler
+
+import (
+	"slices"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+)
+
+const (
+	// stuckAfter is how long, in milliseconds, an execution waits before it counts as stuck. A
+	// restart or a deployment takes less time.
+	stuckAfter = 10 * 60 * 1000
+	// maxStuck is the maximum number of causes reported, and maxStuckClasses the maximum number of
+	// classes examined for each target.
+	maxStuck, maxStuckClasses = 20, 50
+)
+
+// Stuck returns the causes for which queued executions have waited for a long time and will wait
+// until a user acts: no node can run them, a limit is 0, or they are deadlocked. A backlog, a
+// question and a paused workspace do not count.
+func (y *Why) Stuck(now int64, visible func(workspace string) bool) (causes []Cause) {
+	var target state.Class
+	examined := 0
+	for c, ok := y.view.ClassFrom(""); ok && len(causes) < maxStuck; {
+		if c.Untagged() != target {
+			target, examined = c.Untagged(), 0
+		}
+		next := c.Next()
+		if examined++; examined == maxStuckClasses {
+			next = c.Past("")
+		}
+		if w := y.view.Workspace(c.Workspace); w != nil && w.State == state.WorkspaceActive && visible(c.Workspace) {
+			cause, stuck := y.stuckIn(c, now)
+			if stuck && !slices.ContainsFunc(causes, func(other Cause) bool { return other.Reason == cause.Reason }) {
+				causes = append(causes, cause)
+			}
+		}
+		c, ok = y.view.ClassFrom(next)
+	}
+	return causes
+}
+
+func (y *Why) stuckIn(c state.Class, now int64) (cause Cause, stuck bool) {
+	for e := range y.view.Owners(c) {
+		if now-waitingSince(e) < stuckAfter {
+			continue
+		}
+		cause = y.cause(e, now)
+		_, name := y.queued(e)
+		if cause.Forever {
+			cause.Reason += "; its holders are waiting for it, which is a deadlock"
+		}
+		if cause.Forever || y.classReasonOf(c) != "" && !y.runsDuringDrain(e) || name != "" && y.limits.Bound(e.Workspace, name).Most == 0 {
+			return cause, true
+		}
+	}
+	return Cause{}, false
+}

@@ -1,0 +1,46 @@
+package scheduler
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestStuck(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		arrange func(f *farm, root string)
+		want    string
+	}{
+		"a backlog":      {func(f *farm, root string) { f.sweep(root, "lock", 10) }, ""},
+		"unknown target": {func(f *farm, root string) { f.sweep(root, "typo", 10) }, "no node serves the task m/typo"},
+		"limit of 0": {func(f *farm, root string) {
+			f.commit(&SetLimit{Workspace: f.w, Name: "db"})
+			f.sweep(root, "db", 10)
+		}, "the limit of 'db' was set to 0"},
+		"deadlock": {func(f *farm, root string) {
+			holder := f.sweep(root, "lock", 1)[0]
+			f.ok(&AddDependency{Session: "S1", Execution: holder, On: f.sweep(holder, "lock", 1)})
+		}, "which is a deadlock"},
+		"paused workspace": {func(f *farm, root string) {
+			f.sweep(root, "typo", 1)
+			f.commit(&PauseWorkspace{RequestID: ulidAt(f.now), Workspace: f.w})
+		}, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newFarm(t)
+			c.arrange(f, f.start(nil))
+			stuck := func(after int64, visible bool) (reasons []string) {
+				for _, cause := range NewWhy(f.store.View()).Stuck(f.now+after, func(string) bool { return visible }) {
+					reasons = append(reasons, cause.Reason)
+				}
+				return reasons
+			}
+			if early, hidden := stuck(stuckAfter/2, true), stuck(stuckAfter, false); len(early)+len(hidden) > 0 {
+				t.Errorf("reported too early: %q; in a hidden workspace: %q", early, hidden)
+			}
+			if got := stuck(stuckAfter, true); len(got) != min(len(c.want), 1) || len(got) == 1 && !strings.Contains(got[0], c.want) {
+				t.Errorf("got %q, want %q", got, c.want)
+			}
+		})
+	}
+}
