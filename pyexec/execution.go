@@ -27,6 +27,7 @@ type execution struct {
 
 	cpus float64 // CPUs that the target needs; 0 if unspecified
 
+	childOOM  atomic.Bool // the OOM kill of a subprocess was logged
 	killed    atomic.Bool // no more calls except the last one
 	fenced    atomic.Bool // the last call is Lost
 	timedOut  atomic.Bool

@@ -420,7 +420,7 @@ func (e *executor) releaseDirs(s supervisor.ExitStatus) {
 // imported in the node's environment.
 func (e *executor) spec(from uint64, files []*os.File) supervisor.Spec {
 	py := e.server.py
-	s := supervisor.Spec{Argv: py.command("execute"), Env: e.pool.environment(py), Dir: py.dir, Files: files, From: from}
+	s := supervisor.Spec{Argv: py.command("execute"), Env: e.pool.environment(py), Dir: py.dir, Files: files, From: from, OnChildOOM: e.onChildOOM}
 	if py.foreign {
 		s.Env = append(slices.Clone(s.Env), "TMPDIR="+e.temp.path)
 	}

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/coflux-mesh/coflux/pyexec/confine"
 	"github.com/google/go-cmp/cmp"
@@ -134,5 +135,28 @@ func TestOutOfMemory(t *testing.T) {
 	write(t, filepath.Join(dir, "gate"), "")
 	if got := h.wait(t).summary(); !strings.Contains(got, "(killed by signal 9, killed: the kernel OOM-killed a process at that time") {
 		t.Errorf("ended as %s", got)
+	}
+}
+
+// A pool waits forever for a worker that was OOM-killed, so the log must say what happened.
+func TestSubprocessOutOfMemory(t *testing.T) {
+	put := memoryGroup(t, 96<<20)
+	e := newEngine(t, func(c *Config) { c.Modules = []string{"limited"} })
+	dir := t.TempDir()
+	h := e.start(Job{Module: "limited", Target: "loses_child", Arguments: values(t, dir)})
+	warned := make(chan struct{})
+	h.mu.Lock()
+	h.onLog = func(line string) {
+		if strings.Contains(line, "probably a subprocess of this execution") {
+			close(warned) // a second warning panics
+		}
+	}
+	h.mu.Unlock()
+	put(waitPids(t, filepath.Join(dir, "pids"))[0])
+	write(t, filepath.Join(dir, "gate"), "")
+	select {
+	case <-warned:
+	case <-time.After(time.Minute):
+		t.Error("the log has no warning")
 	}
 }

@@ -102,3 +102,32 @@ func (x *execution) accountEnd(s supervisor.ExitStatus) {
 	s.Used.OOMKilled = cmp.Or(s.Used.OOMKilled, s.OOM && !s.OverLimit && !killedByUs)
 	x.account(s.Used)
 }
+
+// onChildOOM logs, once per execution, that a subprocess was OOM-killed. Its parent may never
+// notice: multiprocessing.Pool waits forever for the lost work.
+func (e *executor) onChildOOM(memoryFiles int64) {
+	go func() {
+		e.mu.Lock()
+		x := e.execution
+		e.mu.Unlock()
+		if x != nil && !x.childOOM.Swap(true) {
+			x.output(logWarning, "out of memory: the kernel OOM-killed a process, probably a subprocess of this execution"+supervisor.ExplainFiles(memoryFiles)+
+				". If the execution waits for it, as multiprocessing.Pool does, it will hang: cancel it, and use less memory or a larger node.")
+		}
+	}()
+}
+
+// Memory returns the bytes that an execution's processes hold, or false if they have not been
+// sampled yet. If refresh is set, they are sampled again within about a second, even if idle.
+func (p *Pool) Memory(executionID string, refresh bool) (int64, bool) {
+	p.mu.Lock()
+	e := p.running[p.executions[executionID]]
+	p.mu.Unlock()
+	if e == nil {
+		return 0, false
+	}
+	if refresh {
+		e.proc.Resample()
+	}
+	return e.proc.Memory()
+}

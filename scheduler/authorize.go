@@ -241,6 +241,8 @@ func requiredAccess(v *state.View, r Request) (need string, where []accessScope)
 		return RoleOperate, scopesOf(q.Workspace)
 	case *RemoveWebhook:
 		return RoleOperate, scopesOf(q.Workspace)
+	case *ForgetMemory:
+		return RoleOperate, scopesOf(q.Workspace)
 	case *SetLimit:
 		return RoleOperate, scopesOf(q.Workspace)
 	case *PutAlert:

@@ -150,7 +150,7 @@ func (p *placer) add(c state.Class, fit []*candidate) {
 			if !awaited(e.Run) {
 				return false
 			}
-			to, _ := p.choose(fit, demandOf(p.view, e, p.queue.target(e).Served), true)
+			to, _ := p.choose(fit, demandOf(p.view, e, p.queue.target(e).Served, p.now), true)
 			return to != nil
 		}
 	}

@@ -24,9 +24,10 @@ const (
 // measurement of that execution. Targets that never use much memory are not recorded.
 func (d *decision) recordPeak(e *state.Execution, memory int64) {
 	row := d.Served(e.Workspace, e.Module, e.Target)
-	if memory == 0 || memory < state.NotableMemory && len(row.Peaks) == 0 {
+	if memory == 0 || memory < state.NotableMemory && len(row.Peaks) == 0 || !d.ranCurrentCode(e) {
 		return
 	}
+	row.Learned = &state.Learned{Version: cmp.Or(e.Code, e.Files), ResetAt: resetAt(row)}
 	row.Peaks = slices.Clone(row.Peaks)
 	if e.Used != nil {
 		if i := slices.Index(row.Peaks, e.Used.Memory); i >= 0 {
@@ -58,9 +59,19 @@ func ExpectedMemory(target state.Served) int64 {
 
 // expectedMemoryAfter returns the memory estimate for the attempt after e, apart from the estimate
 // for its target. If e was OOM-killed, all that is known is that it needs more than it had.
-func expectedMemoryAfter(e *state.Execution) int64 {
-	if e.Used != nil && e.Used.OOMKilled {
-		return max(e.ExpectedMemory, 2*e.Used.Memory)
+func (d *decision) expectedMemoryAfter(e *state.Execution) int64 {
+	target := d.Served(e.Workspace, e.Module, e.Target)
+	if e.Used != nil && e.Used.OOMKilled && e.AssignedAt >= resetAt(target) {
+		return max(ownEstimate(e, target), 2*e.Used.Memory)
+	}
+	return ownEstimate(e, target)
+}
+
+// ownEstimate returns the estimate that e has inherited from earlier attempts, unless its target
+// has been reset since.
+func ownEstimate(e *state.Execution, target state.Served) int64 {
+	if e.CreatedAt <= resetAt(target) {
+		return 0
 	}
 	return e.ExpectedMemory
 }
@@ -89,6 +100,10 @@ func (y *Why) memoryWaitReason(e *state.Execution) (reason string, holds func(*s
 	case len(large) == 1 && len(eligible) > 1:
 		reason += ", and only " + large[0].NodeName + " has that much"
 	}
+	remedy := fmt.Sprintf(". After %d seconds in the queue, it starts if that memory is really free", measuredAfter/1000)
+	if expected {
+		remedy += fmt.Sprintf(". If it needs less now, run 'coflux costs forget %s/%s'", e.Module, e.Target)
+	}
 	var parts []string
 	for _, s := range large[:min(3, len(large))] {
 		held := y.capacity.memory(s.ID)
@@ -100,13 +115,13 @@ func (y *Why) memoryWaitReason(e *state.Execution) (reason string, holds func(*s
 	if more := len(large) - len(parts); more > 0 {
 		parts = append(parts, fmt.Sprintf("too much on %d more", more))
 	}
-	return reason + ". Other executions are expected to use " + strings.Join(parts, ", ") + sameNodeSuffix(e.Requires), func(h *state.Hold) bool {
+	return reason + ". Other executions are expected to use " + strings.Join(parts, ", ") + sameNodeSuffix(e.Requires) + remedy, func(h *state.Hold) bool {
 		return h.Memory() > 0 && slices.ContainsFunc(large, func(s *state.Session) bool { return s.ID == h.Session })
 	}
 }
 
 func (y *Why) demand(e *state.Execution) demand {
-	return demandOf(y.view, e, y.view.Served(e.Workspace, e.Module, e.Target))
+	return demandOf(y.view, e, y.view.Served(e.Workspace, e.Module, e.Target), y.view.Time())
 }
 
 // oomMessage describes how much memory an execution had when it ran out, and what the user can do.

@@ -31,10 +31,11 @@ type demand struct {
 type demandKind struct {
 	expected int64 // bytes, on nodes where the target declares no requirement
 	awaited  bool  // another execution may be waiting for it
+	delayed  bool  // it has been queued for measuredAfter
 }
 
-func demandOf(v *state.View, e *state.Execution, target state.Served) demand {
-	m := demand{e, demandKind{max(e.ExpectedMemory, ExpectedMemory(target)), e.Tier != state.TierRoot || e.Attempt > 1}}
+func demandOf(v *state.View, e *state.Execution, target state.Served, now int64) demand {
+	m := demand{e, demandKind{max(ownEstimate(e, target), ExpectedMemory(target)), e.Tier != state.TierRoot || e.Attempt > 1, now-waitingSince(e) >= measuredAfter}}
 	if !m.awaited && e.CacheKey != "" {
 		for range v.Linked(e.ID()) {
 			m.awaited = true
@@ -180,21 +181,21 @@ func (r *capacity) findOverdue() {
 				return
 			}
 		}
-		for e := range r.view.Queue(c) {
+		for e := range r.view.Owners(c) {
 			target := r.view.Served(c.Workspace, c.Module, c.Target)
 			since := waitingSince(e)
 			if e.ExpectedMemory == 0 { // otherwise the executions that were served have overtaken it
 				since = max(since, target.At)
 			}
-			if m := demandOf(r.view, e, target); m.expected > 0 && r.now-since >= overdueAfter {
+			if m := demandOf(r.view, e, target, r.now); m.expected > 0 && r.now-since >= overdueAfter {
 				if limits == nil {
 					limits = NewLimits(r.view, r.now)
 				}
 				if w := r.view.Workspace(c.Workspace); w != nil && w.State == state.WorkspaceActive && !limits.closed(c) {
 					r.reserveFor(m)
+					break
 				}
 			}
-			break
 		}
 	}
 }

@@ -22,6 +22,9 @@ func (b *batch) place() {
 		if p.capacity != nil && len(p.capacity.reserved)+len(p.limits.reserved.targets) > 0 && (b.out.Again == 0 || b.out.Again > b.Now+reservationRecheckInterval) {
 			b.out.Again = b.Now + reservationRecheckInterval
 		}
+		if p.remeasure && (b.out.Again == 0 || b.out.Again > b.Now+remeasureInterval) {
+			b.out.Again = b.Now + remeasureInterval
+		}
 	}()
 	for _, change := range p.gates {
 		if b.try(change) != nil {
@@ -135,6 +138,8 @@ type placer struct {
 	gates []func(*decision) error
 	gated bool
 	now   int64
+	// remeasure reports that an execution may fit the measured memory once time has passed.
+	remeasure bool
 }
 
 // move is the placement decision for a queued execution: it is assigned to an agent or waits behind
@@ -280,7 +285,7 @@ func (p *placer) next() (m move, ok bool) {
 			break
 		}
 		e, class := l.head, l.class
-		wants := demandOf(p.view, e, p.queue.target(e).Served)
+		wants := demandOf(p.view, e, p.queue.target(e).Served, p.now)
 		var a *candidate
 		closed := p.limits.closed(e.Class())
 		short := !closed && slices.Contains(class.short, wants.demandKind)
@@ -427,7 +432,7 @@ func (p *placer) choose(among []*candidate, wants demand, overcommit bool) (best
 		}
 		switch _, ok := p.capacity.findGrant(c.session, c.needsOf(e)); {
 		case p.limits.reserved.blocks(p.capacity.Allocations, c.session, c.needsOf(e)):
-		case ok && p.capacity.fits(c.session, c.needsOf(e), wants):
+		case ok && (p.capacity.fits(c.session, c.needsOf(e), wants) || p.fitsMeasured(c, wants)):
 			best = c
 		case ok:
 			short = append(short, c)

@@ -62,7 +62,7 @@ func (d *decision) reenter(parent *state.Execution, r *SubmitStep, number int, r
 // get.
 func (d *decision) attemptFor(caller *state.Execution, s *state.Step, latest *state.Execution) *state.Execution {
 	e := d.newAttempt(s, latest.Workspace, latest.Attempt+1, latest.Tier)
-	e.RecurrenceStart, e.ExpectedMemory = latest.RecurrenceStart, expectedMemoryAfter(latest)
+	e.RecurrenceStart, e.ExpectedMemory = latest.RecurrenceStart, d.expectedMemoryAfter(latest)
 	if d.useCurrentCode(e); d.codeHasModule(caller, s.Module) {
 		e.Code = caller.Code
 	}

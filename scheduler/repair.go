@@ -271,7 +271,7 @@ func (r *RepairStep) applyTo(s *state.Step) *state.Repair {
 // newManualAttempt creates an attempt that a user has requested, with the current code.
 func (d *decision) newManualAttempt(s *state.Step, latest *state.Execution) *state.Execution {
 	e := d.newAttempt(s, latest.Workspace, latest.Attempt+1, latest.Tier)
-	e.RecurrenceStart, e.CreatedBy, e.ExpectedMemory = latest.RecurrenceStart, d.creator(), expectedMemoryAfter(latest)
+	e.RecurrenceStart, e.CreatedBy, e.ExpectedMemory = latest.RecurrenceStart, d.creator(), d.expectedMemoryAfter(latest)
 	d.useCurrentCode(e)
 	if latest.Result == nil {
 		e.Failures = latest.Failures

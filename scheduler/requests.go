@@ -109,6 +109,7 @@ var kinds = []struct {
 	{88, "wish_mail", func() Request { return &RequestMail{} }},                // desk.go
 	{90, "repair_step", func() Request { return &RepairStep{} }},               // repair.go
 	{92, "read_calls", func() Request { return &ReadCalls{} }},                 // replay.go
+	{93, "forget_memory", func() Request { return &ForgetMemory{} }},           // memory_reset.go
 }
 
 // Name returns the name of a request, for logs.

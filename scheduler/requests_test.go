@@ -130,6 +130,7 @@ func samples() []Request {
 		&RequestMail{Run: "R", To: "a@b", Link: "l"},
 		&RepairStep{RequestID: "q", Workspace: "W", Step: "R:2", Arguments: []state.Argument{{Index: 1}}, Result: &state.Value{Data: []byte("1")}, Note: "n", Alone: true, Repeat: true, Check: true},
 		&ReadCalls{Session: "S", Execution: "R:1:2", Step: 2},
+		&ForgetMemory{RequestID: "q", Workspace: "W", Module: "m", Target: "t"},
 	}
 }
 

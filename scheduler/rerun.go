@@ -55,7 +55,7 @@ func (r *RerunStep) decide(d *decision) (Answer, error) {
 		}
 	}
 	e := d.newAttempt(step, r.Workspace, latest.Attempt+1, latest.Tier)
-	e.RecurrenceStart, e.CreatedBy, e.ExpectedMemory = latest.RecurrenceStart, d.creator(), expectedMemoryAfter(latest)
+	e.RecurrenceStart, e.CreatedBy, e.ExpectedMemory = latest.RecurrenceStart, d.creator(), d.expectedMemoryAfter(latest)
 	if r.KeepFailures != nil {
 		e.KeepsFailures, e.ForgetsFailures = *r.KeepFailures, !*r.KeepFailures
 	}

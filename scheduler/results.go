@@ -102,7 +102,7 @@ func (d *decision) finish(e *state.Execution, result *state.Result) {
 	}
 	next, delay := d.follow(e, result)
 	if next != nil && result.Type != state.ResultRecurred {
-		next.ExpectedMemory = expectedMemoryAfter(e)
+		next.ExpectedMemory = d.expectedMemoryAfter(e)
 	}
 	d.end(e, result, next, delay)
 	if reported == state.ResultAbandoned && result.Type != reported && e.Session != "" { // it is an error now

@@ -45,6 +45,15 @@ type SoftSession struct {
 	Roots int
 	// Serves holds the classes that the session declared, untagged.
 	Serves map[state.Class]bool
+	// Memory holds the latest measurements, by execution. It is nil if the agent reports none.
+	Memory map[string]MemoryUse
+}
+
+// MemoryUse is the measured memory of an execution. Agents send it to the leader.
+type MemoryUse struct {
+	Bytes int64 `codec:"b,omitempty"`
+	// Waiting reports that the execution has been blocked in a wait for a few seconds.
+	Waiting bool `codec:"w,omitempty"`
 }
 
 // RootsPerSlot is the maximum number of live root executions per slot of an agent, including

@@ -136,6 +136,7 @@ func Step(scratch *state.Scratch, in Input) Output {
 	b.expireStarts()
 	b.sweep()
 	b.release()
+	b.correctHolds()
 	b.takeOver()
 	b.startTriggeredRuns()
 	b.place()

@@ -110,6 +110,7 @@ func viewCommands() []command {
 		{name: "why", args: "RUN[:STEP]", short: "Explain what a run or a step is waiting for, and what would unblock it", min: 1, max: 1, long: whyHelp, run: inWorkspace(explainWait)},
 		{name: "costs", args: "[RUN]", short: "Show resource usage: CPU time and memory, by workflow, person and more", max: 1, long: costsHelp,
 			make: func() options { return &costsOptions{} }},
+		{name: "costs forget", args: "MODULE/TASK", short: "Discard the memory estimate of a task or workflow", min: 1, max: 1, long: forgetMemoryHelp, run: inWorkspace(forgetMemory)},
 		{name: "queue", lists: true, short: "Show what is queued and running", make: func() options { return workspaceCommand{&queueOptions{}} }},
 		{name: "manifests inspect", lists: true, short: "List the registered workflows", make: func() options { return workspaceCommand{&manifestsInspectOptions{}} }},
 		{name: "inputs list", short: "List the questions that runs are waiting on", make: func() options { return workspaceCommand{&inputsListOptions{}} }},

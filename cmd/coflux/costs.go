@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/coflux-mesh/coflux/cmd/internal/human"
+	"github.com/coflux-mesh/coflux/cmd/internal/wait"
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
@@ -120,4 +121,22 @@ func formatTrend(percent *int) string {
 		return ""
 	}
 	return fmt.Sprintf(" %+d%%", *percent)
+}
+
+const forgetMemoryHelp = `Discards what the mesh has learned about the memory of a task or workflow, so that its calls no
+longer wait for that much. A new estimate is made from the next two calls. Usage reports are
+unaffected. Changing the code has the same effect.`
+
+// forgetMemory implements 'coflux costs forget'.
+func forgetMemory(ctx context.Context, a *app, c *client.Client, workspace string, args []string) error {
+	module, target, _ := strings.Cut(args[0], "/")
+	if module == "" || target == "" {
+		return fmt.Errorf("%q is not of the form MODULE/TASK: 'coflux costs --by task' lists the names", args[0])
+	}
+	ctx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
+	defer cancel()
+	if err := c.ForgetMemory(ctx, workspace, module, target); err != nil {
+		return err
+	}
+	return a.report(map[string]any{"module": module, "target": target}, "Discarded the memory estimate of %s in workspace '%s'.\n", printable(args[0]), printable(a.opts.workspace))
 }

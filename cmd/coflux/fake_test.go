@@ -248,7 +248,7 @@ func newFakeNode() *fakeNode {
 		_, _ = io.WriteString(w, `{"name":"shop","version":4}`)
 	})
 	for _, path := range []string{"update_workspace", "pause_workspace", "resume_workspace", "archive_workspace", "rerun_step",
-		"register_manifests", "archive_module", "remove_deployment", "set_secret", "delete_secret", "revoke_token", "set_concurrency", "clear_concurrency",
+		"register_manifests", "archive_module", "remove_deployment", "set_secret", "delete_secret", "revoke_token", "set_concurrency", "clear_concurrency", "forget_memory",
 		"create_schedule", "update_schedule", "pause_schedule", "resume_schedule", "delete_schedule"} {
 		mux.HandleFunc("POST /api/"+path, n.change)
 	}

@@ -224,8 +224,18 @@ type Served struct {
 	// Peaks are the peak memory usages of its latest executions in bytes, newest last. It is empty
 	// if all of them were below NotableMemory.
 	Peaks []int64 `codec:"p,omitempty"`
+	// Learned is nil until the first peak is recorded.
+	Learned *Learned `codec:"~l,omitempty"`
 	// Turns records which owners and jobs were served recently, oldest first.
 	Turns []Turn `codec:"~t,omitempty"`
+}
+
+// Learned describes the origin of a target's peaks.
+type Learned struct {
+	// Version identifies the code that was measured: its deployed code or the digest of its files.
+	Version string `codec:"v,omitempty"`
+	// ResetAt is the log time at which the peaks were last discarded, or 0.
+	ResetAt int64 `codec:"r,omitempty"`
 }
 
 func (*Served) table() Table  { return TableServed }

@@ -15,6 +15,7 @@ import (
 var kept = []string{
 	"inputs ReusedBy",
 	"inputs Alias",
+	"served Learned",
 	"steps Alias",
 	"steps Item",
 	"webhooks RepeatedAt",

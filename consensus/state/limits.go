@@ -80,6 +80,7 @@ type Hold struct {
 	Uses Amounts `codec:"u,omitempty"`
 	GPUs []int   `codec:"g,omitempty"`
 	// ExpectedMemory is its expected memory use in bytes, if its target declares no requirement.
+	// While the execution waits, it is the measured use, and at least 1.
 	ExpectedMemory int64 `codec:"x,omitempty"`
 }
 

@@ -85,6 +85,7 @@ var Introduced = Formats{
 	{Schema: 3, Release: "0.2.0", What: "--keep-failures", Request: "rerun_step", Field: "KeepFailures"},
 	{Schema: 3, Release: "0.2.0", What: "--keep-failures", Table: TableExecutions, Field: "KeepsFailures"},
 	{Schema: 3, Release: "0.2.0", What: "--keep-failures", Table: TableExecutions, Field: "ForgetsFailures"},
+	{Schema: 3, Release: "0.2.0", What: "forgetting a memory estimate", Request: "forget_memory"},
 }
 
 // Format is something that nodes write to the log or send to each other, and that older versions do

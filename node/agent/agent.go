@@ -36,6 +36,8 @@ type Runner interface {
 	AliveUntil(boottimeNanos int64)
 	Extend(executionID string, by time.Duration)
 	Revive(ctx context.Context) error
+	// Memory returns the bytes that an execution holds, if known. refresh requests a new sample.
+	Memory(executionID string, refresh bool) (int64, bool)
 }
 
 // sink receives the log entries of executions. It may block while its queue is full.

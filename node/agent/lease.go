@@ -61,6 +61,7 @@ func (a *Agent) renew(ctx context.Context, s wire.Conn) {
 	a.mu.Lock()
 	a.lease.sent = map[uint64]time.Duration{}
 	a.mu.Unlock()
+	memory := memoryReporter{a: a}
 	for {
 		select {
 		case <-ticker.C:
@@ -89,7 +90,7 @@ func (a *Agent) renew(ctx context.Context, s wire.Conn) {
 			s.Close()
 			return
 		}
-		s.Send(&wire.Frame{Renew: &wire.Renew{Seq: seq}})
+		s.Send(&wire.Frame{Renew: &wire.Renew{Seq: seq, Memory: memory.next()}})
 	}
 }
 

@@ -51,8 +51,10 @@ func (r *slowRunner) Kill(id string) {
 func (r *slowRunner) KillAll()                     {}
 func (r *slowRunner) AliveUntil(int64)             {}
 func (r *slowRunner) Extend(string, time.Duration) {}
-func (r *slowRunner) Lose([]string)                {}
-func (r *slowRunner) Revive(context.Context) error { return nil }
+
+func (r *slowRunner) Memory(string, bool) (int64, bool) { return 0, false }
+func (r *slowRunner) Lose([]string)                     {}
+func (r *slowRunner) Revive(context.Context) error      { return nil }
 
 func newLoneAgent(t *testing.T) (*Agent, *slowRunner) {
 	t.Helper()

@@ -12,6 +12,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
 	"github.com/coflux-mesh/coflux/node/telemetry/costs"
+	"github.com/coflux-mesh/coflux/scheduler"
 )
 
 // defaultCostsPeriod is how far back costs are summed unless the client specifies a start.
@@ -103,4 +104,10 @@ func usageOf(e *state.Execution) *apitype.Usage {
 		return nil
 	}
 	return &apitype.Usage{CPUMs: float64(u.CPU) / 1000, ReadBytes: u.Read, WrittenBytes: u.Written, Memory: u.Memory, Exact: u.Exact, MemoryOf: u.Available, OutOfMemory: u.OOMKilled}
+}
+
+// forgetMemory discards the memory estimate of a task or workflow.
+func (s *Server) forgetMemory(w http.ResponseWriter, r *http.Request, req *apitype.ForgetMemoryRequest) error {
+	q := &scheduler.ForgetMemory{RequestID: req.RequestID, Workspace: req.WorkspaceID, Module: req.Module, Target: req.Target}
+	return s.changeWorkspace(w, r, q.Workspace, q, &q.RequestID)
 }

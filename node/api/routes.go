@@ -286,6 +286,8 @@ var sections = []section{
 			withNotes("Either limit or rate is required."),
 		actionUnchecked("/api/clear_concurrency", permOperate, (*Server).clearConcurrency,
 			"remove a limit that was set manually, so that the limit in the code applies again"),
+		action("/api/forget_memory", permOperate, (*Server).forgetMemory,
+			"discard the memory estimate of a task or workflow"),
 		get("/topics/workspaces/{workspace}/secrets", permRead, (*Server).secrets,
 			"the secrets of a workspace by name, without their values").
 			withQuery(apitype.ReadQuery{}),

@@ -112,3 +112,11 @@ type CostsQuery struct {
 	Limit       int    `json:"limit,omitempty"` // maximum number of rows; default 100, or unlimited for the CSV file
 	ReadQuery
 }
+
+// ForgetMemoryRequest is the body of POST /api/forget_memory.
+type ForgetMemoryRequest struct {
+	WorkspaceID string `json:"workspaceId" check:"text"`
+	Module      string `json:"module" check:"text"`
+	Target      string `json:"target" check:"text"` // name of the task or workflow
+	Idempotent
+}

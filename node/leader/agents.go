@@ -51,6 +51,9 @@ type agentConn struct {
 	held    map[string]*heldExecution
 	running int // held executions that are not blocked
 	roots   int // held executions that are roots
+	// memory is the agent's latest report, or nil if it has sent none. It is replaced, never
+	// modified.
+	memory map[string]scheduler.MemoryUse
 }
 
 type heldExecution struct {
@@ -100,13 +103,27 @@ func (a *agents) Soft() scheduler.Soft {
 		return silence.Milliseconds()
 	}}
 	for id, k := range a.conns {
-		soft.Sessions[id] = scheduler.SoftSession{Running: k.running, Roots: k.roots, Serves: k.serves}
+		soft.Sessions[id] = scheduler.SoftSession{Running: k.running, Roots: k.roots, Serves: k.serves, Memory: k.memory}
 	}
 	for range a.l.Store.View().AllTriggers() {
 		soft.Visibility = a.l.poller.visibility
 		break
 	}
 	return soft
+}
+
+// measured stores an agent's memory report, unless it is nil.
+func (a *agents) measured(session string, report *wire.MemoryReport) {
+	if report == nil {
+		return
+	}
+	a.mu.Lock()
+	if k := a.conns[session]; k != nil {
+		k.memory = map[string]scheduler.MemoryUse{}
+		maps.Copy(k.memory, report.Executions)
+	}
+	a.mu.Unlock()
+	a.l.kick()
 }
 
 // working returns the executions that use a slot.

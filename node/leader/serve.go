@@ -143,6 +143,7 @@ func (l *leader) handleFrame(ctx context.Context, session string, s wire.Conn, f
 	case f.Probed != nil:
 		l.poller.probed(session, f.Probed)
 	case f.Renew != nil:
+		l.Agents.measured(session, f.Renew.Memory)
 		heard := l.Awake()
 		go func() {
 			if l.confirmLease(ctx) == nil && l.Agents.renewed(session, heard) {

@@ -121,6 +121,15 @@ type Renew struct {
 	// SoleVoter indicates, in a response, that the agent's node is the only voter. No other node
 	// can abandon its executions, so its leases do not expire.
 	SoleVoter bool `codec:"f,omitempty"`
+	// Memory replaces the agent's previous report on this connection. It is nil if nothing has
+	// changed. An older leader ignores it and relies on estimates alone.
+	Memory *MemoryReport `codec:"m,omitempty"`
+}
+
+// MemoryReport holds the measured memory of an agent's executions, except for those that have not
+// been sampled yet.
+type MemoryReport struct {
+	Executions map[string]scheduler.MemoryUse `codec:"e"`
 }
 
 // Welcome answers Hello. It also counts as the response to a lease renewal.
@@ -251,6 +260,8 @@ func (f *Frame) size() int {
 		for _, m := range f.Poll.State {
 			n += 128 + len(m.Value.Data)
 		}
+	case f.Renew != nil && f.Renew.Memory != nil:
+		n += 32 * len(f.Renew.Memory.Executions)
 	case f.Hello != nil:
 		n += 64 * (len(f.Hello.Held) + len(f.Hello.Open.Targets))
 	}

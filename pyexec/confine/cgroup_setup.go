@@ -55,16 +55,7 @@ func OpenGroups() Groups {
 
 // ownGroup returns the directory of this process's cgroup.
 func ownGroup() (string, error) {
-	b, err := os.ReadFile("/proc/self/cgroup")
-	if err != nil {
-		return "", errors.New("cgroups are not available")
-	}
-	path := ""
-	for line := range strings.Lines(string(b)) {
-		if rest, ok := strings.CutPrefix(strings.TrimSpace(line), "0::"); ok {
-			path = rest
-		}
-	}
+	path := groupPath("/proc/self", "")
 	mount, root, err := groupMount()
 	if err != nil || path == "" {
 		return "", errors.New("cgroup v2 is not available")

@@ -2,7 +2,9 @@ package confine
 
 import (
 	"math"
+	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -17,14 +19,70 @@ func Memory() int64 {
 	if unix.Sysinfo(&info) == nil {
 		available = int64(info.Totalram) * int64(info.Unit)
 	}
-	mount, _, _ := groupMount()
-	dir, err := ownGroup()
-	for ; err == nil && strings.HasPrefix(dir, mount); dir = filepath.Dir(dir) {
-		if limit := readFields(filepath.Join(dir, "memory.max")); len(limit) == 1 {
-			if n, err := strconv.ParseInt(limit[0], 10, 64); err == nil { // otherwise it is "max"
-				available = min(available, n)
+	if dir, limit := memoryLimit("/proc/self"); dir != "" {
+		return min(available, limit)
+	}
+	return available
+}
+
+// SharedMemory returns the part of Memory, in bytes, that is used by files in memory (tmpfs) and
+// other shared memory.
+func SharedMemory() int64 {
+	machine := ReadStats("/proc/meminfo")
+	if dir, limit := memoryLimit("/proc/self"); dir != "" && limit < machine["MemTotal"] {
+		stats := ReadStats(filepath.Join(dir, "memory.stat"))
+		return max(stats["shmem"], stats["total_shmem"]) // v2 and v1
+	}
+	return machine["Shmem"]
+}
+
+// memoryLimit returns the lowest memory limit among the cgroups (v1 or v2) of a process, and the
+// directory of that cgroup, or "" if there is no limit. proc is the process's directory in /proc.
+func memoryLimit(proc string) (limiting string, limit int64) {
+	limit = math.MaxInt64
+	consider := func(dir string, n int64) {
+		if n > 0 && n <= limit { // v1 repeats an inherited limit, so the outermost cgroup wins a tie
+			limiting, limit = dir, n
+		}
+	}
+	mounts, _ := os.ReadFile(filepath.Join(proc, "mountinfo"))
+	for line := range strings.Lines(string(mounts)) {
+		before, after, _ := strings.Cut(line, " - ")
+		mount, filesystem := strings.Fields(before), strings.Fields(after)
+		if len(mount) < 5 || len(filesystem) < 3 {
+			continue
+		}
+		controller := "" // v2
+		if filesystem[0] == "cgroup" && slices.Contains(strings.Split(filesystem[2], ","), "memory") {
+			controller = "memory"
+		} else if filesystem[0] != "cgroup2" {
+			continue
+		}
+		rel, err := filepath.Rel(mount[3], groupPath(proc, controller))
+		for ; err == nil && filepath.IsLocal(rel); rel = filepath.Dir(rel) {
+			dir := filepath.Join(mount[4], rel)
+			if controller != "" { // includes the limits of ancestors that a container cannot see
+				consider(dir, ReadStats(filepath.Join(dir, "memory.stat"))["hierarchical_memory_limit"])
+			} else if text := readFields(filepath.Join(dir, "memory.max")); len(text) == 1 {
+				n, _ := strconv.ParseInt(text[0], 10, 64) // 0 for "max"
+				consider(dir, n)
+			}
+			if rel == "." {
+				break
 			}
 		}
 	}
-	return available
+	return limiting, limit
+}
+
+// groupPath returns a process's cgroup in the hierarchy of a v1 controller, or in the v2 hierarchy
+// if controller is "". It returns "" if there is none.
+func groupPath(proc, controller string) string {
+	b, _ := os.ReadFile(filepath.Join(proc, "cgroup"))
+	for line := range strings.Lines(string(b)) {
+		if parts := strings.SplitN(strings.TrimSpace(line), ":", 3); len(parts) == 3 && slices.Contains(strings.Split(parts[1], ","), controller) {
+			return parts[2]
+		}
+	}
+	return ""
 }

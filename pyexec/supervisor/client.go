@@ -131,7 +131,7 @@ func (c *Client) Busy() bool {
 // Spawn starts a process and returns when it has started. onExit is called once, from another
 // goroutine, when the process has been reaped and none of its descendants is alive.
 func (c *Client) Spawn(spec Spec, onExit func(ExitStatus)) (*Process, error) {
-	p := &Process{client: c, started: make(chan error, 1), done: make(chan message, 1), exited: make(chan struct{}), onExit: onExit}
+	p := &Process{client: c, started: make(chan error, 1), done: make(chan message, 1), exited: make(chan struct{}), onExit: onExit, onChildOOM: spec.OnChildOOM}
 	c.mu.Lock()
 	if c.procs == nil {
 		c.mu.Unlock()
@@ -273,6 +273,17 @@ func (c *Client) handleMessage(m message) {
 		}
 		p.live = true
 		p.started <- nil
+	case "memory", "childOOM":
+		c.mu.Lock()
+		p := c.procs[m.ID]
+		c.mu.Unlock()
+		switch {
+		case p == nil:
+		case m.Op == "memory":
+			p.memory.Store(new(m.Memory))
+		case p.onChildOOM != nil:
+			p.onChildOOM(m.Memory)
+		}
 	case "done":
 		c.mu.Lock()
 		p := c.procs[m.ID]

@@ -28,10 +28,16 @@ type meter struct {
 	reaped bool // the pid may have been reused
 	pause  time.Duration
 	next   time.Time
+	// current is the memory at the last sample, and reported the value that the node has; -1 for
+	// none.
+	current, reported int64
+	ended             int64 // see readTree
+	// lostChild reports that a descendant has ended since the last round of sampleAll.
+	lostChild bool
 }
 
 func newMeter(pid int, base int64) *meter {
-	return &meter{pid: pid, base: base, used: Usage{Shared: base}}
+	return &meter{pid: pid, base: base, used: Usage{Shared: base}, reported: -1}
 }
 
 // sample measures the processes and returns the accumulated usage.
@@ -39,9 +45,9 @@ func (m *meter) sample() Usage {
 	m.mu.Lock()
 	group, reaped := m.group, m.reaped
 	m.mu.Unlock()
-	start, measured := time.Now(), Usage{}
+	start, measured, ended := time.Now(), Usage{}, int64(0)
 	if !reaped {
-		measured = readTree(m.pid, m.base, group == nil)
+		measured, ended = readTree(m.pid, m.base, group == nil)
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -49,7 +55,8 @@ func (m *meter) sample() Usage {
 		return m.used
 	}
 	before := m.used.CPU
-	m.used = m.used.Merge(measured)
+	m.used, m.current = m.used.Merge(measured), measured.Sampled
+	m.lostChild, m.ended = m.lostChild || ended > m.ended, ended
 	m.readCgroup()
 	if m.pause = min(2*m.pause+sampleInterval, maxSampleInterval); m.used.CPU > before {
 		m.pause = 0
@@ -62,6 +69,7 @@ func (m *meter) sample() Usage {
 func (m *meter) readCgroup() {
 	if m.group != nil {
 		g := m.group.Usage()
+		m.current = g.Own
 		m.used = m.used.Merge(Usage{CPU: g.CPU, Sampled: g.Own, Charged: g.Peak, Cached: g.Cached, OOMKilled: g.Killed && !g.Exceeded, Exceeded: g.Exceeded})
 	}
 }
@@ -83,23 +91,62 @@ func (m *meter) due(now time.Time) bool {
 	return !now.Before(m.next)
 }
 
-// sampleAll samples the executors that have received a job, forever. Short executions finish before
-// their first sample and cost nothing.
+// takeChanges returns the current memory, whether the node needs to be told of it, and whether a
+// descendant may have been OOM-killed since the last call.
+func (m *meter) takeChanges() (memory int64, changed, lostChild bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	memory = m.current &^ (1<<20 - 1)
+	changed, m.reported = memory != m.reported, memory
+	lostChild, m.lostChild = m.lostChild, false
+	if m.group != nil { // the kernel knows
+		lostChild = m.used.OOMKilled
+	}
+	return memory, changed, lostChild && !m.reaped
+}
+
+// sampleAll samples the executors that have received a job, forever, and reports changes of their
+// memory and OOM kills of their descendants. Short executions finish before their first sample and
+// cost nothing.
 func (s *server) sampleAll() {
 	for now := range time.Tick(sampleInterval) {
-		var busy []*meter
+		busy := map[uint64]*meter{}
 		s.mu.Lock()
 		for id := range s.leases {
 			if m := s.meters[id]; m != nil {
-				busy = append(busy, m)
+				busy[id] = m
 			}
 		}
 		s.mu.Unlock()
-		for _, m := range busy {
-			if m.due(now) {
-				m.sample()
+		if len(busy) == 0 {
+			continue
+		}
+		s.memory.sampleFiles()
+		oom := s.memory.recent()
+		for id, m := range busy {
+			if !oom && !m.due(now) {
+				continue
+			}
+			m.sample()
+			memory, changed, lostChild := m.takeChanges()
+			if changed {
+				s.out.put(message{Op: "memory", ID: id, Memory: memory})
+			}
+			if oom && lostChild {
+				s.out.put(message{Op: "childOOM", ID: id, Memory: s.memory.filesIfLarge()})
 			}
 		}
+	}
+}
+
+// resample makes the next round of sampleAll sample an executor, even if it has been idle.
+func (s *server) resample(id uint64) {
+	if m := s.meterOf(id); m != nil {
+		go func() { // the meter is locked while a cgroup is set up
+			m.mu.Lock()
+			defer m.mu.Unlock()
+			m.next = time.Time{}
+		}()
 	}
 }
 

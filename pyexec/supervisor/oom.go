@@ -1,11 +1,14 @@
 package supervisor
 
 import (
+	"fmt"
 	"os"
 	"strconv"
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/coflux-mesh/coflux/pyexec/confine"
 )
 
 // oomWatch tracks whether the kernel has OOM-killed a process in the last two seconds. The kernel
@@ -13,6 +16,8 @@ import (
 type oomWatch struct {
 	mu           sync.Mutex
 	older, newer int64 // the kernel's counter, one to two seconds and up to one second ago
+	// files holds the last two samples of confine.SharedMemory. A kill may free it at once.
+	files [2]int64
 }
 
 func newOOMWatch() *oomWatch {
@@ -34,6 +39,34 @@ func (w *oomWatch) recent() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return oomKills() > w.older
+}
+
+func (w *oomWatch) sampleFiles() {
+	n := confine.SharedMemory()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.files = [2]int64{w.files[1], n}
+}
+
+// filesIfLarge returns the recent size of the files in memory, in bytes, if they took at least a
+// quarter of the memory. Otherwise it returns 0.
+func (w *oomWatch) filesIfLarge() int64 {
+	w.mu.Lock()
+	n := max(w.files[0], w.files[1])
+	w.mu.Unlock()
+	if n = max(n, confine.SharedMemory()); n < confine.Memory()/4 {
+		return 0
+	}
+	return n
+}
+
+// ExplainFiles returns a sentence to append to the message about an OOM kill if files in memory
+// took the given number of bytes, or "" if that is 0.
+func ExplainFiles(bytes int64) string {
+	if bytes == 0 {
+		return ""
+	}
+	return fmt.Sprintf(". Temporary files and other data in memory (tmpfs, /dev/shm) took at least %d MiB: write large files to a disk instead", bytes>>20)
 }
 
 // oomKills returns the number of processes that the kernel has OOM-killed since boot.

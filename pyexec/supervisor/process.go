@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -21,6 +22,11 @@ type Spec struct {
 	// From is the fork server that forks the process, in which case only Files is needed. Zero
 	// means that the process is spawned.
 	From uint64
+
+	// OnChildOOM, if set, is called when the kernel has probably OOM-killed a descendant, and may
+	// be called again for the same kill. Its argument is like ExitStatus.MemoryFiles. It must not
+	// block.
+	OnChildOOM func(memoryFiles int64)
 }
 
 // Process is a process started by the supervisor. It leads its own process group.
@@ -35,6 +41,9 @@ type Process struct {
 	exited  chan struct{} // closed on exit, after used is set
 	used    Usage
 	onExit  func(ExitStatus)
+
+	onChildOOM func(int64)
+	memory     atomic.Pointer[int64] // the latest sample
 }
 
 // PID returns the operating system's process ID.
@@ -76,6 +85,18 @@ func (p *Process) Measure() Usage {
 	return used
 }
 
+// Memory returns the bytes that the process and its descendants held when they were last sampled,
+// or false if there is no sample yet. The sample of an idle process may be several seconds old.
+func (p *Process) Memory() (int64, bool) {
+	if n := p.memory.Load(); n != nil {
+		return *n, true
+	}
+	return 0, false
+}
+
+// Resample updates Memory within about a second.
+func (p *Process) Resample() { p.client.send(message{Op: "resample", ID: p.id}, nil) }
+
 // Base returns the resident memory, in bytes, that the process had at its start and that is not its
 // own.
 func (p *Process) Base() int64 { return p.base }
@@ -113,6 +134,9 @@ type ExitStatus struct {
 	CPU int64 `json:"cpu,omitempty"` // CPU seconds, including children that it waited for
 	OOM bool  `json:"oom,omitempty"` // the kernel OOM-killed some process around that time
 
+	// MemoryFiles is the size of the files in memory, in bytes, if they contributed to an OOM kill.
+	MemoryFiles int64 `json:"files,omitempty"`
+
 	OverLimit bool `json:"over,omitempty"` // killed by the kernel for exceeding the limit of Confine
 
 	Used Usage `json:"used,omitzero"`
@@ -142,7 +166,7 @@ func (s ExitStatus) Explain(l confine.Limits) string {
 	case s.OverLimit:
 		return fmt.Sprintf("%s: together with its subprocesses, it exceeded its memory limit of %d MiB", s, l.Memory>>20)
 	case killed && s.OOM:
-		return fmt.Sprintf("%s: the kernel OOM-killed a process at that time, probably this one", s)
+		return fmt.Sprintf("%s: the kernel OOM-killed a process at that time, probably this one%s", s, ExplainFiles(s.MemoryFiles))
 	}
 	return s.String()
 }

@@ -17,8 +17,8 @@ import (
 //
 //	node -> supervisor  spawn (+fds) | fork (+fds, from a fork server) | forkServer (start one)
 //	                    kill | end (with a grace period) | lease (start or update) | confine
-//	                    measure | killStrays | killall | alive | peers | quit
-//	supervisor -> node  started | failed | notForked | exited | fenced
+//	                    measure | resample | killStrays | killall | alive | peers | quit
+//	supervisor -> node  started | failed | notForked | exited | fenced | memory | childOOM
 //	                    done (reply to confine, measure and killStrays)
 //	                    forkServerReady | forkServerRefused | forkServerEnded
 //
@@ -43,7 +43,7 @@ type message struct {
 	Peers []Statement `json:"peers,omitempty"`
 
 	From   uint64  `json:"from,omitempty"`   // the fork server
-	Memory int64   `json:"memory,omitempty"` // bytes: the limit or, for started, Process.Base
+	Memory int64   `json:"memory,omitempty"` // bytes: a limit, Process.Base or a measurement
 	CPUs   float64 `json:"processors,omitempty"`
 	Used   Usage   `json:"used,omitzero"`
 

@@ -90,6 +90,9 @@ func (s *server) reportExit(id uint64, pgid int, ws syscall.WaitStatus, used *sy
 		status.Signal, status.CPU = int(ws.Signal()), int64(used.Utime.Sec+used.Stime.Sec)
 		status.OOM = ws.Signal() == unix.SIGKILL && s.memory.recent()
 		status.OverLimit = ws.Signal() == unix.SIGKILL && status.Used.Exceeded
+		if status.OOM {
+			status.MemoryFiles = s.memory.filesIfLarge()
+		}
 	}
 	report := func() {
 		s.mu.Lock()

@@ -173,6 +173,8 @@ func (s *server) handle(m message, fds []int) {
 		go s.confine(m)
 	case "measure":
 		s.measure(m.ID)
+	case "resample":
+		s.resample(m.ID)
 	case "endStrays":
 		s.killStrays(m.ID)
 	case "killall":

@@ -17,12 +17,13 @@ const maxTree = 4096
 
 // readTree reads the usage of a process and its living descendants from /proc. base is the memory
 // that the process inherited from its fork server. If sumMemory is set, the memory of multiple
-// processes is added up, which takes a few milliseconds per gigabyte.
+// processes is added up, which takes a few milliseconds per gigabyte. ended grows when a descendant
+// ends: it is the page faults of the descendants that were waited for or are zombies.
 //
 // A process's counters include those of the children it has waited for. Parents are therefore read
 // first, so a child that exits in the meantime is missed rather than counted twice. A process that
 // cannot be read, because it is gone or belongs to another user, counts as zero.
-func readTree(root int, base int64, sumMemory bool) (u Usage) {
+func readTree(root int, base int64, sumMemory bool) (u Usage, ended int64) {
 	type process struct{ dir, parentSize string }
 	queue, distinct := []process{{dir: procDir(root)}}, []string{}
 	for i := 0; i < min(len(queue), maxTree); i++ {
@@ -34,6 +35,11 @@ func readTree(root int, base int64, sumMemory bool) (u Usage) {
 		for _, field := range stat[11:15] { // user and system time, its own and its children's
 			ticks, _ := strconv.ParseInt(field, 10, 64)
 			u.CPU += ticks * tick
+		}
+		faults, _ := strconv.ParseInt(stat[8], 10, 64)
+		if ended += faults; stat[0] == "Z" && i > 0 {
+			faults, _ = strconv.ParseInt(stat[7], 10, 64)
+			ended += faults
 		}
 		io := confine.ReadStats(dir + "io")
 		u.Read, u.Written = u.Read+io["rchar"], u.Written+io["wchar"]
@@ -56,7 +62,7 @@ func readTree(root int, base int64, sumMemory bool) (u Usage) {
 		}
 		u.Sampled = max(u.Sampled, sum)
 	}
-	return u
+	return u, ended
 }
 
 func procDir(pid int) string { return "/proc/" + strconv.Itoa(pid) + "/" }

@@ -363,6 +363,7 @@ func (s *sim) soft() scheduler.Soft {
 				ss.Roots++
 			}
 		}
+		ss.Memory = a.measure()
 		soft.Sessions[a.session] = ss
 	}
 	return soft

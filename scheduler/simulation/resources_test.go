@@ -35,6 +35,19 @@ func (s *sim) used(id string, result state.Result) *state.Usage {
 	return &state.Usage{Memory: []int64{1, 2, 2, 3, 3, 6000, 6000, 20_000}[hash%8] * gib, OOMKilled: result.Error != nil && hash%3 == 0}
 }
 
+// measure returns an agent's memory report. In half of the histories with high usage, agents are too
+// old to send one.
+func (a *simAgent) measure() map[string]scheduler.MemoryUse {
+	if a.seed%6 != 0 {
+		return nil
+	}
+	report := map[string]scheduler.MemoryUse{}
+	for id, process := range a.procs {
+		report[id] = scheduler.MemoryUse{Bytes: int64(crc32.ChecksumIEEE([]byte(id))%3) * gib, Waiting: process.blocked}
+	}
+	return report
+}
+
 // equipped reports whether a session has the resources that an execution needs when none are in
 // use.
 func equipped(s *state.Session, e *state.Execution) bool {

@@ -243,3 +243,5 @@ func (r *simRunner) die() {
 	r.mu.Unlock()
 	r.fence()
 }
+
+func (r *simRunner) Memory(string, bool) (int64, bool) { return 0, false }

@@ -79,6 +79,10 @@ def scores():
 
 @task()
 def eats(directory):
+    return allocate_after_gate(directory)
+
+
+def allocate_after_gate(directory):
     """Writes its pid, waits for the gate file, and then allocates 400 MiB."""
     with open(f"{directory}/tmp", "w") as f:
         f.write(str(os.getpid()))
@@ -106,3 +110,12 @@ def spreads(processes, size):
         for _ in range(processes)
     ]
     return [process.stdout.readline().decode() for process in started]
+
+
+@task()
+def loses_child(directory):
+    """Waits for a pool whose worker allocates memory."""
+    import multiprocessing
+
+    with multiprocessing.get_context("fork").Pool(1) as pool:
+        return pool.apply(allocate_after_gate, [directory])

@@ -1,0 +1,83 @@
+package scheduler
+
+import (
+	"slices"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+)
+
+// Measurements of running executions correct the estimates, which only finished ones could
+// otherwise change (RULES.md 10).
+
+// These durations are in milliseconds.
+const (
+	// measuredAfter is how long an execution is queued before measurements can admit it. It is also
+	// how long a started execution has to reach its estimate.
+	measuredAfter = 30_000
+	// remeasureInterval is how often placement checks whether that time has passed.
+	remeasureInterval = 2_000
+)
+
+// correctHolds makes a waiting execution hold its measured memory instead of its estimate, and
+// restores the estimate when it continues. Small differences are not worth a log entry.
+func (b *batch) correctHolds() {
+	v := b.scratch.View()
+	for h := range v.Holds() {
+		if h.ExpectedMemory == 0 {
+			continue
+		}
+		use, measured := b.Soft.Sessions[h.Session].Memory[h.Execution]
+		id, _ := state.ParseExecutionID(h.Execution)
+		e := v.Execution(id)
+		if !measured || e == nil {
+			continue
+		}
+		corrected := *h
+		corrected.ExpectedMemory = max(use.Bytes, 1)
+		if !use.Waiting {
+			corrected.ExpectedMemory = max(h.ExpectedMemory, demandOf(v, e, v.Served(e.Workspace, e.Module, e.Target), b.Now).expected)
+		}
+		if max(corrected.ExpectedMemory-h.ExpectedMemory, h.ExpectedMemory-corrected.ExpectedMemory) < state.NotableMemory/4 {
+			continue
+		}
+		if b.scratch.Bytes() >= 2*state.BatchBytes || b.try(func(d *decision) error { d.Put(&corrected); return nil }) != nil {
+			b.out.More = true
+			return
+		}
+	}
+}
+
+// fitsMeasured reports whether an execution has been queued for long enough, and the memory that it
+// needs is really free on an agent.
+//
+// If no call of its target is running there, nothing would ever lower the estimate. One call is
+// then admitted with as little as its target's lowest recent peak, but at least half the estimate.
+func (p *placer) fitsMeasured(c *candidate, m demand) bool {
+	if c.soft.Memory == nil {
+		return false
+	}
+	if !m.delayed {
+		p.remeasure = true
+		return false
+	}
+	free, alone := allocatableMemory(c.session), true
+	for _, use := range c.soft.Memory {
+		free -= use.Bytes
+	}
+	for _, h := range p.capacity.holds(c.session.ID) {
+		id, _ := state.ParseExecutionID(h.Execution)
+		e := p.view.Execution(id)
+		use, measured := c.soft.Memory[h.Execution]
+		starting := e == nil || !measured || p.now-e.AssignedAt < measuredAfter
+		if starting || h.ExpectedMemory == 0 { // declared memory is always reserved
+			free -= max(0, h.Memory()-use.Bytes)
+		}
+		p.remeasure = p.remeasure || starting
+		alone = alone && (e == nil || use.Waiting || e.Module != m.Module || e.Target != m.Target)
+	}
+	bytes, expected := m.on(c.needsOf(m.Execution))
+	if target := p.view.Served(m.Workspace, m.Module, m.Target); expected && alone && len(target.Peaks) > 0 {
+		bytes = max(slices.Min(target.Peaks), bytes/2, ownEstimate(m.Execution, target))
+	}
+	return bytes <= free && (!expected || p.capacity.reservedAgainst(c.session, m) == nil)
+}

@@ -1,0 +1,153 @@
+package scheduler
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+)
+
+// measure replaces the memory report of S1.
+func (r *rig) measure(report map[string]MemoryUse) {
+	s := r.soft.Sessions["S1"]
+	s.Memory = report
+	r.soft.Sessions["S1"] = s
+	r.step()
+}
+
+func TestWaitingExecutionHoldsItsMeasuredMemory(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.machine("S1", 8, nil)
+	_, next := r.withMemoryHistory(5 * gib)
+	first, second := next(), next()
+	for _, c := range []struct {
+		use     MemoryUse
+		holds   int64
+		started bool
+	}{
+		{MemoryUse{Bytes: 0}, 5 * gib, false},
+		{MemoryUse{Bytes: 6 * gib, Waiting: true}, 6 * gib, false},
+		{MemoryUse{Bytes: 0, Waiting: true}, 1, true},
+		{MemoryUse{Bytes: 0}, 5 * gib, true},
+	} {
+		r.measure(map[string]MemoryUse{first: c.use})
+		if holds, started := r.store.View().Hold(r.execution(first)).Memory(), r.where(second) == "S1"; holds != c.holds || started != c.started {
+			t.Errorf("after %+v: it holds %d, and the next call: %s", c.use, holds, r.where(second))
+		}
+	}
+}
+
+// Each call gets time to reach its estimate before the next one is admitted.
+func TestMeasuredMemoryAdmitsDelayedCalls(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.machine("S1", 8, nil)
+	_, next := r.withMemoryHistory(5 * gib)
+	ids := []string{next(), next(), next()}
+	started := func(want int, when string) {
+		t.Helper()
+		if got := r.assignedIndexes(ids); len(got) != want {
+			t.Fatalf("%s: %d have started, want %d", when, len(got), want)
+		}
+	}
+	r.measure(map[string]MemoryUse{ids[0]: {Bytes: gib}})
+	started(1, "at first")
+	if why := r.where(ids[1]); r.last.Again == 0 || !strings.Contains(why, "After 30 seconds") || !strings.Contains(why, "'coflux costs forget m/task'") {
+		t.Errorf("checks again at %d, and says: %s", r.last.Again, why)
+	}
+	r.now += measuredAfter
+	r.measure(nil)
+	started(1, "with an agent that does not measure")
+	r.measure(map[string]MemoryUse{ids[0]: {Bytes: gib}, "without an estimate": {Bytes: 2 * gib}})
+	started(1, "while the memory is in use")
+	r.measure(map[string]MemoryUse{ids[0]: {Bytes: gib}})
+	started(2, "once it is free")
+	r.measure(map[string]MemoryUse{ids[0]: {Bytes: gib}, ids[1]: {}})
+	started(2, "while the second is starting")
+	r.now += measuredAfter
+	r.step()
+	started(3, "when the second has stayed small")
+}
+
+func TestOneCallMayCorrectTheEstimate(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		lowest, service int64
+		started         int
+	}{
+		"the task has been small":        {gib, 2 * gib, 1},
+		"the task has always been large": {7 * gib, 2 * gib, 0},
+		"less than half is free":         {gib, 5 * gib, 0},
+	} {
+		r := newRig(t)
+		r.machine("S1", 8, nil)
+		for range 2 {
+			root, _ := r.caller()
+			r.finishUsing(root, 2*gib)
+		}
+		service, _ := r.caller()
+		root, next := r.caller()
+		r.finishUsing(next(), 7*gib)
+		r.finishUsing(next(), c.lowest)
+		ids := []string{next(), next()}
+		r.now += measuredAfter
+		r.measure(map[string]MemoryUse{service: {Bytes: c.service}, root: {Waiting: true}})
+		if got := r.assignedIndexes(ids); len(got) != c.started {
+			t.Errorf("%s: %d have started, want %d", name, len(got), c.started)
+		}
+	}
+}
+
+// declareFiles makes a session run its targets from the given files.
+func (r *rig) declareFiles(session, files string) {
+	targets := slices.Clone(r.store.View().Session(session).Targets)
+	for i := range targets {
+		targets[i].Files = files
+	}
+	r.ok(&UpdateSession{Session: session, Targets: targets})
+}
+
+func TestEstimateIsReset(t *testing.T) {
+	t.Parallel()
+	for name, reset := range map[string]func(*rig){
+		"on request":  func(r *rig) { r.ok(&ForgetMemory{Workspace: r.workspace(), Module: "m", Target: "task"}) },
+		"by new code": func(r *rig) { r.declareFiles("S1", "v2") },
+	} {
+		r := newRig(t)
+		r.machine("S1", 8, nil)
+		r.declareFiles("S1", "v1")
+		_, next := r.withMemoryHistory(3 * gib)
+		killed := next(func(c *SubmitStep) { c.Retries = &state.Retries{} })
+		ids := []string{next(), next(), next(), strings.TrimSuffix(killed, "1") + "2"}
+		r.oomKill(killed, 3*gib)
+		r.declareFiles("S1", "v1")
+		if got := r.assignedIndexes(ids); len(got) != 2 {
+			t.Errorf("before a reset %s: %d have started", name, len(got))
+		}
+		r.now++
+		if reset(r); len(r.assignedIndexes(ids)) != 4 {
+			t.Errorf("after a reset %s: %s; %s", name, r.where(ids[2]), r.where(ids[3]))
+		}
+	}
+	r := newRig(t)
+	r.refused(CodeNotFound, &ForgetMemory{Workspace: r.workspace(), Module: "m", Target: "typo"})
+}
+
+func TestOnlyNewCodeAffectsTheEstimate(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.machine("S1", 8, nil)
+	r.declareFiles("S1", "v1")
+	_, next := r.caller()
+	old := next()
+	r.declareFiles("S1", "v2")
+	r.finishUsing(old, 7*gib)
+	r.finishUsing(next(), gib)
+	r.machine("S2", 8, nil)
+	r.declareFiles("S2", "v2")
+	if peaks := r.store.View().Served(r.workspace(), "m", "task").Peaks; !slices.Equal(peaks, []int64{gib}) {
+		t.Errorf("peaks: %v", peaks)
+	}
+}
