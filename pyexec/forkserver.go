@@ -151,7 +151,7 @@ func (p *Pool) plainIsUsed(plain *forkServer) bool {
 
 // warmCount returns the number of executors to keep ready for a fork server. p.mu must be held.
 func (p *Pool) warmCount(fs *forkServer) int {
-	if p.paused {
+	if p.paused || p.warmDeferred {
 		return 0
 	}
 	if fs.snapshot != "" {

@@ -267,3 +267,16 @@ func TestWrongExecutor(t *testing.T) {
 		}
 	}
 }
+
+func TestDeferWarm(t *testing.T) {
+	var release func()
+	e := newEngine(t, func(c *Config) { c.Warm, c.Executor = 1, "spawn" }, func(p *Pool) { release = p.DeferWarm() })
+	e.pool.mu.Lock()
+	started := e.pool.starting + len(e.pool.plainServers[0].idle)
+	e.pool.mu.Unlock()
+	if started > 0 {
+		t.Errorf("%d executors were started early", started)
+	}
+	release()
+	e.waitIdle(1)
+}

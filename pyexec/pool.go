@@ -68,6 +68,7 @@ type Pool struct {
 	warned       map[string]bool
 	paused       bool // after a failed warm start, until resume fires
 	resume       *time.Timer
+	warmDeferred bool // see DeferWarm
 	peers        []supervisor.Statement
 
 	refreshPending atomic.Bool        // Refresh is waiting, so serve modules as soon as they are imported
@@ -176,6 +177,21 @@ func (p *Pool) Start(ctx context.Context) error {
 	p.null, p.temp, p.temps.root = null, temp, temp.Path
 	p.useSupervisor(sup)
 	return nil
+}
+
+// DeferWarm keeps the pool from starting executors ahead of demand until release is called. It must
+// be called before Start.
+func (p *Pool) DeferWarm() (release func()) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.warmDeferred = true
+	return func() {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		if p.warmDeferred = false; p.state == stateRunning {
+			p.refill()
+		}
+	}
 }
 
 func (p *Pool) startSupervisor() (*supervisor.Client, error) {

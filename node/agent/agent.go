@@ -391,10 +391,6 @@ func (a *Agent) welcome(s wire.Conn, w *wire.Welcome, sent time.Duration) error 
 	return nil
 }
 
-// Offered returns a channel that is closed once the declared targets can be submitted and run on
-// this agent.
-func (a *Agent) Offered() <-chan struct{} { return a.offered }
-
 func (a *Agent) markOffered() { a.offer.Do(func() { close(a.offered) }) }
 
 func (a *Agent) disconnected(s wire.Conn) {

@@ -69,6 +69,9 @@ type Worker struct {
 	metrics *logs.Queue
 	// registered holds the manifests that this process registered last.
 	registered []scheduler.ModuleManifest
+	// up is closed by markUp; see Up.
+	up     chan struct{}
+	markUp func()
 
 	runCtx    context.Context
 	cancelRun context.CancelFunc
@@ -97,6 +100,13 @@ func New(cfg Config, logger hclog.Logger) (_ *Worker, err error) {
 	if w.pool, err = cfg.Pool(w.temp.Path, w.id+"/"+strconv.Itoa(os.Getpid()), logger, nil); err != nil {
 		return nil, err
 	}
+	// An adapter may take the start of an executor to mean that workflows can be submitted.
+	startWarm := w.pool.DeferWarm()
+	w.up = make(chan struct{})
+	w.markUp = sync.OnceFunc(func() {
+		close(w.up)
+		startWarm()
+	})
 	session, gpus, err := cfg.Session(w.id, w.id)
 	if err != nil {
 		return nil, err
@@ -145,11 +155,23 @@ func (w *Worker) discovered(d pyexec.Discovery) {
 	if w.cfg.Register {
 		registered = modules.UpdateManifests(w.log, d, &w.registered)
 	}
-	w.agent.Declare(modules.Declared(d), registered)
+	declared := w.agent.Declare(modules.Declared(d), registered)
+	if len(d.Importing) > 0 {
+		return
+	}
+	w.wg.Go(func() {
+		select {
+		case <-declared:
+			w.markUp()
+		case <-w.up:
+		case <-w.runCtx.Done():
+		}
+	})
 }
 
-// Up returns a channel that is closed once the mesh has the worker's targets and workflows.
-func (w *Worker) Up() <-chan struct{} { return w.agent.Offered() }
+// Up returns a channel that is closed once the mesh has the targets and workflows of all the
+// worker's modules. Modules that are imported sooner are served before that.
+func (w *Worker) Up() <-chan struct{} { return w.up }
 
 // Wait blocks until the worker cannot continue, and returns the reason. It never returns after
 // Stop.

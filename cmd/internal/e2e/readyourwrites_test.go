@@ -108,3 +108,51 @@ func TestWorkerInNewWorkspace(t *testing.T) {
 	run := n3.expectCLI(`^R\w+\n$`, "submit", "-w", "fresh", "flows/parent", `"new"`, `""`)
 	n1.expectCLI(`^\["new", "new.1"\]\n$`, "runs", "result", "-w", "fresh", run)
 }
+
+// A worker serves its quick modules first, but is up only when the slow ones are registered too.
+func TestWorkerIsUpAfterItsSlowestModule(t *testing.T) {
+	t.Parallel()
+	slow(t)
+	m := newMesh(t)
+	n := m.add()
+	m.ready()
+	gate := filepath.Join(m.dir, "imported")
+	m.write("late.py", fmt.Sprintf(`import os, time
+from coflux import workflow
+
+while not os.path.exists(%q):
+    time.sleep(0.05)
+
+@workflow()
+def flow():
+    return 1
+`, gate))
+	m.worker(n.host(), "--workspace", "fresh", "late")
+	isUp := func() bool {
+		log, _ := os.ReadFile(filepath.Join(m.dir, "worker.log"))
+		return strings.Contains(string(log), "worker is up")
+	}
+	await(t, waitTimeout, func() string {
+		all, _ := n.client.Workspaces(t.Context())
+		for id, w := range all.Value {
+			if _, err := n.client.Workflow(t.Context(), id, "flows", "parent"); w.Name == "fresh" && err == nil {
+				return ""
+			}
+		}
+		return "the quick module is not registered"
+	})
+	n.expectCLI(`^R\w+\n$`, "submit", "-w", "fresh", "flows/parent", `"new"`, `""`)
+	if isUp() {
+		t.Error("the worker is up while it imports a module")
+	}
+	if err := os.WriteFile(gate, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	await(t, waitTimeout, func() string {
+		if !isUp() {
+			return "the worker has not logged that it is up"
+		}
+		return ""
+	})
+	n.expectCLI(`^R\w+\n$`, "submit", "-w", "fresh", "late/flow")
+}
