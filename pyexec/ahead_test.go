@@ -149,8 +149,9 @@ func TestForkUnsafeModules(t *testing.T) {
 				"exec('class Channel: pass', g.__dict__)\nc = g.Channel()\n",
 			"its import opens a gRPC channel",
 		},
-		"generator": {"import random\nr = random.Random()\n", "its import creates a random number generator (random.Random)"},
-		"seeded":    {"import random, well\nrandom.seed(42)\n", "its import seeds the global generator of random ("},
+		"generator": {"import random, time\nr = random.Random(time.time())\n", "its import creates a random number generator (random.Random)"},
+		"unseeded":  {"import random\nr = random.Random()\n", ""},
+		"seeded":    {"import random, well\nrandom.seed(42)\n", ""}, // each module gets its own fork server
 		"drawn":     {"import random, well\nrandom.random()\n", ""},
 		"held":      {"import random\nrandom.seed(42)\n", ""},
 		"names": { // these check the process id themselves, and SystemRandom has no state
@@ -263,7 +264,7 @@ func TestFilesOpenedAtImport(t *testing.T) {
 		t.Errorf("the file contains %q, %v", content, err)
 	}
 	h := e.start(Job{Module: "m", Target: "t"}).wait(t)
-	want := "4 each step imports module m separately, because its import opens " + file + " for writing, which truncates it each time; open it inside the function"
+	want := "4 each step imports module m separately, because its import opens " + file + " for writing, which truncates it each time; open it inside the function; see " + filepath.Join(dir, "m.py") + ", line 2"
 	if diff := cmp.Diff([]string{want}, h.logs); diff != "" || h.summary() != "terminated 7" {
 		t.Error(h.summary(), diff)
 	}

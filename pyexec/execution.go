@@ -23,6 +23,8 @@ type execution struct {
 	snapshot string         // the code it runs; empty for the live files
 	server   *forkServer    // source of its executor; guarded by the pool's mu
 	kind     reuseKey       // determines which executions may share a process
+	group    *warmGroup     // nil unless its task reuses processes
+	held     bool           // it must not get a new process yet; guarded by the pool's mu
 	warning  string         // for the log of its run
 
 	cpus float64 // CPUs that the target needs; 0 if unspecified

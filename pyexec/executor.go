@@ -33,6 +33,7 @@ type executor struct {
 	temp       workDir // for temporary files
 	valuesDir  string  // for value files; created by the SDK on demand, removed at the end
 	generation int
+	installed  int // the generation of its packages; guarded by the pool's mu
 	server     *forkServer
 	proc       *supervisor.Process
 	proto      *tap

@@ -61,20 +61,34 @@ type forkServer struct {
 	timer            *time.Timer // next start in serverDown, timeout in serverStarting
 	idle             []*executor // ready, oldest first
 	starting         int         // number of executors starting
+
+	packages    *packages              // of the interpreter; only in a plain server
+	withTargets []string               // those of modules that have targets
+	parts       map[string]*forkServer // by module; they replace a server that cannot be forked
 }
 
 // newPlainServer returns the plain fork server for an interpreter.
 func newPlainServer(py *python) *forkServer {
-	fs := &forkServer{py: py}
+	fs := &forkServer{py: py, packages: newPackages(py)}
 	if py.fork {
 		fs.state = serverDown
 	}
 	return fs
 }
 
+// moduleServerOf returns the fork server for an execution's module, in any state, or nil. p.mu must
+// be held.
+func (p *Pool) moduleServerOf(x *execution) *forkServer {
+	fs := p.forkServers[x.snapshot]
+	if fs != nil && fs.parts != nil {
+		return fs.parts[x.job.Module]
+	}
+	return fs
+}
+
 // serverOf selects the fork server that provides an execution's executor. p.mu must be held.
 func (p *Pool) serverOf(x *execution) *forkServer {
-	fs := p.forkServers[x.snapshot]
+	fs := p.moduleServerOf(x)
 	if fs == nil {
 		return p.plainServerOf(x.codebase.pythonOf(cmp.Or(x.codebase.code.byModule[x.job.Module], x.job.Module)))
 	}
@@ -190,6 +204,9 @@ func (p *Pool) syncServers() {
 			current[code.snapshot] = true
 			if p.forkServers[code.snapshot] == nil && len(code.targets) > 0 {
 				fs := &forkServer{py: py, snapshot: code.snapshot, name: name, modules: modulesOf(name, code.targets), state: serverCold}
+				fs.withTargets = slices.DeleteFunc(slices.Clone(fs.modules), func(module string) bool {
+					return !slices.ContainsFunc(code.targets, func(t Target) bool { return t.Module == module })
+				})
 				p.forkServers[code.snapshot] = fs
 				p.recent = append(p.recent, fs)
 			}
@@ -197,19 +214,62 @@ func (p *Pool) syncServers() {
 	}
 	for snapshot, fs := range p.forkServers {
 		if !current[snapshot] {
-			fs.closed = true
-			p.stopServer(fs, serverOff)
 			delete(p.forkServers, snapshot)
-			p.recent = slices.DeleteFunc(p.recent, func(o *forkServer) bool { return o == fs })
+			p.closeServer(fs)
 		}
 	}
 	p.dropReusable(func(e *executor) bool { return !p.isCurrent(e.used.kind) })
+	p.startRecent()
+	p.reassign()
+}
+
+// startRecent starts the cold fork servers among the most recently used. p.mu must be held.
+func (p *Pool) startRecent() {
 	for i, fs := range slices.Clone(p.recent) {
 		if fs.state == serverCold && i < maxForkServers {
 			p.startServer(fs)
 		}
 	}
+}
+
+// closeServer stops a fork server and its parts permanently. p.mu must be held.
+func (p *Pool) closeServer(fs *forkServer) {
+	fs.closed = true
+	p.stopServer(fs, serverOff)
+	p.recent = slices.DeleteFunc(p.recent, func(o *forkServer) bool { return o == fs })
+	for _, part := range fs.parts {
+		p.closeServer(part)
+	}
+}
+
+// giveUp stops a fork server whose import cannot be forked. If it imported several modules, each
+// gets its own fork server, so that only those responsible are slow. p.mu must be held.
+func (p *Pool) giveUp(fs *forkServer, why string) {
+	if len(fs.modules) == 1 {
+		p.warnNoServer(fs, why)
+		fs.unforkableReason = why
+		p.stopServer(fs, serverOff)
+	} else {
+		p.closeServer(fs)
+		fs.parts = map[string]*forkServer{}
+		for _, name := range fs.withTargets {
+			fs.parts[name] = &forkServer{py: fs.py, snapshot: fs.snapshot, name: name, modules: []string{name}, state: serverCold}
+			p.recent = append(p.recent, fs.parts[name])
+		}
+		p.startRecent()
+	}
 	p.reassign()
+}
+
+// restartServer replaces the process of a fork server, if it has one, and kills its idle executors.
+// p.mu must be held.
+func (p *Pool) restartServer(fs *forkServer) {
+	if fs.state == serverOff || fs.state == serverCold {
+		p.killIdle(fs)
+		return
+	}
+	p.stopServer(fs, serverDown)
+	p.startServer(fs)
 }
 
 // modulesOf returns the modules to import for the targets of a configured module. That module comes
@@ -272,10 +332,7 @@ func (p *Pool) onServerEvent(fs *forkServer, event supervisor.ForkServerEvent, t
 		p.reassign()
 	case supervisor.ForkServerRefused:
 		if fs.snapshot != "" {
-			p.warnNoServer(fs, text)
-			fs.unforkableReason = text
-			p.stopServer(fs, serverOff)
-			p.reassign()
+			p.giveUp(fs, text)
 			return
 		}
 		p.supervisor.DropForkServer(fs.id)
@@ -293,10 +350,7 @@ func (p *Pool) serverEnded(fs *forkServer, why string) {
 		return
 	}
 	if fs.hung && fs.snapshot != "" {
-		fs.unforkableReason = "it was not imported within " + p.preloadTimeout.String()
-		p.warnNoServer(fs, fs.unforkableReason)
-		fs.state = serverOff
-		p.reassign()
+		p.giveUp(fs, "it was not imported within "+p.preloadTimeout.String())
 		return
 	}
 	p.warnNoServer(fs, why)

@@ -33,12 +33,7 @@ func (p *Pool) SetHashSeed(seed uint32) {
 	}
 	p.dropReusable(func(*executor) bool { return true })
 	for _, fs := range slices.Concat(p.plainServers, p.recent) {
-		if fs.state == serverOff || fs.state == serverCold {
-			p.killIdle(fs)
-			continue
-		}
-		p.stopServer(fs, serverDown)
-		p.startServer(fs)
+		p.restartServer(fs)
 	}
 	p.reassign()
 }

@@ -55,7 +55,7 @@ var mutations = []mutation.Bug{
 	{"forks of user code keep threads", "ExecutorThreads", "pyexec/sdk/coflux/_runtime/_fork_safety.py", "        handler.__code__ = code", "        pass"},
 	{"threads are forked", "ForkUnsafeModules", "pyexec/sdk/coflux/_runtime/_fork_safety.py", "    if _thread._count() > 0:", "    if False:"},
 	{"unrelated file descriptors stay open", "ForkedIsLikeSpawned", "pyexec/sdk/coflux/_runtime/_fork_server.py", "        os.closerange(low, highest + 1)\n", ""},
-	{"old code stays imported", "ReloadReplacesForkServers", "pyexec/forkserver.go", "\t\t\tp.stopServer(fs, serverOff)\n\t\t\tdelete(", "\t\t\tdelete("},
+	{"old code stays imported", "ReloadReplacesForkServers", "pyexec/forkserver.go", "\tfs.closed = true\n\tp.stopServer(fs, serverOff)\n", "\tfs.closed = true\n"},
 	{"cgroups are leaked", "NoCgroups", "pyexec/confine/cgroup.go", "\t\t\tos.Remove(dir)\n\t\t\treturn Group{}, err", "\t\t\treturn Group{}, err"},
 	{"an execution's processes do not share a memory limit", "NoCgroups", "pyexec/executor.go", "\t\te.confine(x)\n", ""},
 	{"deployed code serves before it is imported", "DeployedCodeIsImportedBeforeItServes", "pyexec/codebase.go", "&& slices.ContainsFunc(servers, isStarting)", "&& slices.ContainsFunc(servers, isStarting) && false"},

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -59,10 +58,11 @@ type Pool struct {
 	starting     int
 	plainServers []*forkServer          // one for each interpreter
 	forkServers  map[string]*forkServer // by snapshot
-	recent       []*forkServer          // the same, most recently used first
+	recent       []*forkServer          // the same, or their parts, most recently used first
 	reusable     []*executor            // idle after a call, most recently used last
-	waiting      []*execution           // waiting for an executor, oldest first
-	executions   map[string]*execution  // by execution ID
+	warmGroups   map[reuseKey]*warmGroup
+	waiting      []*execution          // waiting for an executor, oldest first
+	executions   map[string]*execution // by execution ID
 	running      map[*execution]*executor
 	deployed     map[string]*codebase // by name
 	warned       map[string]bool
@@ -123,6 +123,7 @@ func New(cfg Config) (*Pool, error) {
 		dirs:           workDirs{root: own.dir, area: own},
 		temps:          workDirs{area: own},
 		forkServers:    map[string]*forkServer{},
+		warmGroups:     map[reuseKey]*warmGroup{},
 		executions:     map[string]*execution{},
 		running:        map[*execution]*executor{},
 		deployed:       map[string]*codebase{},
@@ -330,7 +331,7 @@ func (p *Pool) generation() int {
 func (p *Pool) Processes() (busy, idle, forkServers int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for _, fs := range slices.Concat(p.plainServers, slices.Collect(maps.Values(p.forkServers))) {
+	for _, fs := range slices.Concat(p.plainServers, p.recent) {
 		idle += len(fs.idle)
 		if fs.state >= serverStarting {
 			forkServers++

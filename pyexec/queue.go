@@ -31,8 +31,9 @@ func (p *Pool) Run(job Job, host Caller) error {
 		return err
 	}
 	x.codebase, x.snapshot = from, from.code.use(job.Module)
+	p.checkPackages(p.serverOf(x).py)
 	x.server = p.serverOf(x)
-	if fs := p.forkServers[x.snapshot]; fs != nil && fs.unforkableReason != "" {
+	if fs := p.moduleServerOf(x); fs != nil && fs.unforkableReason != "" {
 		x.warning = fmt.Sprintf("each step imports module %s separately, because %s", fs.name, fs.unforkableReason)
 	}
 	target := from.code.find(job.Module, job.Target)
@@ -43,6 +44,9 @@ func (p *Pool) Run(job Job, host Caller) error {
 		x.limits = x.limits.And(*target.Limits)
 	}
 	x.kind, x.cpus = p.reuseKeyOf(x, target), target.Needs["cpu"]
+	if x.kind.calls > 0 && target.Reuse > 1 && !job.Look && target.Type != "workflow" { // workflows mostly wait
+		x.group = p.warmGroupOf(x.kind)
+	}
 	p.executions[job.ExecutionID] = x
 	p.waiting = append(p.waiting, x)
 	p.match()
@@ -52,9 +56,18 @@ func (p *Pool) Run(job Job, host Caller) error {
 
 // match assigns waiting executions to idle executors. p.mu must be held.
 func (p *Pool) match() {
+	defer p.endBacklogs()
+	starting := map[*warmGroup]int{}
 	p.waiting = slices.DeleteFunc(p.waiting, func(x *execution) bool {
+		if x.held = p.packagesOf(x.server.py).installing; x.held {
+			return false
+		}
 		e := p.takeReusable(x)
+		if x.held = e == nil && p.mustWaitForWarm(x, starting[x.group]); x.held {
+			return false
+		}
 		if e == nil && len(x.server.idle) == 0 {
+			starting[x.group]++
 			return false
 		}
 		if e == nil {
@@ -97,6 +110,9 @@ func (p *Pool) refill() {
 	}
 	waitCounts := map[*forkServer]int{}
 	for _, x := range p.waiting {
+		if x.held {
+			continue
+		}
 		waitCounts[x.server]++
 		p.startExecutors(x.server, waitCounts[x.server])
 	}
@@ -124,11 +140,11 @@ func (p *Pool) startExecutors(fs *forkServer, n int) {
 		if fs.state != serverUp {
 			from = 0
 		}
-		go p.startOne(p.supervisor, p.seq, fs, from, p.hashSeed.Load())
+		go p.startOne(p.supervisor, p.seq, fs, from, p.hashSeed.Load(), p.packagesOf(fs.py).generation)
 	}
 }
 
-func (p *Pool) startOne(sup *supervisor.Client, seq uint64, fs *forkServer, from uint64, hashSeed uint32) {
+func (p *Pool) startOne(sup *supervisor.Client, seq uint64, fs *forkServer, from uint64, hashSeed uint32, installed int) {
 	defer p.wg.Done()
 	p.wg.Add(1) // until onExit
 	e, err := startExecutor(p, sup, seq, fs, from)
@@ -143,7 +159,9 @@ func (p *Pool) startOne(sup *supervisor.Client, seq uint64, fs *forkServer, from
 	var failed *execution
 	var lost []*execution
 	switch {
-	case err == nil && p.state == stateRunning && p.supervisor == sup && !fs.closed && p.hashSeed.Load() == hashSeed:
+	case err == nil && p.state == stateRunning && p.supervisor == sup && !fs.closed && p.hashSeed.Load() == hashSeed &&
+		p.packagesOf(fs.py).generation == installed:
+		e.installed = installed
 		fs.idle = append(fs.idle, e)
 		p.match()
 		p.trimPlain()
@@ -229,6 +247,10 @@ func (p *Pool) forget(x *execution) {
 	delete(p.running, x)
 	delete(p.executions, x.job.ExecutionID)
 	old := x.codebase.code.release(x.snapshot)
+	if x.group != nil && len(p.waiting) > 0 && p.state == stateRunning { // its process may have exited
+		p.match()
+		p.refill()
+	}
 	p.mu.Unlock()
 	if old != "" {
 		confine.RemoveTree(old)

@@ -223,9 +223,16 @@ func (p *Pool) keep(e *executor, x *execution) {
 		defer p.mu.Unlock()
 		p.dropReusable(func(o *executor) bool { return o == e })
 	})
-	p.forget(x)
+	defer p.forget(x) // last, so that its warm group never appears to have lost the process
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if e.installed != p.packagesOf(e.server.py).generation {
+		e.closeInput()
+		return
+	}
+	if x.group != nil {
+		x.group.record(e.used.calls, time.Since(x.startedAt))
+	}
 	p.reusable = append(p.reusable, e)
 	p.match()
 	if p.state != stateRunning || e.hasExited() || !p.isCurrent(e.used.kind) {

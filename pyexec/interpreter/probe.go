@@ -48,10 +48,14 @@ for place in sys.argv[1:]:
     for name in sorted(os.listdir(place)) if os.path.isdir(place) and os.access(place, os.R_OK) else ():
         if name.endswith(".py") and name[:-3] in getattr(sys, "stdlib_module_names", ()):
             hides.append(os.path.join(place, name))
+import site
+packages = [p for p in sys.path if os.path.basename(p) in ("site-packages", "dist-packages")]
+if getattr(site, "ENABLE_USER_SITE", False) and site.getusersitepackages() not in packages:
+    packages.append(site.getusersitepackages())
 venv = getattr(sys, "base_prefix", sys.prefix) != sys.prefix
 print(json.dumps({"executable": sys.executable, "version": list(sys.version_info[:3]), "coflux": origin,
     "speaks": about.get("API_VERSION", ""), "venv": sys.prefix if venv else "",
-    "platform": platform, "hides": hides, "conda": os.path.isdir(os.path.join(sys.prefix, "conda-meta"))}))
+    "packages": packages, "platform": platform, "hides": hides, "conda": os.path.isdir(os.path.join(sys.prefix, "conda-meta"))}))
 `
 
 // Probe holds the properties that an interpreter reports.
@@ -66,6 +70,8 @@ type Probe struct {
 	// ShadowingFiles lists the files on the module search path that shadow a standard library
 	// module.
 	ShadowingFiles []string `json:"hides"`
+	// PackageDirs lists the directories into which packages are installed.
+	PackageDirs []string `json:"packages"`
 }
 
 // ShadowingHint returns an explanation if a module's import error may be caused by a file that

@@ -11,7 +11,7 @@ from coflux._channel import Channel
 from coflux._code import _snapshot
 from coflux._durable import _replay
 from coflux._parameters import unwrapped
-from coflux._runtime import _loader, _missing_paths, _output, _preload, _shutdown
+from coflux._runtime import _loader, _missing_paths, _output, _preload, _shutdown, _version_guard
 from coflux._runtime._execution import Context
 from coflux._serialization._codec import deserialize
 from coflux._serialization._engine_paths import EnginePaths
@@ -40,6 +40,7 @@ _process: Process | None = None
 
 def main(channel: Channel | None = None) -> int:
     _missing_paths.install()
+    _version_guard.install()
     code = run(channel or Channel.from_environment())
     if code is not None:
         return code

@@ -8,9 +8,12 @@ execution imports it itself.
 from __future__ import annotations
 
 import gc
+import io
 import os
 import stat
 import sys
+
+from coflux._runtime import _generators, _import_trace
 
 TYPE_CHECKING = False
 
@@ -26,6 +29,43 @@ _GPUS = ("/dev/nvidia", "/dev/kfd")
 
 class NotForkable(Exception):
     """The process must not be forked. The message completes the sentence "its import ..."."""
+
+    def __init__(self, reason: str, resource: object = None, place: str = "") -> None:
+        super().__init__(reason)
+        self.resource = resource  # its key in _Resources.sample
+        self.place = place
+
+    def __str__(self) -> str:
+        return str(self.args[0]) + (f"; see {self.place}" if self.place else "")
+
+
+class _Resources:
+    """Lists what may prevent a fork, cheaply enough to do so after each line of a module."""
+
+    def __init__(self, written: dict[int, str]) -> None:
+        self._written = written
+        self._size = b""
+        self._shared: set[str] = set()
+
+    def sample(self) -> set[object]:
+        import _thread
+
+        fd = os.open("/proc/self/statm", os.O_RDONLY)
+        size = os.read(fd, 32).split()[0]
+        os.close(fd)
+        if size != self._size:  # reading the mappings is slow
+            self._size, self._shared = size, _shared_memory()
+        found: set[object] = {*_descriptors(), *self._shared, *self._written.values()}
+        threads = getattr(sys.modules.get("threading"), "_active", ())
+        for key, exists in (
+            ("threads", _thread._count() > 0 or len(threads) > 1),
+            ("processes", _has_children()),
+            ("directory", _has_temporary_directory()),
+            ("grpc", "grpc._channel" in sys.modules or "grpc._server" in sys.modules),
+        ):
+            if exists:
+                found.add(key)
+        return found
 
 
 class Files:
@@ -78,28 +118,32 @@ def load(snapshot: str, names: list[str]) -> Files:
     _snapshot.install(snapshot)
     seeds = _seeds.Seeds()
     guard = _write_guard.WriteGuard()
-    for name in names:
-        _loader.load(name)
+    trace = _import_trace.ImportTrace(_Resources(guard.written).sample)
+    try:
+        for name in names:
+            _loader.load(name)
+    finally:
+        trace.stop()
     guard.end()
     seeds.stop()
-    for path in guard.written.values():
-        raise NotForkable(
-            f"opens {path} for writing, which truncates it each time; open it inside the function"
-        )
-    check()
+    try:
+        files = _check_resources(guard.written, before, shared)
+    except NotForkable as exc:
+        exc.place = trace.place(exc.resource)
+        raise
     if not _openmp.end_threads():
         raise NotForkable(
             "uses OpenMP, and the library is too old to stop its threads before a fork; move the"
             " computation into the functions so that the module can be forked"
         )
-    files = Files()
-    for fd in sorted(_descriptors() - before):
-        files.keep(fd)
-    for path in sorted(_shared_memory() - shared):
-        raise NotForkable(f"shares memory with other processes ({path})")
-    gc.collect()
-    _check_objects()
-    _check_generators()
+    unclear = _generators.collect(trace)
+    if unclear:
+        raise NotForkable(
+            f"creates a random number generator ({unclear[0]}) with a computed seed or state, from"
+            " which all forks would draw the same numbers; create it in the functions that use it"
+            " so that the module can be forked",
+            place=unclear[1],
+        )
     for name in seeds.holding(snapshot):
         if len(names) > 1:
             # The seed may be meant for only some of the modules.
@@ -115,50 +159,26 @@ def load(snapshot: str, names: list[str]) -> Files:
 _seeded: dict[str, Any] = {}  # the global RNGs that keep their state from the import, by module
 
 
-def _check_generators() -> None:
-    """Rejects unseeded RNG instances, from which all forks would draw the same numbers.
-
-    Global RNGs are reseeded in each executor. Explicitly seeded instances are fine, because a fresh
-    import would give them the same state.
-    """
-    random, numpy = sys.modules.get("random"), sys.modules.get("numpy.random")
-    kinds: tuple[type, ...] = ()
-    shared: list[object] = []  # these are reseeded, or detect forks themselves
-    if random is not None:
-        kinds += (random.Random,)
-        shared.append(random._inst)  # type: ignore[attr-defined,unused-ignore]
-    if numpy is not None:
-        kinds += (numpy.Generator, numpy.RandomState, numpy.BitGenerator)
-        shared += [numpy.mtrand._rand, numpy.mtrand._rand._bit_generator]
-    if not kinds:
-        return
-    found = []
-    for obj in gc.get_objects():
-        kind = type(obj)
-        if kind.__name__ == "_RandomNameSequence" and kind.__module__ == "tempfile":
-            shared.append(getattr(obj, "_rng", None))
-        elif issubclass(kind, kinds) and kind.__name__ != "SystemRandom" and not _has_seed(obj):
-            found.append(obj)
-    for obj in found:
-        if not any(obj is other for other in shared):
-            kind = type(obj)
-            raise NotForkable(
-                f"creates a random number generator ({kind.__module__}.{kind.__qualname__}), from"
-                " which all forks would draw the same numbers; create it in the functions that use"
-                " it so that the module can be forked"
-            )
-
-
-def _has_seed(generator: Any) -> bool:
-    """Reports whether a numpy generator was seeded explicitly, not with 128 bits of OS entropy."""
-    bits = getattr(generator, "bit_generator", None) or getattr(
-        generator, "_bit_generator", generator
-    )
-    sequence = getattr(bits, "_seed_seq", bits)
-    if sequence is None:  # RandomState(42)
-        return True
-    entropy = getattr(sequence, "entropy", None)
-    return entropy is not None and (not isinstance(entropy, int) or entropy < 1 << 96)
+def _check_resources(written: dict[int, str], descriptors: set[int], shared: set[str]) -> Files:
+    """Checks what the import has added to these descriptors and shared mappings."""
+    for path in written.values():
+        raise NotForkable(
+            f"opens {path} for writing, which truncates it each time; open it inside the function",
+            path,
+        )
+    check()
+    files = Files()
+    for fd in sorted(_descriptors() - descriptors):
+        try:
+            files.keep(fd)
+        except NotForkable as exc:
+            exc.resource = fd
+            raise
+    for path in sorted(_shared_memory() - shared):
+        raise NotForkable(f"shares memory with other processes ({path})", path)
+    gc.collect()
+    _check_objects()
+    return files
 
 
 def check() -> None:
@@ -169,12 +189,17 @@ def check() -> None:
         threading = sys.modules.get("threading")
         names = [thread.name for thread in threading.enumerate()] if threading else []
         others = ", ".join(name for name in names if name != "MainThread")
-        raise NotForkable("starts threads" + (f" ({others})" if others else ""))
+        raise NotForkable("starts threads" + (f" ({others})" if others else ""), "threads")
+    if _has_children():
+        raise NotForkable("starts processes", "processes")
+
+
+def _has_children() -> bool:
     try:
         os.waitid(os.P_ALL, 0, os.WEXITED | os.WNOHANG | os.WNOWAIT)
     except ChildProcessError:
-        return
-    raise NotForkable("starts processes")
+        return False
+    return True
 
 
 def _check_objects() -> None:
@@ -185,12 +210,17 @@ def _check_objects() -> None:
                 kind.__name__ in ("Channel", "_Server", "Server")
                 and kind.__module__.split(".")[0] == "grpc"
             ):
-                raise NotForkable("opens a gRPC channel")
-    weakref = sys.modules.get("weakref")
-    if weakref is not None:
-        for entry in list(weakref.finalize._registry.values()):
-            if entry.atexit and getattr(entry.func, "__module__", "") == "tempfile":
-                raise NotForkable("creates a temporary directory")
+                raise NotForkable("opens a gRPC channel", "grpc")
+    if _has_temporary_directory():
+        raise NotForkable("creates a temporary directory", "directory")
+
+
+def _has_temporary_directory() -> bool:
+    finalize = getattr(sys.modules.get("weakref"), "finalize", None)
+    return finalize is not None and any(
+        getattr(entry, "atexit", False) and getattr(entry.func, "__module__", "") == "tempfile"
+        for entry in list(finalize._registry.values())
+    )
 
 
 def _descriptors() -> set[int]:
@@ -206,8 +236,8 @@ def _descriptors() -> set[int]:
 
 def _shared_memory() -> set[str]:
     found = set()
-    with open("/proc/self/maps", "rb") as file:
-        for line in file:
+    with io.FileIO("/proc/self/maps") as file:
+        for line in file.readall().splitlines():
             fields = line.split(None, 5)
             if fields[1][1:2] == b"w" and fields[1][3:4] == b"s":
                 found.add(
@@ -270,5 +300,6 @@ def reseed() -> None:
     numpy = sys.modules.get("numpy.random")
     if numpy is not None and "numpy.random" not in _seeded:
         numpy.seed()
+    _generators.reseed()
     if "random" in _seeded:
         sys.modules["random"].setstate(_seeded["random"])

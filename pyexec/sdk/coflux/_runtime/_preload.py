@@ -15,9 +15,10 @@ if TYPE_CHECKING:
 
 
 def load() -> None:
-    from coflux._runtime import _missing_paths
+    from coflux._runtime import _missing_paths, _version_guard
 
     _missing_paths.install()
+    _version_guard.install()
     import_isolated(_modules)
 
 

@@ -19,6 +19,13 @@ _VARIABLE = "OMP_NUM_THREADS"  # also read by OpenBLAS, MKL, NumExpr and PyTorch
 # The last one is joblib's.
 _OTHERS = ("POLARS_MAX_THREADS", "RAYON_NUM_THREADS", "LOKY_MAX_CPU_COUNT")
 
+# Variables that take precedence over _VARIABLE, with a part of their library's function names.
+_OVERRIDES = {
+    "OPENBLAS_NUM_THREADS": "openblas",
+    "GOTO_NUM_THREADS": "openblas",
+    "MKL_NUM_THREADS": "MKL",
+}
+
 _LIBRARIES = ("libgomp", "libomp", "libiomp", "libopenblas", "libscipy_openblas", "libmkl_rt")
 
 # Getters and setters of the thread count. Copies of OpenBLAS in wheels have prefixed names.
@@ -45,6 +52,8 @@ def apply(cpus: float) -> None:
             continue
         library = _loaded(path)
         for get, put in _FUNCTIONS:
+            if any(part in get and os.environ.get(name) for name, part in _OVERRIDES.items()):
+                continue
             if (
                 hasattr(library, get)
                 and hasattr(library, put)

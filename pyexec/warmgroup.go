@@ -1,0 +1,111 @@
+package pyexec
+
+import (
+	"maps"
+	"slices"
+	"time"
+)
+
+const (
+	// initialProcesses is the number of processes that a warm group starts without waiting.
+	initialProcesses = 2
+	// assumedSetup is the setup time of a warm group until it has been measured.
+	assumedSetup = 5 * time.Second
+	// A setup time below minSetup is not worth waiting for. maxSetup bounds each wait.
+	minSetup, maxSetup = 100 * time.Millisecond, 30 * time.Second
+)
+
+// warmGroup limits the processes of a task with reuse_process=True, so that a burst of calls waits
+// for warm processes instead of loading a model in one process per slot. The limit doubles whenever
+// calls have been waiting for as long as the setup of a process takes. A lasting backlog therefore
+// gets all slots, and calls that wait for each other cannot deadlock. It is guarded by the pool's
+// mu.
+type warmGroup struct {
+	limit        int
+	first, later time.Duration // the latest durations of a process's first call and of a later one
+	backlogSince time.Time     // zero if no call is held back
+	timer        *time.Timer   // runs match when the limit is due to double
+}
+
+// warmGroupOf returns the group of the executions with a key. p.mu must be held.
+func (p *Pool) warmGroupOf(key reuseKey) *warmGroup {
+	if p.warmGroups[key] == nil {
+		maps.DeleteFunc(p.warmGroups, func(k reuseKey, _ *warmGroup) bool {
+			return p.runningWith(k) == 0 &&
+				!slices.ContainsFunc(p.reusable, func(e *executor) bool { return e.used.kind == k }) &&
+				!slices.ContainsFunc(p.waiting, func(x *execution) bool { return x.kind == k })
+		})
+		p.warmGroups[key] = &warmGroup{limit: initialProcesses}
+	}
+	return p.warmGroups[key]
+}
+
+// runningWith counts the running executions with a key. p.mu must be held.
+func (p *Pool) runningWith(key reuseKey) (n int) {
+	for x := range p.running {
+		if x.kind == key {
+			n++
+		}
+	}
+	return n
+}
+
+// record notes the duration of a process's nth call.
+func (g *warmGroup) record(n int, took time.Duration) {
+	if n == 1 {
+		g.first = took
+	} else {
+		g.later = took
+	}
+}
+
+// setup estimates how much longer a call takes in a new process than in a warm one.
+func (g *warmGroup) setup() time.Duration {
+	if g.first == 0 {
+		return assumedSetup
+	}
+	return min(g.first-g.later, maxSetup)
+}
+
+// mustWaitForWarm reports whether x must wait for a busy process instead of getting a new one.
+// starting is the number of calls in its group that are already waiting for a new one. p.mu must be
+// held.
+func (p *Pool) mustWaitForWarm(x *execution, starting int) bool {
+	g := x.group
+	if g == nil || g.setup() < minSetup {
+		return false
+	}
+	processes := p.runningWith(x.kind) + starting
+	if processes < g.limit {
+		return false
+	}
+	if g.backlogSince.IsZero() {
+		g.backlogSince = time.Now()
+	}
+	left := g.setup() - time.Since(g.backlogSince)
+	if left <= 0 {
+		g.limit, g.backlogSince = 2*processes, time.Time{}
+		return false
+	}
+	if g.timer == nil {
+		g.timer = time.AfterFunc(left, func() {
+			p.mu.Lock()
+			defer p.mu.Unlock()
+			if p.state == stateRunning {
+				p.match()
+				p.refill()
+			}
+		})
+	}
+	g.timer.Reset(left)
+	return true
+}
+
+// endBacklogs resets the groups in which no call is held back any more. p.mu must be held.
+func (p *Pool) endBacklogs() {
+	for _, g := range p.warmGroups {
+		if !g.backlogSince.IsZero() && !slices.ContainsFunc(p.waiting, func(x *execution) bool { return x.held && x.group == g }) {
+			g.backlogSince = time.Time{}
+		}
+	}
+}

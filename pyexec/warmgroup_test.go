@@ -1,0 +1,57 @@
+package pyexec
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+)
+
+// A burst of calls waits for warm processes, but a lasting backlog gets more of them.
+func TestCallsWaitForWarmProcesses(t *testing.T) {
+	t.Parallel()
+	dir := source(t, map[string]string{"m.py": `
+import os, time
+from coflux import task
+
+@task(reuse_process=True)
+def meet(place, count):
+    open(os.path.join(place, str(os.getpid())), "w").close()
+    while len(os.listdir(place)) < count:
+        time.sleep(0.01)
+`})
+	for _, c := range []struct {
+		setup            time.Duration
+		calls, processes int
+	}{{time.Hour, 24, initialProcesses}, {minSetup, 6, 6}} {
+		t.Run(c.setup.String(), func(t *testing.T) {
+			e := newEngine(t, func(c *Config) { c.Executor, c.Path, c.Modules, c.Keep = ahead, []string{dir}, []string{"m"}, 24 })
+			place := t.TempDir()
+			var calls []*testHost
+			for i := range c.calls {
+				// No call returns until the count is reached, so the setup time is not measured yet.
+				calls = append(calls, e.start(Job{Module: "m", Target: "meet", Arguments: values(t, place, c.processes+1)}))
+				if i == 0 {
+					e.pool.mu.Lock()
+					for _, g := range e.pool.warmGroups {
+						g.first = c.setup
+					}
+					e.pool.mu.Unlock()
+				}
+			}
+			waitUntil(t, "the processes are running", func() bool {
+				entries, _ := os.ReadDir(place)
+				return len(entries) >= c.processes
+			})
+			if busy, _, _ := e.pool.Processes(); busy != c.processes {
+				t.Errorf("%d calls got %d processes, want %d", c.calls, busy, c.processes)
+			}
+			mustRun(t, "touch", filepath.Join(place, "last"))
+			for _, h := range calls {
+				if h.wait(t).res.Error != nil {
+					t.Error(h.summary())
+				}
+			}
+		})
+	}
+}
