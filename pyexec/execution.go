@@ -29,13 +29,13 @@ type execution struct {
 
 	cpus float64 // CPUs that the target needs; 0 if unspecified
 
-	childOOM  atomic.Bool // the OOM kill of a subprocess was logged
-	killed    atomic.Bool // no more calls except the last one
-	fenced    atomic.Bool // the last call is Lost
-	timedOut  atomic.Bool
-	suspended atomic.Bool // the process was sent its suspension
-	timer     *time.Timer
-	startedAt time.Time // when it got its process
+	childOOM   atomic.Bool // the OOM kill of a subprocess was logged
+	killed     atomic.Bool // no more calls except the last one
+	fenced     atomic.Bool // the last call is Lost
+	timedOut   atomic.Bool
+	suspension atomic.Pointer[slot] // the reply to its suspend request, unless that was refused
+	timer      *time.Timer
+	startedAt  time.Time // when it got its process
 
 	mu           sync.Mutex
 	done         bool            // the host has the result
@@ -120,11 +120,12 @@ func (x *execution) kill(fence bool) {
 	}
 	x.killed.Store(true)
 	e := x.pool.executorOf(x)
-	switch {
+	switch suspension := x.suspension.Load(); {
 	case e == nil:
 	case fence:
 		e.stop(x, e.kill)
-	case x.suspended.Load():
+	case suspension != nil:
+		suspension.answer(struct{}{}, nil) // the leader's abort may overtake its reply
 		e.stop(x, e.closeInput)
 	default:
 		e.stop(x, e.terminate)

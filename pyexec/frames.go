@@ -276,9 +276,12 @@ func onSuspend(x *execution, id int64, params json.RawMessage) error {
 	}
 	x.endLines() // messages sent after the reply are ignored
 	slot := x.exec.replies.ordered(id, "suspend_error")
+	x.suspension.Store(slot)
 	x.call(func(h Caller) {
 		h.Suspend(req, func(err error) {
-			x.suspended.Store(err == nil)
+			if err != nil {
+				x.suspension.CompareAndSwap(slot, nil)
+			}
 			slot.answer(struct{}{}, err)
 		})
 	})

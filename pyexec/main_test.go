@@ -320,10 +320,10 @@ func (h *testHost) Input(_ InputRequest, reply func(InputReply, error)) {
 	reply(InputReply{}, &RequestError{Code: "input_error", Message: "nobody answers here"})
 }
 
-// Suspend kills the execution, as a Host must.
+// Suspend kills the execution, as a Host must. The kill comes first, as it usually does on a node.
 func (h *testHost) Suspend(_ SuspendRequest, reply func(error)) {
-	reply(nil)
 	h.e.pool.Kill(h.id)
+	reply(nil)
 }
 
 func (h *testHost) Label(_ map[string]string, reply func(error)) { reply(nil) }

@@ -1,49 +1,34 @@
-"""Thread limits for numeric libraries."""
-
-import ctypes
+import importlib.util
 import os
-import shutil
 import subprocess
 import sys
-import tempfile
 import unittest
 
-from coflux._runtime import _clone
-
-CODE = """
-import ctypes, os, shutil, sys
+SCRIPT = """
+import numpy, threadpoolctl
 from coflux._runtime import _thread_limits
 
-folder = os.path.dirname(sys.argv[1])
-openmp = ctypes.CDLL(sys.argv[1])
-openmp.omp_set_num_threads(5)
-if sys.argv[2] == "moved":  # as pip does first
-    folder = os.rename(folder, folder + "~") or folder + "~"
-shutil.rmtree(folder)
-_thread_limits.apply(1.5)
-print(openmp.omp_get_max_threads())
+threadpoolctl.threadpool_limits(2)
+_thread_limits.apply(1)
+for pool in threadpoolctl.threadpool_info():
+    if pool["internal_api"] == "openblas":
+        print(pool["num_threads"])
 """
 
 
+@unittest.skipUnless(
+    importlib.util.find_spec("numpy") and importlib.util.find_spec("threadpoolctl"),
+    "needs numpy and threadpoolctl",
+)
 class ThreadLimitsTest(unittest.TestCase):
-    def test_libraries_whose_files_were_removed(self):
-        try:
-            ctypes.CDLL("libgomp.so.1")
-        except OSError:
-            self.skipTest("this machine has no libgomp")
-        [library] = [path for path in _clone.libraries() if "libgomp.so" in path][:1]
-        environment = {
-            name: value for name, value in os.environ.items() if name != "OMP_NUM_THREADS"
-        }
-        for how in ("removed", "moved"):
-            with self.subTest(how), tempfile.TemporaryDirectory() as folder:
-                os.mkdir(os.path.join(folder, "libs"))
-                copy = shutil.copy(library, os.path.join(folder, "libs", "libgomp.so.1"))
-                done = subprocess.run(
-                    [sys.executable, "-c", CODE, copy, how],
-                    env=environment,
-                    capture_output=True,
-                    text=True,
-                    check=False,
+    def test_variable_of_the_library_wins(self):
+        clean = {name: value for name, value in os.environ.items() if "_THREADS" not in name}
+        clean["PYTHONPATH"] = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
+        for variables, threads in (({}, "1"), ({"OPENBLAS_NUM_THREADS": "2"}, "2")):
+            with self.subTest(variables):
+                out = subprocess.check_output(
+                    [sys.executable, "-c", SCRIPT], env={**clean, **variables}, text=True
                 )
-                self.assertEqual((done.stdout, done.stderr), ("2\n", ""))
+                if not out:
+                    self.skipTest("this numpy does not use OpenBLAS")
+                self.assertEqual(out.strip(), threads)
