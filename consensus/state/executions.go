@@ -109,7 +109,7 @@ const LeaseEnded = -1
 
 func (*Execution) table() Table { return TableExecutions }
 
-func (e *Execution) shared(share func(*string)) {
+func (e *Execution) intern(share func(*string)) {
 	share(&e.Workspace)
 	share(&e.Module)
 	share(&e.Target)

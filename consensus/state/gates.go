@@ -23,7 +23,7 @@ type Gate struct {
 func (*Gate) table() Table  { return TableGates }
 func (g *Gate) key() string { return g.Class().target() + join(g.Name) }
 
-func (g *Gate) shared(share func(*string)) {
+func (g *Gate) intern(share func(*string)) {
 	share(&g.Workspace)
 	share(&g.Module)
 	share(&g.Target)

@@ -90,7 +90,7 @@ func (h *Hold) Memory() int64 { return h.Uses[ResourceMemory]/One + h.ExpectedMe
 func (*Hold) table() Table  { return TableHolds }
 func (h *Hold) key() string { return join(h.Workspace, h.Execution) }
 
-func (h *Hold) shared(share func(*string)) {
+func (h *Hold) intern(share func(*string)) {
 	share(&h.Workspace)
 	share(&h.Session)
 	share(&h.Names)

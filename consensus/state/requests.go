@@ -35,7 +35,7 @@ type Request struct {
 
 func (*Request) table() Table { return TableRequests }
 
-func (r *Request) shared(share func(*string)) {
+func (r *Request) intern(share func(*string)) {
 	share((*string)(&r.Kind))
 	share(&r.Workspace)
 }

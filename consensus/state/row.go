@@ -25,6 +25,8 @@ type interner interface {
 	intern(share func(text *string))
 }
 
+var _ = []interner{(*Execution)(nil), (*Gate)(nil), (*Hold)(nil), (*Request)(nil), (*Run)(nil), (*Step)(nil)}
+
 // rowCommon holds the fields that every row has. It is embedded in each row type.
 type rowCommon struct {
 	// share is this row's part of the state digest. Set when the row is applied or restored.

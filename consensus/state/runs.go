@@ -61,7 +61,7 @@ const (
 
 func (*Run) table() Table { return TableRuns }
 
-func (r *Run) shared(share func(*string)) {
+func (r *Run) intern(share func(*string)) {
 	share(&r.Workspace)
 	share(&r.Module)
 	share(&r.Target)

@@ -116,7 +116,7 @@ type Retries struct {
 
 func (*Step) table() Table { return TableSteps }
 
-func (s *Step) shared(share func(*string)) {
+func (s *Step) intern(share func(*string)) {
 	share(&s.Module)
 	share(&s.Target)
 	share((*string)(&s.Type))
