@@ -96,6 +96,7 @@ func (r *Deploy) decide(d *decision) (Answer, error) {
 	removed := slices.DeleteFunc(slices.Clone(next.Serves), func(m string) bool { return slices.Contains(version.Modules, m) })
 	next.Serves, next.Versions = version.Modules, d.withoutUnused(r.Workspace, append(slices.Clone(next.Versions), version))
 	d.Put(&next)
+	d.forgetReplacedCode(r.Workspace, version)
 	modules := slices.Clone(r.Modules)
 	if next.Script {
 		modules = withoutSchedules(modules)

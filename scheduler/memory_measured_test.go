@@ -112,8 +112,13 @@ func (r *rig) declareFiles(session, files string) {
 func TestEstimateIsReset(t *testing.T) {
 	t.Parallel()
 	for name, reset := range map[string]func(*rig){
-		"on request":  func(r *rig) { r.ok(&ForgetMemory{Workspace: r.workspace(), Module: "m", Target: "task"}) },
-		"by new code": func(r *rig) { r.declareFiles("S1", "v2") },
+		"on request": func(r *rig) { r.ok(&ForgetMemory{Workspace: r.workspace(), Module: "m", Target: "task"}) },
+		"by a deploy": func(r *rig) {
+			deploy := deployment(r.workspace(), "a", 0)
+			deploy.Replace = true
+			r.ok(deploy)
+		},
+		"by new files": func(r *rig) { r.declareFiles("S1", "v2") },
 	} {
 		r := newRig(t)
 		r.machine("S1", 8, nil)

@@ -1,7 +1,6 @@
 package scheduler
 
 import (
-	"cmp"
 	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
@@ -47,25 +46,36 @@ func resetAt(target state.Served) int64 {
 	return target.Learned.ResetAt
 }
 
-// forgetOldCode discards the estimates of the targets for which a session is about to declare new
-// code. Code that some session already declares is not new, so nodes with different files do not
-// keep resetting each other's estimates.
-func (d *decision) forgetOldCode(workspace string, targets []state.DeclaredTarget) {
+// forgetReplacedCode discards the estimates of the targets in a newly deployed version.
+func (d *decision) forgetReplacedCode(workspace string, version state.DeployedVersion) {
+	for _, row := range slices.Collect(d.AllServed(workspace)) {
+		if len(row.Peaks) > 0 && slices.Contains(version.Modules, row.Module) && !learnedFrom(*row, version.Code) {
+			d.resetEstimate(*row, version.Code)
+		}
+	}
+}
+
+// forgetOldFiles discards the estimates of the targets for which a session is about to declare new
+// local files. Files that some session already declares are not new, so nodes with different files
+// do not keep resetting each other's estimates.
+func (d *decision) forgetOldFiles(workspace string, targets []state.DeclaredTarget) {
 	for _, t := range targets {
-		row, version := d.Served(workspace, t.Module, t.Name), cmp.Or(t.Code, t.Files)
-		if len(row.Peaks) == 0 || version == "" || row.Learned != nil && row.Learned.Version == version || t.Code != d.CodeFor(workspace, t.Module) {
+		row := d.Served(workspace, t.Module, t.Name)
+		if len(row.Peaks) == 0 || t.Code != "" || t.Files == "" || learnedFrom(row, t.Files) || d.CodeFor(workspace, t.Module) != "" {
 			continue
 		}
 		known := false
 		for s := range d.SessionsByWorkspace(workspace) {
-			known = known || slices.ContainsFunc(s.Targets, func(o state.DeclaredTarget) bool {
-				return o.Module == t.Module && o.Name == t.Name && cmp.Or(o.Code, o.Files) == version
-			})
+			known = known || s.FilesOf(t.Class(workspace)) == t.Files
 		}
 		if !known {
-			d.resetEstimate(row, version)
+			d.resetEstimate(row, t.Files)
 		}
 	}
+}
+
+func learnedFrom(target state.Served, version string) bool {
+	return target.Learned != nil && target.Learned.Version == version
 }
 
 // ranCurrentCode reports whether an execution's code has not been replaced since it started.

@@ -71,7 +71,7 @@ func (r *OpenSession) decide(d *decision) (Answer, error) {
 	if err != nil {
 		return Answer{}, err
 	}
-	d.forgetOldCode(w.ID, r.Targets)
+	d.forgetOldFiles(w.ID, r.Targets)
 	d.putOpen(state.Session{
 		ID: r.Session, Workspace: w.ID, Node: r.Node, NodeName: r.NodeName, Boot: r.Boot, Slots: r.Slots,
 		Targets: r.Targets, OpenedAt: d.now, Provides: withNode(r.Provides, r.NodeName), Accepts: r.Accepts, Schema: r.Schema, Resources: r.Resources,
@@ -116,7 +116,7 @@ func (r *UpdateSession) decide(d *decision) (Answer, error) {
 		return Answer{}, refuse(CodeFenced, "session %s was lost", r.Session)
 	}
 	s := *old
-	d.forgetOldCode(s.Workspace, r.Targets)
+	d.forgetOldFiles(s.Workspace, r.Targets)
 	s.Targets = r.Targets
 	if r.Draining {
 		s.State, s.Drained = state.SessionDraining, false
