@@ -48,16 +48,30 @@ type Keys []byte
 // maxKeys is the maximum size of Keys, in bytes.
 const maxKeys = 32 << 10
 
-// ParseKeys parses a key set and keeps only what is needed to verify signatures.
+// ParseKeys parses a key set and keeps only what is needed to verify signatures. It skips
+// unsupported and malformed keys, as RFC 7517, section 5 recommends.
 func ParseKeys(text []byte) (Keys, error) {
-	var set, kept jose.JSONWebKeySet
+	type keySet struct {
+		Keys []json.RawMessage `json:"keys"`
+	}
+	var set keySet
 	if err := json.Unmarshal(text, &set); err != nil {
 		return nil, fmt.Errorf("this is not a valid JWKS key set: %w", err)
 	}
-	for _, key := range set.Keys {
+	var kept jose.JSONWebKeySet
+	var skipped error
+	for i, raw := range set.Keys {
+		var key jose.JSONWebKey
+		if err := key.UnmarshalJSON(raw); err != nil {
+			skipped = fmt.Errorf("key %d was skipped: %w", i+1, err)
+			continue
+		}
 		if key = key.Public(); key.Valid() && key.Use != "enc" { // Public returns an empty key for symmetric keys
 			kept.Keys = append(kept.Keys, jose.JSONWebKey{Key: key.Key, KeyID: key.KeyID, Algorithm: key.Algorithm, Use: key.Use})
 		}
+	}
+	if len(kept.Keys) == 0 && skipped != nil {
+		return nil, fmt.Errorf("the key set contains no public signing key: %w", skipped)
 	}
 	if len(kept.Keys) == 0 {
 		return nil, errors.New("the key set contains no public signing key")

@@ -1,6 +1,35 @@
 package openid
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
+
+// An unsupported or malformed key does not affect the other keys of its set.
+func TestParseKeysSkipsUnusableKeys(t *testing.T) {
+	t.Parallel()
+	const x = `"O2onvM62pC1io6jQKm8Nc2UyFXcd4kOmOsBIoYtZ2ik"`
+	want, err := ParseKeys([]byte(published))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, key := range map[string]string{
+		"X25519":        `{"kty":"OKP","crv":"X25519","x":` + x + `}`,
+		"secp256k1":     `{"kty":"EC","crv":"secp256k1","x":` + x + `,"y":` + x + `}`,
+		"unknown type":  `{"kty":"AKP","alg":"ML-DSA-44","pub":` + x + `}`,
+		"missing field": `{"kty":"RSA","e":"AQAB"}`,
+		"not an object": `7`,
+		"null":          `null`,
+	} {
+		got, err := ParseKeys([]byte(strings.Replace(published, "[", "["+key+",", 1)))
+		if err != nil || string(got) != string(want) {
+			t.Errorf("%s next to a valid key: %s, %v; want %s", name, got, err, want)
+		}
+		if _, err := ParseKeys([]byte(`{"keys":[` + key + `]}`)); err == nil || !strings.Contains(err.Error(), "no public signing key: key 1 was skipped: ") {
+			t.Errorf("%s alone: %v", name, err)
+		}
+	}
+}
 
 // An email address counts only if neither the token nor the provider's additional claims mark it as
 // unverified.
