@@ -116,7 +116,7 @@ var allowedImports = map[string][]string{
 	// Lists of files.
 	"node/storage/asset": nil,
 	// The audit log.
-	"node/api/audit": nil,
+	"node/api/audit": {"consensus/atomicfile"},
 	// The format and locations of backups.
 	"node/storage/backup": {"node/storage/s3"},
 	// Detects new files in a directory or bucket.

@@ -12,8 +12,11 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/tidwall/gjson"
+
+	"github.com/coflux-mesh/coflux/consensus/atomicfile"
 )
 
 // Entry is one client request. It contains neither the request body nor any secret.
@@ -35,6 +38,10 @@ type Entry struct {
 // Allowed is the Outcome of requests that were not refused.
 const Allowed = "allowed"
 
+// refusalSyncDelay is how long a refusal may remain unsynced. Anyone can cause refusals, so they
+// must not cost an fsync each.
+const refusalSyncDelay = time.Second
+
 // Log is the audit log of one node. Refusals go to separate files, so that a flood of them cannot
 // displace the record of changes.
 type Log struct {
@@ -43,6 +50,9 @@ type Log struct {
 	refused  series
 	closed   bool
 	fileSize int64
+	// syncTimer is the pending sync of refusals, or nil.
+	syncTimer *time.Timer
+	syncErr   error // from the last such sync, until Append has returned it
 }
 
 // series is a set of rotated files: NAME.jsonl is the current one, NAME.1.jsonl the previous one,
@@ -52,6 +62,13 @@ type series struct {
 	keep int    // maximum number of files
 	file *os.File
 	size int64
+	// partial reports that the file ends in the middle of a line.
+	partial bool
+	written int64 // number of entries written since Open
+
+	fsync  func(*os.File) error
+	syncMu sync.Mutex // guards synced; acquired before Log.mu
+	synced int64      // number of entries known to be on disk
 }
 
 // Open opens the audit log in dir, creating the directory if necessary.
@@ -59,31 +76,87 @@ func Open(dir string) (*Log, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("create the audit log directory: %w", err)
 	}
-	return &Log{fileSize: 8 << 20, allowed: series{base: filepath.Join(dir, "changes"), keep: 8}, refused: series{base: filepath.Join(dir, "refused"), keep: 2}}, nil
+	if err := atomicfile.SyncDir(filepath.Dir(dir)); err != nil {
+		return nil, fmt.Errorf("create the audit log directory: %w", err)
+	}
+	return &Log{
+		fileSize: 8 << 20,
+		allowed:  series{base: filepath.Join(dir, "changes"), keep: 8, fsync: (*os.File).Sync},
+		refused:  series{base: filepath.Join(dir, "refused"), keep: 2, fsync: (*os.File).Sync},
+	}, nil
 }
 
-// Append writes an entry.
+// Append writes an entry. An allowed request is on disk when Append returns. A refusal is synced
+// within refusalSyncDelay, and a later call returns the error if that fails.
 func (l *Log) Append(e Entry) error {
 	line, err := json.Marshal(e)
 	if err != nil {
 		return fmt.Errorf("encode an audit log entry: %w", err)
 	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.closed {
-		return errors.New("the audit log is closed")
-	}
 	to := &l.allowed
 	if e.Outcome != Allowed {
 		to = &l.refused
 	}
-	if err := to.write(append(line, '\n'), l.fileSize); err != nil {
+	count, err := l.write(to, append(line, '\n'))
+	if err == nil && to == &l.allowed {
+		err = l.sync(to, count)
+	}
+	if err != nil {
 		return fmt.Errorf("write to the audit log: %w", err)
 	}
 	return nil
 }
 
-// Close closes the files. It does nothing on a nil Log.
+// write appends a line to s, and returns the number of entries written to s so far.
+func (l *Log) write(s *series, line []byte) (count int64, err error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.closed {
+		return 0, fs.ErrClosed
+	}
+	err = s.write(line, l.fileSize)
+	if s == &l.refused {
+		err, l.syncErr = errors.Join(err, l.syncErr), nil
+		if l.syncTimer == nil {
+			l.syncTimer = time.AfterFunc(refusalSyncDelay, l.syncRefusals)
+		}
+	}
+	return s.written, err
+}
+
+func (l *Log) syncRefusals() {
+	l.mu.Lock()
+	count := l.refused.written
+	l.syncTimer = nil
+	l.mu.Unlock()
+	if err := l.sync(&l.refused, count); err != nil {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.syncErr = err
+	}
+}
+
+// sync returns once the first count entries of s are on disk. Concurrent callers share an fsync,
+// which does not block writes.
+func (l *Log) sync(s *series, count int64) error {
+	s.syncMu.Lock()
+	defer s.syncMu.Unlock()
+	if s.synced >= count {
+		return nil
+	}
+	l.mu.Lock()
+	file, written := s.file, s.written
+	l.mu.Unlock()
+	if file != nil {
+		if err := s.fsync(file); err != nil && !errors.Is(err, fs.ErrClosed) { // close has synced it
+			return err
+		}
+	}
+	s.synced = written
+	return nil
+}
+
+// Close syncs and closes the files. It does nothing on a nil Log.
 func (l *Log) Close() error {
 	if l == nil {
 		return nil
@@ -91,6 +164,9 @@ func (l *Log) Close() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.closed = true
+	if l.syncTimer != nil {
+		l.syncTimer.Stop()
+	}
 	return errors.Join(l.allowed.close(), l.refused.close())
 }
 
@@ -112,10 +188,14 @@ func (s *series) write(line []byte, limit int64) error {
 			return err
 		}
 	}
+	if s.partial {
+		line = append([]byte{'\n'}, line...)
+	}
 	n, err := s.file.Write(line)
 	s.size += int64(n)
-	if err != nil { // so that the next entry starts on a new line
-		err = errors.Join(err, s.close())
+	s.written++
+	if n > 0 {
+		s.partial = line[n-1] != '\n'
 	}
 	return err
 }
@@ -132,13 +212,13 @@ func (s *series) open() error {
 	if err == nil && info.Size() > 0 {
 		_, err = f.ReadAt(last, info.Size()-1)
 	}
-	if err == nil && last[0] != '\n' {
-		_, err = f.WriteString("\n")
+	if err == nil { // persists the new file, and the renames of a rotation
+		err = atomicfile.SyncDir(filepath.Dir(s.base))
 	}
 	if err != nil {
 		return errors.Join(err, f.Close())
 	}
-	s.file, s.size = f, info.Size()
+	s.file, s.size, s.partial = f, info.Size(), last[0] != '\n'
 	return nil
 }
 
@@ -159,7 +239,7 @@ func (s *series) close() error {
 	}
 	f := s.file
 	s.file = nil
-	return f.Close()
+	return errors.Join(s.fsync(f), f.Close())
 }
 
 // Query selects entries.

@@ -1,10 +1,14 @@
 package audit
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"sync"
 	"testing"
+	"testing/synctest"
+	"time"
 )
 
 func TestLog(t *testing.T) {
@@ -82,6 +86,65 @@ func TestLog(t *testing.T) {
 	}
 }
 
+// A change is synced before Append returns, also across rotations. A flood of refusals shares one
+// later sync, whose failure is reported.
+func TestSync(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		l, err := Open(t.TempDir())
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer l.Close()
+		var mu sync.Mutex
+		var syncs int
+		var failure error
+		onDisk := map[int64]bool{} // by the time of the entry
+		l.allowed.fsync = func(f *os.File) error {
+			mu.Lock()
+			defer mu.Unlock()
+			syncs++
+			if _, err := f.Seek(0, 0); err != nil {
+				return err
+			}
+			for _, e := range readFile(f, Query{Limit: 1000}) {
+				onDisk[e.Time] = true
+			}
+			return failure
+		}
+		l.refused.fsync = l.allowed.fsync
+		refuse := func(at int64) error { return l.Append(Entry{Time: at, Outcome: "unauthorized"}) }
+		wait := func() {
+			time.Sleep(refusalSyncDelay)
+			synctest.Wait()
+		}
+
+		for at := range int64(500) {
+			if err := refuse(at); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if wait(); syncs != 1 || len(onDisk) != 500 {
+			t.Errorf("%d syncs stored %d of 500 refusals, want 1 sync for all", syncs, len(onDisk))
+		}
+		failure = errors.New("I/O error")
+		if err := refuse(500); err != nil {
+			t.Fatal(err)
+		}
+		wait()
+		if refusal, change := refuse(501), l.Append(Entry{Outcome: Allowed}); !errors.Is(refusal, failure) || !errors.Is(change, failure) {
+			t.Errorf("with a failing disk, a refusal returned %v and a change %v", refusal, change)
+		}
+
+		failure, l.fileSize = nil, 1000
+		for at := int64(1000); at < 1100; at++ {
+			if err := l.Append(Entry{Time: at, Outcome: Allowed}); err != nil || !onDisk[at] {
+				t.Fatalf("change %d is not on disk: %v", at, err)
+			}
+		}
+	})
+}
+
 // BenchmarkRead queries a full log for the latest requests of all users, and of a user who made
 // none.
 func BenchmarkRead(b *testing.B) {
@@ -90,6 +153,7 @@ func BenchmarkRead(b *testing.B) {
 		b.Fatal(err)
 	}
 	defer l.Close()
+	l.allowed.fsync = func(*os.File) error { return nil }
 	for i := range 300_000 {
 		e := Entry{Time: int64(i), Who: "ann", Token: "T1", From: "10.0.0.1", Request: "POST /api/submit_workflow", Outcome: Allowed, About: map[string]string{"runId": "R1", "workspaceId": "W1"}}
 		if err := l.Append(e); err != nil {
