@@ -5,6 +5,7 @@ import (
 	"bufio"
 	"context"
 	"crypto/sha256"
+	_ "embed"
 	"encoding/base64"
 	"errors"
 	"fmt"
@@ -236,6 +237,19 @@ func TestBackendReportsMissingPrerequisites(t *testing.T) {
 		cmd.Env = append(os.Environ(), "PYTHONPATH=cmd/internal/release/python", "PATH="+c.path)
 		if output, err := cmd.CombinedOutput(); err == nil || !strings.Contains(string(output), c.want) || strings.Count(string(output), "\n") != 1 {
 			t.Errorf("%v, want one line with %q:\n%s", err, c.want, output)
+		}
+	}
+}
+
+//go:embed system/coflux-node.service
+var serviceUnit string
+
+// Tasks must be able to open GPUs. Each of these settings restricts devices in some version of
+// systemd.
+func TestServiceAllowsDevices(t *testing.T) {
+	for _, setting := range []string{"PrivateDevices", "DevicePolicy", "DeviceAllow", "ProtectClock"} {
+		if strings.Contains(serviceUnit, "\n"+setting+"=") {
+			t.Errorf("the service sets %s", setting)
 		}
 	}
 }

@@ -24,6 +24,7 @@ contents:
   - {src: "${BUILT}/coflux-node", dst: /usr/bin/coflux-node, expand: true, file_info: {mode: 0755}}
   - {src: cmd/internal/release/system/coflux-node.service, dst: /usr/lib/systemd/system/coflux-node.service, file_info: {mode: 0644}}
   - {src: cmd/internal/release/system/node.toml, dst: /etc/coflux/node.toml, type: config|noreplace, file_info: {mode: 0644}}
+  - {src: cmd/internal/release/system/needrestart.conf, dst: /etc/needrestart/conf.d/coflux-node.conf, type: config|noreplace, packager: deb, file_info: {mode: 0644}}
   - {src: cmd/coflux/completion/bash, dst: /usr/share/bash-completion/completions/coflux, file_info: {mode: 0644}}
   - {src: cmd/coflux/completion/zsh, dst: /usr/share/zsh/vendor-completions/_coflux, packager: deb, file_info: {mode: 0644}}
   - {src: cmd/coflux/completion/zsh, dst: /usr/share/zsh/site-functions/_coflux, packager: rpm, file_info: {mode: 0644}}
