@@ -14,6 +14,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/code/modules"
 	"github.com/coflux-mesh/coflux/node/mesh/keys"
+	"github.com/coflux-mesh/coflux/scheduler/cron"
 )
 
 // Upgrade describes what happens when this version of the program opens a node's data.
@@ -28,6 +29,17 @@ type Upgrade struct {
 	Converts bool
 	// Needs describes what the operator must do first, or is nil.
 	Needs error
+	// Schedules lists the schedules that will run on different days.
+	Schedules []ChangedSchedule
+}
+
+// ChangedSchedule is a schedule whose cron expression has another meaning in this version.
+type ChangedSchedule struct {
+	Project, Workspace, Name string
+	// Cron is the stored expression. Equivalent is an expression that keeps its old meaning.
+	Cron, Equivalent string
+	// Invalid reports that this version rejects Cron.
+	Invalid bool
 }
 
 // CheckUpgrade inspects the data directory of a node, which may be running, without modifying it.
@@ -74,8 +86,28 @@ func (c Config) checkCopy() (u Upgrade, err error) {
 	live := slices.DeleteFunc(slices.Collect(view.Members()), func(m *state.Member) bool { return m.Removed })
 	u.Nodes, u.Converts = len(live), len(modules.AddOptions(view)) > 0
 	u.LegacyFormat = !slices.ContainsFunc(live, func(m *state.Member) bool { return m.Version != "" })
+	// Of the baseline commits, only those without schema 2 have the old cron parser.
+	if slices.ContainsFunc(live, func(m *state.Member) bool { return !m.Supports(2) }) {
+		u.Schedules = changedSchedules(view)
+	}
 	if c.DataDir = tmpDir; !Loopback(c.BindAddress()) {
 		_, u.Needs = c.MeshSecrets()
 	}
 	return u, nil
+}
+
+func changedSchedules(view *state.View) (changed []ChangedSchedule) {
+	for s := range view.AllSchedules() {
+		equivalent, differs := cron.Legacy(s.Plan.Cron)
+		w := view.Workspace(s.Workspace)
+		if !differs || s.Removed || w == nil {
+			continue
+		}
+		_, err := cron.Parse(s.Plan.Cron, 0, "")
+		changed = append(changed, ChangedSchedule{
+			Project: w.Project, Workspace: w.Name, Name: s.Name,
+			Cron: s.Plan.Cron, Equivalent: equivalent, Invalid: err != nil,
+		})
+	}
+	return changed
 }

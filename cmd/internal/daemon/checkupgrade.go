@@ -12,9 +12,9 @@ import (
 const checkUpgradeHelp = `%s [node flags]
 
 Reports what will happen when this version opens a node's data: whether old and new nodes can run
-side by side, what will be converted, and what you must do first. Run the new binary with the flags,
-environment variables and configuration file of the old node, which may still be running. Nothing is
-changed.
+side by side, what will be converted, which schedules will run on different days, and what you must
+do first. Run the new binary with the flags, environment variables and configuration file of the old
+node, which may still be running. Nothing is changed.
 
 The exit status is 0 if you can upgrade as is, and 1 if you must do something first.
 
@@ -58,6 +58,14 @@ func printUpgrade(out io.Writer, s *settings, u node.Upgrade) {
 	fmt.Fprintf(out, "%s was written by %s. Version %s can open it.\n%s\n", s.cfg.DataDir, format, version.String(), how)
 	if u.Converts {
 		fmt.Fprintln(out, "Workflow options are converted at startup. Runs, results, files and logs are unchanged.")
+	}
+	for _, c := range u.Schedules {
+		effect := "will run on different days"
+		if c.Invalid {
+			effect = "will be paused, because its expression is no longer valid"
+		}
+		fmt.Fprintf(out, "Schedule %s (project %s, workspace %s) %s. To keep its current days, change %q to %q.\n",
+			c.Name, c.Project, c.Workspace, effect, c.Cron, c.Equivalent)
 	}
 	for _, warning := range s.deprecations {
 		fmt.Fprintln(out, warning)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -122,4 +123,43 @@ func buildNode(t *testing.T, source, commit string, flags ...string) (program st
 	program = filepath.Join(t.TempDir(), "coflux-node")
 	goBuild(t, source, commit, append(flags, "-o", program, "./cmd/coflux-node")...)
 	return program
+}
+
+// TestCheckUpgradeListsChangedSchedules creates schedules on a node that has the old cron parser.
+// The check lists those whose meaning changes, but only until the node is upgraded.
+func TestCheckUpgradeListsChangedSchedules(t *testing.T) {
+	slow(t)
+	t.Parallel()
+	commit := baseline(t)[from4ed3e10]
+	m := newMesh(t)
+	m.program = buildNode(t, checkout(t, commit), commit)
+	n := m.add("--repo", "flows")
+	m.ready()
+	for name, days := range map[string]string{"padded": "01-05", "stepped": "5-7/2", "reversed": "6-01", "plain": "1-5"} {
+		n.expectCLI("Created", "schedules", "create", name, "flows/hello", `"Joe"`, "--cron", "0 9 * * "+days)
+	}
+	check := func() output {
+		return exe(t, m.dir, nil, waitTimeout, "coflux-node", "check-upgrade", "--data-dir", n.dir)
+	}
+	o := check()
+	for _, want := range []string{
+		`Schedule padded \(project \w+, workspace \w+\) will run on different days.*"0 9 \* \* 01-05" to "0 9 \* \* 0-6"`,
+		`Schedule stepped .* will run on different days.* to "0 9 \* \* 5-6/2"`,
+		`Schedule reversed .* will be paused`,
+	} {
+		if o.status != 0 || !regexp.MustCompile(want).MatchString(o.stdout) || strings.Contains(o.stdout, "plain") {
+			t.Errorf("want %s, and no mention of the schedule plain: %s", want, o)
+		}
+	}
+
+	n.gracefulStop()
+	n.program = filepath.Join(bin, "coflux-node")
+	n.start()
+	m.ready()
+	await(t, waitTimeout, func() string { // the leader records the upgrade shortly
+		if o := check(); o.status != 0 || strings.Contains(o.stdout, "Schedule ") {
+			return o.String()
+		}
+		return ""
+	})
 }

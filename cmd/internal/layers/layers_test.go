@@ -55,7 +55,7 @@ var allowedImports = map[string][]string{
 	"cmd/internal/ics": {"scheduler/timezones"},
 	"cmd/internal/...": {"node", "node/api/client", "node/text/suggest", "consensus/trust", "pyexec", "pyexec/sdk", "cmd/internal/..."},
 	// Assembles a node.
-	"node": {"node/...", "scheduler", "consensus", "consensus/...", "pyexec", "pyexec/...", "scheduler/timezones"},
+	"node": {"node/...", "scheduler", "consensus", "consensus/...", "pyexec", "pyexec/...", "scheduler/cron", "scheduler/timezones"},
 	// Stream items, for agents and workers.
 	"node/storage/streams": {"node/storage/archive", "node/internal/clock", "node/wire", "scheduler", "consensus/state", "pyexec"},
 	// Requests between nodes, and leader discovery.
