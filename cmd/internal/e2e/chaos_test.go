@@ -71,6 +71,39 @@ func TestChaos(t *testing.T) {
 	t.Logf("%d client operations, %d faults", c.ops.Load(), c.faults.Load())
 }
 
+// startRandomLoad runs the clients of TestChaos against a mesh of three nodes until stop is called.
+func (m *mesh) startRandomLoad() (c *chaos, stop func()) {
+	ctx, cancel := context.WithCancel(m.t.Context())
+	c = &chaos{m: m, ctx: ctx, seed: rand.Uint64()}
+	var wg sync.WaitGroup
+	for i := range 4 {
+		wg.Go(func() { c.client(i, rand.New(rand.NewPCG(c.seed, uint64(i)))) })
+	}
+	stop = func() {
+		cancel()
+		wg.Wait()
+	}
+	m.t.Cleanup(stop)
+	return c, stop
+}
+
+// awaitRuns waits until n more submissions have been acknowledged.
+func (c *chaos) awaitRuns(n int) {
+	c.m.t.Helper()
+	count := func() int {
+		c.runs.Lock()
+		defer c.runs.Unlock()
+		return len(c.runs.ids)
+	}
+	want := count() + n
+	await(c.m.t, waitTimeout, func() string {
+		if got := count(); got < want {
+			return fmt.Sprintf("%d of %d submissions were acknowledged", got, want)
+		}
+		return ""
+	})
+}
+
 // healAndSettle undoes all faults and waits for the mesh to settle.
 func (c *chaos) healAndSettle() {
 	m, t := c.m, c.m.t
