@@ -8,55 +8,56 @@ import (
 	"time"
 )
 
-// unknownQuestion is the error prefix returned by a server that predates a kind of question.
-const unknownQuestion = "it does not know the question "
+// unknownKindPrefix is the prefix of the error returned by a server that predates a kind of
+// request.
+const unknownKindPrefix = "it does not know the question "
 
-// answer replies to one question. Only askWithout waits for other nodes.
-func (h *Host) answer(q question) answer {
-	a := answer{Cluster: h.ClusterID(), Wall: h.cfg.Clock().UnixNano()}
+// handleRequest handles one request from a peer. Only rpcWithout waits for other nodes.
+func (h *Host) handleRequest(req rpcRequest) rpcResponse {
+	resp := rpcResponse{Cluster: h.ClusterID(), Wall: h.cfg.Clock().UnixNano()}
 	r, ok := h.running()
 	if !ok {
-		a.Err = "it is still starting"
-		return a
+		resp.Err = "it is still starting"
+		return resp
 	}
-	if h.cfg.Removed(q.From) && q.Kind != askIsRemoved && q.Kind != askReplaces { // so that the caller can detect its removal
-		a.Err = fmt.Sprintf("node %s was removed from the mesh", q.From)
-		return a
+	if h.cfg.Removed(req.From) && req.Kind != rpcIsRemoved && req.Kind != rpcReplaces { // so that the caller can detect its removal
+		resp.Err = fmt.Sprintf("node %s was removed from the mesh", req.From)
+		return resp
 	}
-	if err := h.refuseForeign(q); err != "" {
-		a.Err = err
-		return a
+	if err := h.refuseForeign(req); err != "" {
+		resp.Err = err
+		return resp
 	}
-	switch q.Kind {
-	case askTerm:
-		a.Term = r.CurrentTerm()
-		a.Yes = a.Term == q.Term && !h.stream.Passive()
-	case askStatus:
-		a.Term, a.Status = r.CurrentTerm(), h.status()
-	case askSeen:
-		a.Seen, a.Status, a.Voters = h.seen.of(q.From), h.status(), h.voterIDs()
-	case askDigest:
-		a.Digest, a.Yes = h.cfg.Machine.DigestAt(q.Index)
-	case askAdopt:
-		h.adopt(q, &a)
-	case askRemoved:
-		h.handleRemoved(q, &a)
-	case askReplaces:
-		a.Yes = slices.Contains(h.cfg.Dir.current().Replaces, q.Cluster)
-	case askIsRemoved:
-		a.Yes = h.cfg.Removed(q.From)
-	case askPromise:
-		h.promise(q, &a)
-	case askWithout:
-		a.Peers = h.cfg.Dir.current().Peers
-		a.Yes, a.Err = h.proveQuorumWithout(q.Without)
-	case askGivenUp:
+	switch req.Kind {
+	case rpcTerm:
+		resp.Term = r.CurrentTerm()
+		resp.Yes = resp.Term == req.Term && !h.stream.Passive()
+	case rpcStatus:
+		resp.Term, resp.Status = r.CurrentTerm(), h.status()
+	case rpcSeen:
+		resp.Seen, resp.Status, resp.Voters = h.seen.of(req.From), h.status(), h.voterIDs()
+	case rpcDigest:
+		resp.Digest, resp.Yes = h.cfg.Machine.DigestAt(req.Index)
+	case rpcAdopt:
+		h.adopt(req, &resp)
+	case rpcRemoved:
+		h.handleRemoved(req, &resp)
+	case rpcReplaces:
+		resp.Yes = slices.Contains(h.cfg.Dir.current().Replaces, req.Cluster)
+	case rpcIsRemoved:
+		resp.Yes = h.cfg.Removed(req.From)
+	case rpcPromise:
+		h.handlePromise(req, &resp)
+	case rpcWithout:
+		resp.Peers = h.cfg.Dir.current().Peers
+		resp.Yes, resp.Err = h.proveQuorumWithout(req.Without)
+	case rpcGivenUp:
 		l := h.cfg.Dir.current()
-		a.Yes = slices.Contains(l.GivenUp, q.Cluster)
+		resp.Yes = slices.Contains(l.GivenUp, req.Cluster)
 	default:
-		a.Err = fmt.Sprintf(unknownQuestion+"%q", q.Kind)
+		resp.Err = fmt.Sprintf(unknownKindPrefix+"%q", req.Kind)
 	}
-	return a
+	return resp
 }
 
 // proveQuorumWithout proves, on the leader, that the cluster holds every committed entry without
@@ -64,11 +65,11 @@ func (h *Host) answer(q question) answer {
 // after the request: a majority of the voters has stored it and all earlier entries, and the
 // damaged node cannot be among them because it is not running Raft. If another process is running
 // as that node, its data directory is a copy and the proof is invalid.
-func (h *Host) proveQuorumWithout(old string) (yes bool, reason string) {
+func (h *Host) proveQuorumWithout(old string) (proved bool, reason string) {
 	if h.cfg.Removed(old) {
 		return false, "the cluster has removed node " + old
 	}
-	if _, leads := h.leadingTerm(); !leads {
+	if _, isLeader := h.leadingTerm(); !isLeader {
 		return false, ""
 	}
 	ctx, cancel := context.WithTimeout(h.ctx, h.cfg.scaled(2*time.Second))
@@ -76,87 +77,87 @@ func (h *Host) proveQuorumWithout(old string) (yes bool, reason string) {
 	if err := h.Barrier(ctx); err != nil {
 		return false, "it cannot commit without node " + old
 	}
-	if _, err := h.askOnce(old, question{Kind: askStatus, Cluster: h.ClusterID()}); err == nil {
+	if _, err := h.callOnce(old, rpcRequest{Kind: rpcStatus, Cluster: h.ClusterID()}); err == nil {
 		return false, fmt.Sprintf("another process is running as node %s: one of them is using a copied data directory", old)
 	}
 	return true, ""
 }
 
-// refuseForeign refuses members of another cluster. If such a member lists this node's ID among its
-// servers, one of the two is wrong about which cluster this node belongs to, and this node halts
-// before it does harm. Only a leader sends askTerm, and only to the servers in its configuration.
-// The question alone does not halt the node: see verifyForeign.
-func (h *Host) refuseForeign(q question) string {
-	mine := h.ClusterID()
-	if mine == "" || q.Cluster == "" || q.Cluster == mine || q.Kind != askTerm {
+// refuseForeign refuses requests from members of another cluster. If such a member lists this
+// node's ID among its servers, one of the two is wrong about which cluster this node belongs to,
+// and this node halts before it does harm. Only a leader sends rpcTerm, and only to the servers in
+// its configuration. The request alone does not halt the node: see verifyForeign.
+func (h *Host) refuseForeign(req rpcRequest) string {
+	localCluster := h.ClusterID()
+	if localCluster == "" || req.Cluster == "" || req.Cluster == localCluster || req.Kind != rpcTerm {
 		return ""
 	}
-	h.inquire(func() { h.verifyForeign(mine, q) })
-	return fmt.Sprintf("it belongs to cluster %s, not %s", mine, q.Cluster)
+	h.verifyAsync(func() { h.verifyForeign(localCluster, req) })
+	return fmt.Sprintf("it belongs to cluster %s, not %s", localCluster, req.Cluster)
 }
 
 // verifyForeign halts this node if the caller is reachable at its known address and confirms that
 // it belongs to the other cluster.
-func (h *Host) verifyForeign(mine string, q question) {
-	a, err := h.askOnce(q.From, question{Kind: askStatus, Cluster: mine})
-	if err != nil || a.Cluster != q.Cluster {
-		h.cfg.Logger.Warn("refused a request claiming to be from a node of another cluster; that node did not confirm it", "node", q.From, "cluster", q.Cluster, "error", err)
+func (h *Host) verifyForeign(localCluster string, req rpcRequest) {
+	resp, err := h.callOnce(req.From, rpcRequest{Kind: rpcStatus, Cluster: localCluster})
+	if err != nil || resp.Cluster != req.Cluster {
+		h.cfg.Logger.Warn("refused a request claiming to be from a node of another cluster; that node did not confirm it", "node", req.From, "cluster", req.Cluster, "error", err)
 		return
 	}
-	h.halt(fmt.Errorf("this node belongs to cluster %s, but node %s of cluster %s is addressing it by its ID; check --join and the data directory %s", mine, q.From, q.Cluster, h.cfg.Dir.Path()))
+	h.halt(fmt.Errorf("this node belongs to cluster %s, but node %s of cluster %s is addressing it by its ID; check --join and the data directory %s", localCluster, req.From, req.Cluster, h.cfg.Dir.Path()))
 }
 
-// inquire runs ask in the background to verify an incoming question with other nodes. One inquiry
-// at a time is enough, because questions are repeated.
-func (h *Host) inquire(ask func()) {
-	if !h.inquiring.CompareAndSwap(false, true) {
+// verifyAsync runs verify in the background to check an incoming request with other nodes. One
+// verification at a time is enough, because requests are repeated.
+func (h *Host) verifyAsync(verify func()) {
+	if !h.verifying.CompareAndSwap(false, true) {
 		return
 	}
 	h.goFunc(func() {
-		defer h.inquiring.Store(false)
-		ask()
+		defer h.verifying.Store(false)
+		verify()
 	})
 }
 
 // adopt makes this node a permanent member of the caller's cluster, whose state it is about to
 // receive.
-func (h *Host) adopt(q question, a *answer) {
+func (h *Host) adopt(req rpcRequest, resp *rpcResponse) {
 	h.creating.Lock()
 	defer h.creating.Unlock()
 	l := h.cfg.Dir.current()
 	switch {
-	case q.Cluster == "":
-		a.Err = "it was asked to join a cluster without an ID"
-	case l.ClusterID != "" && l.ClusterID != q.Cluster:
-		a.Err = fmt.Sprintf("it belongs to cluster %s, not %s", l.ClusterID, q.Cluster)
-	case l.Promise.ClusterID != "" && l.Promise.ClusterID != q.Cluster && l.Promise.Owner != h.id:
-		a.Err = fmt.Sprintf("it promised to help create cluster %s, not %s; if that cluster was never created, start it with an empty data directory", l.Promise.ClusterID, q.Cluster)
+	case req.Cluster == "":
+		resp.Err = "it was asked to join a cluster without an ID"
+	case l.ClusterID != "" && l.ClusterID != req.Cluster:
+		resp.Err = fmt.Sprintf("it belongs to cluster %s, not %s", l.ClusterID, req.Cluster)
+	case l.Promise.ClusterID != "" && l.Promise.ClusterID != req.Cluster && l.Promise.Owner != h.id:
+		resp.Err = fmt.Sprintf("it promised to help create cluster %s, not %s; if that cluster was never created, start it with an empty data directory", l.Promise.ClusterID, req.Cluster)
 	}
-	if a.Err != "" {
+	if resp.Err != "" {
 		return
 	}
 	if !l.Held || l.ClusterID == "" { // the latter after GiveUp
 		err := h.cfg.Dir.update(func(l *lineage) {
 			l.giveUp(h.id)
-			l.ClusterID, l.Held = q.Cluster, true
+			l.ClusterID, l.Held = req.Cluster, true
 		})
 		if err != nil {
-			a.Err = err.Error()
+			resp.Err = err.Error()
 			return
 		}
 	}
-	a.Yes, a.Cluster = true, q.Cluster
+	resp.Yes, resp.Cluster = true, req.Cluster
 }
 
-// handleRemoved answers the leader of this node's cluster, which repeatedly reports that the
+// handleRemoved responds to the leader of this node's cluster, which repeatedly reports that the
 // cluster has removed this node.
-func (h *Host) handleRemoved(q question, a *answer) {
-	if q.Cluster == "" || q.Cluster != h.ClusterID() {
-		a.Err = "only its own cluster can report its removal"
+func (h *Host) handleRemoved(req rpcRequest, resp *rpcResponse) {
+	if req.Cluster == "" || req.Cluster != h.ClusterID() {
+		resp.Err = "only its own cluster can report its removal"
 		return
 	}
-	a.Yes = true
-	h.inquire(h.confirmRemoval)
+	resp.Yes = true
+	h.verifyAsync(h.confirmRemoval)
 }
 
 // confirmRemoval retires this node's ID if the removal is recorded in its own replicated state, or
@@ -166,7 +167,7 @@ func (h *Host) confirmRemoval() {
 	others := slices.DeleteFunc(h.voterIDs(), func(id string) bool { return id == h.id })
 	confirmed := 0
 	for _, id := range others {
-		if a, err := h.askOnce(id, question{Kind: askIsRemoved, Cluster: h.ClusterID()}); err == nil && a.Yes {
+		if resp, err := h.callOnce(id, rpcRequest{Kind: rpcIsRemoved, Cluster: h.ClusterID()}); err == nil && resp.Yes {
 			confirmed++
 		}
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// A removed node loses its connections and may only ask whether it was removed.
+// A removed node loses its connections, and the only request it may send is whether it was removed.
 func TestRemovedNodeLearnsOfRemoval(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -21,9 +21,9 @@ func TestRemovedNodeLearnsOfRemoval(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer conn.Close()
-		asker := c.asker("x")
-		defer asker.Stop()
-		if _, err := ask(t.Context(), asker, n.name, question{Kind: askStatus}); err != nil {
+		rpcClient := c.newRPCClient("x")
+		defer rpcClient.Stop()
+		if _, err := callPeer(t.Context(), rpcClient, n.name, rpcRequest{Kind: rpcStatus}); err != nil {
 			t.Fatal(err)
 		}
 		c.mu.Lock()
@@ -32,10 +32,10 @@ func TestRemovedNodeLearnsOfRemoval(t *testing.T) {
 		if _, err := conn.Read(make([]byte, 1)); err == nil {
 			t.Error("the connection of a removed node is still open")
 		}
-		if _, err := ask(t.Context(), asker, n.name, question{Kind: askStatus}); err == nil || !strings.Contains(err.Error(), "was removed") {
+		if _, err := callPeer(t.Context(), rpcClient, n.name, rpcRequest{Kind: rpcStatus}); err == nil || !strings.Contains(err.Error(), "was removed") {
 			t.Errorf("status request from a removed node was not refused: %v", err)
 		}
-		if a, err := ask(t.Context(), asker, n.name, question{Kind: askIsRemoved}); err != nil || !a.Yes {
+		if a, err := callPeer(t.Context(), rpcClient, n.name, rpcRequest{Kind: rpcIsRemoved}); err != nil || !a.Yes {
 			t.Errorf("removed node did not learn of its removal: %+v, %v", a, err)
 		}
 	})
@@ -49,9 +49,9 @@ func TestForgedMessagesToSingleNode(t *testing.T) {
 		c := newCluster(t, 1)
 		c.write("one")
 		n := c.nodes[0]
-		asker := c.asker("x")
-		defer asker.Stop()
-		if _, err := ask(t.Context(), asker, n.name, question{Kind: askRemoved, Cluster: n.host.ClusterID()}); err != nil {
+		rpcClient := c.newRPCClient("x")
+		defer rpcClient.Stop()
+		if _, err := callPeer(t.Context(), rpcClient, n.name, rpcRequest{Kind: rpcRemoved, Cluster: n.host.ClusterID()}); err != nil {
 			t.Fatal(err)
 		}
 		trans := c.transport("x", n.host.ClusterID, time.Second)

@@ -8,14 +8,15 @@ import (
 )
 
 // This file lets several nodes without state bootstrap one cluster (DESIGN.md 7). Each is started
-// with the same BootstrapExpect, N. The node with the lowest ID, the owner, asks the others to
-// promise to help create its cluster. Each node promises once, and persists the promise before it
-// answers. With all N-1 promises, the owner creates the cluster alone and adds the others in the
-// usual way. Two owners would need two disjoint sets of N promises.
+// with the same BootstrapExpect, N. The node with the lowest ID, the owner, requests a promise from
+// each of the others to help create its cluster. Each node promises once, and persists the promise
+// before it responds. With all N-1 promises, the owner creates the cluster alone and adds the
+// others in the usual way. Two owners would need two disjoint sets of N promises.
 //
-// Nodes that discover each other late may have made promises to different owners. An owner that has
-// not begun to create its cluster then abandons it permanently when a lower ID asks, and persists
-// that. The nodes that made promises to it query it directly, and are released.
+// Nodes that discover each other late may have made promises to different owners. If an owner that
+// has not begun to create its cluster receives a request from a lower ID, it permanently abandons
+// that cluster and persists the decision. The nodes that made promises to that owner query it
+// directly, and are released.
 
 // giveUp permanently abandons this node's intent to create its own cluster.
 func (l *lineage) giveUp(self string) {
@@ -25,31 +26,31 @@ func (l *lineage) giveUp(self string) {
 	}
 }
 
-// promise answers whether this node will help q.From create q.Cluster.
-func (h *Host) promise(q question, a *answer) {
+// handlePromise decides whether this node will help req.From create req.Cluster.
+func (h *Host) handlePromise(req rpcRequest, resp *rpcResponse) {
 	h.creating.Lock()
 	defer h.creating.Unlock()
 	l := h.cfg.Dir.current()
-	wanted := promise{ClusterID: q.Cluster, Owner: q.From}
+	wanted := promise{ClusterID: req.Cluster, Owner: req.From}
 	switch {
 	case h.HasState() || h.SeesState():
-		a.Status = &status{HasState: true, Boot: h.cfg.Dir.Identity().Boot}
-	case q.Expect != h.cfg.BootstrapExpect || q.Expect < 2:
-		a.Err = "it was started with a different --bootstrap-expect"
+		resp.Status = &status{HasState: true, Boot: h.cfg.Dir.Identity().Boot}
+	case req.Expect != h.cfg.BootstrapExpect || req.Expect < 2:
+		resp.Err = "it was started with a different --bootstrap-expect"
 	case l.Promise == wanted:
-		a.Yes = true
-	case l.Promise == promise{}, l.Promise.Owner == h.id && !l.Creating && q.From < h.id:
+		resp.Yes = true
+	case l.Promise == promise{}, l.Promise.Owner == h.id && !l.Creating && req.From < h.id:
 		err := h.cfg.Dir.update(func(l *lineage) {
 			l.giveUp(h.id)
 			l.Promise = wanted
 		})
 		if err != nil {
-			a.Err = err.Error()
+			resp.Err = err.Error()
 			return
 		}
-		a.Yes = true
+		resp.Yes = true
 	default:
-		a.Promise = l.Promise
+		resp.Promise = l.Promise
 	}
 }
 
@@ -74,7 +75,7 @@ func (h *Host) runBootstrap() {
 		if h.SeesState() {
 			return
 		}
-		current := h.waiting()
+		current := h.bootstrapPeers()
 		if len(current) >= h.cfg.BootstrapExpect && current[0] == h.id && slices.Equal(current, previous) {
 			h.tryCreate(current[1:])
 		}
@@ -82,8 +83,9 @@ func (h *Host) runBootstrap() {
 	}
 }
 
-// waiting returns the sorted IDs of the live nodes that have the same BootstrapExpect as this one.
-func (h *Host) waiting() []string {
+// bootstrapPeers returns the sorted IDs of the live nodes that have the same BootstrapExpect as
+// this one.
+func (h *Host) bootstrapPeers() []string {
 	var ids []string
 	for _, m := range h.cfg.Members() {
 		if m.BootstrapExpect == h.cfg.BootstrapExpect {
@@ -94,16 +96,16 @@ func (h *Host) waiting() []string {
 	return ids
 }
 
-func (h *Host) askOnce(id string, q question) (answer, error) {
+func (h *Host) callOnce(id string, req rpcRequest) (rpcResponse, error) {
 	ctx, cancel := context.WithTimeout(h.ctx, h.cfg.scaled(time.Second))
 	defer cancel()
-	return h.ask(ctx, id, q)
+	return h.call(ctx, id, req)
 }
 
 // releasePromise withdraws the promise p if its owner has abandoned the cluster.
 func (h *Host) releasePromise(p promise) {
-	a, err := h.askOnce(p.Owner, question{Kind: askGivenUp, Cluster: p.ClusterID})
-	if err != nil || !a.Yes {
+	resp, err := h.callOnce(p.Owner, rpcRequest{Kind: rpcGivenUp, Cluster: p.ClusterID})
+	if err != nil || !resp.Yes {
 		return
 	}
 	h.creating.Lock()
@@ -127,16 +129,16 @@ func (h *Host) tryCreate(others []string) {
 	}
 	promised := 1
 	for _, id := range others {
-		a, err := h.askOnce(id, question{Kind: askPromise, Cluster: cluster, Expect: h.cfg.BootstrapExpect})
+		resp, err := h.callOnce(id, rpcRequest{Kind: rpcPromise, Cluster: cluster, Expect: h.cfg.BootstrapExpect})
 		switch {
 		case err != nil:
 			h.cfg.Logger.Info("node did not promise to help create the cluster", "node", id, "reason", err)
-		case a.Status != nil && a.Status.HasState:
+		case resp.Status != nil && resp.Status.HasState:
 			return
-		case a.Yes:
+		case resp.Yes:
 			promised++
-		case a.Promise.Owner != "":
-			h.cfg.Logger.Info("node did not promise to help create the cluster", "node", id, "promised_to", a.Promise.Owner)
+		case resp.Promise.Owner != "":
+			h.cfg.Logger.Info("node did not promise to help create the cluster", "node", id, "promised_to", resp.Promise.Owner)
 		}
 	}
 	if promised < h.cfg.BootstrapExpect {

@@ -162,22 +162,22 @@ func TestForeignClusterStopsTheNode(t *testing.T) {
 			t.Fatal(err)
 		}
 		other.write("a")
-		asker := c.asker("x0")
-		defer asker.Stop()
+		rpcClient := c.newRPCClient("x0")
+		defer rpcClient.Stop()
 		cluster := foreign.host.ClusterID()
 
-		if _, err := ask(t.Context(), asker, "n1", question{Kind: askAdopt, Cluster: cluster}); err == nil || !strings.Contains(err.Error(), "it belongs to cluster") {
+		if _, err := callPeer(t.Context(), rpcClient, "n1", rpcRequest{Kind: rpcAdopt, Cluster: cluster}); err == nil || !strings.Contains(err.Error(), "it belongs to cluster") {
 			t.Fatalf("adoption by another cluster: %v", err)
 		}
 		if f := c.nodes[1].fatals(); len(f) > 0 {
 			t.Fatalf("an invitation stopped the node: %v", f)
 		}
-		ask := func() {
-			if _, err := ask(t.Context(), asker, "n1", question{Kind: askTerm, Cluster: cluster, Term: 1}); err == nil {
+		requestTerm := func() {
+			if _, err := callPeer(t.Context(), rpcClient, "n1", rpcRequest{Kind: rpcTerm, Cluster: cluster, Term: 1}); err == nil {
 				t.Fatal("a request from another cluster was answered")
 			}
 		}
-		ask()
+		requestTerm()
 		time.Sleep(2 * time.Second)
 		if f := c.nodes[1].fatals(); len(f) > 0 {
 			t.Fatalf("the node stopped because of a caller that it cannot reach: %v", f)
@@ -185,7 +185,7 @@ func TestForeignClusterStopsTheNode(t *testing.T) {
 		c.mu.Lock()
 		c.foreign = foreign
 		c.mu.Unlock()
-		ask()
+		requestTerm()
 		eventually(t, "the fatal error", time.Second, func() bool { return len(c.nodes[1].fatals()) == 1 })
 		if got := c.nodes[1].fatals()[0].Error(); !strings.Contains(got, cluster) || !strings.Contains(got, "--join") {
 			t.Fatal(got)
@@ -232,18 +232,18 @@ func TestSwappedAddressesAreHarmless(t *testing.T) {
 }
 
 // Two candidates that cannot see each other collect one promise each, and neither creates a
-// cluster. Once they see each other, the lower one does, with the help of the nodes that had
-// promised to the higher one.
+// cluster. Once they see each other, the lower candidate creates it, with the help of the nodes
+// that had promised to the higher candidate.
 func TestCompetingCandidatesFormOneCluster(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 0, withConfig(func(cfg *Config) { cfg.BootstrapExpect = 3 }))
-		partition := func(yes bool) {
+		partition := func(partitioned bool) {
 			c.mu.Lock()
-			c.hidden[[2]string{"n0", "n1"}], c.hidden[[2]string{"n1", "n0"}] = yes, yes
+			c.hidden[[2]string{"n0", "n1"}], c.hidden[[2]string{"n1", "n0"}] = partitioned, partitioned
 			c.mu.Unlock()
-			c.net.CutBoth("n0", "n3", yes)
-			c.net.CutBoth("n1", "n2", yes)
+			c.net.CutBoth("n0", "n3", partitioned)
+			c.net.CutBoth("n1", "n2", partitioned)
 		}
 		partition(true)
 		for i := range 4 {
@@ -285,9 +285,9 @@ func TestAbandonedClusterIsNotCreated(t *testing.T) {
 			n1.host.tryCreate([]string{"n2", "n3"})
 		}()
 		synctest.Wait()
-		asker := c.asker("n0")
-		defer asker.Stop()
-		a, err := ask(t.Context(), asker, "n1", question{Kind: askPromise, Cluster: "C0", Expect: 3})
+		rpcClient := c.newRPCClient("n0")
+		defer rpcClient.Stop()
+		a, err := callPeer(t.Context(), rpcClient, "n1", rpcRequest{Kind: rpcPromise, Cluster: "C0", Expect: 3})
 		if err != nil || !a.Yes {
 			t.Fatalf("the lower candidate is refused: %+v, %v", a, err)
 		}

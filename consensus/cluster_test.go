@@ -145,8 +145,8 @@ type testCluster struct {
 func newCluster(t *testing.T, n int, options ...func(*testCluster)) *testCluster {
 	t.Helper()
 	c := &testCluster{t: t, net: memnet.New(), voters: 5, newStore: func() logstore.Backend { return raft.NewInmemStore() }, removed: map[string]bool{}, leaving: map[string]bool{}, hidden: map[[2]string]bool{}}
-	for _, set := range options {
-		set(c)
+	for _, option := range options {
+		option(c)
 	}
 	t.Cleanup(c.stop)
 	if n == 0 {
@@ -191,12 +191,12 @@ func (c *testCluster) add(name string) *testNode {
 }
 
 // members returns the members that the given node sees through gossip.
-func (c *testCluster) members(of string) []MemberInfo {
+func (c *testCluster) members(observer string) []MemberInfo {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	var out []MemberInfo
 	for _, n := range c.nodes {
-		if n.up && !c.hidden[[2]string{of, n.name}] {
+		if n.up && !c.hidden[[2]string{observer, n.name}] {
 			out = append(out, MemberInfo{ID: n.dir.Identity().NodeID, ClusterID: n.host.ClusterID(), HasState: n.host.HasState(), BootstrapExpect: n.host.cfg.BootstrapExpect})
 		}
 	}
@@ -229,8 +229,8 @@ func credentials(t testing.TB, node string) *transport.Credentials {
 	return c
 }
 
-// asker returns an Asker that acts as the named node, from a host of the same name.
-func (c *testCluster) asker(name string) *transport.RPCClient {
+// newRPCClient returns an RPC client that acts as the named node, from a host of the same name.
+func (c *testCluster) newRPCClient(name string) *transport.RPCClient {
 	return transport.NewRPCClient(transport.Dialer{Network: c.net.Host(name), Credentials: credentials(c.t, name)}, c.lookup)
 }
 
@@ -254,9 +254,9 @@ func (n *testNode) start() {
 	if err != nil {
 		n.c.t.Fatal(err)
 	}
-	before := n.dir.boot
-	if n.dir.boot = newID(); n.dir.boot <= before { // two starts in one virtual millisecond
-		n.dir.boot = laterID(before)
+	previousBoot := n.dir.boot
+	if n.dir.boot = newID(); n.dir.boot <= previousBoot { // two starts in one virtual millisecond
+		n.dir.boot = laterID(previousBoot)
 	}
 	n.machine = &listMachine{}
 	n.mux = transport.NewMux(ln, credentials(n.c.t, n.dir.Identity().NodeID), hclog.NewNullLogger())
@@ -291,10 +291,10 @@ func (n *testNode) start() {
 // kill stops the node like kill -9: nothing more from it reaches the network.
 func (n *testNode) kill() {
 	n.c.mu.Lock()
-	was := n.up
+	wasUp := n.up
 	n.up = false
 	n.c.mu.Unlock()
-	if was {
+	if wasUp {
 		n.c.net.Kill(n.name)
 		n.host.Stop()
 		n.mux.Stop()
@@ -302,8 +302,9 @@ func (n *testNode) kill() {
 }
 
 func (c *testCluster) stop() {
-	// A configuration change in progress must finish first, because Raft may never answer it after
-	// shutdown. A host waits for that with a timeout, but the synctest bubble waits forever.
+	// A configuration change in progress must finish first, because Raft may never respond to it
+	// after shutdown. A host waits for the response with a timeout, but the synctest bubble waits
+	// forever.
 	time.Sleep(2 * time.Second)
 	for _, n := range c.nodes {
 		n.kill()
@@ -317,11 +318,11 @@ func (n *testNode) fatals() []error {
 }
 
 // eventually polls in virtual time.
-func eventually(t testing.TB, what string, within time.Duration, ok func() bool) {
+func eventually(t testing.TB, description string, timeout time.Duration, condition func() bool) {
 	t.Helper()
-	for end := time.Now().Add(within); !ok(); time.Sleep(max(within/500, 5*time.Millisecond)) {
-		if time.Now().After(end) {
-			t.Fatalf("%s: timed out after %v", what, within)
+	for deadline := time.Now().Add(timeout); !condition(); time.Sleep(max(timeout/500, 5*time.Millisecond)) {
+		if time.Now().After(deadline) {
+			t.Fatalf("%s: timed out after %v", description, timeout)
 		}
 	}
 }

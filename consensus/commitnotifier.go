@@ -31,8 +31,8 @@ var (
 	_ raft.WithClose   = (*commitNotifier)(nil)
 )
 
-func newCommitNotifier(under *termGuard) *commitNotifier {
-	return &commitNotifier{termGuard: under, followers: map[raft.ServerID]*follower{}}
+func newCommitNotifier(base *termGuard) *commitNotifier {
+	return &commitNotifier{termGuard: base, followers: map[raft.ServerID]*follower{}}
 }
 
 func (t *commitNotifier) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
@@ -74,12 +74,12 @@ func (t *commitNotifier) committed(index uint64) {
 }
 
 // sendCommit sends a follower the latest commit index, capped at the last entry that the follower
-// has from this leader. After a failure it leaves that to Raft's own messages. After an RPC from a
-// newer leader it sends nothing, because that leader may have replaced entries that the follower
-// still has. The caller must hold mu.
+// has from this leader. After a failure, Raft's own messages carry the index instead. After an RPC
+// from a newer leader, sendCommit sends nothing, because that leader may have replaced entries that
+// the follower still has. The caller must hold mu.
 func (t *commitNotifier) sendCommit(id raft.ServerID, f *follower) {
 	commit := min(t.commit, f.last.PrevLogEntry)
-	if f.busy || commit <= f.last.LeaderCommitIndex || t.led.Load() >= f.last.Term {
+	if f.busy || commit <= f.last.LeaderCommitIndex || t.leaderTerm.Load() >= f.last.Term {
 		return
 	}
 	f.busy = true

@@ -16,12 +16,12 @@ func TestIdleLeaderSendsLittleTraffic(t *testing.T) {
 		c := newCluster(t, 3, voters(3))
 		c.write("first")
 		time.Sleep(10 * time.Second)
-		before := c.net.Writes()
+		writesBefore := c.net.Writes()
 		time.Sleep(10 * time.Second)
-		if each := (c.net.Writes() - before) / 10 / 2; each > 50 {
-			t.Errorf("%d writes per second to each follower of an idle leader", each)
+		if perFollower := (c.net.Writes() - writesBefore) / 10 / 2; perFollower > 50 {
+			t.Errorf("%d writes per second to each follower of an idle leader", perFollower)
 		} else {
-			t.Logf("%d writes per second to each follower of an idle leader", each)
+			t.Logf("%d writes per second to each follower of an idle leader", perFollower)
 		}
 		c.write("second")
 		eventually(t, "all nodes have applied the commit", 5*time.Millisecond, func() bool { return c.allApplied(2) })
@@ -55,13 +55,13 @@ func TestLeadershipSurvivesShortPauses(t *testing.T) {
 			}
 			time.Sleep(800 * time.Millisecond)
 		}
-		if _, now, isLeader := leader.host.Leader(); !isLeader || now != term {
-			t.Errorf("leadership was lost: the term was %d and is now %d", term, now)
+		if _, currentTerm, isLeader := leader.host.Leader(); !isLeader || currentTerm != term {
+			t.Errorf("leadership was lost: the term was %d and is now %d", term, currentTerm)
 		}
 	})
 }
 
-// A wait for the end of a leadership returns as soon as the next leader is known.
+// The context returned by LedBy is cancelled as soon as the next leader is known.
 func TestLedByIsCancelledOnLeaderChange(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -80,8 +80,8 @@ func TestLedByIsCancelledOnLeaderChange(t *testing.T) {
 		if err := old.host.TransferLeadership(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		for i, led := range contexts {
-			eventually(t, c.nodes[i].name+" learns of the next leader", 200*time.Millisecond, func() bool { return led.Err() != nil })
+		for i, leaderCtx := range contexts {
+			eventually(t, c.nodes[i].name+" learns of the next leader", 200*time.Millisecond, func() bool { return leaderCtx.Err() != nil })
 		}
 	})
 }

@@ -41,11 +41,11 @@ type Config struct {
 	Leaving func(id string) bool
 	// SameNode reports whether two IDs belong to nodes with the same name, so that one may replace
 	// the other. It reads the replicated state.
-	SameNode func(old, by string) bool
-	// ReplaceID is called on the leader after a damaged node has rejoined with the ID by, to have
+	SameNode func(oldID, newID string) bool
+	// ReplaceID is called on the leader after a damaged node has rejoined with a new ID, to have
 	// its old ID removed. The call is repeated until Removed reports the removal. It must not
 	// block.
-	ReplaceID func(old, by string)
+	ReplaceID func(oldID, newID string)
 	// Voters returns the desired number of voters. An even number is rounded down to an odd one.
 	Voters func() int
 	// Joined is called before the only voter proposes a second one; see Host.Alone. May be nil.
@@ -61,7 +61,7 @@ type Config struct {
 	SnapshotInterval time.Duration // how often SnapshotBytes is checked; default 1 s
 	TrailingLogs     uint64        // entries kept after taking a snapshot; default 10240
 	StableFor        time.Duration // how long a replica must be healthy before it may vote; default 10 s
-	ReplaceAfter     time.Duration // how long a voter may be silent before it is replaced; default 60 s
+	ReplaceAfter     time.Duration // how long a voter may be unresponsive before it is replaced; default 60 s
 
 	Clock     func() time.Time   // the wall clock of this node; default time.Now
 	Store     logstore.Backend   // overrides the on-disk log in Dir
@@ -72,12 +72,12 @@ type Config struct {
 // same multiple of it, because a lease shorter than the heartbeat timeout flaps under pauses.
 const tick = 300 * time.Millisecond
 
-// leadingTick is Raft's heartbeat timeout on the leader. The leader sends a heartbeat after a tenth
-// to a fifth of it, that is after 45 to 90 ms, while followers still wait for one tick. The leader
-// can therefore pause for 200 ms without losing leadership.
-const leadingTick = tick * 3 / 2
+// leaderTick is Raft's heartbeat timeout on the leader. The leader sends a heartbeat after a tenth
+// to a fifth of this timeout, that is after 45 to 90 ms, while followers still wait for one tick.
+// The leader can therefore pause for 200 ms without losing leadership.
+const leaderTick = tick * 3 / 2
 
-func (c *Config) complete() error {
+func (c *Config) validateAndSetDefaults() error {
 	switch {
 	case c.Dir == nil, c.Machine == nil, c.Mux == nil, c.Network == nil, c.Logger == nil:
 		return errors.New("the consensus host requires a directory, a machine, a mux, a network and a logger")
@@ -105,9 +105,9 @@ func setDefault[T comparable](v *T, def T) {
 	}
 }
 
-// loneStep is the amount by which the heartbeat timeout can be shortened while Raft is running: see
-// Host.leadAlone.
-const loneStep = time.Millisecond
+// heartbeatSlack is the amount by which the heartbeat timeout can be shortened while Raft is
+// running: see Host.leadAlone.
+const heartbeatSlack = time.Millisecond
 
 // scaled returns d multiplied by c.Multiplier.
 func (c *Config) scaled(d time.Duration) time.Duration {
@@ -117,8 +117,8 @@ func (c *Config) scaled(d time.Duration) time.Duration {
 func (c *Config) raft(notify chan<- bool) *raft.Config {
 	rc := raft.DefaultConfig()
 	rc.LocalID = raft.ServerID(c.Dir.Identity().NodeID)
-	rc.HeartbeatTimeout = c.scaled(tick) + loneStep
-	rc.ElectionTimeout = c.scaled(tick) + loneStep
+	rc.HeartbeatTimeout = c.scaled(tick) + heartbeatSlack
+	rc.ElectionTimeout = c.scaled(tick) + heartbeatSlack
 	rc.LeaderLeaseTimeout = c.scaled(tick)
 	rc.CommitTimeout = 250 * time.Millisecond // see commitNotifier
 	rc.MaxAppendEntries = 512

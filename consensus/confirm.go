@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Confirmation is the answer of a majority of the voters.
+// Confirmation is the result of a term check with a majority of the voters.
 type Confirmation struct {
 	Term uint64 // this node led in Term after ConfirmTerm was called
 }
@@ -21,18 +21,18 @@ type confirmer struct {
 	self    string
 	leading func() (term uint64, ok bool)
 	voters  func() []string
-	ask     func(ctx context.Context, id string, term uint64) (answer, error)
+	query   func(ctx context.Context, id string, term uint64) (rpcResponse, error)
 	timeout time.Duration // per round
 
 	wake chan struct{} // capacity 1
 	wg   sync.WaitGroup
 
 	mu      sync.Mutex // guards the rest
-	waiting []chan confirmed
+	waiting []chan confirmResult
 	closed  bool
 }
 
-type confirmed struct {
+type confirmResult struct {
 	Confirmation
 	err error
 }
@@ -50,14 +50,14 @@ func (c *confirmer) start(ctx context.Context) {
 				c.mu.Lock()
 				c.closed = true
 				c.mu.Unlock()
-				c.answer(confirmed{err: ErrStopped})
+				c.notifyAll(confirmResult{err: ErrStopped})
 				return
 			}
 		}
 	}()
 }
 
-func (c *confirmer) take() []chan confirmed {
+func (c *confirmer) take() []chan confirmResult {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	callers := c.waiting
@@ -65,7 +65,7 @@ func (c *confirmer) take() []chan confirmed {
 	return callers
 }
 
-func (c *confirmer) answer(r confirmed) {
+func (c *confirmer) notifyAll(r confirmResult) {
 	for _, ch := range c.take() {
 		ch <- r
 	}
@@ -80,13 +80,13 @@ func (c *confirmer) serve(ctx context.Context) {
 	}
 	conf, err := c.round(ctx)
 	for _, ch := range callers {
-		ch <- confirmed{conf, err}
+		ch <- confirmResult{conf, err}
 	}
 }
 
 // confirm waits for a round that begins after it was called.
 func (c *confirmer) confirm(ctx context.Context) (Confirmation, error) {
-	ch := make(chan confirmed, 1)
+	ch := make(chan confirmResult, 1)
 	c.mu.Lock()
 	if c.closed {
 		c.mu.Unlock()
@@ -112,41 +112,41 @@ func (c *confirmer) round(ctx context.Context) (Confirmation, error) {
 		return Confirmation{}, ErrNotLeader
 	}
 	voters := c.voters()
-	need := len(voters)/2 + 1
-	yes := 0
-	answers := make(chan answer, len(voters))
+	quorum := len(voters)/2 + 1
+	acks := 0
+	responses := make(chan rpcResponse, len(voters))
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
 	pending := 0
 	for _, id := range voters {
 		if id == c.self {
-			yes++
+			acks++
 			continue
 		}
 		pending++
 		c.wg.Add(1)
 		go func() {
 			defer c.wg.Done()
-			a, err := c.ask(ctx, id, term)
+			resp, err := c.query(ctx, id, term)
 			if err != nil {
-				a = answer{}
+				resp = rpcResponse{}
 			}
-			answers <- a
+			responses <- resp
 		}()
 	}
-	for ; yes < need && yes+pending >= need; pending-- {
-		a := <-answers
-		if a.Term > term {
+	for ; acks < quorum && acks+pending >= quorum; pending-- {
+		resp := <-responses
+		if resp.Term > term {
 			return Confirmation{}, ErrNotLeader
 		}
-		if a.Yes && a.Term == term {
-			yes++
+		if resp.Yes && resp.Term == term {
+			acks++
 		}
 	}
-	if yes < need {
+	if acks < quorum {
 		return Confirmation{}, ErrNoQuorum
 	}
-	if now, ok := c.leading(); !ok || now != term {
+	if current, ok := c.leading(); !ok || current != term {
 		return Confirmation{}, ErrNotLeader
 	}
 	return Confirmation{Term: term}, nil

@@ -10,9 +10,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// A caller that arrives during a round must not be served by that round, because its answers may
-// predate the call. Here the first round starts in term 1 and ends after the voters have moved to a
-// later term.
+// A caller that arrives during a round must not be served by that round, because the round's
+// responses may predate the call. Here the first round starts in term 1 and ends after the voters
+// have moved to a later term.
 func TestCallersDuringARoundShareTheNext(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -23,12 +23,12 @@ func TestCallersDuringARoundShareTheNext(t *testing.T) {
 			self: "a", wake: make(chan struct{}, 1), timeout: time.Minute,
 			leading: func() (uint64, bool) { return 1, true },
 			voters:  func() []string { n++; rounds <- n; return []string{"a", "b", "c"} },
-			ask: func(ctx context.Context, id string, term uint64) (answer, error) {
+			query: func(ctx context.Context, id string, term uint64) (rpcResponse, error) {
 				if n == 1 {
 					<-release // a stale confirmation
-					return answer{Yes: true, Term: 1}, nil
+					return rpcResponse{Yes: true, Term: 1}, nil
 				}
-				return answer{Term: 2}, nil
+				return rpcResponse{Term: 2}, nil
 			},
 		}
 		ctx, cancel := context.WithCancel(t.Context())
@@ -64,19 +64,19 @@ func TestCallersDuringARoundShareTheNext(t *testing.T) {
 
 func TestConfirmNeedsAMajority(t *testing.T) {
 	t.Parallel()
-	yes := answer{Yes: true, Term: 4}
+	confirmed := rpcResponse{Yes: true, Term: 4}
 	for name, tc := range map[string]struct {
-		voters  []string
-		answers map[string]answer
-		want    error
+		voters    []string
+		responses map[string]rpcResponse
+		want      error
 	}{
 		"single voter":    {voters: []string{"a"}},
-		"two of two":      {voters: []string{"a", "b"}, answers: map[string]answer{"b": yes}},
+		"two of two":      {voters: []string{"a", "b"}, responses: map[string]rpcResponse{"b": confirmed}},
 		"one of two":      {voters: []string{"a", "b"}, want: ErrNoQuorum},
-		"two of three":    {voters: []string{"a", "b", "c"}, answers: map[string]answer{"c": yes}},
-		"a later term":    {voters: []string{"a", "b", "c"}, answers: map[string]answer{"b": {Term: 5}}, want: ErrNotLeader},
-		"an earlier term": {voters: []string{"a", "b", "c"}, answers: map[string]answer{"b": {Term: 3}, "c": {Term: 3}}, want: ErrNoQuorum},
-		"not a voter":     {voters: []string{"b", "c", "d"}, answers: map[string]answer{"b": yes}, want: ErrNoQuorum},
+		"two of three":    {voters: []string{"a", "b", "c"}, responses: map[string]rpcResponse{"c": confirmed}},
+		"a later term":    {voters: []string{"a", "b", "c"}, responses: map[string]rpcResponse{"b": {Term: 5}}, want: ErrNotLeader},
+		"an earlier term": {voters: []string{"a", "b", "c"}, responses: map[string]rpcResponse{"b": {Term: 3}, "c": {Term: 3}}, want: ErrNoQuorum},
+		"not a voter":     {voters: []string{"b", "c", "d"}, responses: map[string]rpcResponse{"b": confirmed}, want: ErrNoQuorum},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -84,11 +84,11 @@ func TestConfirmNeedsAMajority(t *testing.T) {
 				self: "a", timeout: time.Minute,
 				leading: func() (uint64, bool) { return 4, true },
 				voters:  func() []string { return tc.voters },
-				ask: func(_ context.Context, id string, _ uint64) (answer, error) {
-					if a, ok := tc.answers[id]; ok {
+				query: func(_ context.Context, id string, _ uint64) (rpcResponse, error) {
+					if a, ok := tc.responses[id]; ok {
 						return a, nil
 					}
-					return answer{}, errors.New("unreachable")
+					return rpcResponse{}, errors.New("unreachable")
 				},
 			}
 			_, err := c.round(t.Context())
@@ -124,7 +124,7 @@ func TestBufferedRepliesConfirmNothing(t *testing.T) {
 
 		c.net.Cut("n1", "n0", true) // from now on, replies to the old leader are buffered
 		c.net.Cut("n2", "n0", true)
-		time.Sleep(2 * time.Second) // each follower answers a heartbeat
+		time.Sleep(2 * time.Second) // each follower responds to a heartbeat
 		c.net.Cut("n0", "n1", true)
 		c.net.Cut("n0", "n2", true)
 		forceElection(t, c, c.nodes[1])

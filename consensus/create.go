@@ -104,12 +104,12 @@ func (h *Host) resumeCreation() error {
 	if !h.cfg.Dir.current().Creating {
 		return nil
 	}
-	at, err := h.stored()
-	if err != nil || at.Term == 0 {
+	stored, err := h.stored()
+	if err != nil || stored.Term == 0 {
 		return err
 	}
-	if at.LastIndex == 0 {
-		first := &raft.Log{Index: 1, Term: at.Term, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(h.onlySelf())}
+	if stored.LastIndex == 0 {
+		first := &raft.Log{Index: 1, Term: stored.Term, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(h.onlySelf())}
 		if err := h.store.StoreLog(first); err != nil {
 			return fmt.Errorf("write to %s: %w", h.store.File(), err)
 		}

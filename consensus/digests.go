@@ -20,22 +20,22 @@ const (
 	divergedState                  // some differ, and no majority is known to agree on anything
 )
 
-// judgeDigest compares a node's digest with the known digests of the voters, which include its own
-// if it is a voter.
-func judgeDigest(mine uint64, voters int, known []uint64) verdict {
+// classifyDigest compares a node's digest with the known digests of the voters, which include its
+// own if it is a voter.
+func classifyDigest(local uint64, voters int, known []uint64) verdict {
 	count := map[uint64]int{}
 	for _, d := range known {
 		count[d]++
 	}
-	need := voters/2 + 1
+	quorum := voters/2 + 1
 	differ := false
 	for d, n := range count {
-		if d != mine && n >= need {
+		if d != local && n >= quorum {
 			return wrongState
 		}
-		differ = differ || d != mine
+		differ = differ || d != local
 	}
-	if differ && count[mine] < need {
+	if differ && count[local] < quorum {
 		return divergedState
 	}
 	return consistentState
@@ -55,25 +55,25 @@ func (h *Host) watchDigests() {
 		case <-h.ctx.Done():
 			return
 		}
-		if mine, ok := h.cfg.Machine.DigestAt(index); ok && index > 0 {
-			h.compare(index, mine)
+		if local, ok := h.cfg.Machine.DigestAt(index); ok && index > 0 {
+			h.compare(index, local)
 		}
 		index = h.cfg.Machine.Index()
 	}
 }
 
-func (h *Host) compare(index, mine uint64) {
+func (h *Host) compare(index, local uint64) {
 	voters, others := h.voterIDs(), h.otherVoters()
 	var known []uint64
 	if len(others) < len(voters) {
-		known = append(known, mine)
+		known = append(known, local)
 	}
-	for _, a := range h.askAll(others, question{Kind: askDigest, Index: index}) {
-		if a.Yes {
-			known = append(known, a.Digest)
+	for _, resp := range h.callAll(others, rpcRequest{Kind: rpcDigest, Index: index}) {
+		if resp.Yes {
+			known = append(known, resp.Digest)
 		}
 	}
-	switch judgeDigest(mine, len(voters), known) {
+	switch classifyDigest(local, len(voters), known) {
 	case wrongState:
 		h.halt(&logstore.DamageError{File: filepath.Join(h.cfg.Dir.Path(), "raft"),
 			Reason: fmt.Sprintf("the state that this node derived from it differs from the majority of the voters at index %d", index)})

@@ -16,7 +16,7 @@ import (
 func TestJudgeDigest(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
-		mine   uint64
+		local  uint64
 		voters int
 		known  []uint64
 		want   verdict
@@ -35,14 +35,15 @@ func TestJudgeDigest(t *testing.T) {
 		"this node is one of the two wrong ones": {3, 5, []uint64{1, 1, 1, 2, 3}, wrongState},
 		"no majority among five":                 {1, 5, []uint64{1, 1, 2, 2, 3}, divergedState},
 	} {
-		if got := judgeDigest(c.mine, c.voters, c.known); got != c.want {
+		if got := classifyDigest(c.local, c.voters, c.known); got != c.want {
 			t.Errorf("%s: %d, want %d", name, got, c.want)
 		}
 	}
 }
 
-// When one of three replicas is corrupted, only that one stops, and it reports its state as
-// damaged. When a second one is corrupted differently, no node stops, and all log the divergence.
+// When one of three replicas is corrupted, only that replica stops, and it reports its state as
+// damaged. When a second replica is corrupted differently, no node stops, and all log the
+// divergence.
 func TestDivergentReplicas(t *testing.T) {
 	t.Parallel()
 	for _, corrupted := range []int{1, 2} {

@@ -142,15 +142,15 @@ func (d *Dir) load() error {
 		if err := installSuccessor(d.path, filepath.Join(d.path, l.Replaced)); err != nil {
 			return err
 		}
-		l.Replaced = "" // or it would be applied to a later, unfinished successor
+		l.Replaced = "" // otherwise it would be applied to a later, unfinished successor
 	}
 	raftDir := filepath.Join(d.path, "raft")
 	_, err := os.Stat(filepath.Join(raftDir, "log.db"))
-	hasLog := !missing(err)
+	hasLog := !isNotExist(err)
 	switch {
-	case missing(readErr) && hasLog:
+	case isNotExist(readErr) && hasLog:
 		return &logstore.DamageError{File: filepath.Join(d.path, "lineage"), Reason: "it is missing although a log exists"}
-	case missing(readErr):
+	case isNotExist(readErr):
 		if err := d.checkForeign(); err != nil {
 			return err
 		}
@@ -166,7 +166,7 @@ func (d *Dir) load() error {
 	if err := os.MkdirAll(raftDir, 0o700); err != nil {
 		return fmt.Errorf("create %s: %w", raftDir, err)
 	}
-	l.settleID(hasLog)
+	l.ensureID(hasLog)
 	if d.boot <= l.Boot {
 		d.boot = laterID(l.Boot) // the clock went back, but later boots must still sort higher
 	}
@@ -174,12 +174,12 @@ func (d *Dir) load() error {
 	return d.save(*l)
 }
 
-// settleID generates a new node ID if the directory is new or its ID has been retired, either
+// ensureID generates a new node ID if the directory is new or its ID has been retired, either
 // because the cluster removed it or because its damaged log was moved aside. Otherwise the ID is
 // kept, even without its log, which Open then reports as missing.
-func (l *lineage) settleID(hasLog bool) {
-	if left := l.Leaving != "" && !hasLog; left || l.Removed || l.NodeID == "" {
-		if left {
+func (l *lineage) ensureID(hasLog bool) {
+	if quarantined := l.Leaving != "" && !hasLog; quarantined || l.Removed || l.NodeID == "" {
+		if quarantined {
 			l.Former = append(l.Former, l.Leaving)
 		}
 		l.NodeID = newID()
@@ -215,7 +215,7 @@ func (d *Dir) checkForeign() error {
 	return nil
 }
 
-func missing(err error) bool { return errors.Is(err, fs.ErrNotExist) }
+func isNotExist(err error) bool { return errors.Is(err, fs.ErrNotExist) }
 
 // Path returns the path of the directory.
 func (d *Dir) Path() string { return d.path }

@@ -110,7 +110,7 @@ func TestRemovedNodeCannotRestart(t *testing.T) {
 	}
 }
 
-// A process that died while creating its first log left nothing that could be lost.
+// A process that died while creating its first log had no data to lose, so the log is recreated.
 func TestIncompleteFirstLogIsRecreated(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "data")
@@ -127,18 +127,18 @@ func TestBootIDsIncreaseRegardlessOfClock(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ahead := ulid.MustNew(ulid.Timestamp(time.Now().Add(time.Hour)), rand.Reader).String()
-	if err := d.update(func(l *lineage) { l.Boot = ahead }); err != nil {
+	futureBoot := ulid.MustNew(ulid.Timestamp(time.Now().Add(time.Hour)), rand.Reader).String()
+	if err := d.update(func(l *lineage) { l.Boot = futureBoot }); err != nil {
 		t.Fatal(err)
 	}
 	d.Close()
-	again, err := OpenDir(path)
+	reopened, err := OpenDir(path)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer again.Close()
-	if boot := again.Identity().Boot; boot <= ahead {
-		t.Errorf("boot %s is not greater than %s", boot, ahead)
+	defer reopened.Close()
+	if boot := reopened.Identity().Boot; boot <= futureBoot {
+		t.Errorf("boot %s is not greater than %s", boot, futureBoot)
 	}
 }
 
@@ -146,8 +146,8 @@ func TestBootIDsIncreaseRegardlessOfClock(t *testing.T) {
 func TestIncompleteFilesAreRemoved(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	left := filepath.Join(dir, ".new-123")
-	if err := os.WriteFile(left, nil, 0o600); err != nil {
+	leftover := filepath.Join(dir, ".new-123")
+	if err := os.WriteFile(leftover, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	d, err := OpenDir(dir)
@@ -155,7 +155,7 @@ func TestIncompleteFilesAreRemoved(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer d.Close()
-	if _, err := os.Stat(left); !missing(err) {
+	if _, err := os.Stat(leftover); !isNotExist(err) {
 		t.Errorf("the file still exists: %v", err)
 	}
 }

@@ -128,8 +128,8 @@ func withDiskConfig(change func(*Config)) func(*diskCluster) {
 func newDiskCluster(t testing.TB, size int, options ...func(*diskCluster)) *diskCluster {
 	t.Helper()
 	c := &diskCluster{t: t, root: t.TempDir(), nodes: map[string]*diskNode{}, removed: map[string]bool{}}
-	for _, set := range options {
-		set(c)
+	for _, option := range options {
+		option(c)
 	}
 	t.Cleanup(c.stop)
 	if size == 0 {
@@ -226,14 +226,14 @@ func BenchmarkConfirm(b *testing.B) {
 // BenchmarkIdle measures the CPU time of three idle nodes.
 func BenchmarkIdle(b *testing.B) {
 	newDiskCluster(b, 3)
-	used := func() time.Duration {
+	cpuTime := func() time.Duration {
 		var u syscall.Rusage
 		if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
 			b.Fatal(err)
 		}
 		return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 	}
-	before, begin := used(), time.Now()
+	before, begin := cpuTime(), time.Now()
 	<-time.After(5 * time.Second)
-	b.ReportMetric(100*(used()-before).Seconds()/time.Since(begin).Seconds(), "%cpu-of-3-nodes")
+	b.ReportMetric(100*(cpuTime()-before).Seconds()/time.Since(begin).Seconds(), "%cpu-of-3-nodes")
 }

@@ -224,15 +224,15 @@ func TestCleanStopAvoidsReplay(t *testing.T) {
 	}
 	n.awaitLeadership(t)
 	for _, c := range []struct {
-		from, to int
-		left     int64
+		from, to        int
+		wantReplayBytes int64
 	}{{0, 100, 0}, {100, 110, 180}} {
 		n.write(t, c.from, c.to)
 		n.stop()
 		n = mustOpenDisk(t, path, tune)
 		n.awaitLeadership(t)
-		if left := n.host.fsm.since.Load(); left != c.left {
-			t.Errorf("after entry %d a restart replays %d bytes, want %d", c.to, left, c.left)
+		if replayBytes := n.host.fsm.bytesSinceSnapshot.Load(); replayBytes != c.wantReplayBytes {
+			t.Errorf("after entry %d a restart replays %d bytes, want %d", c.to, replayBytes, c.wantReplayBytes)
 		}
 	}
 	defer n.stop()

@@ -13,7 +13,7 @@ var (
 	// ErrUnknown means that the entry may or may not be committed. Call Barrier, read the state,
 	// and decide again.
 	ErrUnknown = errors.New("the outcome of the proposal is unknown")
-	// ErrNoQuorum means that no majority of the voters answered in time.
+	// ErrNoQuorum means that a majority of the voters did not respond in time.
 	ErrNoQuorum = errors.New("cannot reach a majority of the voters")
 	// ErrStopped means that the host was stopped or has halted.
 	ErrStopped = errors.New("the consensus host is stopped")

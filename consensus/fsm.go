@@ -21,8 +21,8 @@ type fsm struct {
 	halt      func(error)
 	committed func(index uint64) // set before Raft runs
 
-	since atomic.Int64 // bytes of entries since the last snapshot, which a restart would replay
-	size  atomic.Int64 // size of the latest snapshot
+	bytesSinceSnapshot atomic.Int64 // bytes of entries since the last snapshot, which a restart would replay
+	size               atomic.Int64 // size of the latest snapshot
 }
 
 var (
@@ -35,12 +35,12 @@ var (
 // count it, and a skipped entry is a silent divergence).
 func (f *fsm) Apply(l *raft.Log) any {
 	f.committed(l.Index)
-	f.since.Add(int64(len(l.Data)))
+	f.bytesSinceSnapshot.Add(int64(len(l.Data)))
 	err := f.machine.Apply(l.Data)
 	if err == nil || errors.Is(err, ErrRefused) {
 		return applied{err: err}
 	}
-	if !f.tooOld(err) {
+	if !f.haltIfTooOld(err) {
 		f.halt(&logstore.HaltError{What: "it cannot apply a committed entry", Err: err})
 	}
 	runtime.Goexit()
@@ -52,27 +52,27 @@ func (f *fsm) Apply(l *raft.Log) any {
 func (f *fsm) StoreConfiguration(index uint64, _ raft.Configuration) { f.committed(index) }
 
 func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
-	return &fsmSnapshot{f.machine.Freeze(), f, f.since.Swap(0)}, nil
+	return &fsmSnapshot{f.machine.Freeze(), f, f.bytesSinceSnapshot.Swap(0)}, nil
 }
 
 func (f *fsm) Restore(rc io.ReadCloser) error {
 	defer rc.Close()
 	in := &countingReader{r: rc}
 	err := f.machine.Restore(in)
-	f.since.Store(0)
+	f.bytesSinceSnapshot.Store(0)
 	f.size.Store(in.n)
-	f.tooOld(err) // Raft would try older snapshots, or request the same one forever
+	f.haltIfTooOld(err) // Raft would try older snapshots, or request the same one forever
 	return err
 }
 
-// tooOld halts the node and returns true if err means that this version cannot read what other
-// nodes have written.
-func (f *fsm) tooOld(err error) bool {
-	var old *state.TooOld
-	if !errors.As(err, &old) {
+// haltIfTooOld halts the node and returns true if err means that this version cannot read what
+// other nodes have written.
+func (f *fsm) haltIfTooOld(err error) bool {
+	var tooOldErr *state.TooOld
+	if !errors.As(err, &tooOldErr) {
 		return false
 	}
-	f.halt(old)
+	f.halt(tooOldErr)
 	return true
 }
 
@@ -88,9 +88,9 @@ func (c *countingReader) Read(b []byte) (int, error) {
 }
 
 type fsmSnapshot struct {
-	frozen io.WriterTo
-	owner  *fsm
-	since  int64 // bytes of entries that it saves a restart from replaying; 0 once written
+	frozen       io.WriterTo
+	owner        *fsm
+	coveredBytes int64 // bytes of entries that the snapshot covers, which a restart need not replay; 0 once written
 }
 
 func (s *fsmSnapshot) Persist(sink raft.SnapshotSink) error {
@@ -103,10 +103,10 @@ func (s *fsmSnapshot) Persist(sink raft.SnapshotSink) error {
 	if err != nil {
 		return err
 	}
-	s.since = 0
+	s.coveredBytes = 0
 	s.owner.size.Store(n)
 	return nil
 }
 
 // Release is called even for a snapshot that Raft never began to write.
-func (s *fsmSnapshot) Release() { s.owner.since.Add(s.since) }
+func (s *fsmSnapshot) Release() { s.owner.bytesSinceSnapshot.Add(s.coveredBytes) }

@@ -43,9 +43,9 @@ func (h *Host) Health() (Health, bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for i := range out.Servers {
-		out.Servers[i].Responded = m.heard[out.Servers[i].ID]
+		out.Servers[i].Responded = m.responded[out.Servers[i].ID]
 	}
-	return out, m.heard != nil
+	return out, m.responded != nil
 }
 
 // health combines the servers of the current configuration with autopilot's latest state for them,

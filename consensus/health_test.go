@@ -43,7 +43,7 @@ func TestRemovalStatus(t *testing.T) {
 	}
 }
 
-func (c *testCluster) leave(ids ...string) {
+func (c *testCluster) markLeaving(ids ...string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, id := range ids {
@@ -72,7 +72,7 @@ func TestLeavingVoterIsReplacedImmediately(t *testing.T) {
 				if dead {
 					leaving.kill()
 				}
-				c.leave(leaving.name)
+				c.markLeaving(leaving.name)
 				eventually(t, "the replacement", time.Minute, func() bool {
 					return slices.Contains(c.voterNames(), "n3") && !slices.Contains(c.voterNames(), leaving.name)
 				})
@@ -98,7 +98,7 @@ func TestOnlyVoterIsReplaced(t *testing.T) {
 		c.write("a")
 		c.add("n1").start()
 		eventually(t, "a replica", time.Minute, func() bool { return len(c.serverNames()) == 2 })
-		c.leave("n0")
+		c.markLeaving("n0")
 		eventually(t, "the other node is the only voter", time.Minute, func() bool { return slices.Equal(c.voterNames(), []string{"n1"}) })
 		c.write("b")
 	})
@@ -110,14 +110,14 @@ func TestRollingReplacementOfAllNodes(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, voters(3))
-		for i, fresh := range []string{"n3", "n4", "n5"} {
-			c.write(fresh)
+		for i, newName := range []string{"n3", "n4", "n5"} {
+			c.write(newName)
 			old := c.nodes[i]
-			c.add(fresh).start()
+			c.add(newName).start()
 			if i == 1 {
 				old.kill()
 			}
-			c.leave(old.name)
+			c.markLeaving(old.name)
 			eventually(t, "the node is removable", time.Minute, func() bool {
 				s, ok := c.leader().host.Health()
 				return ok && len(s.Servers) == 4 && s.RemovalStatus(old.name) == Removable

@@ -24,9 +24,9 @@ type Host struct {
 	store           *logstore.Store
 	snaps           raft.SnapshotStore
 	stream          *transport.StreamLayer
-	asker           *transport.RPCClient
-	answers         *transport.RPCServer // set by Start
-	confirms        *confirmer
+	rpcClient       *transport.RPCClient
+	rpcServer       *transport.RPCServer // set by Start
+	confirmer       *confirmer
 	events          *eventQueue
 	members         *membership
 	fsm             *fsm
@@ -42,7 +42,7 @@ type Host struct {
 	wg     sync.WaitGroup
 
 	creating  sync.Mutex  // held while deciding which cluster this node belongs to
-	inquiring atomic.Bool // see inquire
+	verifying atomic.Bool // see verifyAsync
 
 	diverged        atomic.Bool // see watchDigests
 	successorLogged atomic.Bool // see checkSuccessor
@@ -67,7 +67,7 @@ const (
 // Open opens the log and verifies that it belongs to the directory's node. Nothing runs until
 // Start. The caller must call Stop on the returned host.
 func Open(cfg Config) (*Host, error) {
-	if err := cfg.complete(); err != nil {
+	if err := cfg.validateAndSetDefaults(); err != nil {
 		return nil, err
 	}
 	id := cfg.Dir.Identity().NodeID
@@ -80,9 +80,9 @@ func Open(cfg Config) (*Host, error) {
 	}
 	cfg.Mux.Refuse(cfg.Removed)
 	h.stream = cfg.Mux.Raft(cfg.Network, h.ClusterID, cfg.Lookup, h.isKnownPeer)
-	h.asker = transport.NewRPCClient(cfg.Mux.Dialer(cfg.Network), cfg.Lookup)
-	h.confirms = &confirmer{
-		self: id, leading: h.leadingTerm, voters: h.voterIDs, ask: h.askTerm,
+	h.rpcClient = transport.NewRPCClient(cfg.Mux.Dialer(cfg.Network), cfg.Lookup)
+	h.confirmer = &confirmer{
+		self: id, leading: h.leadingTerm, voters: h.voterIDs, query: h.queryTerm,
 		timeout: cfg.scaled(2 * tick), wake: make(chan struct{}, 1),
 	}
 	h.events = newEventQueue()
@@ -112,7 +112,7 @@ func (h *Host) openStores() error {
 
 // openLog opens the log in file, creating it if this node has never had one.
 func (h *Host) openLog(file string) (*logstore.Store, error) {
-	if _, err := os.Stat(file); missing(err) && h.seen.of(h.id) == (progress{}) {
+	if _, err := os.Stat(file); isNotExist(err) && h.seen.of(h.id) == (progress{}) {
 		if err := logstore.Create(file); err != nil {
 			return nil, err
 		}
@@ -156,8 +156,8 @@ func (h *Host) Start() error {
 	h.store.Run()
 	h.state = hostRunning
 	h.members = newMembership(h)
-	h.answers = h.cfg.Mux.ServeRPC(h.reply)
-	h.confirms.start(h.ctx)
+	h.rpcServer = h.cfg.Mux.ServeRPC(h.serveRPC)
+	h.confirmer.start(h.ctx)
 	h.goFunc(h.watchLeadership)
 	h.goFunc(h.watchLeader)
 	h.goFunc(h.becomeActive)
@@ -208,12 +208,12 @@ func (h *Host) newRaft(trans raft.Transport) (r *raft.Raft, err error) {
 func (h *Host) startError(err error) error {
 	// Raft flattens causes into strings.
 	damaged := h.store.Damage()
-	var old *state.TooOld
+	var tooOldErr *state.TooOld
 	switch {
 	case damaged != nil:
 		return damaged
-	case errors.As(h.haltCause(), &old):
-		return old
+	case errors.As(h.haltCause(), &tooOldErr):
+		return tooOldErr
 	case errors.Is(err, raft.ErrLogNotFound):
 		return &logstore.DamageError{File: h.store.File(), Reason: "entries are missing between the newest readable snapshot and the end of the log", Err: err}
 	case err.Error() == "failed to load any existing snapshots":
@@ -240,11 +240,11 @@ func (h *Host) Stop() {
 		h.awaitRaft(h.proposals.Wait)
 		h.awaitRaft(h.lastSnapshot)
 		h.raft.Shutdown().Error()
-		h.answers.Stop()
-		h.confirms.wg.Wait()
+		h.rpcServer.Stop()
+		h.confirmer.wg.Wait()
 	}
 	h.stream.Close()
-	h.asker.Stop()
+	h.rpcClient.Stop()
 	h.awaitRaft(h.wg.Wait)
 	if previous == hostRunning && !h.stream.Passive() {
 		if err := h.seen.record(map[string]progress{h.id: h.progress()}, true); err != nil {
@@ -299,7 +299,7 @@ func (h *Host) halt(err error) {
 // isKnownPeer reports whether a node may send Raft RPCs to this one. Gossip members count too,
 // because all servers in this node's configuration may have been replaced while it was down.
 func (h *Host) isKnownPeer(id string) bool {
-	mine := h.ClusterID()
+	localCluster := h.ClusterID()
 	return slices.ContainsFunc(h.Servers(), func(s Server) bool { return s.ID == id }) ||
-		slices.ContainsFunc(h.cfg.Members(), func(m MemberInfo) bool { return m.ID == id && (m.ClusterID == "" || m.ClusterID == mine) })
+		slices.ContainsFunc(h.cfg.Members(), func(m MemberInfo) bool { return m.ID == id && (m.ClusterID == "" || m.ClusterID == localCluster) })
 }

@@ -95,16 +95,16 @@ func (h *Host) voterIDs() []string {
 // ConfirmTerm returns once a majority of the voters, queried after the call began, has confirmed
 // that the term in which this node leads is still current. Concurrent callers share one round. It
 // returns ErrNotLeader if another term has begun or this node is not the leader, and ErrNoQuorum if
-// too few voters answered.
+// too few voters responded.
 func (h *Host) ConfirmTerm(ctx context.Context) (Confirmation, error) {
 	if _, ok := h.leadingTerm(); !ok {
 		return Confirmation{}, ErrNotLeader
 	}
-	return h.confirms.confirm(ctx)
+	return h.confirmer.confirm(ctx)
 }
 
-func (h *Host) askTerm(ctx context.Context, id string, term uint64) (answer, error) {
-	return h.ask(ctx, id, question{Kind: askTerm, Cluster: h.cfg.Dir.Identity().ClusterID, Term: term})
+func (h *Host) queryTerm(ctx context.Context, id string, term uint64) (rpcResponse, error) {
+	return h.call(ctx, id, rpcRequest{Kind: rpcTerm, Cluster: h.cfg.Dir.Identity().ClusterID, Term: term})
 }
 
 // TransferLeadership transfers leadership to the most up-to-date other voter. It never changes the
@@ -155,7 +155,7 @@ func (h *Host) setHeartbeatTimeout(isLeader bool) {
 	rc := h.raft.ReloadableConfig()
 	rc.HeartbeatTimeout = h.cfg.scaled(tick)
 	if isLeader {
-		rc.HeartbeatTimeout = h.cfg.scaled(leadingTick)
+		rc.HeartbeatTimeout = h.cfg.scaled(leaderTick)
 	}
 	rc.ElectionTimeout = rc.HeartbeatTimeout // it must not be shorter
 	if err := h.raft.ReloadConfig(rc); err != nil {

@@ -18,7 +18,7 @@ type leaderContext struct {
 }
 
 // leaderGrace is how long a leader's responses may still arrive after its leadership ends. A leader
-// that transfers leadership has just sent some.
+// that transfers leadership may still have responses in flight.
 const leaderGrace = 50 * time.Millisecond
 
 // LedBy returns a context that is cancelled soon after this node observes a leader other than id.

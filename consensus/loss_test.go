@@ -13,8 +13,9 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// losses lists ways in which a log can lose entries that its node has acknowledged. older is a copy
-// of the log from before the last start. bbolt detects no error in most of the results.
+// losses lists ways in which a log can lose entries that its node has acknowledged. The parameter
+// older is a copy of the log from before the last start. In most of these cases, bbolt detects no
+// error.
 var losses = map[string]func(t *testing.T, log, older string) error{
 	"empty":             func(_ *testing.T, log, _ string) error { return os.Truncate(log, 0) },
 	"missing":           func(_ *testing.T, log, _ string) error { return os.Remove(log) },
@@ -74,15 +75,16 @@ func TestSingleNodeDetectsLostLog(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			if now := mustOpenDir(t, path).Identity().NodeID; now != id {
-				t.Fatalf("node ID changed from %s to %s", id, now)
+			if currentID := mustOpenDir(t, path).Identity().NodeID; currentID != id {
+				t.Fatalf("node ID changed from %s to %s", id, currentID)
 			}
 		})
 	}
 }
 
-// One of three voters was down, and one of the two that acknowledged the last entries loses them.
-// It must not vote for the one that was down, even though no node that saw its longer log is up.
+// One of three voters was down, and one of the two voters that acknowledged the last entries loses
+// them. That voter must not vote for the node that was down, even though no node that saw its
+// longer log is running.
 func TestNodeWithLostLogDoesNotVote(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{"empty", "a shorter one"} {
@@ -98,7 +100,7 @@ func TestNodeWithLostLogDoesNotVote(t *testing.T) {
 				t.Fatal(err)
 			}
 			c.start("n1")
-			c.damaged("n2")
+			c.expectDamage("n2")
 			c.start("n0")
 			c.write(30, 31)
 			for _, n := range c.nodes {

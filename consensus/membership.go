@@ -25,8 +25,8 @@ type membership struct {
 
 	warned map[string]string // the last warning about each node in the current run
 
-	mu    sync.Mutex      // guards heard
-	heard map[string]bool // servers that have answered since this node became leader; nil before the first round
+	mu        sync.Mutex      // guards responded
+	responded map[string]bool // servers that have responded since this node became leader; nil before the first round
 }
 
 func newMembership(h *Host) *membership {
@@ -66,7 +66,7 @@ func (m *membership) run(ctx context.Context) {
 		return
 	}
 	m.mu.Lock()
-	m.heard = nil
+	m.responded = nil
 	m.mu.Unlock()
 	m.warned = map[string]string{}
 	m.pilot.Start(ctx)
@@ -120,12 +120,12 @@ func (m *membership) add(ctx context.Context, info MemberInfo) bool {
 	if cluster == "" || (info.ClusterID != "" && info.ClusterID != cluster) {
 		return false
 	}
-	kind := askAdopt
+	kind := rpcAdopt
 	if m.h.cfg.Removed(info.ID) {
-		kind = askRemoved
+		kind = rpcRemoved
 	}
-	_, err := m.h.askOnce(info.ID, question{Kind: kind, Cluster: cluster})
-	if err == nil && kind == askAdopt {
+	_, err := m.h.callOnce(info.ID, rpcRequest{Kind: kind, Cluster: cluster})
+	if err == nil && kind == rpcAdopt {
 		err = m.h.raft.AddNonvoter(raft.ServerID(info.ID), raft.ServerAddress(info.ID), 0, 0).Error()
 	}
 	if err != nil {
@@ -133,7 +133,7 @@ func (m *membership) add(ctx context.Context, info MemberInfo) bool {
 		return false
 	}
 	delete(m.warned, info.ID)
-	return kind == askAdopt
+	return kind == rpcAdopt
 }
 
 var errFewHealthy = errors.New("fewer than a majority of the other voters are healthy")
@@ -146,7 +146,7 @@ func (m *membership) remove(ctx context.Context, s Server) {
 		}
 		return
 	}
-	if now, ok := m.h.Health(); s.Voter && !(ok && now.majorityWithout(s.ID)) {
+	if health, ok := m.h.Health(); s.Voter && !(ok && health.majorityWithout(s.ID)) {
 		m.warn(ctx, s.ID, "a removed voter remains in the configuration", errFewHealthy)
 		return
 	}

@@ -97,24 +97,24 @@ func TestRemovedIDNeverRejoins(t *testing.T) {
 		c := newCluster(t, 3)
 		c.add("n3").start()
 		eventually(t, "four servers", time.Minute, func() bool { return len(c.leader().host.Servers()) == 4 })
-		gone := c.leader() // the hardest case: the leader itself
+		removed := c.leader() // the hardest case: the leader itself
 		c.mu.Lock()
-		c.removed[gone.name] = true
+		c.removed[removed.name] = true
 		c.mu.Unlock()
 		eventually(t, "the removal", time.Minute, func() bool {
-			return !slices.ContainsFunc(c.leader().host.Servers(), func(s Server) bool { return s.ID == gone.name })
+			return !slices.ContainsFunc(c.leader().host.Servers(), func(s Server) bool { return s.ID == removed.name })
 		})
-		eventually(t, "the fatal error", time.Minute, func() bool { return len(gone.fatals()) == 1 })
-		if got := gone.fatals()[0].Error(); !strings.Contains(got, "was removed") || !strings.Contains(got, "--join") {
+		eventually(t, "the fatal error", time.Minute, func() bool { return len(removed.fatals()) == 1 })
+		if got := removed.fatals()[0].Error(); !strings.Contains(got, "was removed") || !strings.Contains(got, "--join") {
 			t.Fatal(got)
 		}
-		gone.kill()
-		gone.start()
+		removed.kill()
+		removed.start()
 		time.Sleep(20 * time.Second)
-		if slices.ContainsFunc(c.leader().host.Servers(), func(s Server) bool { return s.ID == gone.name }) {
+		if slices.ContainsFunc(c.leader().host.Servers(), func(s Server) bool { return s.ID == removed.name }) {
 			t.Fatal("the removed ID has rejoined")
 		}
-		if !gone.dir.current().Removed {
+		if !removed.dir.current().Removed {
 			t.Fatal("the removed node has not persisted its removal")
 		}
 		c.write("a")
@@ -126,7 +126,7 @@ func TestVotersFollowTheSetting(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 5)
 		c.mu.Lock()
-		c.voters = 4 // counts as 3
+		c.voters = 4 // rounded down to 3
 		c.mu.Unlock()
 		eventually(t, "three voters", time.Minute, func() bool { return c.voterCount() == 3 })
 		c.mu.Lock()

@@ -73,7 +73,7 @@ func lockOffline(path string, logger hclog.Logger) (*Offline, error) {
 	if err != nil {
 		return nil, fmt.Errorf("resolve the data directory: %w", err)
 	}
-	if _, err := os.Stat(filepath.Join(path, "lineage")); missing(err) {
+	if _, err := os.Stat(filepath.Join(path, "lineage")); isNotExist(err) {
 		return nil, fmt.Errorf("%s is not a node's data directory: check --data-dir", path)
 	}
 	lock, err := lockDir(path)
@@ -223,19 +223,19 @@ func (h *Host) Unconfirmed(machine Machine) error {
 // findAhead records the servers that this node saw ahead of this log. The node itself is one of
 // them if its log has lost entries.
 func (o *Offline) findAhead() {
-	mine := logEnd{LastIndex: o.LastIndex, LastTerm: o.Term}
+	localEnd := logEnd{LastIndex: o.LastIndex, LastTerm: o.Term}
 	for _, id := range slices.Sorted(maps.Keys(o.lineage.Seen)) {
-		if s := o.lineage.Seen[id]; s.after(mine) {
+		if s := o.lineage.Seen[id]; s.after(localEnd) {
 			o.Ahead = append(o.Ahead, Ahead{NodeID: id, Term: s.LastTerm, LastIndex: s.LastIndex})
 		}
 	}
 }
 
-// Answering returns the other voters that currently answer for the cluster at their last known
-// addresses.
+// Answering returns the other voters that currently respond as members of the cluster at their last
+// known addresses.
 func (o *Offline) Answering(ctx context.Context, dialer transport.Dialer) []string {
-	a := transport.NewRPCClient(dialer, func(id string) (string, bool) { at, ok := o.lineage.Peers[id]; return at, ok })
-	defer a.Stop()
+	rpcClient := transport.NewRPCClient(dialer, func(id string) (string, bool) { addr, ok := o.lineage.Peers[id]; return addr, ok })
+	defer rpcClient.Stop()
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	var mu sync.Mutex
@@ -246,7 +246,7 @@ func (o *Offline) Answering(ctx context.Context, dialer transport.Dialer) []stri
 			continue
 		}
 		wg.Go(func() {
-			if resp, err := ask(ctx, a, id, question{Kind: askStatus, Cluster: o.ClusterID}); err == nil && resp.Cluster == o.ClusterID {
+			if resp, err := callPeer(ctx, rpcClient, id, rpcRequest{Kind: rpcStatus, Cluster: o.ClusterID}); err == nil && resp.Cluster == o.ClusterID {
 				mu.Lock()
 				defer mu.Unlock()
 				found = append(found, id)

@@ -23,8 +23,8 @@ func (h *Host) FindOlderCluster() (OlderCluster, bool) {
 			continue
 		}
 		// Gossip may be stale, so query the node directly.
-		if a, err := h.askOnce(m.ID, question{Kind: askSeen, Cluster: l.ClusterID}); err == nil && a.Cluster == m.ClusterID {
-			return OlderCluster{Cluster: a.Cluster, Node: m.ID, Voters: len(a.Voters)}, true
+		if resp, err := h.callOnce(m.ID, rpcRequest{Kind: rpcSeen, Cluster: l.ClusterID}); err == nil && resp.Cluster == m.ClusterID {
+			return OlderCluster{Cluster: resp.Cluster, Node: m.ID, Voters: len(resp.Voters)}, true
 		}
 	}
 	return OlderCluster{}, false

@@ -49,9 +49,9 @@ func (p progress) lacks(seen progress) string {
 type progressTable struct {
 	dir *Dir
 
-	mu    sync.Mutex // guards the rest
-	known map[string]progress
-	at    time.Time // when it was last persisted
+	mu      sync.Mutex // guards the rest
+	known   map[string]progress
+	savedAt time.Time // when it was last persisted
 }
 
 // progressSaveInterval is how often progress is persisted if only the log has grown.
@@ -96,14 +96,14 @@ func (t *progressTable) persist(force bool) error {
 		previous := saved[id]
 		urgent = urgent || current.Boot != previous.Boot || current.Term != previous.Term
 	}
-	if !urgent && time.Since(t.at) < progressSaveInterval {
+	if !urgent && time.Since(t.savedAt) < progressSaveInterval {
 		return nil
 	}
 	known := maps.Clone(t.known)
 	if err := t.dir.update(func(l *lineage) { l.Seen = known }); err != nil {
 		return err
 	}
-	t.at = time.Now()
+	t.savedAt = time.Now()
 	return nil
 }
 
@@ -114,9 +114,9 @@ func (h *Host) watchProgress() {
 	warned := false
 	for {
 		seen := map[string]progress{}
-		for id, a := range h.askAll(h.otherVoters(), question{Kind: askStatus}) {
-			if a.Status != nil && !a.Status.Passive { // a passive voter does nothing that it could lose
-				seen[id] = progress{Boot: a.Status.Boot, Term: a.Term, logEnd: a.Status.logEnd}
+		for id, resp := range h.callAll(h.otherVoters(), rpcRequest{Kind: rpcStatus}) {
+			if resp.Status != nil && !resp.Status.Passive { // a passive voter makes no progress that it could lose
+				seen[id] = progress{Boot: resp.Status.Boot, Term: resp.Term, logEnd: resp.Status.logEnd}
 			}
 		}
 		if !h.stream.Passive() {

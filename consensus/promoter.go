@@ -29,7 +29,7 @@ func (d *pilotDelegate) AutopilotConfig() *autopilot.Config {
 func (d *pilotDelegate) NotifyState(*autopilot.State) {}
 
 // KnownServers returns the servers that gossip reports as alive. Gossip can only mark a server as
-// unhealthy; to be healthy, it must answer.
+// unhealthy; to be healthy, a server must respond.
 func (d *pilotDelegate) KnownServers() map[raft.ServerID]*autopilot.Server {
 	known := map[raft.ServerID]*autopilot.Server{}
 	for _, m := range append(d.h.cfg.Members(), MemberInfo{ID: d.h.id}) { // gossip may not have started yet
@@ -41,20 +41,20 @@ func (d *pilotDelegate) KnownServers() map[raft.ServerID]*autopilot.Server {
 	return known
 }
 
-// FetchServerStats queries all servers concurrently. A server that does not answer is reported as
+// FetchServerStats queries all servers concurrently. A server that does not respond is reported as
 // never contacted, because autopilot would otherwise keep its last good stats.
 func (d *pilotDelegate) FetchServerStats(ctx context.Context, servers map[raft.ServerID]*autopilot.Server) map[raft.ServerID]*autopilot.ServerStats {
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	out := map[raft.ServerID]*autopilot.ServerStats{}
-	replies := map[string]*status{} // nil means that the server did not answer
+	replies := map[string]*status{} // nil means that the server did not respond
 	cluster := d.h.cfg.Dir.Identity().ClusterID
 	for id := range servers {
 		wg.Go(func() {
 			st := d.h.status()
 			if string(id) != d.h.id {
-				a, err := d.h.ask(ctx, string(id), question{Kind: askStatus, Cluster: cluster})
-				if st = a.Status; err != nil {
+				resp, err := d.h.call(ctx, string(id), rpcRequest{Kind: rpcStatus, Cluster: cluster})
+				if st = resp.Status; err != nil {
 					st = nil
 				}
 			}
@@ -75,11 +75,11 @@ func (d *pilotDelegate) FetchServerStats(ctx context.Context, servers map[raft.S
 // RemoveFailedServer is never called, because dead server cleanup is disabled.
 func (d *pilotDelegate) RemoveFailedServer(*autopilot.Server) {}
 
-// promoter decides which servers vote (DESIGN.md 8). It keeps an odd number of voters, reached by
-// back-to-back pairs, up to the replicated setting. A voter that has been unresponsive for too long
-// is replaced: a healthy replica is promoted first, and then the dead voter is demoted to a
-// replica, so the quorum never depends on more servers than before. A failure alone never demotes a
-// voter.
+// promoter decides which servers vote (DESIGN.md 8). It keeps the number of voters odd, promoting
+// replicas in back-to-back pairs, up to the replicated setting. A voter that has been unresponsive
+// for too long is replaced: a healthy replica is promoted first, and then the dead voter is demoted
+// to a replica, so the quorum never depends on more servers than before. A failure alone never
+// demotes a voter.
 //
 // A voter that an operator has removed from the mesh is replaced in the same way, but immediately,
 // and even if it is healthy.
@@ -109,16 +109,16 @@ func (p *promoter) FilterFailedServerRemovals(*autopilot.Config, *autopilot.Stat
 	return &autopilot.FailedServers{}
 }
 
-// firstStable is how long a node must be healthy to become one of the first three voters. A mesh
-// that cannot yet survive any failure gains more from additional voters than it risks from an
+// initialStableFor is how long a node must be healthy to become one of the first three voters. A
+// mesh that cannot yet survive any failure gains more from additional voters than it risks from an
 // unstable one.
-const firstStable = 2 * time.Second
+const initialStableFor = 2 * time.Second
 
 // stableFor returns how long a replica must be healthy before it may vote.
 func (p *promoter) stableFor(c *autopilot.Config, s *autopilot.State) time.Duration {
 	stable := s.ServerStabilizationTime(c)
 	if len(s.Voters) < 3 {
-		stable = min(stable, firstStable)
+		stable = min(stable, initialStableFor)
 	}
 	return stable
 }

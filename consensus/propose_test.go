@@ -131,8 +131,8 @@ func (s *faultyStore) Set(k, v []byte) error {
 
 func newFaultyStore() logstore.Backend { return &faultyStore{InmemStore: raft.NewInmemStore()} }
 
-// A node with a full disk refuses the write and hands leadership to another node. Once it has space
-// again, it catches up automatically.
+// A node with a full disk refuses the write and yields leadership to another node. Once it has
+// space again, it catches up automatically.
 func TestFullDiskStepsDownAndRecovers(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -42,8 +42,8 @@ const (
 const maxDamagedLogs = 3
 
 const (
-	quarantineAskTimeout    = 4 * time.Second        // for one answer, which requires the leader to commit an entry
-	quarantineRetryInterval = 500 * time.Millisecond // between rounds of questions
+	quarantineRPCTimeout    = 4 * time.Second        // for one response, which requires the leader to commit an entry
+	quarantineRetryInterval = 500 * time.Millisecond // between rounds of requests
 )
 
 // Quarantine moves aside the raft/ of a damaged data directory, so that on the next start the node
@@ -95,8 +95,8 @@ func (q *quarantine) run(ctx context.Context) error {
 
 // checkLocal runs the checks that need no other node.
 func (q *quarantine) checkLocal() error {
-	inside, err := filepath.Rel(filepath.Join(q.path, "raft"), q.cfg.Damage.File)
-	if err != nil || inside == ".." || strings.HasPrefix(inside, ".."+string(filepath.Separator)) {
+	relPath, err := filepath.Rel(filepath.Join(q.path, "raft"), q.cfg.Damage.File)
+	if err != nil || relPath == ".." || strings.HasPrefix(relPath, ".."+string(filepath.Separator)) {
 		return errors.New("the damaged file is outside the raft directory, and no other node has a copy")
 	}
 	if err := logstore.ReadSealed(filepath.Join(q.path, "lineage"), &q.lineage); err != nil {
@@ -124,11 +124,11 @@ func (q *quarantine) prove(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	a := transport.NewRPCClient(dialer, q.lookup)
-	defer a.Stop()
+	rpcClient := transport.NewRPCClient(dialer, q.lookup)
+	defer rpcClient.Stop()
 	lastReason := ""
 	for {
-		reason := q.round(ctx, a)
+		reason := q.round(ctx, rpcClient)
 		if reason == "" {
 			return nil
 		}
@@ -151,30 +151,30 @@ func (q *quarantine) lookup(id string) (string, bool) {
 	return addr, ok
 }
 
-// round queries every known node and collects further peer addresses from the answers. It returns
+// round queries every known node and collects further peer addresses from the responses. It returns
 // "" if the proof succeeded.
-func (q *quarantine) round(ctx context.Context, a *transport.RPCClient) (reason string) {
-	ctx, cancel := context.WithTimeout(ctx, quarantineAskTimeout)
+func (q *quarantine) round(ctx context.Context, rpcClient *transport.RPCClient) (reason string) {
+	ctx, cancel := context.WithTimeout(ctx, quarantineRPCTimeout)
 	defer cancel()
 	q.mu.Lock()
 	known := slices.Collect(maps.Keys(q.addrs))
 	q.mu.Unlock()
 	var wg sync.WaitGroup
-	proved, answered, refusal := false, 0, ""
+	proved, responded, refusal := false, 0, ""
 	for _, id := range known {
 		wg.Go(func() {
-			ans, err := ask(ctx, a, id, question{Kind: askWithout, Cluster: q.lineage.ClusterID, Without: q.lineage.NodeID})
-			if ans.Cluster != q.lineage.ClusterID {
+			resp, err := callPeer(ctx, rpcClient, id, rpcRequest{Kind: rpcWithout, Cluster: q.lineage.ClusterID, Without: q.lineage.NodeID})
+			if resp.Cluster != q.lineage.ClusterID {
 				return
 			}
 			q.mu.Lock()
 			defer q.mu.Unlock()
-			answered++
-			proved = proved || err == nil && ans.Yes
+			responded++
+			proved = proved || err == nil && resp.Yes
 			if err != nil {
 				refusal = err.Error()
 			}
-			for id, addr := range ans.Peers {
+			for id, addr := range resp.Peers {
 				if id != q.lineage.NodeID {
 					q.addrs[id] = addr
 				}
@@ -188,12 +188,12 @@ func (q *quarantine) round(ctx context.Context, a *transport.RPCClient) (reason 
 	case refusal != "":
 		return refusal
 	}
-	return fmt.Sprintf("%d other nodes in the cluster responded, but none of them is the leader", answered)
+	return fmt.Sprintf("%d other nodes in the cluster responded, but none of them is the leader", responded)
 }
 
 // leave moves raft/ aside. After a crash before the rename, the next start finds the damage and
-// asks again. After a crash following the rename, it finds no log and generates a new ID
-// (Dir.load); the retired ID is recorded in the lineage.
+// requests the proof again. After a crash following the rename, it finds no log and generates a new
+// ID (Dir.load); the retired ID is recorded in the lineage.
 func (q *quarantine) leave() error {
 	if err := q.cfg.step(stepProved); err != nil {
 		return err
@@ -214,15 +214,15 @@ func (q *quarantine) leave() error {
 	if len(kept) > 0 {
 		n = kept[len(kept)-1] + 1
 	}
-	to := damagedPath(q.path, n)
-	if err := os.Rename(filepath.Join(q.path, "raft"), to); err != nil {
+	dest := damagedPath(q.path, n)
+	if err := os.Rename(filepath.Join(q.path, "raft"), dest); err != nil {
 		return fmt.Errorf("move the damaged log aside: %w", err)
 	}
 	if err := atomicfile.SyncDir(q.path); err != nil {
 		return fmt.Errorf("move the damaged log aside: %w", err)
 	}
 	q.cfg.Logger.Warn("moved the damaged log aside: this node will rejoin as a new replica and fetch the state from the other nodes; its blobs and logs are kept",
-		"moved", to, "left-id", q.lineage.NodeID)
+		"moved", dest, "left-id", q.lineage.NodeID)
 	for len(kept) >= maxDamagedLogs {
 		if err := os.RemoveAll(damagedPath(q.path, kept[0])); err != nil {
 			q.cfg.Logger.Warn("failed to remove an old damaged log", "error", err)

@@ -27,17 +27,17 @@ func flip(t testing.TB, file, text string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	at := len(raw) / 2
+	offset := len(raw) / 2
 	if text != "" {
-		at = bytes.Index(raw, []byte(text))
+		offset = bytes.Index(raw, []byte(text))
 	}
-	if at < 0 {
+	if offset < 0 {
 		t.Fatalf("%s does not contain %q", file, text)
 	}
 	if len(raw) == 0 {
 		raw = []byte{0}
 	}
-	raw[at] ^= 1
+	raw[offset] ^= 1
 	if err := os.WriteFile(file, raw, 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -51,8 +51,8 @@ func truncateLog(t testing.TB, dir string) {
 	}
 }
 
-// damaged tries to start a node and returns the damage that the node reports.
-func (c *diskCluster) damaged(name string) *logstore.DamageError {
+// expectDamage tries to start a node and returns the damage that the node reports.
+func (c *diskCluster) expectDamage(name string) *logstore.DamageError {
 	c.t.Helper()
 	_, err := c.tryStart(name)
 	var damage *logstore.DamageError
@@ -77,9 +77,9 @@ func (c *diskCluster) awaitSavedPeers(name string) {
 var errCrash = errors.New("the process ends here")
 
 // crashAt returns a hook that simulates one crash at the named step, or none for "".
-func crashAt(at string) func(string) error {
+func crashAt(step string) func(string) error {
 	return func(name string) error {
-		if name == at {
+		if name == step {
 			return errCrash
 		}
 		return nil
@@ -130,7 +130,7 @@ func flipSnapshots(t testing.TB, dir string) {
 func checkRejoins(t *testing.T, c *diskCluster, damage func(testing.TB, string), crash string) {
 	c.write(0, 60)
 	victim, v := c.leader()
-	old := v.host.ID()
+	oldID := v.host.ID()
 	c.awaitSavedPeers(victim)
 	if c.tune != nil {
 		eventually(t, "a snapshot", time.Minute, func() bool { return v.host.Stats().SnapshotIndex > 0 })
@@ -138,20 +138,20 @@ func checkRejoins(t *testing.T, c *diskCluster, damage func(testing.TB, string),
 	c.kill(victim)
 	c.write(60, 70)
 	damage(t, c.dir(victim))
-	err := c.quarantine(victim, c.damaged(victim), 20*time.Second, crashAt(crash))
+	err := c.quarantine(victim, c.expectDamage(victim), 20*time.Second, crashAt(crash))
 	if (crash != "") != errors.Is(err, errCrash) || (crash == "" && err != nil) {
 		t.Fatal(err)
 	}
 	if crash == stepProved || crash == stepLeaving {
-		if err := c.quarantine(victim, c.damaged(victim), 20*time.Second, nil); err != nil {
+		if err := c.quarantine(victim, c.expectDamage(victim), 20*time.Second, nil); err != nil {
 			t.Fatal(err)
 		}
 	}
 	n := c.start(victim)
-	if n.host.ID() == old {
+	if n.host.ID() == oldID {
 		t.Fatal("the node kept its old ID with an empty log")
 	}
-	if diff := cmp.Diff([]string{old}, n.dir.Former()); diff != "" {
+	if diff := cmp.Diff([]string{oldID}, n.dir.Former()); diff != "" {
 		t.Fatal(diff)
 	}
 	if err := n.host.Bootstrap(); !errors.Is(err, ErrHeldState) {
@@ -167,7 +167,7 @@ func checkRejoins(t *testing.T, c *diskCluster, damage func(testing.TB, string),
 	if diff := cmp.Diff(entries(0, 80), n.machine.snapshot()); diff != "" {
 		t.Fatal(diff)
 	}
-	eventually(t, "the old ID is removed", time.Minute, func() bool { c.mu.Lock(); defer c.mu.Unlock(); return c.removed[old] })
+	eventually(t, "the old ID is removed", time.Minute, func() bool { c.mu.Lock(); defer c.mu.Unlock(); return c.removed[oldID] })
 	c.kill(victim)
 	checkDamagedLogIsRefused(t, c.dir(victim))
 }
@@ -190,35 +190,35 @@ func checkDamagedLogIsRefused(t *testing.T, dir string) {
 // A node that detects the damage while running rejoins in the same way.
 func TestDamageFoundWhileRunning(t *testing.T) {
 	t.Parallel()
-	found := make(chan error, 1)
+	fatal := make(chan error, 1)
 	c := newDiskCluster(t, 3, withDiskConfig(func(cfg *Config) {
 		cfg.Fatal = func(err error) {
 			select {
-			case found <- err:
+			case fatal <- err:
 			default:
 			}
 		}
 	}))
 	c.write(0, 10)
 	victim, v := c.leader()
-	old := v.host.ID()
+	oldID := v.host.ID()
 	c.awaitSavedPeers(victim)
 	v.host.halt(&logstore.DamageError{File: v.host.store.File(), Reason: "entry 5 does not match its checksum"})
 	var damage *logstore.DamageError
-	if err := <-found; !errors.As(err, &damage) {
+	if err := <-fatal; !errors.As(err, &damage) {
 		t.Fatal(err)
 	}
 	c.kill(victim)
 	if err := c.quarantine(victim, damage, 20*time.Second, nil); err != nil {
 		t.Fatal(err)
 	}
-	if n := c.start(victim); n.host.ID() == old {
+	if n := c.start(victim); n.host.ID() == oldID {
 		t.Fatal("the node kept its old ID with an empty log")
 	}
 	eventually(t, "three servers, excluding the old one", time.Minute, func() bool {
 		_, l := c.leader()
 		ids := l.host.voterIDs()
-		return len(ids) == 3 && !slices.Contains(ids, old)
+		return len(ids) == 3 && !slices.Contains(ids, oldID)
 	})
 }
 
@@ -235,7 +235,7 @@ func TestTwoDamagedNodesStayDown(t *testing.T) {
 		truncateLog(t, c.dir(name))
 	}
 	for _, name := range []string{"n1", "n2"} {
-		damage := c.damaged(name)
+		damage := c.expectDamage(name)
 		before := tree(t, c.dir(name))
 		err := c.quarantine(name, damage, 3*time.Second, nil)
 		if !errors.As(err, new(*logstore.DamageError)) || !strings.Contains(err.Error(), damage.File) || !strings.Contains(err.Error(), "healthy quorum without this node was found") {
@@ -244,7 +244,7 @@ func TestTwoDamagedNodesStayDown(t *testing.T) {
 		if diff := cmp.Diff(before, tree(t, c.dir(name))); diff != "" {
 			t.Fatalf("something was moved: %s", diff)
 		}
-		c.damaged(name)
+		c.expectDamage(name)
 	}
 }
 
@@ -261,7 +261,8 @@ func tree(t *testing.T, dir string) (out []string) {
 	return out
 }
 
-// All other nodes but one have changed their addresses, and that one supplies the new addresses.
+// All other nodes but one have changed their addresses, and the unchanged node supplies the new
+// addresses.
 func TestDamagedNodeFindsPeersWithNewAddresses(t *testing.T) {
 	t.Parallel()
 	c := newDiskCluster(t, 3)
@@ -272,14 +273,14 @@ func TestDamagedNodeFindsPeersWithNewAddresses(t *testing.T) {
 	c.start("n1") // on another port
 	c.write(5, 10)
 	truncateLog(t, c.dir("n2"))
-	if err := c.quarantine("n2", c.damaged("n2"), 20*time.Second, nil); err != nil {
+	if err := c.quarantine("n2", c.expectDamage("n2"), 20*time.Second, nil); err != nil {
 		t.Fatal(err)
 	}
 }
 
 func TestQuarantineIsRefused(t *testing.T) {
 	t.Parallel()
-	change := func(f func(*lineage)) func(testing.TB, string) {
+	withLineage := func(f func(*lineage)) func(testing.TB, string) {
 		return func(t testing.TB, dir string) {
 			var l lineage
 			file := filepath.Join(dir, "lineage")
@@ -293,20 +294,20 @@ func TestQuarantineIsRefused(t *testing.T) {
 			}
 		}
 	}
-	peers := change(func(*lineage) {})
+	withPeers := withLineage(func(*lineage) {})
 	for name, tc := range map[string]struct {
 		prepare func(t testing.TB, dir string)
 		file    string
 		want    string
 	}{
 		"a single node":                        {file: "raft/log.db", want: "it has no address for any other node in its cluster"},
-		"no peer answers":                      {prepare: peers, file: "raft/log.db", want: "0 other nodes in the cluster responded"},
-		"the lineage is damaged":               {prepare: peers, file: "lineage", want: "outside the raft directory"},
-		"another directory":                    {prepare: peers, file: "../elsewhere/raft/log.db", want: "outside the raft directory"},
+		"no peer answers":                      {prepare: withPeers, file: "raft/log.db", want: "0 other nodes in the cluster responded"},
+		"the lineage is damaged":               {prepare: withPeers, file: "lineage", want: "outside the raft directory"},
+		"another directory":                    {prepare: withPeers, file: "../elsewhere/raft/log.db", want: "outside the raft directory"},
 		"the lineage is also damaged":          {prepare: func(t testing.TB, dir string) { flip(t, filepath.Join(dir, "lineage"), "boot") }, file: "raft/log.db", want: "cannot read this node's identity"},
-		"node was removed":                     {prepare: change(func(l *lineage) { l.Removed = true }), file: "raft/log.db", want: "has removed node"},
-		"the node never had state":             {prepare: change(func(l *lineage) { l.Held = false }), file: "raft/identity", want: "belongs to no cluster"},
-		"the node is still creating a cluster": {prepare: change(func(l *lineage) { l.Held, l.Creating = false, true }), file: "raft/identity", want: "belongs to no cluster"},
+		"node was removed":                     {prepare: withLineage(func(l *lineage) { l.Removed = true }), file: "raft/log.db", want: "has removed node"},
+		"the node never had state":             {prepare: withLineage(func(l *lineage) { l.Held = false }), file: "raft/identity", want: "belongs to no cluster"},
+		"the node is still creating a cluster": {prepare: withLineage(func(l *lineage) { l.Held, l.Creating = false, true }), file: "raft/identity", want: "belongs to no cluster"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -355,16 +356,16 @@ func TestOnlyRecentDamagedLogsAreKept(t *testing.T) {
 }
 
 // Only a leader can prove that the cluster works without a node, and only while a majority of all
-// voters stores its commits and nothing answers as that node.
+// voters stores its commits and no process responds as that node.
 func TestProofOfAHealthyQuorum(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3)
 		c.write("one")
-		ask := func(without string) (proofs int, reasons string) {
+		requestProofs := func(without string) (proofs int, reasons string) {
 			for _, n := range c.nodes {
 				if n.up {
-					a := n.host.answer(question{Kind: askWithout, From: "x", Cluster: n.host.ClusterID(), Without: without})
+					a := n.host.handleRequest(rpcRequest{Kind: rpcWithout, From: "x", Cluster: n.host.ClusterID(), Without: without})
 					reasons += a.Err
 					if a.Yes {
 						proofs++
@@ -373,24 +374,24 @@ func TestProofOfAHealthyQuorum(t *testing.T) {
 			}
 			return proofs, reasons
 		}
-		if n, why := ask("n2"); n != 0 || !strings.Contains(why, "another process is running as node n2") {
-			t.Fatalf("while the node is running: %d proofs, %q", n, why)
+		if n, reasons := requestProofs("n2"); n != 0 || !strings.Contains(reasons, "another process is running as node n2") {
+			t.Fatalf("while the node is running: %d proofs, %q", n, reasons)
 		}
 		c.nodes[2].kill()
 		c.leader()
-		if n, why := ask("n2"); n != 1 || why != "" {
-			t.Fatalf("two of three: %d proofs, %q", n, why)
+		if n, reasons := requestProofs("n2"); n != 1 || reasons != "" {
+			t.Fatalf("two of three: %d proofs, %q", n, reasons)
 		}
 		l := c.leader()
 		c.nodes[1-slices.Index(c.nodes, l)].kill()
-		if n, why := ask("n2"); n != 0 || !strings.Contains(why, "cannot commit without") {
-			t.Fatalf("one of three: %d proofs, %q", n, why)
+		if n, reasons := requestProofs("n2"); n != 0 || !strings.Contains(reasons, "cannot commit without") {
+			t.Fatalf("one of three: %d proofs, %q", n, reasons)
 		}
 		c.nodes[2].start()
 		c.leader()
 		c.removed["gone"] = true
-		if n, why := ask("gone"); n != 0 || !strings.Contains(why, "has removed node gone") {
-			t.Fatalf("a removed node: %d proofs, %q", n, why)
+		if n, reasons := requestProofs("gone"); n != 0 || !strings.Contains(reasons, "has removed node gone") {
+			t.Fatalf("a removed node: %d proofs, %q", n, reasons)
 		}
 	})
 }

@@ -10,23 +10,23 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/transport"
 )
 
-// The kinds of questions (RPCs) that nodes send each other. All are answered without waiting,
-// except that making a promise takes one disk write and askWithout waits for a majority.
+// The kinds of RPCs that nodes send each other. All are handled without waiting, except that making
+// a promise takes one disk write and rpcWithout waits for a majority.
 const (
-	askTerm      = "term"     // is your term still T? (confirm.go)
-	askStatus    = "status"   // what are your log position and term?
-	askSeen      = "seen"     // what progress have you seen of me? (replay.go)
-	askDigest    = "digest"   // which digest did your state have at Index? (digests.go)
-	askAdopt     = "adopt"    // will you belong to this cluster?
-	askRemoved   = "removed"  // you were removed from this cluster
-	askReplaces  = "replaces" // is your cluster the successor of Cluster?
-	askIsRemoved = "struck"   // does your state record that I was removed?
-	askPromise   = "promise"  // do you promise to let From create this cluster? (bootstrap.go)
-	askGivenUp   = "givenup"  // have you permanently abandoned creating this cluster?
-	askWithout   = "without"  // do you lead a cluster that holds everything without this node? (quarantine.go)
+	rpcTerm      = "term"     // is your term still T? (confirm.go)
+	rpcStatus    = "status"   // what are your log position and term?
+	rpcSeen      = "seen"     // what progress have you seen of me? (replay.go)
+	rpcDigest    = "digest"   // which digest did your state have at Index? (digests.go)
+	rpcAdopt     = "adopt"    // will you belong to this cluster?
+	rpcRemoved   = "removed"  // you were removed from this cluster
+	rpcReplaces  = "replaces" // is your cluster the successor of Cluster?
+	rpcIsRemoved = "struck"   // does your state record that I was removed?
+	rpcPromise   = "promise"  // do you promise to let From create this cluster? (bootstrap.go)
+	rpcGivenUp   = "givenup"  // have you permanently abandoned creating this cluster?
+	rpcWithout   = "without"  // do you lead a cluster that holds everything without this node? (quarantine.go)
 )
 
-type question struct {
+type rpcRequest struct {
 	Kind    string `json:"kind"`
 	Cluster string `json:"cluster,omitempty"` // the caller's cluster, or the one to be created
 	From    string `json:"-"`                 // the calling node, from its certificate
@@ -36,7 +36,7 @@ type question struct {
 	Without string `json:"without,omitempty"` // the node ID to exclude
 }
 
-type answer struct {
+type rpcResponse struct {
 	Err     string            `json:"err,omitempty"`
 	Yes     bool              `json:"yes,omitempty"`
 	Cluster string            `json:"cluster,omitempty"`
@@ -72,35 +72,36 @@ func (e logEnd) after(o logEnd) bool {
 	return e.LastTerm > o.LastTerm || (e.LastTerm == o.LastTerm && e.LastIndex > o.LastIndex)
 }
 
-// ask sends a question to a node. If the node refuses it, ask returns both the answer and an error.
-func ask(ctx context.Context, asker *transport.RPCClient, id string, q question) (a answer, err error) {
-	if err := asker.Call(ctx, id, q, &a); err != nil {
-		return answer{}, err
+// callPeer sends a request to a node. If the node refuses it, callPeer returns both the response
+// and an error.
+func callPeer(ctx context.Context, rpcClient *transport.RPCClient, id string, req rpcRequest) (resp rpcResponse, err error) {
+	if err := rpcClient.Call(ctx, id, req, &resp); err != nil {
+		return rpcResponse{}, err
 	}
-	if a.Err != "" {
-		return a, fmt.Errorf("node %s refused the request: %s", id, a.Err)
+	if resp.Err != "" {
+		return resp, fmt.Errorf("node %s refused the request: %s", id, resp.Err)
 	}
-	return a, nil
+	return resp, nil
 }
 
-func (h *Host) ask(ctx context.Context, id string, q question) (answer, error) {
-	return ask(ctx, h.asker, id, q)
+func (h *Host) call(ctx context.Context, id string, req rpcRequest) (rpcResponse, error) {
+	return callPeer(ctx, h.rpcClient, id, req)
 }
 
-// reply answers a question from another node. A panic while handling the question affects nothing
-// else.
-func (h *Host) reply(from string, raw []byte) (any, error) {
-	var q question
-	if err := json.Unmarshal(raw, &q); err != nil {
+// serveRPC decodes and handles a request from another node. A panic in the handler affects only
+// that request.
+func (h *Host) serveRPC(from string, raw []byte) (any, error) {
+	var req rpcRequest
+	if err := json.Unmarshal(raw, &req); err != nil {
 		return nil, err
 	}
-	q.From = from
-	var a answer
-	err := state.Contain(func() error { a = h.answer(q); return nil })
-	var bug *state.Panic
-	if errors.As(err, &bug) {
-		h.cfg.Logger.Error("recovered from a panic (this is a bug); the node keeps running", "with", "the "+q.Kind+" request from node "+from, "panic", bug.Value, "stack", bug.Stack)
-		return answer{Err: "internal error: " + err.Error()}, nil
+	req.From = from
+	var resp rpcResponse
+	err := state.Recover(func() error { resp = h.handleRequest(req); return nil })
+	var panicErr *state.Panic
+	if errors.As(err, &panicErr) {
+		h.cfg.Logger.Error("recovered from a panic (this is a bug); the node keeps running", "while_handling", "the "+req.Kind+" request from node "+from, "panic", panicErr.Value, "stack", panicErr.Stack)
+		return rpcResponse{Err: "internal error: " + err.Error()}, nil
 	}
-	return a, nil
+	return resp, nil
 }

@@ -29,7 +29,7 @@ func newRaftLogger(base hclog.Logger) raftLogger { return raftLogger{base, new(s
 var electionMessages = []string{"failed to make requestVote RPC", "Election timeout reached, restarting election"}
 
 // unreachableMessages are the messages that Raft repeats several times a second about a peer that
-// is down. One per unreachableEvery is enough, and none is logged while the peer may only be
+// is down. One is logged per unreachableLogInterval, and none while the peer may only be
 // restarting.
 var unreachableMessages = []string{"failed to heartbeat to", "failed to appendEntries to"}
 
@@ -48,9 +48,9 @@ func disconnected(arg any) bool {
 	return ok && (errors.Is(err, net.ErrClosed) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET))
 }
 
-const unreachableFirst, unreachableEvery = 10 * time.Second, time.Minute
+const unreachableLogDelay, unreachableLogInterval = 10 * time.Second, time.Minute
 
-// outage records when a peer last failed to answer, and when that is next to be logged.
+// outage records when a peer last failed to respond, and when the next message about it is due.
 type outage struct{ seen, next time.Time }
 
 func (l raftLogger) Error(msg string, args ...any) { l.Log(hclog.Error, msg, args...) }
@@ -69,14 +69,14 @@ func (l raftLogger) Log(level hclog.Level, msg string, args ...any) {
 // logged now.
 func (l raftLogger) suppress(msg string, args []any) bool {
 	key, now := msg+" "+fmt.Sprint(args[:min(len(args), 2)]...), time.Now()
-	known, _ := l.outages.Load(key)
-	o, _ := known.(outage)
-	if now.Sub(o.seen) > unreachableEvery {
-		o.next = now.Add(unreachableFirst)
+	stored, _ := l.outages.Load(key)
+	o, _ := stored.(outage)
+	if now.Sub(o.seen) > unreachableLogInterval {
+		o.next = now.Add(unreachableLogDelay)
 	}
 	due := !now.Before(o.next)
 	if due {
-		o.next = now.Add(unreachableEvery)
+		o.next = now.Add(unreachableLogInterval)
 	}
 	o.seen = now
 	l.outages.Store(key, o)

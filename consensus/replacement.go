@@ -7,54 +7,54 @@ import (
 )
 
 // A node with a damaged log rejoins with a new ID (quarantine.go), and the old ID would remain a
-// voter that never answers. Each status therefore lists the node's previous IDs, and the leader
+// voter that never responds. Each status therefore lists the node's previous IDs, and the leader
 // removes them. Because the leader polls the status, the list cannot get lost, and every new leader
 // receives it.
 
-// handleReplies processes one round of replies. A nil status means that the server did not answer.
+// handleReplies processes one round of replies. A nil status means that the server did not respond.
 func (m *membership) handleReplies(ctx context.Context, replies map[string]*status) {
 	m.recordReplies(replies)
 	servers := m.h.Servers()
-	for _, by := range slices.Sorted(maps.Keys(replies)) {
-		st := replies[by]
-		if st == nil || !slices.ContainsFunc(servers, func(s Server) bool { return s.ID == by }) {
+	for _, replacement := range slices.Sorted(maps.Keys(replies)) {
+		st := replies[replacement]
+		if st == nil || !slices.ContainsFunc(servers, func(s Server) bool { return s.ID == replacement }) {
 			continue
 		}
 		for _, old := range st.Former {
-			if m.isReplaced(ctx, old, by, replies) {
-				m.h.cfg.ReplaceID(old, by)
+			if m.isReplaced(ctx, old, replacement, replies) {
+				m.h.cfg.ReplaceID(old, replacement)
 			}
 		}
 	}
 }
 
-// recordReplies records which servers have answered.
+// recordReplies records which servers have responded.
 func (m *membership) recordReplies(replies map[string]*status) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.heard == nil {
-		m.heard = map[string]bool{}
+	if m.responded == nil {
+		m.responded = map[string]bool{}
 	}
 	for id, st := range replies {
-		m.heard[id] = m.heard[id] || st != nil
+		m.responded[id] = m.responded[id] || st != nil
 	}
 }
 
-// isReplaced reports whether the leader may accept by as the replacement for old: both IDs belong
-// to nodes with the same name, and no node answers under the old ID.
-func (m *membership) isReplaced(ctx context.Context, old, by string, replies map[string]*status) bool {
-	if old == m.h.id || old == by || m.h.cfg.Removed(old) || !m.h.cfg.SameNode(old, by) {
+// isReplaced reports whether the leader may accept replacement in place of old: both IDs belong to
+// nodes with the same name, and no node responds under the old ID.
+func (m *membership) isReplaced(ctx context.Context, old, replacement string, replies map[string]*status) bool {
+	if old == m.h.id || old == replacement || m.h.cfg.Removed(old) || !m.h.cfg.SameNode(old, replacement) {
 		return false
 	}
-	st, asked := replies[old]
-	if !asked { // gossip does not report it
-		a, err := m.h.ask(ctx, old, question{Kind: askStatus, Cluster: m.h.ClusterID()})
+	st, queried := replies[old]
+	if !queried { // gossip does not report it
+		resp, err := m.h.call(ctx, old, rpcRequest{Kind: rpcStatus, Cluster: m.h.ClusterID()})
 		if err == nil {
-			st = a.Status
+			st = resp.Status
 		}
 	}
 	if st != nil {
-		m.h.cfg.Logger.Error("a node reports that it retired an ID under which another node is still responding: one of them is running on a copied data directory", "node", by, "id", old)
+		m.h.cfg.Logger.Error("a node reports that it retired an ID under which another node is still responding: one of them is running on a copied data directory", "node", replacement, "id", old)
 	}
 	return st == nil
 }

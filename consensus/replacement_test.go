@@ -12,8 +12,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// replacement adds a node that claims the given former IDs.
-func (c *testCluster) replacement(name string, former ...string) *testNode {
+// addReplacement adds a node that claims the given former IDs.
+func (c *testCluster) addReplacement(name string, former ...string) *testNode {
 	n := c.add(name)
 	n.dir.lineage.Former = former
 	n.start()
@@ -22,9 +22,9 @@ func (c *testCluster) replacement(name string, former ...string) *testNode {
 
 // watchVoters fails the test if the number of voters drops below minimum before stop is called.
 func (c *testCluster) watchVoters(minimum int) (stop func()) {
-	done, ended := make(chan struct{}), make(chan struct{})
+	done, stopped := make(chan struct{}), make(chan struct{})
 	go func() {
-		defer close(ended)
+		defer close(stopped)
 		for {
 			c.mu.Lock()
 			nodes := slices.Clone(c.nodes)
@@ -41,7 +41,7 @@ func (c *testCluster) watchVoters(minimum int) (stop func()) {
 			}
 		}
 	}()
-	return func() { close(done); <-ended }
+	return func() { close(done); <-stopped }
 }
 
 func (c *testCluster) serverNames() (ids []string) {
@@ -68,7 +68,7 @@ func TestAbandonedVoterIsReplacedAndRemoved(t *testing.T) {
 		defer c.watchVoters(2)()
 		old := c.nodes[2]
 		old.kill()
-		c.replacement("n3", "n2")
+		c.addReplacement("n3", "n2")
 		eventually(t, "the replacement has taken over", time.Minute, func() bool {
 			return slices.Equal(c.serverNames(), []string{"n0", "n1", "n3"}) && c.voterCount() == 3 && c.isRemoved("n2")
 		})
@@ -106,7 +106,7 @@ func TestFalseClaimsAreIgnored(t *testing.T) {
 				if tc.kill {
 					c.nodes[2].kill()
 				}
-				c.replacement("n3", tc.former(c)...)
+				c.addReplacement("n3", tc.former(c)...)
 				time.Sleep(40 * time.Second)
 				if diff := cmp.Diff([]string{"n0", "n1", "n2"}, c.voterNames()); diff != "" {
 					t.Fatal(diff)
@@ -128,11 +128,11 @@ func TestClaimOnNodeMissingFromGossipIsIgnored(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, voters(3))
 		c.mu.Lock()
-		for _, of := range []string{"n0", "n1", "n3"} {
-			c.hidden[[2]string{of, "n2"}] = true
+		for _, observer := range []string{"n0", "n1", "n3"} {
+			c.hidden[[2]string{observer, "n2"}] = true
 		}
 		c.mu.Unlock()
-		c.replacement("n3", "n2")
+		c.addReplacement("n3", "n2")
 		time.Sleep(40 * time.Second)
 		if diff := cmp.Diff([]string{"n0", "n1", "n2"}, c.voterNames()); diff != "" || len(c.removed) > 0 {
 			t.Fatal(diff, c.removed)
@@ -157,30 +157,30 @@ func churnIdentities(t *testing.T, rng *rand.Rand) {
 	c := newCluster(t, 3, voters(3), withConfig(func(cfg *Config) { cfg.StableFor = 3 * time.Second }))
 	defer c.watchVoters(2)()
 	var want []string
-	put := func() {
+	writeNext := func() {
 		want = append(want, fmt.Sprint("w", len(want)))
 		c.write(want[len(want)-1])
 	}
 	alive := slices.Clone(c.nodes)
 	for i := range 4 {
-		put()
+		writeNext()
 		k := rng.Intn(len(alive))
 		old := alive[k]
 		old.kill()
-		put()
-		alive[k] = c.replacement(fmt.Sprint("h", i), append(slices.Clone(old.dir.lineage.Former), old.name)...)
+		writeNext()
+		alive[k] = c.addReplacement(fmt.Sprint("h", i), append(slices.Clone(old.dir.lineage.Former), old.name)...)
 		for range rng.Intn(5) { // kill the leader during the replacement
 			time.Sleep(time.Duration(rng.Intn(2000)) * time.Millisecond)
 			l := c.leader()
 			l.kill()
 			l.start()
 		}
-		put()
+		writeNext()
 		eventually(t, "the replacement is a voter and the old ID is removed", 2*time.Minute, func() bool {
 			return c.voterCount() == 3 && len(c.serverNames()) == 3 && c.isRemoved(old.name)
 		})
 	}
-	put()
+	writeNext()
 	for _, n := range alive {
 		eventually(t, "all nodes have caught up", time.Minute, func() bool { return n.machine.Index() == uint64(len(want)) })
 		if diff := cmp.Diff(want, n.machine.snapshot()); diff != "" {

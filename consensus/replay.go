@@ -30,15 +30,15 @@ func (h *Host) claimLog() error {
 	if err != nil && err.Error() != "not found" {
 		return err
 	}
-	first := h.seen.of(h.id) == progress{}
+	isNew := h.seen.of(h.id) == progress{}
 	switch {
-	case string(owner) == h.id, first && len(owner) == 0:
+	case string(owner) == h.id, isNew && len(owner) == 0:
 	case len(owner) == 0:
 		return &logstore.DamageError{File: h.store.File(), Reason: "it was recreated and is not this node's original log"}
 	default:
 		return &logstore.DamageError{File: h.store.File(), Reason: fmt.Sprintf("it is the log of node %s, not %s", owner, h.id)}
 	}
-	if first {
+	if isNew {
 		// Write the owner first: once this boot is recorded outside the log, a log without an owner
 		// counts as recreated.
 		err := h.store.Set(keyNode, []byte(h.id))
@@ -106,13 +106,13 @@ func (h *Host) recordBoot() error {
 	return h.seen.record(map[string]progress{h.id: {Boot: boot}}, true)
 }
 
-// replayGrace is how long a starting node waits for further voters to answer, once enough have
-// answered for it to decide anything at all.
+// replayGrace is how long a starting node waits for further voters to respond, once enough have
+// responded to form a quorum with it.
 const replayGrace = time.Second
 
 // becomeActive lets this node vote. It does so immediately if the node has no log or is the only
-// voter, and otherwise once the other voters have reported the progress they observed for it and
-// its log lacks none of that.
+// voter. Otherwise it waits until the other voters have reported the progress that they observed
+// for this node, and its log is known to contain all of that progress.
 func (h *Host) becomeActive() {
 	if h.raft.LastIndex() > 0 && len(h.otherVoters()) > 0 && (!h.passReplayCheck() || !h.checkSuccessor()) {
 		return
@@ -125,33 +125,33 @@ func (h *Host) becomeActive() {
 }
 
 // passReplayCheck queries the peers until this node's log is known to be complete. It returns false
-// if the host stops first, or halts because the log lacks something. Answers from a majority of the
-// other voters are enough. After replayGrace, it is enough that the answering voters form a quorum
-// together with this node. With fewer, its vote decides nothing, so waiting costs no availability,
-// and two of three nodes can start without the third.
+// if the host stops first, or halts because the log is missing data. Responses from a majority of
+// the other voters are enough. After replayGrace, it is enough that the responding voters form a
+// quorum together with this node. With fewer, this node's vote decides nothing, so waiting costs no
+// availability, and two of three nodes can start without the third.
 func (h *Host) passReplayCheck() bool {
-	replies := replyCount{self: h.id, voters: h.voterIDs(), at: h.initialProgress.logEnd, from: map[string]bool{}}
-	var quorumSince time.Time // when enough voters for a quorum had answered
+	replies := replyCount{self: h.id, voters: h.voterIDs(), end: h.initialProgress.logEnd, responded: map[string]bool{}}
+	var quorumSince time.Time // when enough voters for a quorum had responded
 	ticker := time.NewTicker(h.cfg.scaled(tick) / 10)
 	defer ticker.Stop()
 	for {
-		for id, a := range h.askAll(h.replayPeers(), question{Kind: askSeen}) {
-			if h.initialProgress.lacks(a.Seen) != "" {
-				h.rejectLog(id, a.Seen)
+		for id, resp := range h.callAll(h.replayPeers(), rpcRequest{Kind: rpcSeen}) {
+			if h.initialProgress.lacks(resp.Seen) != "" {
+				h.rejectLog(id, resp.Seen)
 				return false
 			}
-			replies.add(id, a)
+			replies.add(id, resp)
 		}
-		answered, others := replies.count()
-		if answered > others/2 {
+		responded, others := replies.count()
+		if responded > others/2 {
 			return true
 		}
-		if quorum := (others+1)/2 + 1; answered >= max(1, quorum-1) {
+		if quorum := (others+1)/2 + 1; responded >= max(1, quorum-1) {
 			if quorumSince.IsZero() {
 				quorumSince = time.Now()
 			}
 			if time.Since(quorumSince) >= h.cfg.scaled(replayGrace) {
-				h.cfg.Logger.Warn("participating although not all voters have reported the progress they observed for this node", "heard", answered, "of", others)
+				h.cfg.Logger.Warn("participating although not all voters have reported the progress they observed for this node", "heard", responded, "of", others)
 				return true
 			}
 		}
@@ -165,7 +165,7 @@ func (h *Host) passReplayCheck() bool {
 
 // rejectLog halts a node whose log is behind the progress that a peer observed for it. It first
 // saves that progress as the node's own record, so the next start does not depend on which peers
-// answer.
+// respond.
 func (h *Host) rejectLog(peer string, seen progress) {
 	h.cfg.Logger.Error("another node observed more progress than this node's log contains: the log was restored from a copy, or the disk lost data", "node", peer)
 	if err := h.seen.record(map[string]progress{h.id: seen}, true); err != nil {
@@ -186,58 +186,58 @@ func (h *Host) replayPeers() []string {
 	return ids
 }
 
-// replyCount counts the voters that have answered. The most up-to-date log among the answers
+// replyCount counts the voters that have responded. The most up-to-date log among the responses
 // determines which servers are voters.
 type replyCount struct {
-	self   string
-	voters []string
-	at     logEnd // end of the log that voters came from
-	from   map[string]bool
+	self      string
+	voters    []string
+	end       logEnd // end of the log from which voters was taken
+	responded map[string]bool
 }
 
-func (c *replyCount) add(id string, a answer) {
-	c.from[id] = true
-	if a.Status != nil && len(a.Voters) > 0 && a.Status.after(c.at) {
-		c.voters, c.at = a.Voters, a.Status.logEnd
+func (c *replyCount) add(id string, resp rpcResponse) {
+	c.responded[id] = true
+	if resp.Status != nil && len(resp.Voters) > 0 && resp.Status.after(c.end) {
+		c.voters, c.end = resp.Voters, resp.Status.logEnd
 	}
 }
 
-// count returns how many of the other voters have answered, and how many there are.
-func (c *replyCount) count() (answered, others int) {
+// count returns how many of the other voters have responded, and how many there are.
+func (c *replyCount) count() (responded, others int) {
 	for _, id := range c.voters {
 		if id == c.self {
 			continue
 		}
 		others++
-		if c.from[id] {
-			answered++
+		if c.responded[id] {
+			responded++
 		}
 	}
-	return answered, others
+	return responded, others
 }
 
 func (h *Host) otherVoters() []string {
 	return slices.DeleteFunc(h.voterIDs(), func(id string) bool { return id == h.id })
 }
 
-// askAll queries servers concurrently for one tick and returns the answers of those that belong to
-// the cluster. An older server that does not support the question counts as having answered.
-func (h *Host) askAll(ids []string, q question) map[string]answer {
-	q.Cluster = h.ClusterID()
+// callAll queries servers concurrently for one tick and returns the responses of those that belong
+// to the cluster. An older server that does not support the request counts as having responded.
+func (h *Host) callAll(ids []string, req rpcRequest) map[string]rpcResponse {
+	req.Cluster = h.ClusterID()
 	ctx, cancel := context.WithTimeout(h.ctx, h.cfg.scaled(tick))
 	defer cancel()
 	var mu sync.Mutex
 	var wg sync.WaitGroup
-	out := map[string]answer{}
+	out := map[string]rpcResponse{}
 	for _, id := range ids {
 		wg.Go(func() {
-			a, err := h.ask(ctx, id, q)
-			if older := strings.HasPrefix(a.Err, unknownQuestion); (err != nil && !older) || a.Cluster != q.Cluster {
+			resp, err := h.call(ctx, id, req)
+			if unsupported := strings.HasPrefix(resp.Err, unknownKindPrefix); (err != nil && !unsupported) || resp.Cluster != req.Cluster {
 				return
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			out[id] = a
+			out[id] = resp
 		})
 	}
 	wg.Wait()

@@ -20,7 +20,7 @@ func TestLacks(t *testing.T) {
 	t.Parallel()
 	log := progress{Boot: "b2", Term: 5, logEnd: logEnd{LastTerm: 4, LastIndex: 100}}
 	for _, c := range []struct {
-		what string
+		name string
 		log  progress
 		seen progress
 		want string // a substring; "" if nothing is missing
@@ -35,7 +35,7 @@ func TestLacks(t *testing.T) {
 		{"an entry from a later term", log, progress{Boot: "b2", Term: 5, logEnd: logEnd{LastTerm: 5, LastIndex: 99}}, "reached entry 99 of term 5"},
 	} {
 		if got := c.log.lacks(c.seen); (c.want == "") != (got == "") || !strings.Contains(got, c.want) {
-			t.Errorf("%s: %q, want %q", c.what, got, c.want)
+			t.Errorf("%s: %q, want %q", c.name, got, c.want)
 		}
 	}
 }
@@ -60,31 +60,31 @@ func TestProgressTable(t *testing.T) {
 				t.Fatal(diff)
 			}
 		}
-		at := func(boot string, term, lastTerm, lastIndex uint64) progress {
+		progressAt := func(boot string, term, lastTerm, lastIndex uint64) progress {
 			return progress{Boot: boot, Term: term, logEnd: logEnd{LastTerm: lastTerm, LastIndex: lastIndex}}
 		}
-		first, longer, longest := at("b1", 2, 2, 9), at("b1", 2, 2, 12), at("b1", 3, 2, 14)
+		first, longer, longest := progressAt("b1", 2, 2, 9), progressAt("b1", 2, 2, 12), progressAt("b1", 3, 2, 14)
 		step(first, first, first, false)
-		step(at("b0", 1, 1, 99), first, first, false)
+		step(progressAt("b0", 1, 1, 99), first, first, false)
 		step(longer, longer, first, false)
 		time.Sleep(progressSaveInterval)
-		step(at("b1", 2, 2, 11), longer, longer, false)
-		step(at("b1", 3, 2, 12), at("b1", 3, 2, 12), at("b1", 3, 2, 12), false)
+		step(progressAt("b1", 2, 2, 11), longer, longer, false)
+		step(progressAt("b1", 3, 2, 12), progressAt("b1", 3, 2, 12), progressAt("b1", 3, 2, 12), false)
 		step(longest, longest, longest, true)
 		table.forget([]string{"y"})
 		step(progress{}, progress{}, progress{}, false)
 	})
 }
 
-// rolledBack creates a three-node cluster with 30 entries. n2's directory has only the first ten,
-// because it was restored from a copy after n1 had recorded its later progress. All nodes are down.
-// It returns n2's ID and a channel that receives the errors of nodes that halt.
-func rolledBack(t *testing.T) (c *diskCluster, old string, halts chan error) {
+// newRolledBackCluster creates a three-node cluster with 30 entries. n2's directory has only the
+// first ten, because it was restored from a copy after n1 had recorded its later progress. All
+// nodes are down. It returns n2's ID and a channel that receives the errors of nodes that halt.
+func newRolledBackCluster(t *testing.T) (c *diskCluster, oldID string, halts chan error) {
 	halts = make(chan error, 3)
 	c = newDiskCluster(t, 3, withDiskConfig(func(cfg *Config) { cfg.Fatal = func(err error) { halts <- err } }))
 	t.Cleanup(c.stop)
 	c.write(0, 10)
-	old = c.nodes["n2"].host.ID()
+	oldID = c.nodes["n2"].host.ID()
 	c.awaitSavedPeers("n2")
 	c.kill("n2")
 	copied := filepath.Join(c.root, "copy")
@@ -93,7 +93,7 @@ func rolledBack(t *testing.T) (c *diskCluster, old string, halts chan error) {
 	}
 	boot := c.start("n2").dir.Identity().Boot
 	eventually(t, "n1 records the new boot ID of n2", time.Minute, func() bool {
-		return c.nodes["n1"].dir.current().Seen[old].Boot == boot
+		return c.nodes["n1"].dir.current().Seen[oldID].Boot == boot
 	})
 	c.kill("n1")
 	c.write(10, 30)
@@ -102,7 +102,7 @@ func rolledBack(t *testing.T) (c *diskCluster, old string, halts chan error) {
 	if err := errors.Join(os.RemoveAll(c.dir("n2")), os.Rename(copied, c.dir("n2"))); err != nil {
 		t.Fatal(err)
 	}
-	return c, old, halts
+	return c, oldID, halts
 }
 
 // awaitDamage waits for a node to halt because its log is older than its recorded progress.
@@ -124,13 +124,13 @@ func awaitDamage(t *testing.T, halts chan error) *logstore.DamageError {
 // majority had stored.
 func TestRolledBackVoterDoesNotParticipate(t *testing.T) {
 	t.Parallel()
-	c, old, halts := rolledBack(t)
+	c, oldID, halts := newRolledBackCluster(t)
 	c.start("n1")
 	c.start("n2")
 	damage := awaitDamage(t, halts)
 	c.kill("n2")
-	if again := c.damaged("n2"); again.Reason != damage.Reason { // no peer is asked again
-		t.Fatalf("damage reported at the next start: %v", again)
+	if reported := c.expectDamage("n2"); reported.Reason != damage.Reason { // no peer is queried again
+		t.Fatalf("damage reported at the next start: %v", reported)
 	}
 	c.start("n0")
 	c.write(30, 40)
@@ -138,7 +138,7 @@ func TestRolledBackVoterDoesNotParticipate(t *testing.T) {
 		t.Fatal(err)
 	}
 	n := c.start("n2")
-	if n.host.ID() == old {
+	if n.host.ID() == oldID {
 		t.Fatal("the old ID was reused")
 	}
 	for _, n := range c.nodes {
@@ -149,8 +149,8 @@ func TestRolledBackVoterDoesNotParticipate(t *testing.T) {
 	}
 }
 
-// With one of three voters gone, the other two restart and become active together. Until then the
-// first neither requests nor grants votes.
+// With one of three voters permanently down, the other two restart and become active together.
+// Until both are running, the first neither requests nor grants votes.
 func TestTwoOfThreeBecomeActive(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -217,16 +217,16 @@ func TestPassiveVoterConfirmsNothing(t *testing.T) {
 		c.kill(name)
 	}
 	n := c.start("n0")
-	for _, kind := range []string{askTerm, askWithout} {
-		a := n.host.answer(question{Kind: kind, From: "x", Cluster: n.host.ClusterID(), Term: n.host.raft.CurrentTerm()})
+	for _, kind := range []string{rpcTerm, rpcWithout} {
+		a := n.host.handleRequest(rpcRequest{Kind: kind, From: "x", Cluster: n.host.ClusterID(), Term: n.host.raft.CurrentTerm()})
 		if a.Yes || a.Err != "" {
 			t.Errorf("%s: %+v", kind, a)
 		}
 	}
 }
 
-// However long a voter waits for the others to respond, it does not accumulate connections from the
-// one that is up.
+// However long a voter waits for the other voters to respond, it does not accumulate connections
+// from the one voter that is running.
 func TestPassiveVoterKeepsFewConnections(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

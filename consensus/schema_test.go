@@ -48,9 +48,9 @@ func TestOlderBuildStopsWithoutDamage(t *testing.T) {
 		small(c)
 		c.Machine, c.Fatal = &olderMachine{listMachine: &listMachine{}}, func(err error) { halted <- err }
 	})
-	var old *state.TooOld
+	var tooOld *state.TooOld
 	var damage *logstore.DamageError
-	if !errors.As(err, &old) || errors.As(err, &damage) {
+	if !errors.As(err, &tooOld) || errors.As(err, &damage) {
 		t.Fatalf("start returned %v", err)
 	}
 	<-halted

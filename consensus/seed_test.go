@@ -48,7 +48,7 @@ type noState struct{}
 
 func (noState) WriteTo(io.Writer) (int64, error) { return 0, errors.New("no state") }
 
-// If the state cannot be written, nothing is left that could be mistaken for a state.
+// If the state cannot be written, nothing is left behind that could be mistaken for valid state.
 func TestSeedingWithoutAStateFails(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

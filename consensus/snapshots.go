@@ -20,7 +20,7 @@ func (h *Host) takeSnapshots() {
 	for {
 		select {
 		case <-ticker.C:
-			if h.fsm.since.Load() >= max(h.cfg.SnapshotBytes, h.fsm.size.Load()/4) {
+			if h.fsm.bytesSinceSnapshot.Load() >= max(h.cfg.SnapshotBytes, h.fsm.size.Load()/4) {
 				h.snapshot()
 			}
 		case <-h.ctx.Done():
@@ -32,7 +32,7 @@ func (h *Host) takeSnapshots() {
 // lastSnapshot takes a final snapshot, so that the next start need not replay the entries since the
 // previous one. It is skipped if there are only a few.
 func (h *Host) lastSnapshot() {
-	if h.fsm.since.Load() >= h.cfg.SnapshotBytes/16 {
+	if h.fsm.bytesSinceSnapshot.Load() >= h.cfg.SnapshotBytes/16 {
 		h.snapshot()
 	}
 }

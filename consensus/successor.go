@@ -53,11 +53,11 @@ func (o *Offline) Succeed(state io.WriterTo) (oldDir string, err error) {
 // installSuccessor replaces the old raft/ with the successor's. It is idempotent.
 func installSuccessor(path, oldDir string) error {
 	staged, target := filepath.Join(path, successorDir, "raft"), filepath.Join(path, "raft")
-	if _, err := os.Stat(staged); missing(err) {
+	if _, err := os.Stat(staged); isNotExist(err) {
 		return nil
 	}
 	err := os.Rename(target, filepath.Join(oldDir, "raft"))
-	if err == nil || missing(err) {
+	if err == nil || isNotExist(err) {
 		err = os.Rename(staged, target)
 	}
 	if err == nil {
@@ -91,7 +91,7 @@ func GiveUp(path string, logger hclog.Logger) (oldDir string, err error) {
 	if oldDir, err = makeReplacedDir(path); err != nil {
 		return "", fmt.Errorf("create a directory for the old state: %w", err)
 	}
-	if err := os.Rename(filepath.Join(path, "raft"), filepath.Join(oldDir, "raft")); err != nil && !missing(err) {
+	if err := os.Rename(filepath.Join(path, "raft"), filepath.Join(oldDir, "raft")); err != nil && !isNotExist(err) {
 		return "", fmt.Errorf("move the old state aside: %w", err)
 	}
 	next := lineage{Held: true, Former: append(slices.Clone(o.lineage.Former), o.lineage.NodeID)}
@@ -104,16 +104,16 @@ func GiveUp(path string, logger hclog.Logger) (oldDir string, err error) {
 // was already running may belong to a majority that was merely unreachable, so it continues and
 // logs an error.
 func (h *Host) checkSuccessor() bool {
-	mine := h.ClusterID()
+	localCluster := h.ClusterID()
 	for _, m := range h.cfg.Members() {
-		if m.ID == h.id || mine == "" || m.ClusterID == "" || m.ClusterID == mine {
+		if m.ID == h.id || localCluster == "" || m.ClusterID == "" || m.ClusterID == localCluster {
 			continue
 		}
-		if a, err := h.askOnce(m.ID, question{Kind: askReplaces, Cluster: mine}); err != nil || !a.Yes {
+		if resp, err := h.callOnce(m.ID, rpcRequest{Kind: rpcReplaces, Cluster: localCluster}); err != nil || !resp.Yes {
 			continue
 		}
 		if h.cfg.Dir.Identity().Boot > m.ClusterID { // both IDs begin with their creation time
-			h.halt(&ReplacedError{Cluster: mine, Successor: m.ClusterID, Dir: h.cfg.Dir.Path()})
+			h.halt(&ReplacedError{Cluster: localCluster, Successor: m.ClusterID, Dir: h.cfg.Dir.Path()})
 			return false
 		}
 		if !h.successorLogged.Swap(true) {

@@ -27,11 +27,11 @@ func TestSurvivorContinuesAsSuccessor(t *testing.T) {
 	c.write(50, 70)
 	want = append(want, entries(50, 70)...)
 	survivor, leader := c.leader()
-	old := leader.host.ClusterID()
+	oldClusterID := leader.host.ClusterID()
 	if _, err := OpenOffline(c.dir(survivor), &listMachine{}, hclog.NewNullLogger()); err == nil || !strings.Contains(err.Error(), "in use by another process") {
 		t.Errorf("the directory of a running node was opened: %v", err)
 	}
-	later := map[string]string{"n0": "n1", "n1": "n2", "n2": "n0"}[survivor]
+	returning := map[string]string{"n0": "n1", "n1": "n2", "n2": "n0"}[survivor]
 	c.stop()
 
 	machine := &listMachine{}
@@ -43,36 +43,36 @@ func TestSurvivorContinuesAsSuccessor(t *testing.T) {
 	if diff := cmp.Diff(want, machine.snapshot()); diff != "" {
 		t.Fatal(diff)
 	}
-	if o.ClusterID != old || o.LastIndex == 0 || o.Damage != "" || len(o.Voters) == 0 {
+	if o.ClusterID != oldClusterID || o.LastIndex == 0 || o.Damage != "" || len(o.Voters) == 0 {
 		t.Errorf("OpenOffline returned %+v", o)
 	}
-	kept, err := o.Succeed(machine.Freeze())
+	archivedDir, err := o.Succeed(machine.Freeze())
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := os.Stat(filepath.Join(kept, "raft", "log.db")); err != nil {
+	if _, err := os.Stat(filepath.Join(archivedDir, "raft", "log.db")); err != nil {
 		t.Error("the old log was not kept:", err)
 	}
 	o.Close()
 
 	successor := c.start(survivor)
 	successor.awaitLeadership(t)
-	if id := successor.host.ClusterID(); id == old {
+	if id := successor.host.ClusterID(); id == oldClusterID {
 		t.Error("the successor has the old cluster's ID")
 	}
 	halted := make(chan error, 1)
 	c.tune = func(cfg *Config) { cfg.Fatal = func(err error) { halted <- err } }
-	c.start(later) // with its old data
+	c.start(returning) // with its old data
 	var replaced *ReplacedError
 	if err := <-halted; !errors.As(err, &replaced) {
 		t.Errorf("a node of the old mesh stopped because of %v", err)
 	}
-	c.kill(later)
+	c.kill(returning)
 	c.tune = nil
-	if _, err := GiveUp(c.dir(later), hclog.NewNullLogger()); err != nil {
+	if _, err := GiveUp(c.dir(returning), hclog.NewNullLogger()); err != nil {
 		t.Fatal(err)
 	}
-	joined := c.start(later)
+	joined := c.start(returning)
 	if err := joined.host.Bootstrap(); err == nil {
 		t.Error("a node that discarded its state created a cluster")
 	}
@@ -85,8 +85,8 @@ func TestSurvivorContinuesAsSuccessor(t *testing.T) {
 func TestInterruptedSuccessionCompletesAtNextStart(t *testing.T) {
 	t.Parallel()
 	c := newDiskCluster(t, 0)
-	for _, where := range []string{"before the old log was moved", "before the new one was"} {
-		dir := c.dir(where)
+	for _, crashPoint := range []string{"before the old log was moved", "before the new one was"} {
+		dir := c.dir(crashPoint)
 		if err := Seed(dir, frozenList(entries(0, 5)), hclog.NewNullLogger()); err != nil {
 			t.Fatal(err)
 		}
@@ -95,29 +95,29 @@ func TestInterruptedSuccessionCompletesAtNextStart(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		kept, err := o.Succeed(machine.Freeze())
+		archivedDir, err := o.Succeed(machine.Freeze())
 		if err != nil {
 			t.Fatal(err)
 		}
 		o.Close()
-		made := filepath.Join(dir, successorDir)
-		if err := os.Mkdir(made, 0o700); err != nil {
+		stagingDir := filepath.Join(dir, successorDir)
+		if err := os.Mkdir(stagingDir, 0o700); err != nil {
 			t.Fatal(err)
 		}
-		if err := os.Rename(filepath.Join(dir, "raft"), filepath.Join(made, "raft")); err != nil {
+		if err := os.Rename(filepath.Join(dir, "raft"), filepath.Join(stagingDir, "raft")); err != nil {
 			t.Fatal(err)
 		}
-		if where == "before the old log was moved" {
-			if err := os.Rename(filepath.Join(kept, "raft"), filepath.Join(dir, "raft")); err != nil {
+		if crashPoint == "before the old log was moved" {
+			if err := os.Rename(filepath.Join(archivedDir, "raft"), filepath.Join(dir, "raft")); err != nil {
 				t.Fatal(err)
 			}
 		}
-		n := c.start(where)
+		n := c.start(crashPoint)
 		n.awaitLeadership(t)
 		if diff := cmp.Diff(entries(0, 5), n.machine.snapshot()); diff != "" {
-			t.Errorf("%s: %s", where, diff)
+			t.Errorf("%s: %s", crashPoint, diff)
 		}
-		c.kill(where)
+		c.kill(crashPoint)
 	}
 }
 

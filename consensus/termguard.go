@@ -16,9 +16,9 @@ const maxTermJump = 1 << 32
 // such a term, and one at the end of the range wraps around to 0 with the next election.
 type termGuard struct {
 	*raft.NetworkTransport
-	term  atomic.Uint64 // the last known term
-	led   atomic.Uint64 // the latest term in which another leader sent entries or a heartbeat
-	calls chan raft.RPC
+	term       atomic.Uint64 // the last known term
+	leaderTerm atomic.Uint64 // the latest term in which another leader sent entries or a heartbeat
+	calls      chan raft.RPC
 }
 
 var _ raft.WithPreVote = (*termGuard)(nil)
@@ -78,7 +78,7 @@ func (g *termGuard) refuses(rpc raft.RPC) bool {
 	}
 	g.term.CompareAndSwap(last, max(last, term))
 	if _, fromLeader := rpc.Command.(*raft.AppendEntriesRequest); fromLeader {
-		for led := g.led.Load(); led < term && !g.led.CompareAndSwap(led, term); led = g.led.Load() {
+		for previous := g.leaderTerm.Load(); previous < term && !g.leaderTerm.CompareAndSwap(previous, term); previous = g.leaderTerm.Load() {
 		}
 	}
 	return false

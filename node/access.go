@@ -51,19 +51,19 @@ func (n *Node) URL() string {
 }
 
 // firstTokenRequests returns the request that creates the first token of a mesh whose clients need
-// one. It also shows the token, unless the invitation to a new mesh does.
+// one. It also displays the token, unless the invitation to a new mesh will include it.
 func (n *Node) firstTokenRequests() []scheduler.Request {
 	token, err := keys.FirstToken(n.keys.Current())
 	if err != nil || !n.cfg.secured() || n.store.View().TokenByHash(token.Hash()) != nil {
 		return nil
 	}
-	if invites := n.store.Index() == 0 && !Loopback(n.cfg.BindAddress()); !invites && n.cfg.Secured != nil {
+	if willInvite := n.store.Index() == 0 && !Loopback(n.cfg.BindAddress()); !willInvite && n.cfg.Secured != nil {
 		n.cfg.Secured(n.URL(), token.Text())
 	}
 	return []scheduler.Request{keys.FirstTokenRequest(token)}
 }
 
-// refuseInsecure warns that clients beyond loopback need no token. It stops the node if the mesh
+// refuseInsecure warns that clients on other machines need no token. It stops the node if the mesh
 // requires tokens, which is the case once the mesh has its first token.
 func (n *Node) refuseInsecure(ctx context.Context) {
 	n.log.Warn("because of --insecure, any machine that can reach the HTTP port can run any command as this node's user; to require tokens, stop all nodes and restart them without --insecure", "http", n.URL())
@@ -103,15 +103,15 @@ func (n *Node) clientListener() (net.Listener, error) {
 // warnUndecryptableSecrets logs which secrets cannot be decrypted, because the mesh was restored
 // without the old mesh's secret.
 func (n *Node) warnUndecryptableSecrets() {
-	var locked []string
+	var undecryptable []string
 	view := n.store.View()
 	for s := range view.AllSecrets() {
 		if w := view.Workspace(s.Workspace); w != nil && !n.keys.Vault.CanOpen(s.Sealed) {
-			locked = append(locked, w.Name+"/"+s.Name)
+			undecryptable = append(undecryptable, w.Name+"/"+s.Name)
 		}
 	}
-	if len(locked) > 0 {
+	if len(undecryptable) > 0 {
 		n.log.Warn("secrets cannot be decrypted because they were encrypted with another mesh's secret: set them again, or restore the backup again and start all nodes with that secret",
-			"secrets", locked)
+			"secrets", undecryptable)
 	}
 }

@@ -17,8 +17,8 @@ type localAddr struct {
 }
 
 // advertised returns the address that this node advertises to other machines; "" means the listen
-// address. If the node listens on all addresses, it is the source address toward its peers, or else
-// the likeliest one.
+// address. If the node listens on all addresses, it advertises the source address toward its peers,
+// or else the address that is most likely to be reachable.
 func (c Config) advertised() (string, error) {
 	bind := net.ParseIP(c.BindAddress())
 	if c.Advertise != "" || bind == nil || !bind.IsUnspecified() {
@@ -36,15 +36,15 @@ func (c Config) advertised() (string, error) {
 
 // localAddrs returns this machine's global unicast addresses on interfaces that are up.
 func localAddrs() (all []localAddr) {
-	interfaces, _ := net.Interfaces()     // on error, the user must specify the address
-	outward, _ := sourceIP("192.0.2.1:9") // addresses reserved for documentation
-	outward6, _ := sourceIP("[2001:db8::1]:9")
+	interfaces, _ := net.Interfaces()       // on error, the user must specify the address
+	outbound4, _ := sourceIP("192.0.2.1:9") // addresses reserved for documentation
+	outbound6, _ := sourceIP("[2001:db8::1]:9")
 	for _, i := range interfaces {
 		addresses, _ := i.Addrs()
 		_, err := os.Stat(filepath.Join("/sys/class/net", i.Name, "bridge"))
 		for _, a := range addresses {
 			if n, ok := a.(*net.IPNet); ok && n.IP.IsGlobalUnicast() && i.Flags&net.FlagUp != 0 {
-				all = append(all, localAddr{ip: n.IP, bridge: err == nil, outbound: n.IP.Equal(outward) || n.IP.Equal(outward6)})
+				all = append(all, localAddr{ip: n.IP, bridge: err == nil, outbound: n.IP.Equal(outbound4) || n.IP.Equal(outbound6)})
 			}
 		}
 	}
@@ -94,9 +94,9 @@ func sourceIPForPeers(peers []string, source func(to string) (net.IP, error), ad
 // one, or nil if there is none. It prefers IPv4 to IPv6, and then a private network to the
 // internet, because a private network has no firewall between the machines.
 func likeliestIP(all []localAddr, allowIPv6 bool) net.IP {
-	all = slices.DeleteFunc(slices.Clone(all), func(p localAddr) bool { return p.bridge && !p.outbound || !allowIPv6 && p.ip.To4() == nil })
-	rank := func(p localAddr) (n int) {
-		for i, drawback := range []bool{!p.outbound, !p.ip.IsPrivate(), p.ip.To4() == nil} {
+	all = slices.DeleteFunc(slices.Clone(all), func(a localAddr) bool { return a.bridge && !a.outbound || !allowIPv6 && a.ip.To4() == nil })
+	rank := func(a localAddr) (n int) {
+		for i, drawback := range []bool{!a.outbound, !a.ip.IsPrivate(), a.ip.To4() == nil} {
 			if drawback {
 				n |= 1 << i
 			}

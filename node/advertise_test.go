@@ -8,23 +8,23 @@ import (
 
 func TestLikeliestIP(t *testing.T) {
 	t.Parallel()
-	at := func(ip string) localAddr { return localAddr{ip: net.ParseIP(ip)} }
-	outward := func(ip string) localAddr { return localAddr{ip: net.ParseIP(ip), outbound: true} }
+	plain := func(ip string) localAddr { return localAddr{ip: net.ParseIP(ip)} }
+	outbound := func(ip string) localAddr { return localAddr{ip: net.ParseIP(ip), outbound: true} }
 	bridge := func(ip string) localAddr { return localAddr{ip: net.ParseIP(ip), bridge: true} }
 	for name, tt := range map[string]struct {
 		all  []localAddr
 		ipv6 bool
 		want string
 	}{
-		"one":                                     {all: []localAddr{outward("10.0.0.1")}, want: "10.0.0.1"},
-		"a public server with Docker":             {all: []localAddr{outward("203.0.113.5"), bridge("172.17.0.1")}, want: "203.0.113.5"},
-		"with a private network":                  {all: []localAddr{outward("203.0.113.5"), at("10.0.0.2"), bridge("172.17.0.1")}, want: "10.0.0.2"},
-		"two private networks":                    {all: []localAddr{at("192.168.1.2"), outward("10.0.0.2")}, want: "10.0.0.2"},
-		"no outbound route":                       {all: []localAddr{at("10.0.0.2"), bridge("172.17.0.1")}, want: "10.0.0.2"},
+		"one":                                     {all: []localAddr{outbound("10.0.0.1")}, want: "10.0.0.1"},
+		"a public server with Docker":             {all: []localAddr{outbound("203.0.113.5"), bridge("172.17.0.1")}, want: "203.0.113.5"},
+		"with a private network":                  {all: []localAddr{outbound("203.0.113.5"), plain("10.0.0.2"), bridge("172.17.0.1")}, want: "10.0.0.2"},
+		"two private networks":                    {all: []localAddr{plain("192.168.1.2"), outbound("10.0.0.2")}, want: "10.0.0.2"},
+		"no outbound route":                       {all: []localAddr{plain("10.0.0.2"), bridge("172.17.0.1")}, want: "10.0.0.2"},
 		"a host whose outbound route is a bridge": {all: []localAddr{{ip: net.ParseIP("10.0.0.2"), bridge: true, outbound: true}, bridge("172.17.0.1")}, want: "10.0.0.2"},
-		"IPv6 and IPv4":                           {all: []localAddr{outward("2001:db8::5"), outward("203.0.113.5")}, ipv6: true, want: "203.0.113.5"},
-		"IPv6 only":                               {all: []localAddr{outward("2001:db8::5")}, ipv6: true, want: "2001:db8::5"},
-		"IPv6 that is not listened on":            {all: []localAddr{outward("2001:db8::5")}, want: "<nil>"},
+		"IPv6 and IPv4":                           {all: []localAddr{outbound("2001:db8::5"), outbound("203.0.113.5")}, ipv6: true, want: "203.0.113.5"},
+		"IPv6 only":                               {all: []localAddr{outbound("2001:db8::5")}, ipv6: true, want: "2001:db8::5"},
+		"IPv6 that is not listened on":            {all: []localAddr{outbound("2001:db8::5")}, want: "<nil>"},
 		"Docker only":                             {all: []localAddr{bridge("172.17.0.1")}, want: "<nil>"},
 	} {
 		if got := likeliestIP(tt.all, tt.ipv6).String(); got != tt.want {

@@ -39,15 +39,15 @@ func TestProjectWideAlertsFindTheirWorkflow(t *testing.T) {
 func TestNextLeaderDeliversNotifications(t *testing.T) {
 	t.Parallel()
 	refused, accepted := make(chan string, 100), make(chan string, 100)
-	var open atomic.Bool
+	var accepting atomic.Bool
 	receiver := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		to := accepted
-		if !open.Load() {
+		sink := accepted
+		if !accepting.Load() {
 			w.WriteHeader(http.StatusServiceUnavailable)
-			to = refused
+			sink = refused
 		}
 		select {
-		case to <- r.Header.Get("Idempotency-Key"):
+		case sink <- r.Header.Get("Idempotency-Key"):
 		default:
 		}
 	}))
@@ -55,13 +55,13 @@ func TestNextLeaderDeliversNotifications(t *testing.T) {
 	nodes := startMesh(t, 3, module(t, "greetings", greetings), "greetings")
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
-	do := func(r scheduler.Request) {
+	mustDecide := func(r scheduler.Request) {
 		if reply, err := decideWithRetry(ctx, nodes[0], r); err != nil || reply.Err != nil {
 			t.Fatal(err, reply.Err)
 		}
 	}
-	do(&scheduler.PutAlert{Name: "ops", On: []string{scheduler.AlertFailed}, To: nodes[0].keys.Vault.Seal("", api.AlertSecret("ops"), receiver.URL)})
-	do(&scheduler.TestAlert{Name: "ops"})
+	mustDecide(&scheduler.PutAlert{Name: "ops", On: []string{scheduler.AlertFailed}, To: nodes[0].keys.Vault.Seal("", api.AlertSecret("ops"), receiver.URL)})
+	mustDecide(&scheduler.TestAlert{Name: "ops"})
 	wait := func(from chan string) (id string) {
 		select {
 		case id = <-from:
@@ -78,9 +78,9 @@ func TestNextLeaderDeliversNotifications(t *testing.T) {
 			break
 		}
 	}
-	open.Store(true)
-	if again := wait(accepted); id == "" || again != id {
-		t.Errorf("the first leader sent %q, the next one %q", id, again)
+	accepting.Store(true)
+	if retriedID := wait(accepted); id == "" || retriedID != id {
+		t.Errorf("the first leader sent %q, the next one %q", id, retriedID)
 	}
 }
 
@@ -110,8 +110,8 @@ def report():
 `), "nightly")[0]
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	to := n.keys.Vault.Seal("", api.AlertSecret("ops"), receiver.URL)
-	if reply, err := decideWithRetry(ctx, n, &scheduler.PutAlert{Name: "ops", On: []string{scheduler.AlertFailed}, To: to}); err != nil || reply.Err != nil {
+	sealedURL := n.keys.Vault.Seal("", api.AlertSecret("ops"), receiver.URL)
+	if reply, err := decideWithRetry(ctx, n, &scheduler.PutAlert{Name: "ops", On: []string{scheduler.AlertFailed}, To: sealedURL}); err != nil || reply.Err != nil {
 		t.Fatal(err, reply.Err)
 	}
 	submit(t, n, "nightly", "report")

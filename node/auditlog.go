@@ -37,15 +37,15 @@ func (n nodes) AuditLog(ctx context.Context, q audit.Query) (entries []audit.Ent
 			continue
 		}
 		wg.Go(func() {
-			var theirs []audit.Entry
-			err := n.peers.PostJSON(ctx, m.ID, pathAudit, q, &theirs)
+			var peerEntries []audit.Entry
+			err := n.peers.PostJSON(ctx, m.ID, pathAudit, q, &peerEntries)
 			mu.Lock()
 			defer mu.Unlock()
 			if err != nil {
 				n.log.Warn("failed to fetch a node's audit log", "node", m.Name, "error", err)
 				missing = append(missing, m.Name)
 			}
-			entries = append(entries, theirs...)
+			entries = append(entries, peerEntries...)
 		})
 	}
 	wg.Wait()

@@ -24,8 +24,8 @@ import (
 	"github.com/oklog/ulid/v2"
 )
 
-// When a node leaves permanently and another joins, the first node's blobs regain their number of
-// copies.
+// When a node leaves permanently and another joins, the departed node's blobs are restored to their
+// full replica count.
 func TestBlobCopiesFollowMembership(t *testing.T) {
 	t.Parallel()
 	shortGrace := func(c *Config) { c.repairGrace = 100 * time.Millisecond }
@@ -34,15 +34,15 @@ func TestBlobCopiesFollowMembership(t *testing.T) {
 	nodes := []*Node{first, startNode(t, "b", joins), startNode(t, "c", joins)}
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	until := func(what string, ok func() bool) {
+	waitUntil := func(description string, condition func() bool) {
 		t.Helper()
-		for !ok() {
+		for !condition() {
 			if !clock.Pause(ctx, 20*time.Millisecond) {
-				t.Fatal(errors.Join(errors.New(what), ctx.Err()))
+				t.Fatal(errors.Join(errors.New(description), ctx.Err()))
 			}
 		}
 	}
-	until("three nodes see each other", func() bool { return len(first.members.Others()) == 2 })
+	waitUntil("three nodes see each other", func() bool { return len(first.members.Others()) == 2 })
 	var keys []string
 	for i := range 20 {
 		key, _, err := first.blobs.Put(ctx, bytes.NewReader([]byte{byte(i)}))
@@ -55,7 +55,7 @@ func TestBlobCopiesFollowMembership(t *testing.T) {
 		t.Fatal(err)
 	}
 	late := startNode(t, "d", joins)
-	until("the late node has all blobs", func() bool {
+	waitUntil("the late node has all blobs", func() bool {
 		for _, key := range keys {
 			if has, err := late.local.Has(ctx, key); err != nil || !has {
 				return false
@@ -223,12 +223,12 @@ func TestValuesLiveInTheStore(t *testing.T) {
 	if copies() < 2 {
 		t.Errorf("the leased blob is on %d nodes", copies())
 	}
-	age := func() {
+	expireLeases := func() {
 		for _, n := range nodes {
 			n.local.Age(blob.Lease)
 		}
 	}
-	age()
+	expireLeases()
 	testkit.Eventually(t, 30*time.Second, "the nodes dropped the blob", func() bool { return copies() == 0 })
 	if _, err := nodes[1].blobs.Path(t.Context(), key); err != nil {
 		t.Fatal(err)
@@ -241,7 +241,7 @@ func TestValuesLiveInTheStore(t *testing.T) {
 			t.Errorf("%d bytes, %v", len(got), err)
 		}
 	}
-	age()
+	expireLeases()
 	testkit.Eventually(t, 30*time.Second, "the nodes dropped the blob again", func() bool { return copies() == 0 })
 	if err := nodes[0].blobs.Hold(t.Context(), []string{key}); err != nil {
 		t.Fatal(err)
@@ -254,8 +254,8 @@ func TestValuesLiveInTheStore(t *testing.T) {
 	}
 }
 
-// While any node of the mesh has no store or a different one, nothing is dropped, because that node
-// could not read it.
+// While any node of the mesh has no store or a different store, no blob is dropped, because that
+// node could not read it from the store.
 func TestNoBlobsAreDroppedWhileStoresDiffer(t *testing.T) {
 	s3test.New(t)
 	n := startNode(t, "one", func(c *Config) { c.BlobStores, c.syncInterval = []string{"s3://bucket"}, time.Hour })
@@ -293,9 +293,9 @@ func TestUnavailableStoreBlocksNothing(t *testing.T) {
 		return !has && err == nil
 	})
 	srv.Close()
-	limit, cancel := context.WithTimeout(t.Context(), 2*time.Second)
+	timeoutCtx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 	defer cancel()
-	if _, _, err := n.blobs.Open(limit, value.BlobKey); !errors.Is(err, blob.ErrUnavailable) || errors.Is(err, blob.ErrNotFound) {
+	if _, _, err := n.blobs.Open(timeoutCtx, value.BlobKey); !errors.Is(err, blob.ErrUnavailable) || errors.Is(err, blob.ErrNotFound) {
 		t.Errorf("an unreachable blob is reported as missing: %v", err)
 	}
 }

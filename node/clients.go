@@ -34,21 +34,21 @@ func newAPI(n *Node) *api.Server {
 		Log:        n.log,
 	}
 	return api.New(api.Config{
-		State:        replica{n},
-		Archive:      n.archive,
-		Nodes:        nodes{n},
-		Modules:      n.modules,
-		Logs:         n.logs,
-		Metrics:      n.metrics,
-		Blobs:        n.blobs,
-		Secrets:      n.keys.Vault,
-		Project:      n.cfg.Project,
-		HashSeed:     n.hashSeed,
-		StoreValue:   agent.Values{Blobs: n.blobs}.Text,
-		ReadsStream:  n.notifyStreamRead,
-		Looks:        n.poller,
-		AttachWorker: n.attachWorker,
-		Trace:        n.trace.Events,
+		State:         replica{n},
+		Archive:       n.archive,
+		Nodes:         nodes{n},
+		Modules:       n.modules,
+		Logs:          n.logs,
+		Metrics:       n.metrics,
+		Blobs:         n.blobs,
+		Secrets:       n.keys.Vault,
+		Project:       n.cfg.Project,
+		HashSeed:      n.hashSeed,
+		StoreValue:    agent.Values{Blobs: n.blobs}.Text,
+		ReadsStream:   n.notifyStreamRead,
+		TriggerPoller: n.poller,
+		AttachWorker:  n.attachWorker,
+		Trace:         n.trace.Events,
 		Backup: func(ctx context.Context, w io.Writer, q apitype.BackupQuery) error {
 			err := backup.Save(ctx, w, q)
 			if err == nil {
@@ -56,7 +56,7 @@ func newAPI(n *Node) *api.Server {
 			}
 			return err
 		},
-		ReplaceSecret:  n.replacer.Rotate,
+		ReplaceSecret:  n.rotator.Rotate,
 		Logger:         n.log.Named("http"),
 		Version:        n.cfg.Version,
 		Audit:          n.audit,
@@ -68,7 +68,7 @@ func newAPI(n *Node) *api.Server {
 		Meshes:         n.keys.Meshes,
 		Authority:      n.keys.Authority,
 		AllowedOrigins: n.cfg.AllowOrigins,
-		Page:           uiHandler(),
+		UI:             uiHandler(),
 		Prometheus:     prom.Handler(n.log.Named("prometheus"), n.executions, n.metricsCollector(), n.trace.Commits),
 	})
 }

@@ -47,7 +47,7 @@ type Config struct {
 	// other nodes, or loopback; see BindAddress.
 	Bind string
 	// Advertise is the address at which others reach this node. If empty, it is Bind, or the result
-	// of advertised.
+	// of the advertised method.
 	Advertise string
 	// GossipPort (UDP and TCP), PeerPort and HTTPPort are the listen ports. Zero selects any free
 	// port.
@@ -72,7 +72,7 @@ type Config struct {
 	// BootstrapExpect is the number of nodes without state that create the mesh together. Zero
 	// disables this.
 	BootstrapExpect int
-	// Insecure lets clients beyond loopback use plain HTTP without tokens.
+	// Insecure lets clients on other machines use plain HTTP without tokens.
 	Insecure bool
 	// TLSCert and TLSKey are the files with the certificate presented to clients and its key. They
 	// are reloaded when they change. If empty, the mesh's certificate is used.

@@ -56,11 +56,11 @@ func TestConfigValidationErrors(t *testing.T) {
 // reach.
 func TestBindAddress(t *testing.T) {
 	t.Parallel()
-	own := "127.0.0.1"
+	localIP := "127.0.0.1"
 	if addresses, err := net.InterfaceAddrs(); err == nil {
 		for _, a := range addresses {
 			if ip, _, _ := net.ParseCIDR(a.String()); ip.To4() != nil && !ip.IsLoopback() {
-				own = ip.String()
+				localIP = ip.String()
 			}
 		}
 	}
@@ -73,7 +73,7 @@ func TestBindAddress(t *testing.T) {
 		{"", func(*Config) {}, "127.0.0.1", false},
 		{`["127.0.0.1:7946"]`, func(*Config) {}, "127.0.0.1", false},
 		{`["127.0.0.1:7946", "0.0.0.0:7946"]`, func(c *Config) { c.Bind = "10.0.0.1" }, "10.0.0.1", false},
-		{`["127.0.0.1:7946", "` + own + `:7946"]`, func(*Config) {}, own, false},
+		{`["127.0.0.1:7946", "` + localIP + `:7946"]`, func(*Config) {}, localIP, false},
 		{`["no such host:7946"]`, func(*Config) {}, "127.0.0.1", true},
 		{`["no such host:7946"]`, func(c *Config) { c.Join = []string{"127.0.0.1:7946"} }, "127.0.0.1", false},
 		{"", func(c *Config) { c.Join = []string{"no such host:7946"} }, "127.0.0.1", true},

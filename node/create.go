@@ -36,7 +36,7 @@ func (n *Node) createMesh(ctx context.Context) error {
 	n.wg.Go(func() {
 		if !n.host.HasState() {
 			n.log.Info("looking for an existing mesh before creating a new one", "for", discoveryPeriod)
-			if !n.alone(ctx, discoveryPeriod) {
+			if !n.noMeshAppears(ctx, discoveryPeriod) {
 				return
 			}
 			if n.gossip.Foreign() {
@@ -53,9 +53,9 @@ func (n *Node) createMesh(ctx context.Context) error {
 	return nil
 }
 
-// alone reports whether no node with state appears within the given time.
-func (n *Node) alone(ctx context.Context, within time.Duration) bool {
-	for end := time.Now().Add(within); time.Now().Before(end); {
+// noMeshAppears reports whether no node with state appears within the given time.
+func (n *Node) noMeshAppears(ctx context.Context, within time.Duration) bool {
+	for deadline := time.Now().Add(within); time.Now().Before(deadline); {
 		if n.host.SeesState() {
 			n.log.Warn("found nodes of an existing mesh: joining them instead of creating a new mesh")
 			return false
@@ -96,14 +96,14 @@ type Invitation struct {
 func (n *Node) invite(ctx context.Context) {
 	token := trust.NewToken(trust.JoinPrefix, n.keys.Mesh())
 	self, _ := n.gossip.Lookup(n.dir.Identity().NodeID)
-	i := Invitation{JoinToken: token.Text(), JoinAddress: self.GossipAddr, URL: n.URL(), Uses: api.DefaultJoinUses, For: api.DefaultJoinTTL}
+	invitation := Invitation{JoinToken: token.Text(), JoinAddress: self.GossipAddr, URL: n.URL(), Uses: api.DefaultJoinUses, For: api.DefaultJoinTTL}
 	if token, err := keys.FirstToken(n.keys.Current()); err == nil && n.cfg.secured() {
-		i.AdminToken = token.Text()
+		invitation.AdminToken = token.Text()
 	}
 	for {
-		reply, err := n.router.Decide(ctx, &scheduler.CreateJoinToken{Hash: token.Hash(), Uses: i.Uses, For: i.For.Milliseconds()})
+		reply, err := n.router.Decide(ctx, &scheduler.CreateJoinToken{Hash: token.Hash(), Uses: invitation.Uses, For: invitation.For.Milliseconds()})
 		if err == nil && reply.Err == nil {
-			n.cfg.Created(i)
+			n.cfg.Created(invitation)
 			return
 		}
 		if !clock.Pause(ctx, time.Second) {
@@ -121,9 +121,9 @@ func (n *Node) yieldToOlderMesh(ctx context.Context) {
 		if !found {
 			continue
 		}
-		runs := n.store.View().AnyRun()
-		if yields(runs, older.Voters) {
-			n.halt(n.secondMeshError(older, runs))
+		hasRuns := n.store.View().AnyRun()
+		if shouldYield(hasRuns, older.Voters) {
+			n.halt(n.secondMeshError(older, hasRuns))
 			return
 		}
 		if !logged {
@@ -133,20 +133,20 @@ func (n *Node) yieldToOlderMesh(ctx context.Context) {
 	}
 }
 
-// yields reports whether the only node of a mesh yields to an older mesh. A mesh with runs yields
-// only to one with several voters, because the other may have been created by mistake on a machine
-// with a wrong clock.
-func yields(runs bool, voters int) bool { return !runs || voters > 1 }
+// shouldYield reports whether the only node of a mesh yields to an older mesh. A mesh with runs
+// yields only to one with several voters, because the other may have been created by mistake on a
+// machine with a wrong clock.
+func shouldYield(hasRuns bool, voters int) bool { return !hasRuns || voters > 1 }
 
-func (n *Node) secondMeshError(older consensus.OlderCluster, runs bool) error {
+func (n *Node) secondMeshError(older consensus.OlderCluster, hasRuns bool) error {
 	join := "HOST:PORT"
 	if m, ok := n.gossip.Lookup(older.Node); ok {
 		join = m.GossipAddr
 	}
-	kept := "it contains no runs"
-	if runs {
-		kept = "the runs that were submitted to it remain in that directory"
+	runsNote := "it contains no runs"
+	if hasRuns {
+		runsNote = "the runs that were submitted to it remain in that directory"
 	}
 	return fmt.Errorf("this node created mesh %s, but there is an older mesh with the same secret, %s; move the data directory %s aside and restart the node with --join %s; %s",
-		n.host.ClusterID(), older.Cluster, n.dir.Path(), join, kept)
+		n.host.ClusterID(), older.Cluster, n.dir.Path(), join, runsNote)
 }

@@ -16,13 +16,13 @@ func TestSingleMeshAfterFirstMachineLosesDisk(t *testing.T) {
 	t.Parallel()
 	secret := transport.NewSecret()
 	old := startNode(t, "old", func(c *Config) { c.Secret = secret.Text() })
-	first := func(c *Config) {
+	firstMachineConfig := func(c *Config) {
 		c.Secret, c.NewMesh, c.Join = secret.Text(), true, []string{old.GossipAddress()}
 	}
-	back := startNode(t, "back", first)
-	for back.host.ClusterID() == "" && clock.Pause(t.Context(), 10*time.Millisecond) {
+	rejoined := startNode(t, "back", firstMachineConfig)
+	for rejoined.host.ClusterID() == "" && clock.Pause(t.Context(), 10*time.Millisecond) {
 	}
-	if got, want := back.host.ClusterID(), old.host.ClusterID(); got != want {
+	if got, want := rejoined.host.ClusterID(), old.host.ClusterID(); got != want {
 		t.Errorf("the node belongs to mesh %s, want %s", got, want)
 	}
 
@@ -34,8 +34,8 @@ func TestSingleMeshAfterFirstMachineLosesDisk(t *testing.T) {
 	if err := second.Stop(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	again := startNode(t, "second", func(c *Config) { first(c); c.DataDir = dir })
-	err := again.Wait()
+	restarted := startNode(t, "second", func(c *Config) { firstMachineConfig(c); c.DataDir = dir })
+	err := restarted.Wait()
 	if err == nil || !strings.Contains(err.Error(), "--join "+old.GossipAddress()) || !strings.Contains(err.Error(), dir) {
 		t.Errorf("the node stopped with %v", err)
 	}
@@ -48,7 +48,7 @@ func TestWhichMeshYields(t *testing.T) {
 		voters int
 		want   bool
 	}{{false, 1, true}, {false, 3, true}, {true, 1, false}, {true, 3, true}} {
-		if got := yields(c.runs, c.voters); got != c.want {
+		if got := shouldYield(c.runs, c.voters); got != c.want {
 			t.Errorf("runs %v, %d voters: %v", c.runs, c.voters, got)
 		}
 	}

@@ -20,7 +20,7 @@ import (
 func rawBundle(t *testing.T, headers ...tar.Header) []byte {
 	t.Helper()
 	var out bytes.Buffer
-	to := tar.NewWriter(&out)
+	tw := tar.NewWriter(&out)
 	for _, header := range headers {
 		content := []byte(header.Linkname)
 		if header.Typeflag = tar.TypeReg; strings.HasSuffix(header.Name, "link") {
@@ -28,21 +28,21 @@ func rawBundle(t *testing.T, headers ...tar.Header) []byte {
 		} else {
 			header.Linkname, header.Size = "", int64(len(content))
 		}
-		if err := to.WriteHeader(&header); err != nil {
+		if err := tw.WriteHeader(&header); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := to.Write(content); header.Typeflag == tar.TypeReg && err != nil {
+		if _, err := tw.Write(content); header.Typeflag == tar.TypeReg && err != nil {
 			t.Fatal(err)
 		}
 	}
-	if err := to.Close(); err != nil {
+	if err := tw.Close(); err != nil {
 		t.Fatal(err)
 	}
-	zip, err := zstd.NewWriter(nil)
+	encoder, err := zstd.NewWriter(nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return zip.EncodeAll(out.Bytes(), nil)
+	return encoder.EncodeAll(out.Bytes(), nil)
 }
 
 // Every problem that a client can fix is reported with an explanatory message.
@@ -76,13 +76,13 @@ func TestDeploymentErrors(t *testing.T) {
 				t.Fatal(err)
 			}
 			r.Header.Set("Content-Type", "application/json")
-			rep, err := http.DefaultClient.Do(r)
+			resp, err := http.DefaultClient.Do(r)
 			if err != nil {
 				t.Fatal(err)
 			}
-			defer rep.Body.Close()
-			text, _ := io.ReadAll(rep.Body)
-			return rep.StatusCode, string(text)
+			defer resp.Body.Close()
+			text, _ := io.ReadAll(resp.Body)
+			return resp.StatusCode, string(text)
 		}
 		if status, text := send("PUT", "/blobs/"+key, string(tt.bundle)); status != 204 {
 			t.Fatal(status, text)

@@ -19,7 +19,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/testkit"
 )
 
-// deployVersion deploys, through n, a module shop whose helper contains the version.
+// deployVersion deploys the module shop through n. Its helper module contains the given version.
 func deployVersion(t *testing.T, n *Node, version, expects string) (*client.Client, error) {
 	t.Helper()
 	dir := t.TempDir()
@@ -83,13 +83,13 @@ func TestDeployedCodeReachesAllNodes(t *testing.T) {
 			t.Errorf("%v %+v %+v, want %s", r.Type, r.Error, r.Value, want)
 		}
 	}
-	served := func(c *client.Client) {
+	waitServed := func(c *client.Client) {
 		t.Helper()
 		testkit.Eventually(t, 60*time.Second, "all nodes offer the current version", func() bool {
 			doc, err := c.Deployments(t.Context(), workspaceOf(t, nodes[0]))
 			ready := 0
-			for _, why := range doc.Value["shop"].Nodes {
-				if why == "" {
+			for _, reason := range doc.Value["shop"].Nodes {
+				if reason == "" {
 					ready++
 				}
 			}
@@ -118,7 +118,7 @@ func TestDeployedCodeReachesAllNodes(t *testing.T) {
 		t.Errorf("broken code: %v", err)
 	}
 	join("d")
-	served(c)
+	waitServed(c)
 	if r := <-slow; r.Type != state.ResultValue || string(r.Value.Data) != "[1,1,1]" {
 		t.Errorf("the run that started with version 1 returned %v %+v %+v", r.Type, r.Error, r.Value)
 	}
@@ -142,12 +142,12 @@ func TestTrialImportRunsOnServingNode(t *testing.T) {
 		}
 		return false
 	})
-	tried := func(n *Node) bool {
+	ranImport := func(n *Node) bool {
 		_, err := os.Stat(filepath.Join(n.dir.Path(), "scratch", "deployed"))
 		return err == nil
 	}
-	if _, err := deployVersion(t, b, "1", ""); err != nil || tried(b) || !tried(a) {
-		t.Errorf("%v; tried by a: %v, by b: %v", err, tried(a), tried(b))
+	if _, err := deployVersion(t, b, "1", ""); err != nil || ranImport(b) || !ranImport(a) {
+		t.Errorf("%v; tried by a: %v, by b: %v", err, ranImport(a), ranImport(b))
 	}
 	var refused *apitype.Error
 	if _, _, _, err := b.modules.TryCode(t.Context(), &state.Workspace{Project: "default", Name: "nobodys"}, apitype.DeploymentCode{}); !errors.As(err, &refused) || refused.ForwardTo != "" {
@@ -155,14 +155,14 @@ func TestTrialImportRunsOnServingNode(t *testing.T) {
 	}
 }
 
-// If the client of a deployment disconnects, the import that it waits for is cancelled. The same
-// code can be deployed again.
+// If the client disconnects during a deployment, the pending import is cancelled. The same code can
+// then be deployed again.
 func TestImportIsCancelledWithItsRequest(t *testing.T) {
 	t.Parallel()
 	n := startNode(t, "a", func(*Config) {})
 	testkit.Eventually(t, 30*time.Second, "the workspace exists", func() bool { return n.modules.ServedWorkspace(n.store.View()) != "" })
 	workspace, dir := workspaceOf(t, n), t.TempDir()
-	pid, open := filepath.Join(t.TempDir(), "pid"), filepath.Join(t.TempDir(), "open")
+	pidFile, gateFile := filepath.Join(t.TempDir(), "pid"), filepath.Join(t.TempDir(), "open")
 	code := fmt.Sprintf(`
 import os, pathlib, time
 from coflux import workflow
@@ -173,7 +173,7 @@ if not os.path.exists(%q):
 
 @workflow()
 def flow(): pass
-`, open, pid)
+`, gateFile, pidFile)
 	if err := os.WriteFile(filepath.Join(dir, "slow.py"), []byte(code), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -190,20 +190,20 @@ def flow(): pass
 		return err
 	}
 	ctx, disconnect := context.WithCancel(t.Context())
-	ended := make(chan error, 1)
-	go func() { ended <- deploy(ctx) }()
+	done := make(chan error, 1)
+	go func() { done <- deploy(ctx) }()
 	var process int
 	testkit.Eventually(t, 30*time.Second, "the import has started", func() bool {
-		text, err := os.ReadFile(pid)
+		text, err := os.ReadFile(pidFile)
 		process, _ = strconv.Atoi(string(text))
 		return err == nil && process > 0
 	})
 	disconnect()
-	if err := <-ended; err == nil {
+	if err := <-done; err == nil {
 		t.Error("the module was deployed despite the cancellation")
 	}
 	testkit.Eventually(t, 30*time.Second, "the import has ended", func() bool { return errors.Is(syscall.Kill(process, 0), syscall.ESRCH) })
-	if err := os.WriteFile(open, nil, 0o600); err != nil {
+	if err := os.WriteFile(gateFile, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if err := deploy(t.Context()); err != nil {
@@ -219,13 +219,13 @@ func TestLeftoverEnvironmentsAreRemoved(t *testing.T) {
 	if err := startNode(t, "a", withDataDir).Stop(context.Background()); err != nil {
 		t.Fatal(err)
 	}
-	left := filepath.Join(dir, "scratch", "environments", ".wheels.1")
-	if err := os.MkdirAll(left, 0o755); err != nil {
+	leftover := filepath.Join(dir, "scratch", "environments", ".wheels.1")
+	if err := os.MkdirAll(leftover, 0o755); err != nil {
 		t.Fatal(err)
 	}
 	startNode(t, "a", withDataDir)
 	testkit.Eventually(t, 30*time.Second, "the wheels are gone", func() bool {
-		_, err := os.Stat(left)
+		_, err := os.Stat(leftover)
 		return errors.Is(err, os.ErrNotExist)
 	})
 }

@@ -52,14 +52,14 @@ func TestPackagesAreInstalledAsTaskUser(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	who, err := os.ReadFile(filepath.Join(filepath.Dir(filepath.Dir(python)), "who"))
-	if err != nil || string(who) != strconv.Itoa(user.UID)+"\n" {
-		t.Errorf("the installer ran with user and secret %q %v", who, err)
+	identity, err := os.ReadFile(filepath.Join(filepath.Dir(filepath.Dir(python)), "who"))
+	if err != nil || string(identity) != strconv.Itoa(user.UID)+"\n" {
+		t.Errorf("the installer ran with user and secret %q %v", identity, err)
 	}
 	if err := environment.Sweep(base, user, nil, dir); err != nil {
 		t.Error(err)
 	}
-	if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {
-		t.Errorf("left behind: %v %v", left, err)
+	if leftovers, err := os.ReadDir(dir); err != nil || len(leftovers) > 0 {
+		t.Errorf("left behind: %v %v", leftovers, err)
 	}
 }

@@ -38,8 +38,8 @@ type files struct {
 // killLeftoverProcesses kills the processes left by earlier starts.
 func (n *Node) killLeftoverProcesses() error {
 	id := n.dir.Identity()
-	for _, earlier := range append(n.dir.Former(), id.NodeID) {
-		killed, err := supervisor.Sweep(earlier+"/", n.boot())
+	for _, nodeID := range append(n.dir.Former(), id.NodeID) {
+		killed, err := supervisor.Sweep(nodeID+"/", n.boot())
 		if err != nil {
 			return err
 		}
@@ -127,24 +127,24 @@ func (b meshBlobs) Hold(ctx context.Context, keys []string) error {
 // openBlobJobs creates the blob maintenance jobs.
 func (n *Node) openBlobJobs() {
 	n.blobJobs = maintenance.New(maintenance.Config{
-		Node:        n.members.Self,
-		Local:       n.local,
-		Mesh:        n.blobs.Mesh,
-		State:       n.store,
-		Buckets:     n.buckets,
-		Logger:      n.log,
-		Call:        n.peers.Call,
-		Get:         n.peers.Get,
-		Read:        n.router.Linear,
-		Present:     n.members.Present,
-		Holders:     n.members.Holders,
-		Leavers:     func() map[string]int64 { return members.Leavers(n.store.View()) },
-		Changed:     n.gossip.Subscribe,
-		Archived:    n.archive.References,
-		Logged:      n.logs.References,
-		Forget:      n.forgetAssets,
-		RepairGrace: n.cfg.repairGrace,
-		SyncEvery:   n.cfg.syncInterval,
+		Node:         n.members.Self,
+		Local:        n.local,
+		Mesh:         n.blobs.Mesh,
+		State:        n.store,
+		Buckets:      n.buckets,
+		Logger:       n.log,
+		Call:         n.peers.Call,
+		Get:          n.peers.Get,
+		Read:         n.router.Linear,
+		LiveNodes:    n.members.Present,
+		Holders:      n.members.Holders,
+		LeavingNodes: func() map[string]int64 { return members.LeavingNodes(n.store.View()) },
+		Changed:      n.gossip.Subscribe,
+		Archived:     n.archive.References,
+		Logged:       n.logs.References,
+		Forget:       n.forgetAssets,
+		RepairGrace:  n.cfg.repairGrace,
+		SyncEvery:    n.cfg.syncInterval,
 	})
 	n.blobs.findMissing = n.blobJobs.Hold
 }

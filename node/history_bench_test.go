@@ -26,7 +26,7 @@ import (
 func BenchmarkMillionRuns(b *testing.B) {
 	const runs = 1_000_000
 	dir := filepath.Join(b.TempDir(), "n")
-	workspace := manyRuns(b, dir, runs, 0)
+	workspace := seedRuns(b, dir, runs, 0)
 	b.ResetTimer()
 	for range b.N {
 		cfg := Default()
@@ -70,7 +70,7 @@ func BenchmarkMillionRuns(b *testing.B) {
 //	go test ./node -run xxx -bench RunLists -benchtime 1x
 func BenchmarkRunLists(b *testing.B) {
 	dir := filepath.Join(b.TempDir(), "n")
-	workspace := manyRuns(b, dir, 100_000, 10_000)
+	workspace := seedRuns(b, dir, 100_000, 10_000)
 	cfg := Default()
 	cfg.Name, cfg.DataDir, cfg.GossipPort, cfg.PeerPort, cfg.HTTPPort = "n", dir, 0, 0, 0
 	n, err := New(cfg, hclog.NewNullLogger())
@@ -120,9 +120,9 @@ func responseMillis(b *testing.B, url string) float64 {
 
 func benchRun(i int) string { return fmt.Sprintf("R%07d", i) }
 
-// manyRuns creates a data directory with the given numbers of archived runs, one second apart, and
+// seedRuns creates a data directory with the given numbers of archived runs, one second apart, and
 // of live runs, which wait for a node.
-func manyRuns(b *testing.B, dir string, runs, live int) (workspace string) {
+func seedRuns(b *testing.B, dir string, runs, live int) (workspace string) {
 	b.Helper()
 	blobs := filepath.Join(filepath.Dir(dir), "packs")
 	local, err := blob.Open(blobs, nil)

@@ -55,8 +55,8 @@ func TestIdleConnectionsAreClosed(t *testing.T) {
 	open.Wait()
 }
 
-// TestForgedWebSocket sends a message length that exceeds any memory. That once crashed a server of
-// another project.
+// TestForgedWebSocket sends a frame whose declared length exceeds any available memory. Such a
+// frame once crashed another project's server.
 func TestForgedWebSocket(t *testing.T) {
 	t.Parallel()
 	n := startNode(t, "n", func(*Config) {})
@@ -69,13 +69,13 @@ func TestForgedWebSocket(t *testing.T) {
 		defer conn.Close()
 		_ = conn.SetDeadline(time.Now().Add(30 * time.Second))
 		fmt.Fprintf(conn, "GET /api/worker HTTP/1.1\r\nHost: localhost\r\nConnection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n\r\n")
-		answer := bufio.NewReader(conn)
-		if status, err := answer.ReadString('\n'); err != nil || !strings.Contains(status, "101") {
+		reader := bufio.NewReader(conn)
+		if status, err := reader.ReadString('\n'); err != nil || !strings.Contains(status, "101") {
 			t.Fatalf("no WebSocket: %q, %v", status, err)
 		}
 		_, _ = conn.Write(append(append([]byte{0x82, 0xff}, length...), "maskand some bytes"...))
 		closed.Go(func() {
-			if _, err := io.Copy(io.Discard, answer); err != nil && strings.Contains(err.Error(), "timeout") {
+			if _, err := io.Copy(io.Discard, reader); err != nil && strings.Contains(err.Error(), "timeout") {
 				t.Errorf("%x: the connection is still open", length)
 			}
 		})

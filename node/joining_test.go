@@ -40,7 +40,7 @@ func TestJoinByToken(t *testing.T) {
 		secrets.Past = append(secrets.Past, transport.NewSecret())
 	}
 	first := startNode(t, "first", func(c *Config) { c.Secret = secrets.Text() })
-	machine := func(token string, edit func(*Config)) (Config, error) {
+	joinMachine := func(token string, edit func(*Config)) (Config, error) {
 		c := Default()
 		c.DataDir, c.Join, c.JoinToken = filepath.Join(t.TempDir(), "data"), []string{first.GossipAddress()}, token
 		if edit != nil {
@@ -49,7 +49,7 @@ func TestJoinByToken(t *testing.T) {
 		return c, Join(t.Context(), c, hclog.NewNullLogger())
 	}
 	token := joinToken(t, first, 1)
-	joined, err := machine(token, nil)
+	joined, err := joinMachine(token, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -72,7 +72,7 @@ func TestJoinByToken(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, tt := range []struct {
-		what, token string
+		name, token string
 		edit        func(*Config)
 		want        string
 	}{
@@ -85,13 +85,13 @@ func TestJoinByToken(t *testing.T) {
 		{"from a file", "", func(c *Config) { c.JoinTokenFile = file }, ""},
 		{"from a missing file", "", func(c *Config) { c.JoinTokenFile = file + "x" }, "no such file"},
 	} {
-		c, err := machine(tt.token, tt.edit)
+		c, err := joinMachine(tt.token, tt.edit)
 		if tt.want == "" {
 			if got, secretsErr := (keys.Settings{DataDir: c.DataDir}).Secrets(); err != nil || secretsErr != nil || got.Now != secret {
-				t.Errorf("%s: %v, %v", tt.what, err, secretsErr)
+				t.Errorf("%s: %v, %v", tt.name, err, secretsErr)
 			}
 		} else if err == nil || !strings.Contains(err.Error(), tt.want) {
-			t.Errorf("%s: %v, want %s", tt.what, err, tt.want)
+			t.Errorf("%s: %v, want %s", tt.name, err, tt.want)
 		}
 	}
 }
@@ -120,7 +120,7 @@ func TestPortsRefuseUnauthenticatedClients(t *testing.T) {
 	}
 	request := "GET /api/nodes HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n"
 	for port, addr := range map[string]string{"HTTP": n.HTTPAddress(), "peer": n.peerLn.Addr().String(), "gossip": n.GossipAddress()} {
-		for who, config := range map[string]*tls.Config{
+		for clientName, config := range map[string]*tls.Config{
 			"nobody": {}, "another mesh": {Certificates: []tls.Certificate{*foreign}}, "expired": {Certificates: []tls.Certificate{*expired}},
 			"TLS 1.2": {MaxVersion: tls.VersionTLS12}, "plain text": nil,
 		} {
@@ -132,15 +132,15 @@ func TestPortsRefuseUnauthenticatedClients(t *testing.T) {
 			if config != nil {
 				config.InsecureSkipVerify = true
 				secure := tls.Client(conn, config)
-				if err := secure.Handshake(); err == nil && who == "TLS 1.2" && port != "HTTP" { // clients may be older
-					t.Errorf("%s, %s: admitted", port, who)
+				if err := secure.Handshake(); err == nil && clientName == "TLS 1.2" && port != "HTTP" { // clients may be older
+					t.Errorf("%s, %s: admitted", port, clientName)
 				}
 				conn = secure
 			}
 			_, _ = io.WriteString(conn, request)
-			answer, _ := io.ReadAll(conn)
-			if strings.Contains(string(answer), "200 OK") || strings.Contains(string(answer), n.dir.Identity().NodeID) {
-				t.Errorf("%s, %s: %s", port, who, answer)
+			response, _ := io.ReadAll(conn)
+			if strings.Contains(string(response), "200 OK") || strings.Contains(string(response), n.dir.Identity().NodeID) {
+				t.Errorf("%s, %s: %s", port, clientName, response)
 			}
 			conn.Close()
 		}
@@ -158,11 +158,11 @@ func TestReplacedDiskCreatesNoMesh(t *testing.T) {
 	startNode(t, "second", func(c *Config) { c.Secret, c.Join = lost.keys.Current().Text(), []string{lost.GossipAddress()} })
 	testkit.Eventually(t, 30*time.Second, "both nodes see each other", func() bool { return len(lost.gossip.Alive()) == 2 })
 	lost.shutdown(context.Background())
-	back := startNode(t, "first", func(c *Config) {
+	restarted := startNode(t, "first", func(c *Config) {
 		c.Secret, c.NewMesh, c.Join = transport.NewSecret().Text(), true, []string{"127.0.0.1:1"}
 		c.GossipPort, _ = net.LookupPort("tcp", port)
 	})
-	if err := back.Wait(); err == nil || !strings.Contains(err.Error(), "nodes of a mesh with a different secret are contacting this machine's") {
+	if err := restarted.Wait(); err == nil || !strings.Contains(err.Error(), "nodes of a mesh with a different secret are contacting this machine's") {
 		t.Errorf("the node stopped with %v", err)
 	}
 }

@@ -42,7 +42,7 @@ type mesh struct {
 	health      *members.FaultTolerance
 	faults      *members.Faults
 	joinServer  *keys.JoinServer
-	replacer    *keys.Rotator
+	rotator     *keys.Rotator
 	unconfirmed unconfirmed
 }
 
@@ -103,8 +103,8 @@ func (n *Node) openMesh() (err error) {
 	return nil
 }
 
-// openLeader creates the half of the node that may lead, and the components that send requests to
-// the leader.
+// openLeader creates the components that run when this node is the leader, and those that send
+// requests to the leader.
 func (n *Node) openLeader() {
 	id := n.dir.Identity()
 	n.coord = leader.New(leader.Config{
@@ -132,7 +132,7 @@ func (n *Node) openLeader() {
 	n.router = &peers.Router{Host: n.host, Local: n.coord, Client: n.peers, Store: n.store, Log: n.log, Lag: n.lag}
 	n.openBlobJobs()
 	n.joinServer = keys.NewJoinServer(n.keys, n.router.Decide, n.log)
-	n.replacer = &keys.Rotator{
+	n.rotator = &keys.Rotator{
 		Ring:     n.keys,
 		Self:     id.NodeID,
 		Peers:    n.peers,
@@ -164,7 +164,7 @@ func (n *Node) openLeader() {
 // cluster ID.
 const gossipLabel = "coflux"
 
-// onConflict stops the later of two starts that use the same node ID. The earlier one, which must
+// onConflict stops the newer of two processes that use the same node ID. The older one, which must
 // keep running, does not always detect the conflict.
 func (n *Node) onConflict(err error) {
 	var c *gossip.ConflictError
@@ -253,8 +253,8 @@ func (n *Node) useKeys(s transport.Secrets) error {
 }
 
 // updateSupervisorPeers gives the supervisor the statements to send to other nodes if this node
-// dies, which declare that no process of the current session is alive. A statement names the
-// session, because a late one must not end the next session.
+// dies. They declare that no process of the current session is alive. A statement names the
+// session, because a delayed statement must not end the next session.
 func (n *Node) updateSupervisorPeers() {
 	if n.pool == nil {
 		return
@@ -269,8 +269,8 @@ func (n *Node) updateSupervisorPeers() {
 	n.pool.SetPeers(statements)
 }
 
-// announced returns the address that this node advertises to other nodes.
-func (n *Node) announced() string {
+// advertisedAddr returns the address that this node advertises to other nodes.
+func (n *Node) advertisedAddr() string {
 	self, _ := n.gossip.Lookup(n.dir.Identity().NodeID)
 	return self.Addr
 }

@@ -10,9 +10,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// metricDef defines a Prometheus metric in addition to those in node/telemetry/prom. Its help
-// states whether it describes this node or the whole mesh; only names of the former begin with
-// coflux_node_.
+// metricDef defines a Prometheus metric in addition to those in node/telemetry/prom. Its help text
+// states whether it describes this node or the whole mesh. Only metrics about this node have names
+// that begin with coflux_node_.
 type metricDef struct {
 	name, help string
 	kind       prometheus.ValueType
@@ -34,8 +34,8 @@ type snapshot struct {
 }
 
 const (
-	gauge = prometheus.GaugeValue
-	count = prometheus.CounterValue
+	gauge   = prometheus.GaugeValue
+	counter = prometheus.CounterValue
 )
 
 var metricDefs = []metricDef{
@@ -110,11 +110,11 @@ var metricDefs = []metricDef{
 		func(n *snapshot) []value {
 			return []value{{float64(n.journal.Stats().Bytes), []string{"logs"}}, {float64(n.points.Stats().Bytes), []string{"metrics"}}}
 		}},
-	{"coflux_node_journal_damaged_total", "Corrupt regions that this node found in its journals. Their contents are read from other nodes.", count, []string{"journal"},
+	{"coflux_node_journal_damaged_total", "Corrupt regions that this node found in its journals. Their contents are read from other nodes.", counter, []string{"journal"},
 		func(n *snapshot) []value {
 			return []value{{float64(n.journal.Stats().Damaged), []string{"logs"}}, {float64(n.points.Stats().Damaged), []string{"metrics"}}}
 		}},
-	{"coflux_node_journal_dropped_total", "Entries recorded by executions on this node that were dropped because no node accepted them in time.", count, []string{"journal"},
+	{"coflux_node_journal_dropped_total", "Entries recorded by executions on this node that were dropped because no node accepted them in time.", counter, []string{"journal"},
 		func(n *snapshot) []value {
 			return []value{{float64(n.logs.Dropped()), []string{"logs"}}, {float64(n.metrics.Dropped()), []string{"metrics"}}}
 		}},
@@ -122,8 +122,8 @@ var metricDefs = []metricDef{
 
 func single[N int | int64 | uint64 | float64](n N) []value { return []value{{v: float64(n)}} }
 
-func boolValue(yes bool) int {
-	if yes {
+func boolValue(b bool) int {
+	if b {
 		return 1
 	}
 	return 0
@@ -137,24 +137,24 @@ type nodeCollector struct {
 
 func (n *Node) metricsCollector() prometheus.Collector {
 	var all []*prometheus.Desc
-	for _, f := range metricDefs {
-		all = append(all, prometheus.NewDesc(f.name, f.help, f.labels, nil))
+	for _, def := range metricDefs {
+		all = append(all, prometheus.NewDesc(def.name, def.help, def.labels, nil))
 	}
 	return nodeCollector{n, all}
 }
 
-func (f nodeCollector) Describe(ch chan<- *prometheus.Desc) {
-	for _, d := range f.descs {
+func (c nodeCollector) Describe(ch chan<- *prometheus.Desc) {
+	for _, d := range c.descs {
 		ch <- d
 	}
 }
 
-func (f nodeCollector) Collect(ch chan<- prometheus.Metric) {
-	_, _, isLeader := f.host.Leader()
-	snap := &snapshot{Node: f.Node, load: f.load(), raft: f.host.Stats(), isLeader: isLeader}
+func (c nodeCollector) Collect(ch chan<- prometheus.Metric) {
+	_, _, isLeader := c.host.Leader()
+	snap := &snapshot{Node: c.Node, load: c.load(), raft: c.host.Stats(), isLeader: isLeader}
 	for i, def := range metricDefs {
 		for _, v := range def.values(snap) {
-			ch <- prometheus.MustNewConstMetric(f.descs[i], def.kind, v.v, v.labels...)
+			ch <- prometheus.MustNewConstMetric(c.descs[i], def.kind, v.v, v.labels...)
 		}
 	}
 }

@@ -23,15 +23,15 @@ import (
 // scrape reads all metrics of a node as Prometheus does.
 func scrape(t *testing.T, n *Node) map[string]*dto.MetricFamily {
 	t.Helper()
-	reply, err := http.Get("http://" + n.HTTPAddress() + "/metrics")
+	resp, err := http.Get("http://" + n.HTTPAddress() + "/metrics")
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer reply.Body.Close()
+	defer resp.Body.Close()
 	parser := expfmt.NewTextParser(model.LegacyValidation)
-	families, err := parser.TextToMetricFamilies(reply.Body)
-	if err != nil || reply.StatusCode != http.StatusOK {
-		t.Fatal(reply.Status, err)
+	families, err := parser.TextToMetricFamilies(resp.Body)
+	if err != nil || resp.StatusCode != http.StatusOK {
+		t.Fatal(resp.Status, err)
 	}
 	return families
 }
@@ -44,9 +44,9 @@ func total(f *dto.MetricFamily) (sum float64) {
 	return sum
 }
 
-// checkDocument checks that docs/metrics.md has a row with the help text for each metric, and no
+// checkMetricsDoc checks that docs/metrics.md has a row with the help text for each metric, and no
 // other rows.
-func checkDocument(t *testing.T, families map[string]*dto.MetricFamily) {
+func checkMetricsDoc(t *testing.T, families map[string]*dto.MetricFamily) {
 	t.Helper()
 	text, err := os.ReadFile("docs/metrics.md")
 	if err != nil {
@@ -118,7 +118,7 @@ func TestPrometheusMetrics(t *testing.T) {
 			t.Errorf("no %s", name)
 		}
 	}
-	checkDocument(t, scrape(t, nodes[0]))
+	checkMetricsDoc(t, scrape(t, nodes[0]))
 	testkit.Eventually(t, 30*time.Second, "every node reports that the mesh can tolerate the loss of a node", func() bool {
 		return !slices.ContainsFunc(nodes, func(n *Node) bool { return total(scrape(t, n)["coflux_survivable_losses"]) != 1 })
 	})

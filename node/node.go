@@ -100,7 +100,7 @@ func New(cfg Config, logger hclog.Logger) (_ *Node, err error) {
 
 // Start runs the node. When it returns, the node serves requests, even if there is no quorum yet.
 func (n *Node) Start(ctx context.Context) error {
-	run, member := n.life, n.dir.Held()
+	lifetime, isMember := n.life, n.dir.Held()
 	n.mux.Start()
 	n.serve(n.rpc, n.mux.HTTP())
 	if err := n.gossip.Start(ctx); err != nil {
@@ -109,7 +109,7 @@ func (n *Node) Start(ctx context.Context) error {
 	if err := n.host.Start(); err != nil {
 		return err
 	}
-	if err := n.createMesh(run); err != nil {
+	if err := n.createMesh(lifetime); err != nil {
 		return err
 	}
 	n.coord.Start()
@@ -130,7 +130,7 @@ func (n *Node) Start(ctx context.Context) error {
 		background = append(background, n.refuseInsecure)
 	}
 	for _, work := range background {
-		n.wg.Go(func() { work(run) })
+		n.wg.Go(func() { work(lifetime) })
 	}
 	if n.pool != nil {
 		n.modules.Announce()
@@ -144,13 +144,13 @@ func (n *Node) Start(ctx context.Context) error {
 	n.serve(n.http, clients)
 	if n.pool != nil {
 		n.pool.SetHashSeed(n.hashSeed()) // if the seed is already known, this avoids restarting fork servers
-		if err := n.modules.Start(ctx, run, member); err != nil {
+		if err := n.modules.Start(ctx, lifetime, isMember); err != nil {
 			return err
 		}
-		n.wg.Go(func() { n.modules.Follow(run) })
+		n.wg.Go(func() { n.modules.Follow(lifetime) })
 	}
 	n.log.Info("node is up", "name", n.cfg.Name, "id", n.dir.Identity().NodeID, "http", n.httpLn.Addr(), "peer", n.peerLn.Addr(),
-		"gossip", n.GossipAddress(), "announced", n.announced())
+		"gossip", n.GossipAddress(), "announced", n.advertisedAddr())
 	if n.cfg.Started != nil {
 		n.cfg.Started(n.URL())
 	}
@@ -183,13 +183,13 @@ func (n *Node) Stop(ctx context.Context) error {
 	n.stopping.Store(true)
 	if n.agent != nil {
 		n.modules.MarkCleanShutdown()
-		drain, cancel := n.drainContext(ctx)
-		n.agent.Drain(drain, true)
+		drainCtx, cancel := n.drainContext(ctx)
+		n.agent.Drain(drainCtx, true)
 		cancel()
 	}
-	if _, _, self := n.host.Leader(); self {
-		short, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
-		if err := n.host.TransferLeadership(short); err != nil {
+	if _, _, isLeader := n.host.Leader(); isLeader {
+		transferCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
+		if err := n.host.TransferLeadership(transferCtx); err != nil {
 			n.log.Debug("failed to transfer leadership", "error", err)
 		}
 		cancel()

@@ -37,13 +37,13 @@ func TestMain(m *testing.M) {
 }
 
 // startNode runs a real node on loopback with free ports.
-func startNode(t *testing.T, name string, change func(*Config)) *Node {
+func startNode(t *testing.T, name string, configure func(*Config)) *Node {
 	t.Helper()
 	cfg := Default()
 	cfg.Name, cfg.DataDir = name, filepath.Join(t.TempDir(), name)
 	cfg.GossipPort, cfg.PeerPort, cfg.HTTPPort, cfg.Concurrency = 0, 0, 0, 4
 	cfg.DrainTimeout = 2 * time.Second
-	change(&cfg)
+	configure(&cfg)
 	n, err := New(cfg, hclog.New(&hclog.LoggerOptions{Name: name, Output: testWriter{t}, Level: hclog.Debug}))
 	if err != nil {
 		t.Fatal(err)
@@ -74,17 +74,17 @@ func module(t *testing.T, name, code string) string {
 	return dir
 }
 
-// retryUntilLeader retries ask while there is no leader, as clients do. On a busy machine, an
-// election can take longer than a node waits for it.
-func retryUntilLeader[T any](ctx context.Context, ask func(context.Context) (T, error)) (T, error) {
+// retryUntilLeader retries call while there is no leader, as clients do. On a busy machine, an
+// election can take longer than the node's timeout.
+func retryUntilLeader[T any](ctx context.Context, call func(context.Context) (T, error)) (T, error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	for {
-		answer, err := ask(ctx)
+		result, err := call(ctx)
 		var refused *apitype.Error
 		transient := errors.As(err, &refused) && (refused.Code == apitype.CodeNoQuorum || refused.Code == apitype.CodeBehind)
 		if !transient || !clock.Pause(ctx, 20*time.Millisecond) {
-			return answer, err
+			return result, err
 		}
 	}
 }
@@ -99,8 +99,8 @@ func submit(t *testing.T, n *Node, module, target string, args ...string) *state
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
-	// On a busy machine, the agent may not have created the workspace yet. If it has, this is
-	// refused.
+	// On a busy machine, the agent may not have created the workspace yet. If the workspace already
+	// exists, this request is refused.
 	_, _ = decideWithRetry(ctx, n, &scheduler.CreateWorkspace{RequestID: ulid.Make().String(), Project: "default", Name: "default"})
 	view, err := retryUntilLeader(ctx, n.router.Linear)
 	if err != nil {

@@ -36,8 +36,8 @@ func (n nodes) List(ctx context.Context) apitype.Nodes {
 		Insecure: n.cfg.insecure(),
 		Nodes:    []apitype.Node{},
 	}
-	quorum, cancel := context.WithTimeout(ctx, time.Second)
-	_, err := n.router.ReadIndex(quorum)
+	quorumCtx, cancel := context.WithTimeout(ctx, time.Second)
+	_, err := n.router.ReadIndex(quorumCtx)
 	cancel()
 	out.Quorum = err == nil
 	roles := map[string]string{}
@@ -59,7 +59,7 @@ func (n nodes) List(ctx context.Context) apitype.Nodes {
 			continue
 		}
 		role := roles[m.ID]
-		if mine := n.host.ClusterID(); role == "" && m.ClusterID != "" && m.ClusterID != mine && mine != "" {
+		if localCluster := n.host.ClusterID(); role == "" && m.ClusterID != "" && m.ClusterID != localCluster && localCluster != "" {
 			role = apitype.RoleOther
 		}
 		out.Nodes = append(out.Nodes, describe(m, role, manifests[m.ID]))
@@ -68,11 +68,11 @@ func (n nodes) List(ctx context.Context) apitype.Nodes {
 		if seen[id] {
 			continue
 		}
-		gone := apitype.Node{ID: id, Role: role, State: "gone", Modules: []apitype.NodeModule{}}
+		absent := apitype.Node{ID: id, Role: role, State: "gone", Modules: []apitype.NodeModule{}}
 		if row := view.Member(id); row != nil {
-			gone.Name, gone.Version = row.Name, row.Version
+			absent.Name, absent.Version = row.Name, row.Version
 		}
-		out.Nodes = append(out.Nodes, gone)
+		out.Nodes = append(out.Nodes, absent)
 	}
 	for i := range out.Nodes {
 		out.Nodes[i].Past = isDeparted(view.Member(out.Nodes[i].ID), out.Nodes[i], time.Now())
@@ -194,8 +194,8 @@ func (n nodes) Standing(ctx context.Context) apitype.Standing { return n.health.
 // reachable only by clients.
 func (n nodes) Forward(w http.ResponseWriter, r *http.Request, id string) error {
 	if id == "" {
-		leader, _, self := n.host.Leader()
-		if leader == "" || self {
+		leader, _, isLeader := n.host.Leader()
+		if leader == "" || isLeader {
 			return peers.ErrNoQuorum
 		}
 		id = leader
@@ -209,11 +209,11 @@ const readyTimeout = 2 * time.Second
 // Ready performs a read as a client would, which is the only way to be sure that this node has
 // caught up with the others.
 func (n nodes) Ready(ctx context.Context) (bool, string) {
-	id, _, self := n.host.Leader()
+	id, _, isLeader := n.host.Leader()
 	switch {
 	case id == "":
 		return false, "no leader is known"
-	case self && n.coord.Leader() == nil:
+	case isLeader && n.coord.Leader() == nil:
 		return false, "this node is becoming the leader"
 	}
 	ctx, cancel := context.WithTimeout(ctx, readyTimeout)

@@ -8,19 +8,19 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 )
 
-func TestIsPast(t *testing.T) {
+func TestIsDeparted(t *testing.T) {
 	t.Parallel()
 	now := time.UnixMilli(1_800_000_000_000)
-	away := func(d time.Duration) *state.Member { return &state.Member{AwaySince: now.Add(-d).UnixMilli()} }
+	offlineFor := func(d time.Duration) *state.Member { return &state.Member{AwaySince: now.Add(-d).UnixMilli()} }
 	for name, tt := range map[string]struct {
 		row  *state.Member
 		node apitype.Node
 		want bool
 	}{
-		"a replica that has been gone for a day": {away(25 * time.Hour), apitype.Node{Role: "replica", State: "gone"}, true},
-		"gone since this morning":                {away(4 * time.Hour), apitype.Node{Role: "replica", State: "gone"}, false},
-		"it is a voter":                          {away(25 * time.Hour), apitype.Node{Role: "voter", State: "gone"}, false},
-		"it is back":                             {away(25 * time.Hour), apitype.Node{Role: "replica", State: "alive"}, false},
+		"a replica that has been gone for a day": {offlineFor(25 * time.Hour), apitype.Node{Role: "replica", State: "gone"}, true},
+		"gone since this morning":                {offlineFor(4 * time.Hour), apitype.Node{Role: "replica", State: "gone"}, false},
+		"it is a voter":                          {offlineFor(25 * time.Hour), apitype.Node{Role: "voter", State: "gone"}, false},
+		"it is back":                             {offlineFor(25 * time.Hour), apitype.Node{Role: "replica", State: "alive"}, false},
 		"never away":                             {&state.Member{}, apitype.Node{Role: "replica", State: "gone"}, false},
 		"unknown":                                {nil, apitype.Node{Role: "none", State: "gone"}, false},
 	} {

@@ -17,7 +17,7 @@ import (
 
 const (
 	// maxDetailedRuns is how many failed runs in a notification include their last output lines.
-	// maxOutputLines is the number of lines per run, and maxLineWidth the length of each.
+	// maxOutputLines is the number of lines per run, and maxLineWidth the maximum length of each.
 	maxDetailedRuns, maxOutputLines, maxLineWidth = 5, 10, 300
 	// outputTimeout is how long a notification waits for those lines.
 	outputTimeout = 3 * time.Second

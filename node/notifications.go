@@ -25,28 +25,28 @@ func (n *Node) deliverNotification(ctx context.Context, notification *state.Noti
 	if a == nil {
 		return nil // the alert has since been deleted
 	}
-	withContext := *notification
-	withContext.Content = n.withDetails(ctx, notification.Content)
-	notification = &withContext
+	detailed := *notification
+	detailed.Content = n.withDetails(ctx, notification.Content)
+	notification = &detailed
 	if a.Calls != "" {
-		address, err := notify.Workflow(a.Calls)
+		destination, err := notify.Workflow(a.Calls)
 		if err != nil {
 			return err
 		}
-		return n.startForNotification(ctx, a, address, notification)
+		return n.startForNotification(ctx, a, destination, notification)
 	}
 	text, err := n.keys.Vault.Open(a.Workspace, api.AlertSecret(a.Name), a.To)
 	if err != nil {
 		return fmt.Errorf("cannot read the alert's destination: %w", err)
 	}
-	address, err := notify.Parse(text)
+	destination, err := notify.Parse(text)
 	if err != nil {
 		return err
 	}
-	if address.Module != "" {
-		return n.startForNotification(ctx, a, address, notification)
+	if destination.Module != "" {
+		return n.startForNotification(ctx, a, destination, notification)
 	}
-	return address.Deliver(ctx, notification.Content)
+	return destination.Deliver(ctx, notification.Content)
 }
 
 // workspaceWith returns the first workspace, by name, in which a workflow is registered, or nil if
@@ -62,19 +62,19 @@ func workspaceWith(v *state.View, project, module, target string) *state.Workspa
 
 // startForNotification runs a workflow with the notification as its argument. The notification's ID
 // is the idempotency key, so the workflow runs once.
-func (n *Node) startForNotification(ctx context.Context, a *state.Alert, to notify.Address, notification *state.Notification) error {
+func (n *Node) startForNotification(ctx context.Context, a *state.Alert, destination notify.Address, notification *state.Notification) error {
 	workspace := a.Workspace
 	if workspace == "" {
-		w := workspaceWith(n.store.View(), n.cfg.Project, to.Module, to.Target)
+		w := workspaceWith(n.store.View(), n.cfg.Project, destination.Module, destination.Target)
 		if w == nil {
 			w = n.store.View().WorkspaceByName(n.cfg.Project, n.cfg.Workspace)
 		}
 		if w == nil {
-			return fmt.Errorf("there is no workspace %s to run %s in", n.cfg.Workspace, to)
+			return fmt.Errorf("there is no workspace %s to run %s in", n.cfg.Workspace, destination)
 		}
 		workspace = w.ID
 	}
-	texts, err := to.Arguments(notification.Content)
+	texts, err := destination.Arguments(notification.Content)
 	if err != nil {
 		return err
 	}
@@ -87,7 +87,7 @@ func (n *Node) startForNotification(ctx context.Context, a *state.Alert, to noti
 		arguments = append(arguments, value)
 	}
 	id := ulid.MustNew(uint64(n.coord.Leader().LogTime()), ulid.DefaultEntropy()).String()
-	reply, err := n.router.Decide(ctx, &scheduler.SubmitRun{RequestID: id, Workspace: workspace, Module: to.Module, Target: to.Target, Arguments: arguments, ForAlert: true, IdempotencyKey: "notice " + notification.ID})
+	reply, err := n.router.Decide(ctx, &scheduler.SubmitRun{RequestID: id, Workspace: workspace, Module: destination.Module, Target: destination.Target, Arguments: arguments, ForAlert: true, IdempotencyKey: "notice " + notification.ID})
 	if err == nil && reply.Err != nil {
 		err = reply.Err
 	}

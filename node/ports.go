@@ -26,11 +26,11 @@ type ports struct {
 // listen binds the peer and the HTTP port; gossip binds its own when it starts.
 func (n *Node) listen() (err error) {
 	bind := n.cfg.BindAddress()
-	at := func(port int) string { return net.JoinHostPort(bind, strconv.Itoa(port)) }
-	if n.peerLn, err = transport.TCP().Listen(at(n.cfg.PeerPort)); err != nil {
+	addrFor := func(port int) string { return net.JoinHostPort(bind, strconv.Itoa(port)) }
+	if n.peerLn, err = transport.TCP().Listen(addrFor(n.cfg.PeerPort)); err != nil {
 		return fmt.Errorf("cannot open the peer port: %w; %s", err, remedyFor(err, "--peer-port"))
 	}
-	if n.httpLn, err = net.Listen("tcp", at(n.cfg.HTTPPort)); err != nil {
+	if n.httpLn, err = net.Listen("tcp", addrFor(n.cfg.HTTPPort)); err != nil {
 		return fmt.Errorf("cannot open the HTTP port: %w; %s", err, remedyFor(err, "--http-port"))
 	}
 	n.mux = transport.NewMux(n.peerLn, n.keys.Credentials, n.log)
@@ -68,5 +68,5 @@ func (n *Node) openServers() {
 	n.api = newAPI(n)
 	log := n.log.Named("rpc")
 	n.rpc = peers.NewServer(n.members.Self, log, peers.LeaderRoutes(n.coord, n.router, log), peers.ServeBlobs(n.local, n.blobJobs),
-		peers.ServeLogs(n.logs, peers.PathLogs, peers.PathKeepLogs), peers.ServeLogs(n.metrics, peers.PathMetrics, peers.PathKeepMetrics), n.replacer.Routes(), n.removal.Routes(), n.health.Routes(), members.ServeLoad(n.load), n.routes())
+		peers.ServeLogs(n.logs, peers.PathLogs, peers.PathKeepLogs), peers.ServeLogs(n.metrics, peers.PathMetrics, peers.PathKeepMetrics), n.rotator.Routes(), n.removal.Routes(), n.health.Routes(), members.ServeLoad(n.load), n.routes())
 }

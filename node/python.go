@@ -14,15 +14,15 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// python is the half of a node that runs executions. pool and agent are nil on a machine without
-// Python.
+// python holds the components of a node that run executions. pool and agent are nil on a machine
+// without Python.
 type python struct {
 	pool    *pyexec.Pool
 	agent   *agent.Agent
 	modules *modules.Modules
 }
 
-// boot returns the identifier that marks the processes of this start.
+// boot returns the identifier that marks the processes started since this node booted.
 func (n *Node) boot() string { id := n.dir.Identity(); return id.NodeID + "/" + id.Boot }
 
 // hashSeed returns the PYTHONHASHSEED of the mesh, or 0 until the node has joined one.
@@ -48,8 +48,8 @@ func (n *Node) newModules() *modules.Modules {
 	}
 }
 
-// openAgent creates the half of the node that runs Python. If the machine has no Python, a node
-// with no modules of its own continues without it.
+// openAgent creates the components that run Python. If the machine has no Python, a node with no
+// modules of its own continues without it.
 func (n *Node) openAgent() (err error) {
 	pool, err := n.cfg.Pool(n.dir.Path(), n.boot(), n.log, func(execution string) { n.trace.Record(execution, "execute_written") })
 	if err != nil && len(n.cfg.Repos) == 0 {
@@ -96,7 +96,7 @@ func (n *Node) openAgent() (err error) {
 	return nil
 }
 
-// report delivers a result of an earlier start. If the leader refuses it, that is final.
+// report delivers a result left over from before a restart. A refusal by the leader is final.
 func (n *Node) report(ctx context.Context, q scheduler.Request) error {
 	_, err := n.router.Decide(ctx, q)
 	return err

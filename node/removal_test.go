@@ -89,9 +89,9 @@ func TestRemoveADeadNodeWithTheOnlyCopy(t *testing.T) {
 	t.Parallel()
 	quick := func(c *Config) { c.stableFor = time.Second }
 	first := startNode(t, "a", quick)
-	joins := func(c *Config) { quick(c); c.Join = []string{first.GossipAddress()} }
-	second := startNode(t, "b", joins)
-	last := startNode(t, "c", joins)
+	joinFirst := func(c *Config) { quick(c); c.Join = []string{first.GossipAddress()} }
+	second := startNode(t, "b", joinFirst)
+	last := startNode(t, "c", joinFirst)
 	id := last.dir.Identity().NodeID
 	testkit.Eventually(t, time.Minute, "three voters", func() bool { return first.health.Current(t.Context()).Survives == 1 })
 	key, size, err := last.local.Put(t.Context(), strings.NewReader("nobody else has this"))

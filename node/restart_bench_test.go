@@ -29,12 +29,12 @@ import (
 func BenchmarkRestart(b *testing.B) {
 	dir := filepath.Join(testkit.MemoryDir(b), "n")
 	generate(b, dir, 100_000)
-	for _, after := range []string{"killed", "stopped"} { // the first ends with a clean stop
-		b.Run(after, func(b *testing.B) {
+	for _, scenario := range []string{"killed", "stopped"} { // the first scenario ends with a clean stop
+		b.Run(scenario, func(b *testing.B) {
 			for range b.N {
-				before := cpuTime(b)
+				cpuBefore := cpuTime(b)
 				b.ReportMetric(restart(b, dir), "s/start")
-				b.ReportMetric(cpuTime(b)-before, "cpu-s/start")
+				b.ReportMetric(cpuTime(b)-cpuBefore, "cpu-s/start")
 			}
 		})
 	}

@@ -44,8 +44,8 @@ func TestRequestRestoresArchivedRun(t *testing.T) {
 		}
 		return n.store.View().Run(run.RunID) == nil
 	})
-	again := decide(&scheduler.RerunStep{RequestID: ulid.Make().String(), Workspace: workspace, Step: run.RunID + ":1"})
-	if again.ExecutionID != run.RunID+":1:2" || n.store.View().Run(run.RunID) == nil {
-		t.Errorf("%+v", again)
+	rerun := decide(&scheduler.RerunStep{RequestID: ulid.Make().String(), Workspace: workspace, Step: run.RunID + ":1"})
+	if rerun.ExecutionID != run.RunID+":1:2" || n.store.View().Run(run.RunID) == nil {
+		t.Errorf("%+v", rerun)
 	}
 }

@@ -9,13 +9,13 @@ import (
 )
 
 // unconfirmed serves reads on a node that has had no contact with a leader since it started. Such a
-// node cannot determine which entries of its log are committed, so Raft applies none. They are
-// applied to a separate copy, because the next leader may replace the last entries, and a replica
-// that had applied those could not continue.
+// node cannot determine which entries of its log are committed, so Raft applies none. The entries
+// are applied to a separate copy of the state instead, because the next leader may overwrite the
+// last entries, and a replica that had applied them could not continue.
 type unconfirmed struct {
-	mu     sync.Mutex   // guards the rest
-	copy   *state.Store // nil until the first read
-	behind time.Time    // when the replica, still replaying, was first seen with a leader
+	mu          sync.Mutex   // guards the rest
+	copy        *state.Store // nil until the first read
+	behindSince time.Time    // when the replica, still replaying, was first seen with a leader
 }
 
 // maxReplayWait is how long the replica may replay before reads use it regardless.
@@ -27,25 +27,25 @@ func (n *Node) staleView() (*state.View, time.Duration, error) {
 	contact := n.host.Contact()
 	n.unconfirmed.mu.Lock()
 	defer n.unconfirmed.mu.Unlock()
-	l := &n.unconfirmed
+	u := &n.unconfirmed
 	if contact < 0 && n.host.HasState() {
-		if l.copy == nil {
+		if u.copy == nil {
 			tables := state.New()
 			if err := n.host.Unconfirmed(consensus.StoreMachine(tables)); err != nil {
 				return nil, 0, err
 			}
-			l.copy = tables
+			u.copy = tables
 		}
-		return l.copy.View(), sinceLastEntry(l.copy.View()), nil
+		return u.copy.View(), sinceLastEntry(u.copy.View()), nil
 	}
-	if l.copy != nil { // use the copy until the replica catches up, so reads never go back
-		if l.behind.IsZero() {
-			l.behind = time.Now()
+	if u.copy != nil { // use the copy until the replica catches up, so that reads stay monotonic
+		if u.behindSince.IsZero() {
+			u.behindSince = time.Now()
 		}
-		if n.store.Index() < l.copy.Index() && time.Since(l.behind) < maxReplayWait {
-			return l.copy.View(), sinceLastEntry(l.copy.View()), nil
+		if n.store.Index() < u.copy.Index() && time.Since(u.behindSince) < maxReplayWait {
+			return u.copy.View(), sinceLastEntry(u.copy.View()), nil
 		}
-		l.copy = nil
+		u.copy = nil
 	}
 	return n.store.View(), contact, nil
 }

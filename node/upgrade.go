@@ -24,8 +24,8 @@ type Upgrade struct {
 	LegacyFormat bool
 	// Nodes is the number of nodes in the mesh.
 	Nodes int
-	// Converts reports that workflows will receive options that are so far only in their
-	// definitions.
+	// Converts reports that options that are currently only in workflow definitions will be added
+	// to the workflows.
 	Converts bool
 	// Needs describes what the operator must do first, or is nil.
 	Needs error

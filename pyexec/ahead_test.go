@@ -19,9 +19,10 @@ import (
 // detectForkServer is Python code that detects a fork server by its mark.
 const detectForkServer = "import os, resource\nahead = resource.getrlimit(10)[0] >= 1 << 62\n"
 
-const someTask = "\nfrom coflux import task\n\n@task()\ndef t():\n    return 7\n"
+const trivialTask = "\nfrom coflux import task\n\n@task()\ndef t():\n    return 7\n"
 
-// A module is imported once for all executions, and each sees it as it was right after the import.
+// A module is imported once for all executions, and each execution sees the module's state from
+// right after the import.
 func TestImportedOnce(t *testing.T) {
 	t.Parallel()
 	dir := source(t, map[string]string{"m.py": `
@@ -44,7 +45,7 @@ def t():
     logging.warning("logged")
     return [len(seen), random.random(), code.read(6).decode(), os.get_inheritable(code.fileno())]
 `})
-	e := newEngine(t, func(c *Config) { c.Executor, c.Path, c.Modules = ahead, []string{dir}, []string{"m"} })
+	e := newEngine(t, func(c *Config) { c.Executor, c.Path, c.Modules = modePreloaded, []string{dir}, []string{"m"} })
 	imports := func() int { b, _ := os.ReadFile(filepath.Join(dir, "imports")); return len(b) }
 	before := imports()
 	values := map[string]bool{}
@@ -136,7 +137,7 @@ func TestForkUnsafeModules(t *testing.T) {
 			"import multiprocessing\nlock = multiprocessing.get_context('fork').Lock()\n",
 			"its import shares memory with other processes (",
 		},
-		"tracked": { // what Lock does by default since 3.14
+		"tracked": { // the default behavior of Lock since 3.14
 			"import multiprocessing\nlock = multiprocessing.get_context('forkserver').Lock()\n",
 			"its import starts processes",
 		},
@@ -175,7 +176,7 @@ func TestForkUnsafeModules(t *testing.T) {
 			}
 			t.Parallel()
 			logged := &logRecorder{}
-			dir := source(t, map[string]string{"bad.py": c.code + someTask, "well.py": someTask})
+			dir := source(t, map[string]string{"bad.py": c.code + trivialTask, "well.py": trivialTask})
 			e := newEngine(t, func(cfg *Config) {
 				cfg.Logger = hclog.New(&hclog.LoggerOptions{Output: logged})
 				cfg.Executor, cfg.Path, cfg.Modules, cfg.Warm = "fork", []string{dir}, []string{"bad", "well"}, 1
@@ -202,8 +203,8 @@ func TestForkUnsafeModules(t *testing.T) {
 	}
 }
 
-// After a fork, GNU's OpenMP library waits forever for the threads that it had before. Its thread
-// count is the number of CPUs that the task needs.
+// After a fork, GNU's OpenMP library waits forever for threads that only existed in the parent. Its
+// thread count is set to the number of CPUs that the task needs.
 func TestOpenMPBeforeAFork(t *testing.T) {
 	t.Parallel()
 	b, err := base()
@@ -234,7 +235,7 @@ def t():
 def bounded():
     return [compute(), int(os.environ["OMP_NUM_THREADS"])]
 `})
-	e := newEngine(t, func(c *Config) { c.Executor, c.Path, c.Modules = ahead, []string{dir}, []string{"m"} })
+	e := newEngine(t, func(c *Config) { c.Executor, c.Path, c.Modules = modePreloaded, []string{dir}, []string{"m"} })
 	for range 3 {
 		if h := e.start(Job{Module: "m", Target: "t"}).wait(t); h.summary() != "terminated 3" {
 			t.Error(h.summary())
@@ -245,11 +246,11 @@ def bounded():
 	}
 }
 
-// A node imports modules for discovery. That must not truncate the files that they open, and the
-// log of a run reports that its steps do.
+// A node imports modules for discovery, which must not truncate the files that they open. Steps do
+// truncate those files, and the run's log reports this.
 func TestFilesOpenedAtImport(t *testing.T) {
 	t.Parallel()
-	dir := source(t, map[string]string{"result.csv": "yesterday", "m.py": "import os\nout = open(os.path.join(os.path.dirname(__file__), 'result.csv'), 'w')\n" + someTask})
+	dir := source(t, map[string]string{"result.csv": "yesterday", "m.py": "import os\nout = open(os.path.join(os.path.dirname(__file__), 'result.csv'), 'w')\n" + trivialTask})
 	e := newEngine(t, func(c *Config) { c.Executor, c.Path, c.Modules, c.Warm = "fork", []string{dir}, []string{"m"}, 1 })
 	if _, err := e.pool.Discover(context.Background()); err != nil {
 		t.Fatal(err)
@@ -276,19 +277,19 @@ func TestFilesOpenedAtImport(t *testing.T) {
 func TestModuleForkServerDies(t *testing.T) {
 	t.Parallel()
 	logged := &logRecorder{}
-	e := newEngine(t, func(c *Config) { c.Executor, c.Logger = ahead, hclog.New(&hclog.LoggerOptions{Output: logged}) })
-	old := waitForkServers(t, 2, e.pids) // the plain one and one for the module; freshly forked children look the same
-	var busy []*testHost
+	e := newEngine(t, func(c *Config) { c.Executor, c.Logger = modePreloaded, hclog.New(&hclog.LoggerOptions{Output: logged}) })
+	old := waitForkServers(t, 2, e.pids) // the plain server and the module's server; freshly forked children look the same
+	var inFlight []*testHost
 	for range 12 {
-		busy = append(busy, e.start(Job{Target: "echo", Arguments: values(t, 1)}))
+		inFlight = append(inFlight, e.start(Job{Target: "echo", Arguments: values(t, 1)}))
 	}
 	for _, pid := range old {
 		syscall.Kill(pid, syscall.SIGKILL)
 	}
 	for range 6 {
-		busy = append(busy, e.start(Job{Target: "echo", Arguments: values(t, 1)}))
+		inFlight = append(inFlight, e.start(Job{Target: "echo", Arguments: values(t, 1)}))
 	}
-	for _, h := range busy {
+	for _, h := range inFlight {
 		if h.wait(t).summary() != "terminated 1" {
 			t.Errorf("while the fork servers died: %s", h.summary())
 		}
@@ -309,7 +310,7 @@ func TestReloadReplacesForkServers(t *testing.T) {
 	if os.Getenv(executorTestEnv) == "spawn" {
 		t.Skip("executors are spawned: there are no fork servers")
 	}
-	r := newReloading(t, []string{"a", "b"}, map[string]string{"a.py": answer, "b.py": someTask, "helper.py": "N = 1\n"})
+	r := newReloading(t, []string{"a", "b"}, map[string]string{"a.py": answerModule, "b.py": trivialTask, "helper.py": "N = 1\n"})
 	r.waitImported()
 	server := func(name string) (string, uint64) {
 		r.pool.mu.Lock()
@@ -329,8 +330,8 @@ func TestReloadReplacesForkServers(t *testing.T) {
 	r.waitImported()
 	r.wantResult("a", "answer", "2")
 	_, a2 := server("a")
-	if bb, b2 := server("b"); b != bb || b1 != b2 || a1 == a2 {
-		t.Errorf("a: %d %d, b: %s %d %s %d", a1, a2, b, b1, bb, b2)
+	if newSnapshot, b2 := server("b"); b != newSnapshot || b1 != b2 || a1 == a2 {
+		t.Errorf("a: %d %d, b: %s %d %s %d", a1, a2, b, b1, newSnapshot, b2)
 	}
 	r.write("a.py", "def f(:\n")
 	r.until("broken code", func(d Discovery) bool { return d.Modules[0].Error != "" })
@@ -345,7 +346,7 @@ func TestReloadReplacesForkServers(t *testing.T) {
 	}
 }
 
-// With many modules, the most recently used stay imported. The others still work.
+// With many modules, the most recently used ones stay imported. The others still work.
 func TestManyModules(t *testing.T) {
 	t.Parallel()
 	files := map[string]string{}
@@ -353,7 +354,7 @@ func TestManyModules(t *testing.T) {
 	for i := range maxForkServers + 3 {
 		name := fmt.Sprintf("m%02d", i)
 		modules = append(modules, name)
-		files[name+".py"] = someTask
+		files[name+".py"] = trivialTask
 	}
 	dir := source(t, files)
 	e := newEngine(t, func(c *Config) { c.Executor, c.Path, c.Modules, c.Warm = "fork", []string{dir}, modules, 1 })
@@ -379,8 +380,8 @@ func TestManyModules(t *testing.T) {
 func TestImportsSeeOneDirectory(t *testing.T) {
 	t.Parallel()
 	kinds := []struct {
-		prelude   string
-		different int
+		prelude  string
+		distinct int
 	}{
 		{"DRAWN = 0", 6},
 		{"import random\nrandom.seed(42)\nDRAWN = random.random()", 1},
@@ -401,7 +402,7 @@ def look():
 `
 	}
 	dir := source(t, files)
-	for _, mode := range []string{"spawn", "fork", ahead} {
+	for _, mode := range []string{"spawn", "fork", modePreloaded} {
 		e := newEngine(t, func(c *Config) { c.Path, c.Modules, c.Executor = []string{dir}, modules, mode })
 		for _, module := range modules {
 			for range 2 {
@@ -410,16 +411,16 @@ def look():
 				if err := json.Unmarshal(h.value, &got); err != nil {
 					t.Fatal(h.summary())
 				}
-				if here, err := os.Getwd(); err != nil || got[0] != here || got[1] != true {
-					t.Errorf("%s: imported in %v, want %s; runs in a different directory: %v", mode, got[0], here, got[1])
+				if cwd, err := os.Getwd(); err != nil || got[0] != cwd || got[1] != true {
+					t.Errorf("%s: imported in %v, want %s; runs in a different directory: %v", mode, got[0], cwd, got[1])
 				}
 				seen[module][fmt.Sprint(got[2:]...)] = true
 			}
 		}
 	}
 	for i, kind := range kinds {
-		if n := len(seen[modules[i]]); n != kind.different {
-			t.Errorf("%s: %d different numbers, want %d", kind.prelude, n, kind.different)
+		if n := len(seen[modules[i]]); n != kind.distinct {
+			t.Errorf("%s: %d different numbers, want %d", kind.prelude, n, kind.distinct)
 		}
 	}
 }
@@ -440,9 +441,9 @@ def look():
 	dir := source(t, map[string]string{
 		"stays.py": "import argparse, os, sys\nseen = sys.argv[:]\nargparse.ArgumentParser().parse_args()\nhere = os.getcwd()\nos.chdir('/')\nos.chdir(here)\n" + probe,
 		"goes.py":  "import os, sys\nseen = sys.argv[:]\nos.chdir(os.path.dirname(__file__))\nsys.argv.append('more')\n" + probe,
-		"names.py": "import os, sys\nseen = sys.argv[:]\nos.chdir('.')\n" + probe, // already its directory
+		"names.py": "import os, sys\nseen = sys.argv[:]\nos.chdir('.')\n" + probe, // already the working directory
 	})
-	here, err := os.Getwd()
+	cwd, err := os.Getwd()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -450,9 +451,9 @@ def look():
 		e := newEngine(t, func(c *Config) {
 			c.Executor, c.Path, c.Modules, c.Keep = mode, []string{dir}, []string{"stays", "goes", "names"}, 1
 		})
-		for module, end := range map[string]string{"stays": " in " + e.pool.cfg.Scratch + "/", "goes": " more in " + dir + `"`, "names": " in " + here + `"`} {
+		for module, suffix := range map[string]string{"stays": " in " + e.pool.cfg.Scratch + "/", "goes": " more in " + dir + `"`, "names": " in " + cwd + `"`} {
 			file := filepath.Join(dir, module+".py")
-			want := file + " " + file + end
+			want := file + " " + file + suffix
 			for range 2 {
 				if h := e.start(Job{Module: module, Target: "look"}).wait(t); !strings.Contains(string(h.value), want) {
 					t.Errorf("%s: %s, want %s", mode, h.summary(), want)
@@ -467,12 +468,12 @@ def look():
 }
 
 // Libraries read some environment variables at import time, so an execution with its own variables
-// imports its module itself.
+// imports the module again instead of using the preloaded copy.
 func TestEnvironmentIsSetBeforeImport(t *testing.T) {
 	t.Parallel()
 	dir := source(t, map[string]string{"m.py": "import os\nfrom coflux import task\nearly = os.environ.get('GPUS')\n" +
 		"@task()\ndef seen(): return [early, os.environ.get('GPUS')]\n"})
-	for _, mode := range []string{"spawn", "fork", ahead} {
+	for _, mode := range []string{"spawn", "fork", modePreloaded} {
 		e := newEngine(t, func(c *Config) { c.Executor, c.Path, c.Modules = mode, []string{dir}, []string{"m"} })
 		for _, c := range []struct {
 			environment map[string]string

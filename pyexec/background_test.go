@@ -17,19 +17,19 @@ func TestBackground(t *testing.T) { forEachMode(t, background) }
 
 func background(t *testing.T, setMode func(*Config)) {
 	e := newEngine(t, func(c *Config) { setMode(c); c.Modules = append(c.Modules, "coflux.shell") })
-	start := func(then string) (*testHost, []int) {
+	start := func(suffix string) (*testHost, []int) {
 		// One process keeps the command's output open, and the other leaves its process group.
 		const command = `sleep 600 & echo $! > $FILE.new; setsid -f sh -c 'echo $$ >> $FILE.new; mv $FILE.new $FILE; exec sleep 600' > /dev/null 2>&1; `
 		file := filepath.Join(t.TempDir(), "pids")
-		return e.start(Job{Module: "coflux.shell", Target: "run", Arguments: values(t, command+then, map[string]string{"FILE": file})}), waitPids(t, file)
+		return e.start(Job{Module: "coflux.shell", Target: "run", Arguments: values(t, command+suffix, map[string]string{"FILE": file})}), waitPids(t, file)
 	}
-	h, left := start("true")
+	h, survivors := start("true")
 	cancelled, killed := start("wait")
 	e.pool.Kill(cancelled.id)
 	cancelled.wait(t)
 	h.wait(t)
-	if h.res == nil || h.res.Error != nil || len(left) != 2 || !running(left[0]) || !running(left[1]) {
-		t.Errorf("processes %v exited with their execution: %+v, logs %q", left, h.res, h.logs)
+	if h.res == nil || h.res.Error != nil || len(survivors) != 2 || !running(survivors[0]) || !running(survivors[1]) {
+		t.Errorf("processes %v exited with their execution: %+v, logs %q", survivors, h.res, h.logs)
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 	defer cancel()
@@ -39,12 +39,12 @@ func background(t *testing.T, setMode func(*Config)) {
 	if err := e.pool.Stop(ctx); err != nil {
 		t.Error(err)
 	}
-	if running(left[0]) || running(left[1]) {
-		t.Errorf("processes %v are alive after their node stopped", left)
+	if running(survivors[0]) || running(survivors[1]) {
+		t.Errorf("processes %v are alive after their node stopped", survivors)
 	}
 }
 
-// With --kill-grace, a cancelled command is asked to terminate and can clean up.
+// With --kill-grace, a cancelled command receives SIGTERM and can clean up.
 func TestCancelledCommandGetsSIGTERM(t *testing.T) {
 	t.Parallel()
 	e := newEngine(t, func(c *Config) { c.Modules, c.KillGrace = []string{"coflux.shell"}, 20*time.Second })
@@ -59,8 +59,8 @@ func TestCancelledCommandGetsSIGTERM(t *testing.T) {
 	}
 }
 
-// A process whose mark is not visible, such as one of another user, may keep the command's output
-// open. The execution still ends.
+// A process whose mark is not visible, such as another user's process, may keep the command's
+// output open. The execution still ends.
 func TestBackgroundWithoutAMark(t *testing.T) {
 	t.Parallel()
 	e := newEngine(t, func(c *Config) { c.Modules = []string{"coflux.shell"} })
@@ -69,8 +69,8 @@ func TestBackgroundWithoutAMark(t *testing.T) {
 resource.setrlimit(10, (5, resource.getrlimit(10)[1]))
 time.sleep(600)"' &`
 	h := e.start(Job{Module: "coflux.shell", Target: "run", Arguments: values(t, command, map[string]string{"FILE": file, "PYTHON": e.pool.Interpreter().Executable})})
-	left := waitPids(t, file)
-	defer func() { _ = syscall.Kill(left[0], syscall.SIGKILL) }()
+	survivors := waitPids(t, file)
+	defer func() { _ = syscall.Kill(survivors[0], syscall.SIGKILL) }()
 	if h.wait(t); h.res == nil || h.res.Error != nil {
 		t.Errorf("%+v, logs %q", h.res, h.logs)
 	}
@@ -81,11 +81,11 @@ time.sleep(600)"' &`
 func TestBackgroundOutput(t *testing.T) {
 	t.Parallel()
 	e := newEngine(t, func(c *Config) { c.Modules = []string{"coflux.shell"} })
-	for then, late := range map[string]bool{"": false, "; wait": true} {
-		h := e.start(Job{Module: "coflux.shell", Target: "run", Arguments: values(t, "(sleep 5; echo late) & echo front"+then, map[string]string{})})
+	for suffix, wantLate := range map[string]bool{"": false, "; wait": true} {
+		h := e.start(Job{Module: "coflux.shell", Target: "run", Arguments: values(t, "(sleep 5; echo late) & echo front"+suffix, map[string]string{})})
 		h.wait(t)
-		if logs := fmt.Sprint(h.logs); !strings.Contains(logs, "front") || strings.Contains(logs, "late") != late {
-			t.Errorf("%q: %+v, logs %s", then, h.res, logs)
+		if logs := fmt.Sprint(h.logs); !strings.Contains(logs, "front") || strings.Contains(logs, "late") != wantLate {
+			t.Errorf("%q: %+v, logs %s", suffix, h.res, logs)
 		}
 	}
 }
@@ -107,7 +107,8 @@ func TestConditionalCommand(t *testing.T) {
 	}
 }
 
-// The error of a command is the last line of its stderr. Without one, it names the command.
+// A command's error message is the last line of its stderr. If stderr is empty, the message names
+// the command.
 func TestCommandErrorMessage(t *testing.T) {
 	t.Parallel()
 	e := newEngine(t, func(c *Config) { c.Modules = []string{"coflux.shell"} })

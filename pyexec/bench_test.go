@@ -15,53 +15,53 @@ import (
 )
 
 // executorModes lists the ways to create executors, fastest first.
-var executorModes = []string{ahead, "fork", "spawn"}
+var executorModes = []string{modePreloaded, "fork", "spawn"}
 
 // BenchmarkWarm measures the latency of a no-op on a warm executor, from Run to the result.
 func BenchmarkWarm(b *testing.B) {
 	for _, mode := range executorModes {
 		b.Run(mode, func(b *testing.B) {
 			e := newEngine(b, func(c *Config) { c.Warm, c.Executor = 4, mode })
-			var took []time.Duration
+			var latencies []time.Duration
 			for b.Loop() {
 				e.waitIdle(4)
 				start := time.Now()
 				h := e.start(Job{Target: "noop"})
-				<-h.got
-				took = append(took, time.Since(start))
+				<-h.resultReady
+				latencies = append(latencies, time.Since(start))
 				h.wait(b)
 			}
-			report(b, took)
+			reportLatencies(b, latencies)
 		})
 	}
 }
 
-func report(b *testing.B, took []time.Duration) {
-	slices.Sort(took)
-	b.ReportMetric(float64(took[len(took)/2].Microseconds()), "p50-µs")
-	b.ReportMetric(float64(took[len(took)*99/100].Microseconds()), "p99-µs")
+func reportLatencies(b *testing.B, latencies []time.Duration) {
+	slices.Sort(latencies)
+	b.ReportMetric(float64(latencies[len(latencies)/2].Microseconds()), "p50-µs")
+	b.ReportMetric(float64(latencies[len(latencies)*99/100].Microseconds()), "p99-µs")
 }
 
 // BenchmarkHello measures a workflow that calls one task, run back to back, so that refilling the
 // pool competes with it.
 func BenchmarkHello(b *testing.B) {
-	e := newEngine(b, func(c *Config) { c.Warm, c.Executor = 4, ahead })
-	var took []time.Duration
+	e := newEngine(b, func(c *Config) { c.Warm, c.Executor = 4, modePreloaded })
+	var latencies []time.Duration
 	e.waitIdle(4)
 	for b.Loop() {
 		start := time.Now()
 		h := e.start(Job{Target: "hello", Arguments: values(b, "Joe")})
-		<-h.got
-		took = append(took, time.Since(start))
+		<-h.resultReady
+		latencies = append(latencies, time.Since(start))
 	}
-	report(b, took)
+	reportLatencies(b, latencies)
 }
 
 // BenchmarkSaturated keeps 8 executions running. As a baseline, it reports how many processes per
-// second a Python that has imported the package can fork and reap on the machine at that time:
-// eight at a time, which keeps two CPUs busy; one at a time; and eight at a time when each first
-// runs a body that it reads from a pipe and replies, without supervision, scheduling or output
-// capture.
+// second a bare Python interpreter with the package imported can fork and reap on the same machine
+// at the same time. There are three baselines: eight processes at a time, which keeps two CPUs
+// busy; one at a time; and eight at a time where each reads a job from a pipe, runs it and replies,
+// without supervision, scheduling or output capture.
 func BenchmarkSaturated(b *testing.B) {
 	for _, mode := range executorModes {
 		b.Run(mode, func(b *testing.B) {
@@ -69,9 +69,9 @@ func BenchmarkSaturated(b *testing.B) {
 			b.SetParallelism(8 / runtime.GOMAXPROCS(0))
 			e.waitIdle(4)
 			rate1, cost1 := e.bareForks(b, 8, "pass")
-			one1, _ := e.bareForks(b, 1, "pass")
+			serial1, _ := e.bareForks(b, 1, "pass")
 			body1, _ := e.bareForks(b, 8, bareBody)
-			used := e.cpu()
+			cpuBefore := e.cpu()
 			b.ResetTimer()
 			b.RunParallel(func(pb *testing.PB) {
 				for pb.Next() {
@@ -81,26 +81,26 @@ func BenchmarkSaturated(b *testing.B) {
 			b.StopTimer()
 			rate := float64(b.N) / b.Elapsed().Seconds()
 			e.waitIdle(4)
-			after := e.cpu()
+			cpuAfter := e.cpu()
 			rate2, cost2 := e.bareForks(b, 8, "pass")
-			one2, _ := e.bareForks(b, 1, "pass")
+			serial2, _ := e.bareForks(b, 1, "pass")
 			body2, _ := e.bareForks(b, 8, bareBody)
-			bare, one, bodies := (rate1+rate2)/2, (one1+one2)/2, (body1+body2)/2
+			bare, serial, bodies := (rate1+rate2)/2, (serial1+serial2)/2, (body1+body2)/2
 			b.ReportMetric(rate, "exec/s")
 			b.ReportMetric(bare, "bare-forks/s")
 			b.ReportMetric(100*rate/bare, "%-of-bare")
-			b.ReportMetric(one, "one-by-one/s")
-			b.ReportMetric(100*rate/one, "%-of-one-by-one")
+			b.ReportMetric(serial, "one-by-one/s")
+			b.ReportMetric(100*rate/serial, "%-of-one-by-one")
 			b.ReportMetric(bodies, "bare-bodies/s")
 			b.ReportMetric(100*rate/bodies, "%-of-bodies")
 			b.ReportMetric((cost1+cost2)/2, "bare-cpu-µs/fork")
-			b.ReportMetric(float64((after[0]-used[0]).Microseconds())/float64(b.N), "pool-cpu-µs/exec")
-			b.ReportMetric(float64((after[1]-used[1]).Microseconds())/float64(b.N), "process-cpu-µs/exec")
+			b.ReportMetric(float64((cpuAfter[0]-cpuBefore[0]).Microseconds())/float64(b.N), "pool-cpu-µs/exec")
+			b.ReportMetric(float64((cpuAfter[1]-cpuBefore[1]).Microseconds())/float64(b.N), "process-cpu-µs/exec")
 		})
 	}
 }
 
-// bareBody is the work of an executor, for a standalone process.
+// bareBody does an executor's work in a standalone process.
 const bareBody = "body()"
 
 // bareScript forks and reaps for half a second, with the given concurrency.
@@ -175,7 +175,7 @@ func BenchmarkDiscover(b *testing.B) {
 	}
 }
 
-// pandasEnv names an interpreter that has pandas.
+// pandasEnv is the environment variable that names an interpreter with pandas installed.
 const pandasEnv = "COFLUX_TEST_PANDAS"
 
 // BenchmarkPandas measures the private memory and the latency of an execution that uses pandas.
@@ -197,14 +197,14 @@ func BenchmarkPandas(b *testing.B) {
 			e := newEngine(b, func(c *Config) {
 				c.Path, c.Modules, c.Warm, c.Python, c.Executor = []string{dir}, []string{"frames"}, 4, python, mode
 			})
-			var took []time.Duration
-			own := 0
+			var latencies []time.Duration
+			privateKB := 0
 			for b.Loop() {
 				e.waitIdle(4)
 				start := time.Now()
 				h := e.start(Job{Module: "frames", Target: "total"})
-				<-h.got
-				took = append(took, time.Since(start))
+				<-h.resultReady
+				latencies = append(latencies, time.Since(start))
 				if string(h.wait(b).value) != "3" {
 					b.Fatal(h.summary())
 				}
@@ -212,10 +212,10 @@ func BenchmarkPandas(b *testing.B) {
 				if err != nil {
 					b.Fatal(err)
 				}
-				own = max(own, kb)
+				privateKB = max(privateKB, kb)
 			}
-			report(b, took)
-			b.ReportMetric(float64(own)/1024, "own-MiB")
+			reportLatencies(b, latencies)
+			b.ReportMetric(float64(privateKB)/1024, "own-MiB")
 		})
 	}
 }

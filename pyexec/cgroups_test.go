@@ -25,7 +25,7 @@ func needCgroups(t *testing.T) confine.Groups {
 	return g
 }
 
-// The combined memory of an execution's processes is limited, wherever they have moved.
+// The memory limit applies to the total of an execution's processes, wherever they have moved.
 func TestCombinedMemoryLimit(t *testing.T) {
 	needCgroups(t)
 	forEachMode(t, combinedMemoryLimit)
@@ -50,18 +50,18 @@ func combinedMemoryLimit(t *testing.T, setMode func(*Config)) {
 			t.Errorf("%d times %d MiB: %s\nwant %s", c.processes, c.size, got, c.want)
 		}
 	}
-	if left := e.groups(); len(left) > 0 {
-		t.Errorf("cgroups are left: %v", left)
+	if remaining := e.groups(); len(remaining) > 0 {
+		t.Errorf("cgroups are left: %v", remaining)
 	}
 }
 
 // groups returns the cgroups of the engine's executors.
 func (e *engine) groups() []string {
-	left, err := filepath.Glob(filepath.Join(e.pool.groups.Dir, "coflux-executor-"+strings.ReplaceAll(e.pool.cfg.Boot, "/", "-")+"-*"))
+	dirs, err := filepath.Glob(filepath.Join(e.pool.groups.Dir, "coflux-executor-"+strings.ReplaceAll(e.pool.cfg.Boot, "/", "-")+"-*"))
 	if err != nil {
 		e.t.Fatal(err)
 	}
-	return left
+	return dirs
 }
 
 // If no cgroup can be created, an execution with a limit still runs, and this is reported once.

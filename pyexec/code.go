@@ -71,26 +71,26 @@ func (c *codeStore) serves(module, snapshot string) bool {
 }
 
 // replace starts serving new code and returns the snapshots that can now be removed.
-func (c *codeStore) replace(fresh map[string]goodCode) []string {
-	if len(fresh) == 0 {
+func (c *codeStore) replace(updated map[string]goodCode) []string {
+	if len(updated) == 0 {
 		return nil
 	}
 	c.generation++
 	var old []string
-	for name, code := range fresh {
+	for name, code := range updated {
 		if prev := c.good[name].snapshot; prev != "" && prev != code.snapshot {
 			old = append(old, prev)
 		}
 		c.good[name] = code
 	}
 	c.assign()
-	var free []string
+	var removable []string
 	for _, s := range old {
-		if d := c.drop(s); d != "" {
-			free = append(free, d)
+		if snapshot := c.drop(s); snapshot != "" {
+			removable = append(removable, snapshot)
 		}
 	}
-	return free
+	return removable
 }
 
 // assign maps each module with targets to the configured module that provides it: the closest one

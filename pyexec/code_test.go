@@ -10,7 +10,7 @@ import (
 // regardless of modification times.
 func TestModuleFilesDigest(t *testing.T) {
 	t.Parallel()
-	files := func(index, source string) string {
+	digest := func(index, source string) string {
 		t.Helper()
 		dir := t.TempDir()
 		for name, text := range map[string]string{"index.json": `{"modules":{` + index + `}}`, "0.py": source, "0.code": t.Name()} {
@@ -20,11 +20,11 @@ func TestModuleFilesDigest(t *testing.T) {
 		}
 		return (&discoveredModule{snapshot: dir}).files()
 	}
-	first := files(`"shop":["/a/shop.py",false,0,1]`, "x = 1")
-	if first == "" || files(`"shop":["/b/shop.py",false,0,2]`, "x = 1") != first {
+	first := digest(`"shop":["/a/shop.py",false,0,1]`, "x = 1")
+	if first == "" || digest(`"shop":["/b/shop.py",false,0,2]`, "x = 1") != first {
 		t.Error("the same file on another machine differs")
 	}
-	for _, other := range []string{files(`"shop":["/a/shop.py",false,0,1]`, "x = 2"), files(`"shop":["/a/shop/__init__.py",true,0,1]`, "x = 1"), files(`"sale":["/a/sale.py",false,0,1]`, "x = 1")} {
+	for _, other := range []string{digest(`"shop":["/a/shop.py",false,0,1]`, "x = 2"), digest(`"shop":["/a/shop/__init__.py",true,0,1]`, "x = 1"), digest(`"sale":["/a/sale.py",false,0,1]`, "x = 1")} {
 		if other == first || other == "" {
 			t.Error("different code is treated as the same")
 		}

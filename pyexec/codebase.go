@@ -17,7 +17,7 @@ import (
 
 // codebase is a search path with the modules served from it: either the pool's own or deployed
 // code. This lets several versions of a module run side by side. All codebases share the
-// supervisor, because its statement that no process is alive must cover all of them. The pool's mu
+// supervisor, because its report that no process is alive must cover all of them. The pool's mu
 // guards code and offers; the other fields do not change.
 type codebase struct {
 	name         string             // selected by jobs; "" for the pool's own
@@ -91,8 +91,8 @@ func (p *Pool) Load(ctx context.Context, code Code) (Discovery, error) {
 	return last, nil
 }
 
-// forkServerGracePeriod is how much longer than the first imports the fork servers may take before
-// deployed code is served without them.
+// forkServerGracePeriod is how much longer than the initial import the fork servers may take to
+// start before deployed code is served without them.
 const forkServerGracePeriod = 10 * time.Second
 
 // awaitServers starts the fork servers of a codebase, as if it had just been used, and waits until
@@ -140,9 +140,9 @@ func (p *Pool) Unload(name string) bool {
 		return c == nil
 	}
 	delete(p.deployed, name)
-	var free []string
+	var removable []string
 	for _, code := range c.code.good {
-		free = append(free, code.snapshot)
+		removable = append(removable, code.snapshot)
 	}
 	p.plainServers = slices.DeleteFunc(p.plainServers, func(fs *forkServer) bool {
 		if fs.py != c.py {
@@ -154,7 +154,7 @@ func (p *Pool) Unload(name string) bool {
 	})
 	p.syncServers()
 	p.mu.Unlock()
-	for _, dir := range free {
+	for _, dir := range removable {
 		if dir != "" {
 			confine.RemoveTree(dir)
 		}

@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-// Versions of one module run side by side, each with the helpers and files that it came with.
+// Versions of the same module run side by side, each with its own helpers and files.
 func TestDeployedCodeRunsAlongsideLocalCode(t *testing.T) { forEachMode(t, deployedCode) }
 
 func deployedCode(t *testing.T, setMode func(*Config)) {
@@ -28,10 +28,10 @@ def version(wait):
 	version := func(text string) string {
 		return source(t, map[string]string{"shop.py": shop, "helper.py": "version = '" + text + "'", "data.txt": " of " + text})
 	}
-	own := source(t, map[string]string{"shop.py": shop, "helper.py": "version = 'own'"})
+	localDir := source(t, map[string]string{"shop.py": shop, "helper.py": "version = 'own'"})
 	e := newEngine(t, func(c *Config) {
 		setMode(c)
-		c.Path, c.Modules = []string{own}, []string{"shop"}
+		c.Path, c.Modules = []string{localDir}, []string{"shop"}
 	})
 	if _, err := e.pool.Discover(context.Background()); err != nil {
 		t.Fatal(err)
@@ -71,12 +71,12 @@ def version(wait):
 		t.Error("a job was accepted for code that is not served")
 	}
 
-	var failed *ImportError
+	var importErr *ImportError
 	broken := source(t, map[string]string{"shop.py": "import nothing_like_this"})
-	if err := load("three", broken); !errors.As(err, &failed) || failed.Traceback == "" {
+	if err := load("three", broken); !errors.As(err, &importErr) || importErr.Traceback == "" {
 		t.Errorf("broken code was loaded: %v", err)
 	}
-	if err := load("four", source(t, map[string]string{"shop.py": shop, "json.py": ""})); !errors.As(err, &failed) || !strings.Contains(failed.Reason, "json.py shadows the standard library module json") {
+	if err := load("four", source(t, map[string]string{"shop.py": shop, "json.py": ""})); !errors.As(err, &importErr) || !strings.Contains(importErr.Reason, "json.py shadows the standard library module json") {
 		t.Errorf("code that shadows a standard library module: %v", err)
 	}
 	if err := load("five", source(t, nil)); err == nil || !strings.Contains(err.Error(), "[tool.coflux]") {
@@ -92,8 +92,8 @@ def version(wait):
 	}
 }
 
-// Deployed code is served only once its first executions will find it imported, even while all fork
-// servers belong to its previous version.
+// Deployed code is not served until it has been preloaded for its first executions, even if all
+// fork servers belong to the previous version.
 func TestDeployedCodeIsImportedBeforeItServes(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -103,7 +103,7 @@ func TestDeployedCodeIsImportedBeforeItServes(t *testing.T) {
 		for i := range maxForkServers {
 			module := fmt.Sprintf("m%d", i)
 			modules = append(modules, module)
-			files[module+".py"] = "with open(__file__ + '.imports', 'a') as file:\n    file.write('x')\n" + someTask
+			files[module+".py"] = "with open(__file__ + '.imports', 'a') as file:\n    file.write('x')\n" + trivialTask
 		}
 		dir := source(t, files)
 		if _, err := e.pool.Load(context.Background(), Code{Name: name, Dir: dir, Path: []string{dir}, Modules: modules}); err != nil {

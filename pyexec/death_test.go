@@ -20,14 +20,14 @@ func (h *testHost) summary() string {
 	case r.Timeout:
 		return h.endState + " timeout"
 	case r.Error != nil:
-		var at []string
+		var details []string
 		for _, f := range r.Error.Frames {
-			at = append(at, filepath.Base(f.File)+":"+f.Name)
+			details = append(details, filepath.Base(f.File)+":"+f.Name)
 		}
 		if retryable := r.Error.Retryable; retryable != nil {
-			at = append(at, map[bool]string{true: "retryable", false: "not retryable"}[*retryable])
+			details = append(details, map[bool]string{true: "retryable", false: "not retryable"}[*retryable])
 		}
-		return strings.TrimSpace(h.endState + " " + r.Error.Type + " " + r.Error.Message + " " + strings.Join(at, " "))
+		return strings.TrimSpace(h.endState + " " + r.Error.Type + " " + r.Error.Message + " " + strings.Join(details, " "))
 	}
 	return h.endState + " " + string(h.value)
 }
@@ -117,14 +117,14 @@ func TestNothingIsLeftBehind(t *testing.T) { forEachMode(t, nothingIsLeftBehind)
 
 func nothingIsLeftBehind(t *testing.T, setMode func(*Config)) {
 	e := newEngine(t, setMode)
-	for _, how := range []string{"group", "session", "fork"} {
-		h := e.run("leave_child", how, filepath.Join(t.TempDir(), "pid"))
+	for _, mode := range []string{"group", "session", "fork"} {
+		h := e.run("leave_child", mode, filepath.Join(t.TempDir(), "pid"))
 		pid, err := strconv.Atoi(string(h.value))
 		if err != nil {
 			t.Fatal(h.summary())
 		}
 		if running(pid) {
-			t.Errorf("%s: process %d is alive after Terminated", how, pid)
+			t.Errorf("%s: process %d is alive after Terminated", mode, pid)
 		}
 	}
 }
@@ -146,20 +146,20 @@ func kill(t *testing.T, setMode func(*Config)) {
 			t.Errorf("process %d of %v is alive", pid, pids)
 		}
 	}
-	loud := e.start(Job{Target: "endless"})
+	noisy := e.start(Job{Target: "endless"})
 	seen := make(chan struct{}, 1)
-	loud.mu.Lock()
-	loud.onLog = func(string) {
+	noisy.mu.Lock()
+	noisy.onLog = func(string) {
 		select {
 		case seen <- struct{}{}:
 		default:
 		}
 	}
-	loud.mu.Unlock()
+	noisy.mu.Unlock()
 	<-seen
-	e.pool.Kill(loud.id)
-	if loud.wait(t).summary() != "terminated" {
-		t.Error(loud.summary())
+	e.pool.Kill(noisy.id)
+	if noisy.wait(t).summary() != "terminated" {
+		t.Error(noisy.summary())
 	}
 	e.pool.Kill("unknown")
 }

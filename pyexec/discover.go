@@ -16,8 +16,8 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
 )
 
-// slowImport is how long modules wait for each other. After that, the imported ones are served, and
-// each of the others as soon as its import finishes.
+// slowImport is how long discovery waits for all modules to be imported. After that, the imported
+// modules are served, and each remaining module is served as soon as its import finishes.
 const slowImport = 5 * time.Second
 
 // Discover imports each module in a temporary process and starts serving those that succeed. A
@@ -31,7 +31,7 @@ func (p *Pool) Discover(ctx context.Context) (Discovery, error) {
 
 // DiscoverEach is like Discover, for callers that do not wait for slow modules. It calls
 // onDiscovery with the current discovery each time some modules have been imported, and returns
-// when all have been.
+// once all have been imported.
 func (p *Pool) DiscoverEach(ctx context.Context, onDiscovery func(Discovery)) error {
 	return p.discover(ctx, &p.codebase, func(d Discovery, _ []string) { onDiscovery(d) })
 }
@@ -42,27 +42,27 @@ func (p *Pool) discover(ctx context.Context, c *codebase, report func(Discovery,
 	c.discovering.Lock()
 	defer c.discovering.Unlock()
 	importing := slices.Clone(c.modules)
-	ended := make(chan discoveredModule, len(importing))
-	gate := make(chan struct{}, runtime.NumCPU())
+	results := make(chan discoveredModule, len(importing))
+	sem := make(chan struct{}, runtime.NumCPU())
 	for _, name := range importing {
-		go func() { ended <- p.importThrottled(ctx, c, gate, name) }()
+		go func() { results <- p.importThrottled(ctx, c, sem, name) }()
 	}
 	slow := time.NewTimer(p.slowImport)
 	defer slow.Stop()
-	together := true
+	waitForAll := true
 	var ready []discoveredModule
 	for {
 		if len(importing) > 0 {
 			select {
-			case f := <-ended:
+			case f := <-results:
 				ready = append(ready, f)
-				at := slices.Index(importing, f.name)
-				importing = slices.Delete(importing, at, at+1)
+				i := slices.Index(importing, f.name)
+				importing = slices.Delete(importing, i, i+1)
 			case <-slow.C:
-				together = false
+				waitForAll = false
 			}
 		}
-		if len(importing) > 0 && (together && !p.refreshPending.Load() || ctx.Err() != nil) {
+		if len(importing) > 0 && (waitForAll && !p.refreshPending.Load() || ctx.Err() != nil) {
 			continue
 		}
 		if err := ctx.Err(); err != nil {
@@ -80,9 +80,9 @@ func (p *Pool) discover(ctx context.Context, c *codebase, report func(Discovery,
 
 // importThrottled imports a module, limiting the number of concurrent imports. A slow import gives
 // up its slot.
-func (p *Pool) importThrottled(ctx context.Context, c *codebase, gate chan struct{}, name string) discoveredModule {
-	gate <- struct{}{}
-	release := sync.OnceFunc(func() { <-gate })
+func (p *Pool) importThrottled(ctx context.Context, c *codebase, sem chan struct{}, name string) discoveredModule {
+	sem <- struct{}{}
+	release := sync.OnceFunc(func() { <-sem })
 	defer release()
 	if err := ctx.Err(); err != nil {
 		return discoveredModule{name: name, reason: err.Error()}
@@ -99,26 +99,26 @@ func (p *Pool) importThrottled(ctx context.Context, c *codebase, gate chan struc
 // modules in importing are still being imported.
 func (p *Pool) adoptCode(c *codebase, all []discoveredModule, importing []string) (Discovery, []string) {
 	var files []string
-	var free []string
-	fresh := map[string]goodCode{}
+	var removable []string
+	updated := map[string]goodCode{}
 	p.mu.Lock()
 	d := Discovery{Importing: importing}
 	for _, f := range all {
 		files = append(files, f.manifest.Files...)
 		last, served := c.code.good[f.name]
-		m := Module{Name: f.name, Targets: f.manifest.Targets, Error: f.reason, Traceback: f.trace, Refused: f.manifest.Refused, Plain: f.manifest.Plain, Files: f.content, Fresh: true}
+		m := Module{Name: f.name, Targets: f.manifest.Targets, Error: f.reason, Traceback: f.trace, Refused: f.manifest.Refused, Plain: f.manifest.Plain, Files: f.filesDigest, Fresh: true}
 		switch {
 		case served && f.digest != "" && f.digest == last.digest: // already being served
-			free = append(free, f.snapshot)
+			removable = append(removable, f.snapshot)
 			m.Fresh = c.offers[f.name].Error != ""
 		case f.reason == "", !served && len(f.manifest.Targets) > 0:
-			fresh[f.name] = goodCode{snapshot: f.snapshot, digest: f.digest, files: f.content, sources: f.sources, targets: f.manifest.Targets}
+			updated[f.name] = goodCode{snapshot: f.snapshot, digest: f.digest, files: f.filesDigest, sources: f.sources, targets: f.manifest.Targets}
 		case served:
 			m.Targets, m.Files = last.targets, last.files
 			m.Error += "; the last good code keeps serving"
-			free = append(free, f.snapshot)
+			removable = append(removable, f.snapshot)
 		default:
-			free = append(free, f.snapshot)
+			removable = append(removable, f.snapshot)
 		}
 		c.offers[f.name] = m
 	}
@@ -129,7 +129,7 @@ func (p *Pool) adoptCode(c *codebase, all []discoveredModule, importing []string
 			c.offers[name] = m
 		}
 	}
-	free = append(free, c.code.replace(fresh)...)
+	removable = append(removable, c.code.replace(updated)...)
 	d.Generation = c.code.generation
 	var stale []*executor
 	for _, fs := range p.plainServers {
@@ -150,7 +150,7 @@ func (p *Pool) adoptCode(c *codebase, all []discoveredModule, importing []string
 	for _, e := range stale {
 		e.kill()
 	}
-	for _, dir := range free {
+	for _, dir := range removable {
 		if dir != "" {
 			confine.RemoveTree(dir)
 		}
@@ -194,7 +194,7 @@ func (p *Pool) importModule(ctx context.Context, c *codebase, name string) disco
 		f.reason += py.probe.ShadowingHint(name, f.reason)
 		f.check(p.cfg.Check)
 		_ = confine.AsOwner(f.snapshot, func() error { // without a digest it counts as new code
-			f.digest, f.content, f.sources = f.sum(), f.files(), f.readSources()
+			f.digest, f.filesDigest, f.sources = f.sum(), f.files(), f.readSources()
 			return nil
 		})
 	}
@@ -223,29 +223,29 @@ func (p *Pool) runDiscover(ctx context.Context, py *python, name string, env []s
 		return nil, "", s, err
 	}
 	defer e.close()
-	ended := make(chan supervisor.ExitStatus, 1)
+	exited := make(chan supervisor.ExitStatus, 1)
 	spec := supervisor.Spec{
 		Argv: append(slices.Clone(py.argv), "discover", name), Env: env, Dir: py.dir,
 		Files: []*os.File{p.null, o.w, e.w},
 	}
-	proc, err := sup.Spawn(spec, func(s supervisor.ExitStatus) { ended <- s })
+	proc, err := sup.Spawn(spec, func(s supervisor.ExitStatus) { exited <- s })
 	if err != nil {
 		return nil, "", s, fmt.Errorf("failed to run discovery: %w", err)
 	}
 	o.start()
 	e.start()
-	limit := time.NewTimer(p.cfg.DiscoverTimeout)
-	defer limit.Stop()
+	timeout := time.NewTimer(p.cfg.DiscoverTimeout)
+	defer timeout.Stop()
 	select {
-	case s = <-ended:
-	case <-limit.C:
+	case s = <-exited:
+	case <-timeout.C:
 		err = fmt.Errorf("the import did not finish within %s", p.cfg.DiscoverTimeout)
 	case <-ctx.Done():
 		err = ctx.Err()
 	}
 	if err != nil {
 		proc.Kill()
-		<-ended
+		<-exited
 		return nil, "", s, err
 	}
 	if s.Gone {

@@ -34,14 +34,14 @@ type manifest struct {
 
 // discoveredModule is the result of discovering one module.
 type discoveredModule struct {
-	name     string
-	snapshot string
-	digest   string
-	content  string // see Module.Files
-	sources  []importedFile
-	manifest manifest
-	reason   string // why the import failed, in whole or in part
-	trace    string
+	name        string
+	snapshot    string
+	digest      string
+	filesDigest string // see Module.Files
+	sources     []importedFile
+	manifest    manifest
+	reason      string // why the import failed, in whole or in part
+	trace       string
 }
 
 // read decodes the manifest that the process has printed.
@@ -91,7 +91,7 @@ func importOutput(errText string) string {
 	return strings.TrimSpace(strings.Join(kept, ""))
 }
 
-// check removes the modules that have refused targets.
+// check removes the modules that have a target that validate rejects.
 func (f *discoveredModule) check(validate func(Target) error) {
 	if validate == nil {
 		return

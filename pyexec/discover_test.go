@@ -20,7 +20,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// source writes files below a new directory and returns it.
+// source writes files into a new directory and returns its path.
 func source(t *testing.T, files map[string]string) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -44,7 +44,7 @@ func write(t *testing.T, file, text string) {
 	}
 }
 
-const answer = "from coflux import task\nfrom helper import N\n\n@task()\ndef answer():\n    \"\"\"Says it.\"\"\"\n    return N\n"
+const answerModule = "from coflux import task\nfrom helper import N\n\n@task()\ndef answer():\n    \"\"\"Says it.\"\"\"\n    return N\n"
 
 // allKinds holds valid modules, and modules that are broken in every way.
 var allKinds = map[string]string{
@@ -80,8 +80,8 @@ func TestDiscover(t *testing.T) {
 		for _, target := range m.Targets {
 			names = append(names, target.Module+"/"+target.Name)
 		}
-		why, _, _ := strings.Cut(m.Error, ", install it there with: ") // by pip or uv
-		got = append(got, m.Name+" ["+strings.Join(names, " ")+"] "+why)
+		reason, _, _ := strings.Cut(m.Error, ", install it there with: ") // by pip or uv
+		got = append(got, m.Name+" ["+strings.Join(names, " ")+"] "+reason)
 	}
 	want := []string{
 		"good [good/w] ",
@@ -97,10 +97,10 @@ func TestDiscover(t *testing.T) {
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Fatal(diff)
 	}
-	one, def := "int", `"x"`
+	annotation, def := "int", `"x"`
 	w := Target{
 		Module: "good", Name: "w", Type: "workflow", Timeout: 1500, Instruction: "Doc.",
-		Parameters: []Parameter{{Name: "a", Annotation: &one, Schema: json.RawMessage(`{"type": "integer"}`)}, {Name: "b", Default: &def}, {Name: "c", Optional: true}},
+		Parameters: []Parameter{{Name: "a", Annotation: &annotation, Schema: json.RawMessage(`{"type": "integer"}`)}, {Name: "b", Default: &def}, {Name: "c", Optional: true}},
 	}
 	if diff := cmp.Diff([]Target{w}, d.Modules[0].Targets); diff != "" {
 		t.Error(diff)
@@ -114,7 +114,7 @@ func TestDiscover(t *testing.T) {
 }
 
 // The timeout is tested with a separate pool, because on a busy machine any import may exceed a
-// timeout that a test can wait for.
+// timeout that is short enough for a test.
 func TestDiscoverTimesOutEndlessImport(t *testing.T) {
 	t.Parallel()
 	dir := source(t, allKinds)
@@ -127,21 +127,21 @@ func TestDiscoverTimesOutEndlessImport(t *testing.T) {
 	}
 }
 
-// reloading is a pool whose files are watched.
-type reloading struct {
+// reloadingEngine is a pool whose files are watched.
+type reloadingEngine struct {
 	*engine
-	t    *testing.T
-	dir  string
-	seen chan Discovery
+	t           *testing.T
+	dir         string
+	discoveries chan Discovery
 }
 
 // watch watches the files until the test ends.
-func (r *reloading) watch() {
+func (r *reloadingEngine) watch() {
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		r.pool.Watch(ctx, func(d Discovery) { r.seen <- d })
+		r.pool.Watch(ctx, func(d Discovery) { r.discoveries <- d })
 	}()
 	r.t.Cleanup(func() {
 		cancel()
@@ -149,15 +149,15 @@ func (r *reloading) watch() {
 	})
 }
 
-func newReloading(t *testing.T, modules []string, files map[string]string) *reloading {
+func newReloading(t *testing.T, modules []string, files map[string]string) *reloadingEngine {
 	t.Helper()
 	return newWatching(t, nil, modules, files)
 }
 
 // newWatching is like newReloading with a custom watcher. If watcher is nil, it uses fsnotify's.
-func newWatching(t *testing.T, watcher func() (*fsnotify.Watcher, error), modules []string, files map[string]string) *reloading {
+func newWatching(t *testing.T, watcher func() (*fsnotify.Watcher, error), modules []string, files map[string]string) *reloadingEngine {
 	t.Helper()
-	r := &reloading{t: t, dir: source(t, files), seen: make(chan Discovery, 64)}
+	r := &reloadingEngine{t: t, dir: source(t, files), discoveries: make(chan Discovery, 64)}
 	r.engine = newEngine(t, func(c *Config) {
 		c.Path, c.Modules = []string{r.dir}, modules
 		c.Check = func(t Target) error {
@@ -178,25 +178,25 @@ func newWatching(t *testing.T, watcher func() (*fsnotify.Watcher, error), module
 	return r
 }
 
-func (r *reloading) write(name, text string) { write(r.t, filepath.Join(r.dir, name), text) }
+func (r *reloadingEngine) write(name, text string) { write(r.t, filepath.Join(r.dir, name), text) }
 
 // until waits for a discovery that satisfies ok.
-func (r *reloading) until(what string, ok func(Discovery) bool) {
+func (r *reloadingEngine) until(desc string, ok func(Discovery) bool) {
 	r.t.Helper()
-	limit := time.After(20 * time.Second)
+	timeout := time.After(20 * time.Second)
 	for {
 		select {
-		case d := <-r.seen:
+		case d := <-r.discoveries:
 			if ok(d) {
 				return
 			}
-		case <-limit:
-			r.t.Fatalf("no discovery: %s", what)
+		case <-timeout:
+			r.t.Fatalf("no discovery: %s", desc)
 		}
 	}
 }
 
-func (r *reloading) wantResult(module, target, want string) {
+func (r *reloadingEngine) wantResult(module, target, want string) {
 	r.t.Helper()
 	if h := r.start(Job{Module: module, Target: target}).wait(r.t); string(h.value) != want {
 		r.t.Errorf("%s/%s: %s, want %s", module, target, h.summary(), want)
@@ -204,7 +204,7 @@ func (r *reloading) wantResult(module, target, want string) {
 }
 
 // waitHealthy waits for a newer generation without errors.
-func (r *reloading) waitHealthy() {
+func (r *reloadingEngine) waitHealthy() {
 	r.t.Helper()
 	r.pool.mu.Lock()
 	before := r.pool.code.generation
@@ -221,7 +221,7 @@ func (r *reloading) waitHealthy() {
 
 func TestReload(t *testing.T) {
 	t.Parallel()
-	r := newReloading(t, []string{"m"}, map[string]string{"m.py": answer, "helper.py": "N = 1\n"})
+	r := newReloading(t, []string{"m"}, map[string]string{"m.py": answerModule, "helper.py": "N = 1\n"})
 	r.wantResult("m", "answer", "1")
 	r.write("helper.py", "N = 2\n")
 	r.waitHealthy()
@@ -238,7 +238,7 @@ func TestReload(t *testing.T) {
 	r.until("missing code", func(d Discovery) bool { return strings.Contains(d.Modules[0].Error, "No module named 'm'") })
 	r.wantResult("m", "answer", "2")
 	r.write("helper.py", "N = 3\n")
-	r.write("m.py", answer)
+	r.write("m.py", answerModule)
 	r.waitHealthy()
 	r.wantResult("m", "answer", "3")
 }
@@ -271,14 +271,14 @@ def w():
 if __name__ == "__main__":
     import script
 `,
-		"other.py":          "import flow" + someTask,
+		"other.py":          "import flow" + trivialTask,
 		"helper.py":         "class Helper:\n    def get(self):\n        from shop import clean\n\ndef total(n): return n\n\nimport shop.base\n",
-		"shop/base.py":      someTask,
-		"shop/clean.py":     "def f():\n    from . import deep" + someTask,
-		"shop/deep.py":      "def f():\n    from .base import t" + someTask,
-		"shop/unrelated.py": someTask,
-		"script.py":         someTask,
-		"broken.py":         "import nothing_like_this\n" + someTask,
+		"shop/base.py":      trivialTask,
+		"shop/clean.py":     "def f():\n    from . import deep" + trivialTask,
+		"shop/deep.py":      "def f():\n    from .base import t" + trivialTask,
+		"shop/unrelated.py": trivialTask,
+		"script.py":         trivialTask,
+		"broken.py":         "import nothing_like_this\n" + trivialTask,
 	})
 	e := newEngine(t, func(c *Config) { c.Path, c.Modules = []string{dir}, []string{"flow"} })
 	d, err := e.pool.Discover(context.Background())
@@ -344,8 +344,8 @@ func TestCodeIsKept(t *testing.T) {
 	}
 }
 
-// A file that changes during its import counts as unchanged, because what was read is what was
-// served before. The next discovery detects the change.
+// A file that changes during its import counts as unchanged, because the content that was read is
+// the content that was already being served. The next discovery detects the change.
 func TestChangedWhileImported(t *testing.T) {
 	t.Parallel()
 	const edits = "import os\nfrom coflux import task\nif os.path.exists(__file__ + '.edit'):\n    os.rename(__file__ + '.edit', __file__)\n\n@task()\ndef t(): pass\n"
@@ -371,7 +371,7 @@ func TestChangedWhileImported(t *testing.T) {
 // nothing once it is fixed.
 func TestSlowImports(t *testing.T) {
 	t.Parallel()
-	files := map[string]string{"good.py": constant("1")}
+	files := map[string]string{"good.py": constantModule("1")}
 	modules := []string{}
 	for i := range 2*runtime.NumCPU() + 1 {
 		name := fmt.Sprintf("hangs%d", i)
@@ -384,19 +384,19 @@ func TestSlowImports(t *testing.T) {
 	e := newEngine(t, func(c *Config) {
 		c.Path, c.Modules, c.Logger = []string{dir}, modules, hclog.New(&hclog.LoggerOptions{Output: &log})
 	}, func(p *Pool) { p.slowImport = 300 * time.Millisecond })
-	r := &reloading{t: t, dir: dir, seen: make(chan Discovery, 64), engine: e}
+	r := &reloadingEngine{t: t, dir: dir, discoveries: make(chan Discovery, 64), engine: e}
 	r.watch()
 	r.until("the good module", func(d Discovery) bool {
 		return len(d.Modules) == 1 && d.Modules[0].Name == "good" && d.Modules[0].Fresh && slices.Equal(d.Importing, modules[:len(modules)-1])
 	})
 	r.wantResult("good", "answer", "1")
 	for start := time.Now(); !strings.Contains(log.String(), "still being imported; the other modules will not wait for it: module=hangs0 for=300ms"); time.Sleep(10 * time.Millisecond) {
-		if time.Since(start) > 20*time.Second { // the modules take turns in any order, so this one may be among the last
+		if time.Since(start) > 20*time.Second { // the modules are imported in arbitrary order, so this one may be among the last
 			t.Fatalf("the log does not name the slow module: %s", log.String())
 		}
 	}
 	for _, name := range modules {
-		r.write(name+".py", constant("2"))
+		r.write(name+".py", constantModule("2"))
 	}
 	r.until("the repaired modules", func(d Discovery) bool { return len(d.Importing) == 0 && len(d.Modules) == len(modules) })
 	r.wantResult("hangs0", "answer", "2")
@@ -422,8 +422,8 @@ func (b *lockedBuffer) String() string {
 // A target that is refused counts as an error of its module: the last good code keeps serving.
 func TestRefusedTarget(t *testing.T) {
 	t.Parallel()
-	r := newReloading(t, []string{"m"}, map[string]string{"m.py": answer, "helper.py": "N = 1\n"})
-	r.write("m.py", strings.Replace(answer, "@task()", "@task(name='refused')", 1))
+	r := newReloading(t, []string{"m"}, map[string]string{"m.py": answerModule, "helper.py": "N = 1\n"})
+	r.write("m.py", strings.Replace(answerModule, "@task()", "@task(name='refused')", 1))
 	r.until("the refusal", func(d Discovery) bool {
 		m := d.Modules[0]
 		return strings.HasPrefix(m.Error, "m/refused: no; the last good code") && len(m.Targets) == 1

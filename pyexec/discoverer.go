@@ -12,10 +12,10 @@ type discoverer struct {
 	reports chan discoveryReport
 	ended   chan struct{}      // closed when the discovery ends; nil if none is running
 	cancel  context.CancelFunc // cancels the running discovery
-	restart *time.Timer        // set if files changed during the discovery; aborts it on firing
+	restart *time.Timer        // set if files changed during the discovery; the discovery is aborted when it fires
 }
 
-// discoveryReport is what a discovery reports.
+// discoveryReport holds the results of a discovery.
 type discoveryReport struct {
 	discovery Discovery
 	files     []string
@@ -39,9 +39,9 @@ func (d *discoverer) start() {
 	d.ended, d.cancel = ended, cancel
 	go func() {
 		defer close(ended)
-		d.pool.discover(ctx, &d.pool.codebase, func(offers Discovery, files []string) { // it fails only if ctx has ended
+		d.pool.discover(ctx, &d.pool.codebase, func(discovery Discovery, files []string) { // it fails only if ctx has ended
 			select {
-			case d.reports <- discoveryReport{offers, files}:
+			case d.reports <- discoveryReport{discovery, files}:
 			case <-ctx.Done():
 			}
 		})
@@ -71,9 +71,9 @@ func (d *discoverer) stop() {
 
 // finish handles the end of a discovery, and starts the next one if files have changed.
 func (d *discoverer) finish() {
-	again := d.restart != nil
+	filesChanged := d.restart != nil
 	d.stop()
-	if again {
+	if filesChanged {
 		d.start()
 	}
 }

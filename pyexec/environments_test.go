@@ -12,7 +12,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-const where = `
+const prefixModule = `
 import sys
 from coflux import task
 
@@ -30,7 +30,7 @@ def other(module):
 func TestSeveralEnvironments(t *testing.T) { forEachMode(t, severalEnvironments) }
 
 func severalEnvironments(t *testing.T, setMode func(*Config)) {
-	dir := source(t, map[string]string{"shop/__init__.py": "", "shop/flows.py": where + "import shared\n", "shared.py": where, "stock.py": where, "plain.py": where})
+	dir := source(t, map[string]string{"shop/__init__.py": "", "shop/flows.py": prefixModule + "import shared\n", "shared.py": prefixModule, "stock.py": prefixModule, "plain.py": prefixModule})
 	b, err := base()
 	if err != nil {
 		t.Fatal(err)
@@ -58,11 +58,11 @@ func severalEnvironments(t *testing.T, setMode func(*Config)) {
 			t.Errorf("%s ran with %s (%s), want %q", module, got, h.summary(), want)
 		}
 	}
-	for _, when := range []string{"before", "after"} { // the discovery, after which modules are forked from their fork servers
+	for _, phase := range []string{"before", "after"} { // relative to discovery, after which executors are forked from their module's fork server
 		check("shop.flows", one)
 		check("stock", two)
 		check("plain", "")
-		if when == "before" {
+		if phase == "before" {
 			d, err := e.pool.Discover(context.Background())
 			if err != nil {
 				t.Fatal(err)

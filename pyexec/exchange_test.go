@@ -17,13 +17,13 @@ import (
 // scriptHost records the requests that it receives. The reply for target "late" waits for a cancel,
 // and a select on "never" gets no reply.
 type scriptHost struct {
-	mu    sync.Mutex
-	lines []string
-	late  []func()
-	ended chan struct{}
+	mu       sync.Mutex
+	lines    []string
+	deferred []func()
+	ended    chan struct{}
 }
 
-func (h *scriptHost) note(format string, args ...any) {
+func (h *scriptHost) record(format string, args ...any) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.lines = append(h.lines, strings.TrimSpace(fmt.Sprintf(format, args...)))
@@ -56,27 +56,27 @@ func (h *scriptHost) Submit(r SubmitRequest, reply func(SubmitReply, error)) {
 		}
 		args = append(args, string(a.Value))
 	}
-	h.note("%s %v", s, args)
-	answer := func() { reply(SubmitReply{ExecutionID: "C:1", Module: r.Module, Target: r.Target}, nil) }
+	h.record("%s %v", s, args)
+	respond := func() { reply(SubmitReply{ExecutionID: "C:1", Module: r.Module, Target: r.Target}, nil) }
 	switch r.Target {
 	case "refused":
 		reply(SubmitReply{}, fmt.Errorf("not today"))
 	case "late":
-		h.late = append(h.late, answer)
+		h.deferred = append(h.deferred, respond)
 	default:
-		answer()
+		respond()
 	}
 }
 
 func (h *scriptHost) Select(r SelectRequest, reply func(*Outcome, error)) {
-	s := fmt.Sprintf("select %d%s", r.Number, handles(r.Handles))
+	s := fmt.Sprintf("select %d%s", r.Number, formatHandles(r.Handles))
 	if r.Timeout != nil {
 		s += fmt.Sprintf(" timeout=%s", r.Timeout.Duration())
 	}
 	if r.Suspend {
 		s += " suspend"
 	}
-	h.note("%s", s)
+	h.record("%s", s)
 	if r.Handles[0].ID == "crashed" {
 		reply(&Outcome{Status: StatusError, Error: &Error{Type: TypeInternal, Message: "EOF", Vanished: true}}, nil)
 		return
@@ -89,20 +89,20 @@ func (h *scriptHost) Select(r SelectRequest, reply func(*Outcome, error)) {
 }
 
 func (h *scriptHost) Cancel(r CancelRequest, reply func(error)) {
-	h.note("cancel %d%s", r.Number, handles(r.Handles))
-	for _, f := range h.late {
+	h.record("cancel %d%s", r.Number, formatHandles(r.Handles))
+	for _, f := range h.deferred {
 		f()
 	}
 	reply(nil)
 }
 
 func (h *scriptHost) Label(labels map[string]string, reply func(error)) {
-	h.note("label %v", labels)
+	h.record("label %v", labels)
 	reply(nil)
 }
 
 func (h *scriptHost) Input(r InputRequest, reply func(InputReply, error)) {
-	h.note("input %d key=%s title=%s actions=%q schema=%s initial=%s requires=%v who=%s: %s", r.Number, r.Key, r.Title, r.Actions, r.Schema,
+	h.record("input %d key=%s title=%s actions=%q schema=%s initial=%s requires=%v who=%s: %s", r.Number, r.Key, r.Title, r.Actions, r.Schema,
 		r.Initial, r.Requires, r.Placeholders["who"].Value, r.Template)
 	if r.Template == "refused" {
 		reply(InputReply{}, &RequestError{Code: "input_error", Message: "server error: invalid_schema: so"})
@@ -112,7 +112,7 @@ func (h *scriptHost) Input(r InputRequest, reply func(InputReply, error)) {
 }
 
 func (h *scriptHost) Suspend(r SuspendRequest, reply func(error)) {
-	h.note("suspend after=%d delay=%d", r.ExecuteAfter, r.Delay)
+	h.record("suspend after=%d delay=%d", r.ExecuteAfter, r.Delay)
 	reply(fmt.Errorf("not just now"))
 }
 
@@ -122,7 +122,7 @@ func (h *scriptHost) PersistAsset(r AssetRequest, reply func(AssetReply, error))
 		name = *r.Name
 	}
 	entries, _ := json.Marshal(r.Entries)
-	h.note("persist %s %v %s", name, r.Files, entries)
+	h.record("persist %s %v %s", name, r.Files, entries)
 	if name == "refused" {
 		reply(AssetReply{}, fmt.Errorf("no such thing"))
 		return
@@ -131,22 +131,22 @@ func (h *scriptHost) PersistAsset(r AssetRequest, reply func(AssetReply, error))
 }
 
 func (h *scriptHost) GetAsset(id string, reply func(AssetEntries, error)) {
-	h.note("asset %s", id)
+	h.record("asset %s", id)
 	reply(AssetEntries{Entries: json.RawMessage(`{"a/b":["k",2,{}]}`)}, nil)
 }
 
 func (h *scriptHost) UploadBlob(path string, reply func(string, error)) {
-	h.note("upload %s", path)
+	h.record("upload %s", path)
 	reply("key of "+path, nil)
 }
 
 func (h *scriptHost) DownloadBlob(key, path string, part Part, reply func(error)) {
 	text, _ := json.Marshal(part)
-	h.note("download %s %s %s", key, path, text)
+	h.record("download %s %s %s", key, path, text)
 	reply(fmt.Errorf("blob not found: %s", key))
 }
 
-func handles(hs []Handle) string {
+func formatHandles(hs []Handle) string {
 	s := ""
 	for _, x := range hs {
 		s += " " + x.Type + ":" + x.ID
@@ -156,21 +156,21 @@ func handles(hs []Handle) string {
 
 func (h *scriptHost) SaveCheckpoints(update CheckpointUpdate, done func()) {
 	for name, v := range update.Set {
-		h.note("set %s %s", name, v.Value)
+		h.record("set %s %s", name, v.Value)
 	}
 	for _, name := range update.Reset {
-		h.note("reset %s", name)
+		h.record("reset %s", name)
 	}
 	done()
 }
 
 func (h *scriptHost) Flush(reply func(error)) {
-	h.note("flush")
+	h.record("flush")
 	reply(nil)
 }
 
 func (h *scriptHost) OpenStream(r StreamRequest, to Streams, reply func(StreamReply, error)) {
-	h.note("open stream %d", r.Position)
+	h.record("open stream %d", r.Position)
 	if r.Buffer != nil {
 		to.Demand(r.Position, *r.Buffer+1)
 	}
@@ -178,47 +178,47 @@ func (h *scriptHost) OpenStream(r StreamRequest, to Streams, reply func(StreamRe
 }
 
 func (h *scriptHost) StreamItem(index int, item StreamItem, done func()) {
-	h.note("item %d of %d: %s", item.Number, index, item.Value.Value)
+	h.record("item %d of %d: %s", item.Number, index, item.Value.Value)
 	done()
 }
 
 func (h *scriptHost) CloseStream(index int, failure *Error) {
 	if failure != nil {
-		h.note("stream %d failed: %s %s", index, failure.Type, failure.Message)
+		h.record("stream %d failed: %s %s", index, failure.Type, failure.Message)
 		return
 	}
-	h.note("stream %d is complete", index)
+	h.record("stream %d is complete", index)
 }
 
 func (h *scriptHost) ReadStream(r ReadRequest, to Streams) {
-	h.note("read %s from %d, steps of %d, %d ahead", r.Stream, r.Stride.Start, r.Stride.Step, r.Prefetch)
+	h.record("read %s from %d, steps of %d, %d ahead", r.Stream, r.Stride.Start, r.Stride.Step, r.Prefetch)
 	if err := to.Items(r.Subscription, []StreamItem{{3, Inline(json.RawMessage(`"x"`))}}); err != nil {
-		h.note("%v", err)
+		h.record("%v", err)
 	}
 	to.Closed(r.Subscription, "errored", &Error{Type: "E", Message: "m", Frames: []Frame{{File: "f", Line: 1, Name: "n"}}})
 }
 
 func (h *scriptHost) AckStream(subscription, item int64) {
-	h.note("acknowledge %d of %d", item, subscription)
+	h.record("acknowledge %d of %d", item, subscription)
 }
-func (h *scriptHost) LeaveStream(subscription int64) { h.note("leave %d", subscription) }
+func (h *scriptHost) LeaveStream(subscription int64) { h.record("leave %d", subscription) }
 
-func (h *scriptHost) WarnOnce(text string) { h.note("warn %s", text) }
+func (h *scriptHost) WarnOnce(text string) { h.record("warn %s", text) }
 
 func (h *scriptHost) DefineMetric(key string, d MetricDefinition) {
 	text, _ := json.Marshal(d)
-	h.note("define %s %s", key, text)
+	h.record("define %s %s", key, text)
 }
 
 func (h *scriptHost) Metric(key string, value float64, at *float64) {
 	if at == nil {
-		h.note("metric %s %v", key, value)
+		h.record("metric %s %v", key, value)
 		return
 	}
-	h.note("metric %s %v at %v", key, value, *at)
+	h.record("metric %s %v at %v", key, value, *at)
 }
 
-func (h *scriptHost) Group(id int, name string) { h.note("group %d %s", id, name) }
+func (h *scriptHost) Group(id int, name string) { h.record("group %d %s", id, name) }
 
 func (h *scriptHost) Log(level int, template *string, vs map[string]Value) {
 	s := ""
@@ -228,7 +228,7 @@ func (h *scriptHost) Log(level int, template *string, vs map[string]Value) {
 	if template != nil {
 		s = *template + s
 	}
-	h.note("log %d %s", level, s)
+	h.record("log %d %s", level, s)
 }
 
 func (h *scriptHost) Result(r Result) {
@@ -240,7 +240,7 @@ func (h *scriptHost) Result(r Result) {
 		if r.Value != nil {
 			text = r.Value.Value
 		}
-		h.note("result %s", text)
+		h.record("result %s", text)
 		return
 	}
 	s := fmt.Sprintf("error %s: %s", r.Error.Type, r.Error.Message)
@@ -250,16 +250,17 @@ func (h *scriptHost) Result(r Result) {
 	if r.Error.Retryable != nil {
 		s += fmt.Sprintf(" retryable=%t", *r.Error.Retryable)
 	}
-	h.note("%s", s)
+	h.record("%s", s)
 }
 
 func (h *scriptHost) Used(Usage) {}
 
-func (h *scriptHost) Terminated() { h.note("terminated"); close(h.ended) }
-func (h *scriptHost) Lost()       { h.note("lost"); close(h.ended) }
+func (h *scriptHost) Terminated() { h.record("terminated"); close(h.ended) }
+func (h *scriptHost) Lost()       { h.record("lost"); close(h.ended) }
 
-// Each testdata/exchange/NAME.txt is played by a foreign adapter. NAME.want lists the requests that
-// the host received, with captured output sorted after the other lines because it has its own pipe.
+// Each testdata/exchange/NAME.txt is replayed by an external adapter. NAME.want lists the requests
+// that the host received, with captured output sorted after the other lines because it has its own
+// pipe.
 func TestExchange(t *testing.T) {
 	t.Parallel()
 	scripts, _ := filepath.Glob("testdata/exchange/*.txt")
@@ -277,9 +278,9 @@ func TestExchange(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			play, _ := filepath.Abs("testdata/scripted_adapter.py")
+			adapter, _ := filepath.Abs("testdata/scripted_adapter.py")
 			e := newEngine(t, func(c *Config) {
-				c.Adapter, c.Warm, c.Modules = []string{python, play, abs}, 0, []string{"m"}
+				c.Adapter, c.Warm, c.Modules = []string{python, adapter, abs}, 0, []string{"m"}
 			})
 			h := &scriptHost{ended: make(chan struct{})}
 			job := Job{ExecutionID: "E:1:1", Module: "m", Target: "wf"}
@@ -305,7 +306,7 @@ func TestExchange(t *testing.T) {
 	}
 }
 
-// ordered moves lines of stderr to where .want has them: before the result.
+// ordered moves stderr lines to just before the result, where the .want files expect them.
 func ordered(lines []string) []string {
 	rank := func(s string) int {
 		switch {

@@ -30,8 +30,8 @@ type execution struct {
 	cpus float64 // CPUs that the target needs; 0 if unspecified
 
 	childOOM   atomic.Bool // the OOM kill of a subprocess was logged
-	killed     atomic.Bool // no more calls except the last one
-	fenced     atomic.Bool // the last call is Lost
+	killed     atomic.Bool // the host receives no more calls except the final one
+	fenced     atomic.Bool // the last call to the host is Lost
 	timedOut   atomic.Bool
 	suspension atomic.Pointer[slot] // the reply to its suspend request, unless that was refused
 	timer      *time.Timer
@@ -69,12 +69,12 @@ func (x *execution) output(level int, line string) {
 //
 // Non-daemon threads and exit handlers keep running for a while, as in plain Python, so that they
 // can upload, flush and report. The SDK ends the process when their time is up (Config.Linger),
-// because it has the names of the threads. The pool ends the process if that fails.
+// because it knows the names of the threads. The pool ends the process if that fails.
 func (x *execution) deliver(r Result) {
 	x.exec.drainOutput()
 	x.endLines()
 	x.conclude(r)
-	if !x.streams.outlive(r) && !x.exec.tryReuse(x, r.after) {
+	if !x.streams.outlive(r) && !x.exec.tryReuse(x, r.leftovers) {
 		x.exec.allowExit(x, r.linger)
 	}
 }
@@ -100,8 +100,8 @@ func (x *execution) finished() bool {
 	return x.done
 }
 
-// expire ends the execution when it times out. The host is notified once the process is gone, after
-// all its output.
+// expire ends the execution when it times out. The host is notified once the process has exited,
+// after all its output.
 func (x *execution) expire() {
 	x.timedOut.Store(true)
 	x.exec.stop(x, x.exec.terminate)
@@ -125,15 +125,15 @@ func (x *execution) kill(fence bool) {
 	case fence:
 		e.stop(x, e.kill)
 	case suspension != nil:
-		suspension.answer(struct{}{}, nil) // the leader's abort may overtake its reply
+		suspension.reply(struct{}{}, nil) // the leader's abort may overtake its reply
 		e.stop(x, e.closeInput)
 	default:
 		e.stop(x, e.terminate)
 	}
 }
 
-// end is called once, when the process and its descendants are gone and all their output has been
-// handled.
+// end is called once, when the process and its descendants have exited and all their output has
+// been handled.
 func (x *execution) end(r Result) {
 	x.endLines()
 	x.mu.Lock()
@@ -163,7 +163,7 @@ func (x *execution) outcome(s supervisor.ExitStatus) Result {
 	if x.timedOut.Load() {
 		return Result{Timeout: true}
 	}
-	gone := internal(fmt.Sprintf("EOF: the process ended without a result (%s)", s.Explain(x.limits)))
-	gone.Vanished = true
-	return Result{Error: gone}
+	exitErr := internal(fmt.Sprintf("EOF: the process ended without a result (%s)", s.Explain(x.limits)))
+	exitErr.Vanished = true
+	return Result{Error: exitErr}
 }

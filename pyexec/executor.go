@@ -49,10 +49,10 @@ type executor struct {
 	execution    *execution
 	dead         bool
 	held         int      // results whose files are still being read
-	clean        func()   // removes the process's files once it is gone and nothing is held
+	cleanup      func()   // removes the process's files once it has exited and held is 0
 	shared       []string // this program's files shared with it; see shared_files.go
 	tail         []byte
-	limit        *time.Timer
+	timer        *time.Timer
 	used         processHistory
 }
 
@@ -124,7 +124,7 @@ func (e *executor) launch(sp *supervisor.Client, from uint64) error {
 		return err
 	}
 	e.proc = proc
-	e.limit = time.AfterFunc(readyTimeout, e.kill)
+	e.timer = time.AfterFunc(readyTimeout, e.kill)
 	for _, t := range e.taps() {
 		go t.pump()
 	}
@@ -221,11 +221,11 @@ func parseLine(line []byte) (m message, printed []byte) {
 			if json.Unmarshal(line[i:], &m) == nil && m.Method != "" {
 				return m, line[:i]
 			}
-			after := bytes.Index(line[i+1:], []byte(prefix))
-			if after < 0 {
+			next := bytes.Index(line[i+1:], []byte(prefix))
+			if next < 0 {
 				break
 			}
-			i += 1 + after
+			i += 1 + next
 		}
 	}
 	return message{}, line
@@ -252,7 +252,7 @@ func (e *executor) dispatch(x *execution, m message) {
 	switch {
 	case err == nil:
 	case f.request:
-		e.replies.ordered(id, f.code).answer(nil, err)
+		e.replies.ordered(id, f.code).reply(nil, err)
 	default:
 		e.pool.warnOnce(m.Method, err)
 	}
@@ -263,7 +263,7 @@ func (e *executor) dispatch(x *execution, m message) {
 func (e *executor) handle(f frame, x *execution, id int64, m message) error {
 	defer func() {
 		if p := recover(); p != nil {
-			e.pool.log.Error("recovered from a panic (this is a bug); the node keeps running", "with", m.Method+" of execution "+x.job.ExecutionID, "panic", p, "stack", string(debug.Stack()))
+			e.pool.log.Error("recovered from a panic (this is a bug); the node keeps running", "while_handling", m.Method+" of execution "+x.job.ExecutionID, "panic", p, "stack", string(debug.Stack()))
 			x.deliver(Result{Error: internal(fmt.Sprintf("the node could not handle message %s (this is a bug): %v", m.Method, p))})
 			e.kill()
 		}
@@ -287,8 +287,8 @@ func (e *executor) handshake(m message) {
 	e.mu.Lock()
 	e.nextProtocol = next
 	e.ready = err == nil
-	if e.limit != nil {
-		e.limit.Stop()
+	if e.timer != nil {
+		e.timer.Stop()
 	}
 	e.mu.Unlock()
 	e.signalReady(err)
@@ -362,7 +362,7 @@ func (e *executor) onExit(s supervisor.ExitStatus) {
 	if x != nil && s.Gone {
 		x.outcome(s) // ignore everything from here on
 	}
-	untouched := x != nil && e.used.calls > 1 && !s.Gone && !x.timedOut.Load() && e.replies.jobUnread()
+	jobUnread := x != nil && e.used.calls > 1 && !s.Gone && !x.timedOut.Load() && e.replies.jobUnread()
 	e.proto.finish()
 	if e.out != nil {
 		e.out.finish()
@@ -372,15 +372,15 @@ func (e *executor) onExit(s supervisor.ExitStatus) {
 	e.mu.Lock()
 	e.dead = true
 	x = e.execution
-	if e.limit != nil {
-		e.limit.Stop()
+	if e.timer != nil {
+		e.timer.Stop()
 	}
 	tail := strings.TrimSpace(string(e.tail))
 	e.mu.Unlock()
 	e.signalReady(startError(s, tail))
 	e.removeShared()
 	e.pool.onExit(e, s)
-	if untouched { // it exited between two calls
+	if jobUnread { // the process exited between two calls
 		x.mu.Lock()
 		x.stopTimer()
 		x.mu.Unlock()
@@ -391,14 +391,14 @@ func (e *executor) onExit(s supervisor.ExitStatus) {
 		x.end(x.outcome(s))
 	}
 	e.mu.Lock()
-	e.clean = func() {
+	e.cleanup = func() {
 		confine.RemoveTree(e.valuesDir)
 		e.releaseDirs(s)
 	}
 	held := e.held
 	e.mu.Unlock()
 	if held == 0 {
-		e.clean()
+		e.cleanup()
 	}
 	close(e.exited)
 	e.pool.wg.Done()

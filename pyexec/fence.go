@@ -32,11 +32,11 @@ func (p *Pool) KillAll() {
 	p.loseAll()
 	sup.KillAll()
 	p.wg.Go(func() {
-		limit := time.NewTimer(fenceTimeout)
-		defer limit.Stop()
+		timeout := time.NewTimer(fenceTimeout)
+		defer timeout.Stop()
 		select {
 		case <-sup.Down():
-		case <-limit.C:
+		case <-timeout.C:
 			if sup.Busy() {
 				sup.Kill()
 			}
@@ -109,10 +109,10 @@ func (p *Pool) Revive(ctx context.Context) error {
 		sup.Kill()
 		return fmt.Errorf("the old supervisor did not exit in time and was killed; try again: %w", ctx.Err())
 	}
-	// None of its processes is alive. It may still try to send its statement, which would arrive
-	// after the node is back and be false by then.
+	// None of the old supervisor's processes is alive. It may still try to send its death report,
+	// which would arrive after the node is back and be false by then.
 	sup.Kill()
-	fresh, err := p.startSupervisor()
+	newSup, err := p.startSupervisor()
 	if err != nil {
 		return err
 	}
@@ -120,14 +120,14 @@ func (p *Pool) Revive(ctx context.Context) error {
 	defer p.mu.Unlock()
 	if p.state != stateFenced || p.supervisor != sup {
 		revived := p.state == stateRunning // by another call
-		fresh.Quit()
-		<-fresh.Gone()
+		newSup.Quit()
+		<-newSup.Gone()
 		if revived {
 			return nil
 		}
 		return ErrStopped
 	}
-	p.useSupervisor(fresh)
+	p.useSupervisor(newSup)
 	return nil
 }
 
@@ -163,8 +163,8 @@ func (p *Pool) Lose(executionIDs []string) {
 			}
 		}
 		endLost(queued)
-		for end := time.Now().Add(fenceTimeout); slices.ContainsFunc(killed, (*supervisor.Process).Alive); time.Sleep(fenceTimeout / 50) {
-			if time.Now().After(end) {
+		for deadline := time.Now().Add(fenceTimeout); slices.ContainsFunc(killed, (*supervisor.Process).Alive); time.Sleep(fenceTimeout / 50) {
+			if time.Now().After(deadline) {
 				sup.Kill()
 				return
 			}

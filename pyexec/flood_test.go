@@ -37,7 +37,7 @@ func (f *flood) Log(level int, template *string, _ map[string]Value) {
 }
 
 func (e *engine) flood(target string, hold chan struct{}, args ...any) *flood {
-	f := &flood{hold: hold, testHost: &testHost{e: e, id: "flood-" + target, got: make(chan struct{}), ended: make(chan struct{})}}
+	f := &flood{hold: hold, testHost: &testHost{e: e, id: "flood-" + target, resultReady: make(chan struct{}), ended: make(chan struct{})}}
 	if err := e.pool.Run(Job{ExecutionID: f.id, Module: "flood", Target: target, Arguments: values(e.t, args...)}, f); err != nil {
 		e.t.Fatal(err)
 	}
@@ -85,7 +85,7 @@ func TestFloodsAreBounded(t *testing.T) {
 		name, target string
 		args         []any
 		value        string
-		bytes        int64 // of text that must arrive; -1 = as many as there were
+		bytes        int64 // of output expected; -1 = any amount
 	}{
 		{"many prints", "prints", []any{n}, "", int64(4 * n)},
 		{"one line by print", "one_line", []any{"print", size}, `"heard"`, size},
@@ -100,12 +100,12 @@ func TestFloodsAreBounded(t *testing.T) {
 			start := time.Now()
 			f := e.flood(c.target, nil, c.args...)
 			f.wait(t)
-			grown := stop()
+			growth := stop()
 			if f.res == nil || f.res.Error != nil || c.value != "" && string(f.value) != c.value {
 				t.Fatalf("ended as %s", f.summary())
 			}
-			if grown > heapBound {
-				t.Errorf("the heap grew by %d MiB, at most %d are allowed", grown>>20, heapBound>>20)
+			if growth > heapBound {
+				t.Errorf("the heap grew by %d MiB, at most %d are allowed", growth>>20, heapBound>>20)
 			}
 			if c.bytes >= 0 && f.bytes.Load() != c.bytes || f.bytes.Load() == 0 {
 				t.Errorf("%d bytes of output arrived, want %d", f.bytes.Load(), c.bytes)
@@ -120,7 +120,7 @@ func TestFloodsAreBounded(t *testing.T) {
 					t.Errorf("bytes written and calls made: %s; arrived: %d bytes in %d lines", f.value, f.bytes.Load(), f.lines.Load())
 				}
 			}
-			t.Logf("%s: %d lines, %d MiB in %s; the heap grew by %.1f MiB; %s", c.name, f.lines.Load(), f.bytes.Load()>>20, time.Since(start).Round(time.Millisecond), float64(grown)/(1<<20), f.value)
+			t.Logf("%s: %d lines, %d MiB in %s; the heap grew by %.1f MiB; %s", c.name, f.lines.Load(), f.bytes.Load()>>20, time.Since(start).Round(time.Millisecond), float64(growth)/(1<<20), f.value)
 		})
 	}
 }
@@ -145,7 +145,7 @@ func backPressure(t *testing.T, setMode func(*Config)) {
 	const maxCount = 64<<10 + readSize + 4096
 	// The writer is blocked once the count has not changed for a while.
 	last, since := uint64(0), time.Now()
-	for limit := time.Now().Add(20 * time.Second); time.Since(since) < 300*time.Millisecond || last == 0; time.Sleep(time.Millisecond) {
+	for deadline := time.Now().Add(20 * time.Second); time.Since(since) < 300*time.Millisecond || last == 0; time.Sleep(time.Millisecond) {
 		n := written()
 		if n != last {
 			last, since = n, time.Now()
@@ -153,7 +153,7 @@ func backPressure(t *testing.T, setMode func(*Config)) {
 		if n > maxCount {
 			t.Fatalf("%d bytes were written to a blocked log, at most %d fit", n, maxCount)
 		}
-		if time.Now().After(limit) {
+		if time.Now().After(deadline) {
 			t.Fatalf("the writer never blocks: %d bytes", n)
 		}
 	}

@@ -22,7 +22,7 @@ const (
 	serverBackoffMax = time.Minute
 )
 
-// forkServerState indicates whether executors can be forked.
+// forkServerState indicates whether and when executors can be forked.
 type forkServerState int
 
 const (
@@ -149,18 +149,18 @@ func (p *Pool) trimPlain() {
 // plainIsUsed reports whether executions may arrive whose module has no fork server. p.mu must be
 // held.
 func (p *Pool) plainIsUsed(plain *forkServer) bool {
-	some := false
+	hasModuleServer := false
 	for _, fs := range p.recent {
 		if fs.py != plain.py {
 			continue
 		}
-		some = true
+		hasModuleServer = true
 		if fs.state != serverUp && fs.state != serverCold {
 			return true
 		}
 	}
-	own := !plain.deployed && (len(p.modules) > 0 || len(p.deployed) == 0)
-	return !some && own
+	servesOwnCode := !plain.deployed && (len(p.modules) > 0 || len(p.deployed) == 0)
+	return !hasModuleServer && servesOwnCode
 }
 
 // warmCount returns the number of executors to keep ready for a fork server. p.mu must be held.
@@ -186,7 +186,7 @@ func (p *Pool) warmCount(fs *forkServer) int {
 // canStart reports whether executors can be created now. The pool's mu must be held.
 func (fs *forkServer) canStart() bool {
 	if fs.snapshot == "" {
-		return fs.state != serverStarting // it will be ready soon, or not at all
+		return fs.state != serverStarting // wait for a starting fork server, which will soon either be ready or fail
 	}
 	return fs.state == serverUp
 }
@@ -309,11 +309,11 @@ func (p *Pool) startServer(fs *forkServer) {
 		return
 	}
 	fs.id = id
-	limit := readyTimeout
+	timeout := readyTimeout
 	if fs.snapshot != "" {
-		limit = p.preloadTimeout
+		timeout = p.preloadTimeout
 	}
-	fs.timer = time.AfterFunc(limit, func() {
+	fs.timer = time.AfterFunc(timeout, func() {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		if p.supervisor == sup && fs.id == id && fs.state == serverStarting {
@@ -343,7 +343,7 @@ func (p *Pool) onServerEvent(fs *forkServer, event supervisor.ForkServerEvent, t
 }
 
 // serverEnded restarts a fork server after a backoff. p.mu must be held.
-func (p *Pool) serverEnded(fs *forkServer, why string) {
+func (p *Pool) serverEnded(fs *forkServer, reason string) {
 	fs.stopTimer()
 	fs.id = 0
 	if p.state != stateRunning {
@@ -353,7 +353,7 @@ func (p *Pool) serverEnded(fs *forkServer, why string) {
 		p.giveUp(fs, "it was not imported within "+p.preloadTimeout.String())
 		return
 	}
-	p.warnNoServer(fs, why)
+	p.warnNoServer(fs, reason)
 	fs.state = serverDown
 	fs.backoff = min(max(serverBackoff, 2*fs.backoff), serverBackoffMax)
 	fs.timer = time.AfterFunc(fs.backoff, func() {
@@ -366,18 +366,17 @@ func (p *Pool) serverEnded(fs *forkServer, why string) {
 	p.reassign()
 }
 
-// warnNoServer logs why executors are not forked, only once until the fork server has been up
-// again.
-func (p *Pool) warnNoServer(fs *forkServer, why string) {
+// warnNoServer logs why executors are not forked. It logs only once per outage of the fork server.
+func (p *Pool) warnNoServer(fs *forkServer, reason string) {
 	if fs.warned {
 		return
 	}
 	fs.warned = true
 	if fs.snapshot == "" {
-		p.log.Warn("no fork server is available, so executors are spawned individually; will retry", "reason", why)
+		p.log.Warn("no fork server is available, so executors are spawned individually; will retry", "reason", reason)
 		return
 	}
-	p.log.Warn("cannot fork executions from a process that has imported this module, so each execution imports it again, which is slower", "module", fs.name, "reason", why)
+	p.log.Warn("cannot fork executions from a process that has imported this module, so each execution imports it again, which is slower", "module", fs.name, "reason", reason)
 }
 
 // stopServer stops a fork server and its idle executors. p.mu must be held.

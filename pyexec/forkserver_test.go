@@ -83,7 +83,7 @@ func countOpenFDs(pid int) int {
 func TestForkedIsLikeSpawned(t *testing.T) {
 	t.Parallel()
 	got := map[string]map[string]any{}
-	for _, mode := range []string{ahead, "fork", "spawn"} {
+	for _, mode := range []string{modePreloaded, "fork", "spawn"} {
 		e := newEngine(t, func(c *Config) { c.Executor, c.Boot, c.Warm = mode, "like-"+strconv.Itoa(os.Getpid()), 1 })
 		h := e.run("about")
 		var items struct{ Items []any }
@@ -109,7 +109,7 @@ func TestForkedIsLikeSpawned(t *testing.T) {
 		about["path"] = len(path) // the embedded package is in its own scratch directory
 		got[mode] = about
 	}
-	for _, mode := range []string{"fork", ahead} {
+	for _, mode := range []string{"fork", modePreloaded} {
 		if diff := cmp.Diff(got["spawn"], got[mode]); diff != "" {
 			t.Errorf("spawned (-) and %s (+): %s", mode, diff)
 		}
@@ -169,12 +169,12 @@ func TestForkServerDies(t *testing.T) {
 	survivor := e.start(Job{Target: "await_", Arguments: values(t, file)})
 	e.waitIdle(2)
 	old := plainServerOf(t, e)
-	var busy []*testHost
+	var inFlight []*testHost
 	for range 12 {
-		busy = append(busy, e.start(Job{Target: "echo", Arguments: values(t, 1)}))
+		inFlight = append(inFlight, e.start(Job{Target: "echo", Arguments: values(t, 1)}))
 	}
 	syscall.Kill(old, syscall.SIGKILL)
-	for _, h := range busy {
+	for _, h := range inFlight {
 		if h.wait(t).summary() != "terminated 1" {
 			t.Errorf("while the fork server died: %s", h.summary())
 		}
@@ -184,16 +184,16 @@ func TestForkServerDies(t *testing.T) {
 			t.Errorf("without a fork server: %s", h.summary())
 		}
 	}
-	fresh := 0
-	for end := time.Now().Add(20 * time.Second); fresh == 0 && time.Now().Before(end); {
+	newPID := 0
+	for end := time.Now().Add(20 * time.Second); newPID == 0 && time.Now().Before(end); {
 		if h := e.run("echo", 1); h.summary() != "terminated 1" {
 			t.Fatal(h.summary())
 		}
 		if found := forkServersOf(e.pool.supervisor.PID()); len(found) == 1 && found[0] != old {
-			fresh = found[0]
+			newPID = found[0]
 		}
 	}
-	if fresh == 0 {
+	if newPID == 0 {
 		t.Error("no new fork server")
 	}
 	write(t, file, "")

@@ -41,8 +41,8 @@ func (f Fragment) Reference() (json.RawMessage, error) {
 	return raw, nil
 }
 
-// hold keeps the files of a result until the returned function is called, even after the process is
-// gone.
+// hold keeps the files of a result until the returned function is called, even after the process
+// has exited.
 func (e *executor) hold(result *Value) (release func()) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -53,11 +53,11 @@ func (e *executor) hold(result *Value) (release func()) {
 		}
 		e.mu.Lock()
 		e.held--
-		clean := e.clean
+		cleanup := e.cleanup
 		last := e.held == 0
 		e.mu.Unlock()
-		if last && clean != nil {
-			clean()
+		if last && cleanup != nil {
+			cleanup()
 		}
 	})
 }

@@ -8,23 +8,23 @@ import (
 	"testing"
 )
 
-// holdingHost reads the files of a result only when the process is gone.
+// holdingHost reads the files of a result only after the process has exited.
 type holdingHost struct {
 	scriptHost
 	result Result
 }
 
 func (h *holdingHost) Log(level int, template *string, vs map[string]Value) {
-	h.note("%s", *template)
+	h.record("%s", *template)
 	for _, v := range vs {
-		h.note("%s", v.Path)
+		h.record("%s", v.Path)
 	}
 }
 
 func (h *holdingHost) Result(r Result) { h.result = r }
 
-// Files that carry values are removed after they were read, and not before, wherever the adapter
-// puts them. Other files are kept.
+// Value files are removed after they have been read, and not before, wherever the adapter puts
+// them. Other files are kept.
 func TestValueFileCleanup(t *testing.T) {
 	t.Parallel()
 	python := os.Getenv("COFLUX_TEST_PYTHON")
@@ -59,11 +59,11 @@ func TestValueFileCleanup(t *testing.T) {
 	if left, _ := filepath.Glob(temp + "_*"); len(left) > 0 {
 		t.Errorf("left behind: %v", left)
 	}
-	if !removed(fragment.Path) {
+	if !waitRemoved(fragment.Path) {
 		t.Errorf("the working directory still has %s", fragment.Path)
 	}
-	mine := filepath.Join("/tmp", "mine_"+temp[strings.LastIndex(temp, "_")+1:])
-	if err := os.Remove(mine); err != nil {
+	unrelated := filepath.Join("/tmp", "mine_"+temp[strings.LastIndex(temp, "_")+1:])
+	if err := os.Remove(unrelated); err != nil {
 		t.Errorf("a file that does not belong to the package was removed: %v", err)
 	}
 }

@@ -26,7 +26,7 @@ type message struct {
 // twice as long.
 func splitMessage(line []byte) (m message, ok bool) {
 	rest := line[min(1, len(line)):]
-	if after, numbered := bytes.CutPrefix(rest, []byte(`"id":`)); numbered {
+	if after, hasID := bytes.CutPrefix(rest, []byte(`"id":`)); hasID {
 		number, after, _ := bytes.Cut(after, []byte(","))
 		id, err := strconv.ParseInt(string(number), 10, 64)
 		if err != nil {
@@ -103,14 +103,14 @@ func onResult(x *execution, _ int64, params json.RawMessage) error {
 		return nil
 	}
 	x.measure(p.usage())
-	x.deliver(Result{Value: p.Result, FailedItems: p.FailedItems, Release: x.exec.hold(p.Result), linger: p.Linger.Duration(), after: p.leftovers})
+	x.deliver(Result{Value: p.Result, FailedItems: p.FailedItems, Release: x.exec.hold(p.Result), linger: p.Linger.Duration(), leftovers: p.leftovers})
 	return nil
 }
 
 func onError(x *execution, _ int64, params json.RawMessage) error {
 	var p struct {
-		Error  raisedWire `json:"error"`
-		Linger Millis     `json:"linger_ms"`
+		Error  exceptionWire `json:"error"`
+		Linger Millis        `json:"linger_ms"`
 		reportedUsage
 	}
 	if err := parse(params, &p); err != nil {
@@ -124,8 +124,8 @@ func onError(x *execution, _ int64, params json.RawMessage) error {
 	return nil
 }
 
-// raisedWire is an exception as Python describes it.
-type raisedWire struct {
+// exceptionWire is the wire form of a Python exception.
+type exceptionWire struct {
 	Type      string `json:"type"`
 	Message   string `json:"message"`
 	Traceback string `json:"traceback"`
@@ -133,7 +133,7 @@ type raisedWire struct {
 	Exact     string `json:"exact"`
 }
 
-func (e *raisedWire) failure() *Error {
+func (e *exceptionWire) failure() *Error {
 	if e == nil {
 		return nil
 	}
@@ -179,12 +179,12 @@ func onSubmit(x *execution, id int64, params json.RawMessage) error {
 	}
 	req.Number, req.Options = id, params
 	slot := x.exec.replies.unordered(id, "submit_error")
-	if h := x.job.History; h == nil || h.Calls == 0 || x.exec.server.py.foreign { // else the call may be held for later ones
+	if h := x.job.History; h == nil || h.Calls == 0 || x.exec.server.py.foreign { // otherwise the call may be held back until later calls arrive
 		slot = x.exec.replies.ordered(id, "submit_error")
 	}
 	x.call(func(h Caller) {
 		h.Submit(req, func(r SubmitReply, err error) {
-			slot.answer(r, err)
+			slot.reply(r, err)
 			for _, v := range req.Arguments {
 				x.exec.dropFiles(v)
 			}
@@ -206,19 +206,19 @@ func onSelect(x *execution, id int64, params json.RawMessage) error {
 	x.call(func(h Caller) {
 		h.Select(req, func(o *Outcome, err error) {
 			if o == nil || err != nil {
-				slot.answer(nil, err)
+				slot.reply(nil, err)
 				return
 			}
 			wire := wireOutcome(o)
-			if ours := !x.exec.server.py.foreign; o.Error != nil && o.Error.Vanished && (ours || x.exec.usesNextProtocol()) {
-				if wire.Status = StatusCrashed; !ours {
+			if isSDK := !x.exec.server.py.foreign; o.Error != nil && o.Error.Vanished && (isSDK || x.exec.usesNextProtocol()) {
+				if wire.Status = StatusCrashed; !isSDK {
 					wire.Error = nil
 				}
 			}
 			if wire.Value != nil {
 				*wire.Value, err = x.exec.shareValue(*wire.Value)
 			}
-			slot.answer(wire, err)
+			slot.reply(wire, err)
 		})
 	})
 	return nil
@@ -232,7 +232,7 @@ func onCancel(x *execution, id int64, params json.RawMessage) error {
 	req.Number = id
 	slot := x.exec.replies.ordered(id, "cancel_error")
 	x.call(func(h Caller) {
-		h.Cancel(req, func(err error) { slot.answer(struct{}{}, err) })
+		h.Cancel(req, func(err error) { slot.reply(struct{}{}, err) })
 	})
 	return nil
 }
@@ -246,7 +246,7 @@ func onLabel(x *execution, id int64, params json.RawMessage) error {
 	}
 	slot := x.exec.replies.ordered(id, "label_error")
 	x.call(func(h Caller) {
-		h.Label(req.Labels, func(err error) { slot.answer(struct{}{}, err) })
+		h.Label(req.Labels, func(err error) { slot.reply(struct{}{}, err) })
 	})
 	return nil
 }
@@ -260,7 +260,7 @@ func onInput(x *execution, id int64, params json.RawMessage) error {
 	slot := x.exec.replies.ordered(id, "input_error")
 	x.call(func(h Caller) {
 		h.Input(req, func(r InputReply, err error) {
-			slot.answer(r, err)
+			slot.reply(r, err)
 			for _, v := range req.Placeholders {
 				x.exec.dropFiles(v)
 			}
@@ -282,7 +282,7 @@ func onSuspend(x *execution, id int64, params json.RawMessage) error {
 			if err != nil {
 				x.suspension.CompareAndSwap(slot, nil)
 			}
-			slot.answer(struct{}{}, err)
+			slot.reply(struct{}{}, err)
 		})
 	})
 	return nil
@@ -306,12 +306,12 @@ func onCheckpoints(x *execution, _ int64, params json.RawMessage) error {
 func onFlush(x *execution, id int64, _ json.RawMessage) error {
 	slot := x.exec.replies.unordered(id, "flush_error")
 	x.call(func(h Caller) {
-		h.Flush(func(err error) { slot.answer(struct{}{}, err) })
+		h.Flush(func(err error) { slot.reply(struct{}{}, err) })
 	})
 	return nil
 }
 
-// outcomeWire is an Outcome as Python reads it.
+// outcomeWire is the wire form of an Outcome.
 type outcomeWire struct {
 	Winner int        `json:"winner"`
 	Status string     `json:"status"`
@@ -341,7 +341,7 @@ func wireOutcome(o *Outcome) outcomeWire {
 }
 
 // explainMemoryError adds the memory limit to the message of a MemoryError, including NumPy's.
-// Python's own has no message at all.
+// Python's built-in MemoryError has no message at all.
 func explainMemoryError(e *Error, l confine.Limits) {
 	if strings.HasSuffix(e.Type, "MemoryError") && l.Memory > 0 {
 		e.Message = fmt.Sprintf("%s: the limit is %d MiB", cmp.Or(e.Message, "out of memory"), l.Memory>>20)

@@ -69,7 +69,7 @@ func onPersistAsset(x *execution, id int64, params json.RawMessage) error {
 	}
 	slot := x.exec.replies.ordered(id, "persist_error")
 	x.call(func(h Caller) {
-		h.PersistAsset(req, func(r AssetReply, err error) { slot.answer(r, err) })
+		h.PersistAsset(req, func(r AssetReply, err error) { slot.reply(r, err) })
 	})
 	return nil
 }
@@ -83,7 +83,7 @@ func onGetAsset(x *execution, id int64, params json.RawMessage) error {
 	}
 	slot := x.exec.replies.ordered(id, "get_asset_error")
 	x.call(func(h Caller) {
-		h.GetAsset(p.AssetID, func(r AssetEntries, err error) { slot.answer(r, err) })
+		h.GetAsset(p.AssetID, func(r AssetEntries, err error) { slot.reply(r, err) })
 	})
 	return nil
 }
@@ -99,7 +99,7 @@ func onUploadBlob(x *execution, id int64, params json.RawMessage) error {
 	slot := x.exec.replies.unordered(id, "upload_error")
 	x.call(func(h Caller) {
 		h.UploadBlob(p.SourcePath, func(key string, err error) {
-			slot.answer(map[string]string{"blob_key": key}, err)
+			slot.reply(map[string]string{"blob_key": key}, err)
 		})
 	})
 	return nil
@@ -120,7 +120,7 @@ func onDownloadBlob(x *execution, id int64, params json.RawMessage) error {
 	x.recordFiles(false, p.TargetPath)
 	slot := x.exec.replies.unordered(id, "download_error")
 	x.call(func(h Caller) {
-		h.DownloadBlob(p.BlobKey, p.TargetPath, p.Part, func(err error) { slot.answer(struct{}{}, err) })
+		h.DownloadBlob(p.BlobKey, p.TargetPath, p.Part, func(err error) { slot.reply(struct{}{}, err) })
 	})
 	return nil
 }

@@ -10,13 +10,13 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
 )
 
-// graceful starts a body that records when it is asked to terminate, with the given grace period,
-// and returns it with its processes.
-func graceful(t *testing.T, setMode func(*Config), grace time.Duration, how string, timeout time.Duration) (*engine, *testHost, string, []int) {
+// startWithGrace starts a task that records when it receives SIGTERM, with the given grace period,
+// and returns the execution and its process ids.
+func startWithGrace(t *testing.T, setMode func(*Config), grace time.Duration, behavior string, timeout time.Duration) (*engine, *testHost, string, []int) {
 	t.Helper()
 	e := newEngine(t, func(c *Config) { setMode(c); c.Modules, c.KillGrace = []string{"flood"}, grace })
 	dir := t.TempDir()
-	h := e.start(Job{Module: "flood", Target: "asked_to_end", Arguments: values(t, dir, how), Timeout: timeout})
+	h := e.start(Job{Module: "flood", Target: "asked_to_end", Arguments: values(t, dir, behavior), Timeout: timeout})
 	return e, h, dir, waitPids(t, filepath.Join(dir, "pids"))
 }
 
@@ -26,11 +26,11 @@ func signaled(dir string) (body, child bool) {
 	return b == nil, c == nil
 }
 
-// Without a grace period, a body is not asked to terminate.
+// Without a grace period, a task does not receive SIGTERM.
 func TestNoGrace(t *testing.T) { forEachMode(t, noGrace) }
 
 func noGrace(t *testing.T, setMode func(*Config)) {
-	e, h, dir, pids := graceful(t, setMode, 0, "polite", 0)
+	e, h, dir, pids := startWithGrace(t, setMode, 0, "polite", 0)
 	e.pool.Kill(h.id)
 	if h.wait(t).summary() != "terminated" {
 		t.Error(h.summary())
@@ -45,15 +45,15 @@ func noGrace(t *testing.T, setMode func(*Config)) {
 	}
 }
 
-// With a grace period, a cancellation or a timeout asks the body and its process group to
-// terminate, and they may take their time.
+// With a grace period, a cancellation or a timeout sends SIGTERM to the task and its process group,
+// and gives them time to exit.
 func TestGracePeriodIsHonored(t *testing.T) { forEachMode(t, gracePeriodIsHonored) }
 
 func gracePeriodIsHonored(t *testing.T, setMode func(*Config)) {
 	for name, timeout := range map[string]time.Duration{"kill": 0, "timeout": 8 * time.Second} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			e, h, dir, pids := graceful(t, setMode, time.Hour, "polite", timeout)
+			e, h, dir, pids := startWithGrace(t, setMode, time.Hour, "polite", timeout)
 			want := "terminated"
 			if timeout == 0 {
 				e.pool.Kill(h.id)
@@ -76,20 +76,19 @@ func gracePeriodIsHonored(t *testing.T, setMode func(*Config)) {
 	}
 }
 
-// A body that does not terminate when asked is killed with all its processes when the grace period
-// ends.
+// A task that ignores SIGTERM is killed with all its processes when the grace period ends.
 func TestGracePeriodExpires(t *testing.T) { forEachMode(t, gracePeriodExpires) }
 
 func gracePeriodExpires(t *testing.T, setMode func(*Config)) {
 	const grace = 5 * time.Second // enough for the child to report on a busy machine
-	e, h, dir, pids := graceful(t, setMode, grace, "stubborn", 0)
+	e, h, dir, pids := startWithGrace(t, setMode, grace, "stubborn", 0)
 	start := time.Now()
 	e.pool.Kill(h.id)
 	if h.wait(t).summary() != "terminated" {
 		t.Error(h.summary())
 	}
-	if took := time.Since(start); took < grace {
-		t.Errorf("ended after %s, the grace period is %s", took, grace)
+	if elapsed := time.Since(start); elapsed < grace {
+		t.Errorf("ended after %s, the grace period is %s", elapsed, grace)
 	}
 	if body, child := signaled(dir); !body || !child {
 		t.Errorf("signaled: body %t, child %t", body, child)
@@ -101,8 +100,8 @@ func gracePeriodExpires(t *testing.T, setMode func(*Config)) {
 	}
 }
 
-// Processes that a function leaves running are asked to terminate after it returns, and are named
-// in the log. Processes that exit on their own are not named.
+// Processes that a function leaves running receive SIGTERM after it returns, and are listed in the
+// log. Processes that exit on their own are not listed.
 func TestLeftRunning(t *testing.T) { forEachMode(t, leftRunning) }
 
 func leftRunning(t *testing.T, setMode func(*Config)) {
@@ -148,7 +147,7 @@ func fenceIgnoresGracePeriod(t *testing.T, setMode func(*Config)) {
 		for _, inGracePeriod := range []bool{false, true} {
 			t.Run(name, func(t *testing.T) {
 				t.Parallel()
-				e, h, dir, pids := graceful(t, setMode, time.Hour, "stubborn", 0)
+				e, h, dir, pids := startWithGrace(t, setMode, time.Hour, "stubborn", 0)
 				if inGracePeriod {
 					e.pool.Kill(h.id)
 					for end := time.Now().Add(20 * time.Second); ; time.Sleep(time.Millisecond) {
@@ -164,7 +163,7 @@ func fenceIgnoresGracePeriod(t *testing.T, setMode func(*Config)) {
 				if h.wait(t); h.endState != "lost" {
 					t.Errorf("ended as %q", h.summary())
 				}
-				if _, ok := allGone(pids, 5*time.Second); !ok {
+				if _, ok := waitAllExited(pids, 5*time.Second); !ok {
 					t.Error("a process outlives the fence")
 				}
 				if body, _ := signaled(dir); body != inGracePeriod {
@@ -175,7 +174,7 @@ func fenceIgnoresGracePeriod(t *testing.T, setMode func(*Config)) {
 	}
 }
 
-// Bodies do not inherit the supervisor's ignored signals, so they can terminate the processes that
+// Tasks do not inherit the supervisor's ignored signals, so they can terminate the processes that
 // they start.
 func TestSubProcessesCanBeTerminated(t *testing.T) { forEachMode(t, subProcessesCanBeTerminated) }
 

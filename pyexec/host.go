@@ -47,7 +47,7 @@ type Caller interface {
 	Metric(key string, value float64, at *float64)        // a nil at means now, in seconds since the start
 	Used(Usage)                                           // usage so far: before Result, and again when the process exits
 	Result(Result)                                        // exactly once unless killed
-	Terminated()                                          // the process group is gone and reaped
+	Terminated()                                          // the process group has exited and been reaped
 	Lost()                                                // killed by the supervisor or the fence before a result
 }
 
@@ -65,7 +65,7 @@ type SubmitRequest struct {
 	// Fields lists the fields present in a workflow call, so that null can turn off a registered
 	// option.
 	Fields []string `json:"-"`
-	// Item is set for an item of a map that was in a batch before.
+	// Item is set for a map item that was previously part of a batch.
 	Item *ItemRequest `json:"item"`
 	Iteration
 }
@@ -117,7 +117,7 @@ type InputRequest struct {
 	Initial      json.RawMessage     `json:"initial"`
 	Requires     map[string][]string `json:"requires"`
 	Alias        string              `json:"alias"`    // as in scheduler.SubmitInput
-	Unshared     bool                `json:"unshared"` // reuse_answer=False: each ask is a new question
+	Unshared     bool                `json:"unshared"` // reuse_answer=False: each call creates a new question
 	Reused       string              `json:"reused"`   // as in scheduler.SubmitInput
 	Iteration
 }
@@ -159,7 +159,7 @@ type CheckpointUpdate struct {
 	Observations json.RawMessage `json:"observations"`
 	// Strict is the workflow's option, or nil if the run already has it.
 	Strict *bool `json:"strict"`
-	// Warnings are for the run.
+	// Warnings are added to the run.
 	Warnings []string `json:"warnings"`
 }
 

@@ -13,7 +13,7 @@ type ItemRequest struct {
 type ItemFailure struct {
 	Status string `json:"status"`
 	Error  struct {
-		raisedWire
+		exceptionWire
 		Where string `json:"where"`
 	} `json:"error"`
 }

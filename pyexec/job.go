@@ -13,7 +13,7 @@ type Job struct {
 	Module      string
 	Target      string
 	Arguments   []Value
-	Outside     bool          // the arguments came from a client, so annotations determine their types
+	FromClient  bool          // the arguments came from a client, so annotations determine their types
 	Timeout     time.Duration // wall clock time from when the process gets the job; 0 for none
 	// Secrets are environment variables for this execution only. They are set after its module is
 	// imported.
@@ -33,7 +33,7 @@ type Job struct {
 	// the SDK's additions.
 	Items int
 	Run   string // executions with Items of different runs never share a process
-	Look  bool   // run the target's trigger function instead of the target
+	Poll  bool   // run the target's trigger function instead of the target
 	Memo  bool   // identical calls share one result by default
 	// Streams holds the call's stream settings, which apply unless the code specifies them:
 	// {"buffer": n or null, "timeout_ms"?: ms}.
@@ -67,7 +67,7 @@ func (e *executor) executeLine(x *execution) ([]byte, error) {
 		ValuesDir   string  `json:"values_dir,omitempty"`
 		TempDir     string  `json:"temp_dir,omitempty"`
 		Snapshot    string  `json:"snapshot,omitempty"`
-		Outside     bool    `json:"outside,omitempty"`
+		FromClient  bool    `json:"outside,omitempty"`
 		Linger      int64   `json:"linger_ms,omitempty"`
 		Timeout     int64   `json:"timeout_ms,omitempty"`
 		ScheduledAt int64   `json:"scheduled_at,omitempty"`
@@ -111,10 +111,10 @@ func (e *executor) executeLine(x *execution) ([]byte, error) {
 		}
 	}
 	if !e.server.py.foreign {
-		p.ValuesDir, p.TempDir, p.Outside = e.valuesDir, e.temp.path, job.Outside
+		p.ValuesDir, p.TempDir, p.FromClient = e.valuesDir, e.temp.path, job.FromClient
 		p.Linger, p.Timeout, p.ScheduledAt, p.Zone = e.pool.cfg.Linger.Milliseconds(), job.Timeout.Milliseconds(), job.ScheduledAt, job.Zone
 		p.Secrets, p.Environment, p.Items, p.Memo = job.Secrets, job.Environment, job.Items, job.Memo
-		p.CPUs, p.Poll, p.History = x.cpus, job.Look, job.History
+		p.CPUs, p.Poll, p.History = x.cpus, job.Poll, job.History
 		p.Reuse, p.Offset = x.kind.calls > 0, job.ZoneOffset
 	}
 	line, err := json.Marshal(struct {

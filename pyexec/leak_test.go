@@ -19,7 +19,7 @@ func nothingLeaks(t *testing.T, setMode func(*Config)) {
 	}
 	e := newEngine(t, func(c *Config) { setMode(c); c.Warm = 3 })
 	if !e.pool.py.fork {
-		n /= 2 // they take ten times as long
+		n /= 2 // spawned executors take ten times as long
 	}
 	children := 3
 	if e.pool.py.fork {
@@ -51,28 +51,28 @@ func nothingLeaks(t *testing.T, setMode func(*Config)) {
 	}
 	sup := e.pool.supervisor.PID()
 	count := func() [4]int {
-		inner := 0
+		serverFDs := 0
 		if e.pool.py.fork {
 			for _, pid := range forkServersOf(sup) {
-				inner += countOpenFDs(pid)
+				serverFDs += countOpenFDs(pid)
 			}
 		}
 		fds, _ := os.ReadDir("/proc/" + strconv.Itoa(sup) + "/fd")
-		kids, _ := filepath.Glob("/proc/" + strconv.Itoa(sup) + "/task/*")
+		threads, _ := filepath.Glob("/proc/" + strconv.Itoa(sup) + "/task/*")
 		files, _ := filepath.Glob(e.pool.cfg.Scratch + "/x*/*")
 		values, _ := filepath.Glob(e.pool.cfg.Scratch + "/x*-values")
-		return [4]int{len(fds), len(kids), len(files) + len(values), inner}
+		return [4]int{len(fds), len(threads), len(files) + len(values), serverFDs}
 	}
 	round(8)
 	before := count()
 	round(n)
 	for end := time.Now().Add(5 * time.Second); ; time.Sleep(5 * time.Millisecond) {
-		after, kids := count(), childrenOf(sup)
-		if after[0] <= before[0] && after[1] <= before[1]+4 && after[2] == 0 && after[3] <= before[3] && kids == children {
+		after, numChildren := count(), countChildren(sup)
+		if after[0] <= before[0] && after[1] <= before[1]+4 && after[2] == 0 && after[3] <= before[3] && numChildren == children {
 			return
 		}
 		if time.Now().After(end) {
-			t.Fatalf("descriptors, threads and files of the supervisor, descriptors of the fork server: %v before, %v after; %d children, want %d", before, after, kids, children)
+			t.Fatalf("descriptors, threads and files of the supervisor, descriptors of the fork server: %v before, %v after; %d children, want %d", before, after, numChildren, children)
 		}
 	}
 }
@@ -99,7 +99,7 @@ func TestNoDescriptorLeaks(t *testing.T) {
 	}
 }
 
-func childrenOf(pid int) int {
+func countChildren(pid int) int {
 	tasks, _ := filepath.Glob("/proc/" + strconv.Itoa(pid) + "/task/*/children")
 	n := 0
 	for _, f := range tasks {

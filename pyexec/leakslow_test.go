@@ -21,7 +21,7 @@ func TestNothingLeaksInTheLongRun(t *testing.T) {
 	if os.Getenv("COFLUX_SLOW") == "" {
 		t.Skip("takes minutes; set COFLUX_SLOW=1")
 	}
-	e := newEngine(t, func(c *Config) { c.Executor, c.Warm = ahead, 4 })
+	e := newEngine(t, func(c *Config) { c.Executor, c.Warm = modePreloaded, 4 })
 	seed := uint64(time.Now().UnixNano())
 	t.Logf("seed %d", seed)
 	r := rand.New(rand.NewPCG(seed, 0))
@@ -76,7 +76,7 @@ func TestNothingLeaksInTheLongRun(t *testing.T) {
 	}
 	e.waitImported()
 	after := e.countResources(t)
-	if after.worse(before) {
+	if after.exceeds(before) {
 		t.Errorf("%+v before, %+v after", before, after)
 	}
 }
@@ -87,8 +87,8 @@ func (e *engine) killSupervisor(t *testing.T) {
 	sup := e.pool.supervisor
 	sup.Kill()
 	<-sup.Down()
-	if left := countMarked(e.pool.cfg.Boot); left > 0 {
-		t.Errorf("%d processes outlive their supervisor", left)
+	if survivors := countMarked(e.pool.cfg.Boot); survivors > 0 {
+		t.Errorf("%d processes outlive their supervisor", survivors)
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 	defer cancel()
@@ -126,13 +126,13 @@ func countMarked(boot string) int {
 type counts struct {
 	Node, Supervisor, ForkServers int // open descriptors
 	Children, Marked              int // processes
-	Dirs, Files                   int // in the scratch directory; and in the working directories
+	Dirs, Files                   int // in the scratch directory and in the working directories, respectively
 }
 
-func (c counts) worse(than counts) bool {
+func (c counts) exceeds(baseline counts) bool {
 	// The runtime of the supervisor may have opened an epoll descriptor late.
-	return c.Node > than.Node || c.Supervisor > than.Supervisor+2 || c.ForkServers > than.ForkServers || c.Children > than.Children ||
-		c.Marked > than.Marked || c.Dirs > maxSpareDirs || c.Files > 0
+	return c.Node > baseline.Node || c.Supervisor > baseline.Supervisor+2 || c.ForkServers > baseline.ForkServers || c.Children > baseline.Children ||
+		c.Marked > baseline.Marked || c.Dirs > maxSpareDirs || c.Files > 0
 }
 
 // countResources waits until the pool is idle and counts its resources.
@@ -141,7 +141,7 @@ func (e *engine) countResources(t *testing.T) counts {
 	count := func() counts {
 		sup := e.pool.supervisor.PID()
 		c := counts{
-			Node: countOpenFDs(os.Getpid()), Supervisor: countOpenFDs(sup), Children: childrenOf(sup), Marked: countMarked(e.pool.cfg.Boot),
+			Node: countOpenFDs(os.Getpid()), Supervisor: countOpenFDs(sup), Children: countChildren(sup), Marked: countMarked(e.pool.cfg.Boot),
 		}
 		for _, pid := range e.pids() {
 			c.ForkServers += countOpenFDs(pid)
@@ -152,16 +152,16 @@ func (e *engine) countResources(t *testing.T) counts {
 		c.Dirs, c.Files = len(dirs), len(files)+len(values)
 		return c
 	}
-	same := 0
+	stablePolls := 0
 	last := counts{}
-	for end := time.Now().Add(30 * time.Second); same < 20 && time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
+	for end := time.Now().Add(30 * time.Second); stablePolls < 20 && time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
 		e.waitIdle(4)
-		now := count()
-		if same++; now != last {
-			same, last = 0, now
+		current := count()
+		if stablePolls++; current != last {
+			stablePolls, last = 0, current
 		}
 	}
-	if same < 20 {
+	if stablePolls < 20 {
 		t.Errorf("the pool never became idle: %+v", last)
 	}
 	return last

@@ -24,12 +24,12 @@ func (p *Pool) leaseExpired() bool {
 }
 
 // Extend lets an execution outlive the AliveUntil deadline by the given duration.
-func (p *Pool) Extend(executionID string, by time.Duration) {
+func (p *Pool) Extend(executionID string, extra time.Duration) {
 	p.mu.Lock()
 	x := p.executions[executionID]
 	e := p.running[x]
 	p.mu.Unlock()
 	if e != nil {
-		e.lease(x, by)
+		e.lease(x, extra)
 	}
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
 )
 
-// An execution ends when its own lease expires, which the pool or the supervisor enforces. Others
-// continue, and new ones start once contact is restored.
+// An execution ends when its own lease expires, enforced by either the pool or the supervisor.
+// Other executions continue, and new ones start once contact is restored.
 func TestLeasesExpireIndividually(t *testing.T) { forEachMode(t, leasesExpireIndividually) }
 
 func leasesExpireIndividually(t *testing.T, setMode func(*Config)) {

@@ -25,19 +25,19 @@ var ignoredFiles = regexp.MustCompile(`^(\..*|__pycache__|.*\.(pyc|lock|pid)|cat
 // leftoverFiles are files that an execution has written to its working directory, which is removed
 // when the execution ends.
 type leftoverFiles struct {
-	names []string // the first few
-	count int
-	size  int64
-	more  bool // the scan was truncated
+	names     []string // the first few
+	count     int
+	size      int64
+	truncated bool // the scan was truncated
 }
 
 // findLeftoverFiles finds the files in a working directory that are not in known, and adds them to
 // known.
-func findLeftoverFiles(dir string, known map[string]bool) (left leftoverFiles) {
+func findLeftoverFiles(dir string, known map[string]bool) (leftover leftoverFiles) {
 	scanned := 0
 	filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
 		if scanned++; scanned > maxScanned {
-			left.more = true
+			leftover.truncated = true
 			return filepath.SkipAll
 		}
 		switch {
@@ -56,20 +56,20 @@ func findLeftoverFiles(dir string, known map[string]bool) (left leftoverFiles) {
 			return nil
 		}
 		known[path] = true
-		left.count++
-		left.size += info.Size()
-		if len(left.names) < maxNamed {
+		leftover.count++
+		leftover.size += info.Size()
+		if len(leftover.names) < maxNamed {
 			name, _ := filepath.Rel(dir, path) // path is inside dir
-			left.names = append(left.names, strings.ToValidUTF8(name, "\uFFFD"))
+			leftover.names = append(leftover.names, strings.ToValidUTF8(name, "\uFFFD"))
 		}
 		return nil
 	})
-	return left
+	return leftover
 }
 
 // String describes what happens to the files and how to keep them.
 func (l leftoverFiles) String() string {
-	if l.count == 1 && !l.more {
+	if l.count == 1 && !l.truncated {
 		return fmt.Sprintf("%s (%s) was written to this execution's working directory, which is deleted when the execution ends. To keep the file, return coflux.asset(%q) or write to an absolute path.",
 			l.names[0], humanize.Bytes(uint64(l.size)), l.names[0])
 	}
@@ -77,7 +77,7 @@ func (l leftoverFiles) String() string {
 	if rest := l.count - len(l.names); rest > 0 {
 		names += fmt.Sprintf(" and %d more", rest)
 	}
-	if l.more {
+	if l.truncated {
 		count = "more than " + count
 	}
 	return fmt.Sprintf("%s files (%s) were written to this execution's working directory, which is deleted when the execution ends: %s. To keep files, return coflux.asset() or write to absolute paths.",
@@ -86,10 +86,10 @@ func (l leftoverFiles) String() string {
 
 // recordFiles records files that have become part of an asset or came from one, so that they are
 // not logged.
-func (x *execution) recordFiles(kept bool, paths ...string) {
+func (x *execution) recordFiles(createdAsset bool, paths ...string) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.madeAssets = x.madeAssets || kept
+	x.madeAssets = x.madeAssets || createdAsset
 	for _, path := range paths {
 		if !filepath.IsAbs(path) {
 			path = filepath.Join(x.exec.work.path, path)
@@ -108,15 +108,15 @@ func (x *execution) logLeftoverFiles() {
 	if x.workDirClean = x.exec.work.cleanSince(x.startedAt); x.workDirClean {
 		return
 	}
-	var left leftoverFiles
+	var leftover leftoverFiles
 	_ = confine.AsOwner(x.exec.work.path, func() error {
-		left = findLeftoverFiles(x.exec.work.path, x.files)
+		leftover = findLeftoverFiles(x.exec.work.path, x.files)
 		return nil
 	})
-	if left.count == 0 {
+	if leftover.count == 0 {
 		return
 	}
-	level, text := logWarning, left.String()
+	level, text := logWarning, leftover.String()
 	if x.madeAssets {
 		level = logInfo
 	}

@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// Files that an execution writes to its working directory are deleted with it, which its log
-// reports before the result.
+// Files that an execution writes to its working directory are deleted when it ends. Its log reports
+// this before the result.
 func TestLeftoverFiles(t *testing.T) { forEachMode(t, leftoverFilesAreReported) }
 
 func leftoverFilesAreReported(t *testing.T, setMode func(*Config)) {
@@ -44,13 +44,13 @@ func leftoverFilesAreReported(t *testing.T, setMode func(*Config)) {
 	}
 }
 
-// Queries about relative paths find nothing instead of failing. If the path exists in the project,
-// the log reports where.
+// Lookups of relative paths find nothing rather than fail. If the path exists in the project, the
+// log reports its location.
 func TestUnseenFiles(t *testing.T) { forEachMode(t, unseenFilesAreReported) }
 
 func unseenFilesAreReported(t *testing.T, setMode func(*Config)) {
 	e := newEngine(t, setMode)
-	for _, c := range []struct{ path, how, want string }{
+	for _, c := range []struct{ path, op, want string }{
 		{"basic.py", "exists", "nothing at basic.py"},
 		{"basic.py", "is_file", "nothing at basic.py"},
 		{"basic.py", "access", "nothing at basic.py"},
@@ -65,12 +65,12 @@ func unseenFilesAreReported(t *testing.T, setMode func(*Config)) {
 		{"nowhere", "exists", ""},
 		{"/nowhere", "glob", ""},
 	} {
-		h := e.run("look_up_path", c.path, c.how)
+		h := e.run("look_up_path", c.path, c.op)
 		warnings := slices.DeleteFunc(slices.Clone(h.logs), func(line string) bool {
 			return !strings.Contains(line, "found nothing") && !strings.Contains(line, "Relative paths")
 		})
-		if h.endState != "terminated" || (h.res.Error != nil) != (c.how == "raise") || (c.want == "") != (len(warnings) == 0) || !strings.Contains(strings.Join(warnings, ""), c.want) {
-			t.Errorf("%s %s: %q %s", c.how, c.path, warnings, h.summary())
+		if h.endState != "terminated" || (h.res.Error != nil) != (c.op == "raise") || (c.want == "") != (len(warnings) == 0) || !strings.Contains(strings.Join(warnings, ""), c.want) {
+			t.Errorf("%s %s: %q %s", c.op, c.path, warnings, h.summary())
 		}
 	}
 }
@@ -81,8 +81,8 @@ func TestLeftoverFileScanIsBounded(t *testing.T) {
 	for i := range maxScanned + 1 {
 		write(t, filepath.Join(dir, strconv.Itoa(i)), "")
 	}
-	left := findLeftoverFiles(dir, map[string]bool{})
-	if !left.more || !strings.HasPrefix(left.String(), "more than ") {
-		t.Errorf("%s", left)
+	leftover := findLeftoverFiles(dir, map[string]bool{})
+	if !leftover.truncated || !strings.HasPrefix(leftover.String(), "more than ") {
+		t.Errorf("%s", leftover)
 	}
 }

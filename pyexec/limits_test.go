@@ -26,12 +26,12 @@ var burners = map[string]func(*engine) bool{
 func TestLimits(t *testing.T) { forEachMode(t, limits) }
 
 func limits(t *testing.T, setMode func(*Config)) {
-	free := newEngine(t, func(c *Config) { setMode(c); c.Modules = []string{"limited"} })
-	tight := newEngine(t, func(c *Config) {
+	uncapped := newEngine(t, func(c *Config) { setMode(c); c.Modules = []string{"limited"} })
+	capped := newEngine(t, func(c *Config) {
 		setMode(c)
 		c.Modules, c.Limits = []string{"limited"}, confine.Limits{Memory: 1 << 30, CPU: 50, Files: 200}
 	})
-	for _, e := range []*engine{free, tight} {
+	for _, e := range []*engine{uncapped, capped} {
 		d, err := e.pool.Discover(context.Background())
 		if err != nil || d.Modules[0].Error != "" {
 			t.Fatal(err, d.Modules)
@@ -44,26 +44,26 @@ func limits(t *testing.T, setMode func(*Config)) {
 			}
 		}
 	}
-	own := fmt.Sprintf("terminated [[%d,%[1]d],[7,8],[100,100]]", 128<<20)
-	max := fmt.Sprintf("terminated [[%d,%[1]d],[50,51],[200,200]]", 1<<30)
+	taskLimits := fmt.Sprintf("terminated [[%d,%[1]d],[7,8],[100,100]]", 128<<20)
+	nodeLimits := fmt.Sprintf("terminated [[%d,%[1]d],[50,51],[200,200]]", 1<<30)
 	eof := "terminated internal EOF: the process ended without a result "
 	for _, c := range []struct {
 		e            *engine
 		target, want string
 	}{
-		{free, "bounded", own},
-		{tight, "bounded", own},
-		{tight, "unbounded", max},
-		{tight, "greedy", max},
-		{free, "fills", "terminated builtins.MemoryError out of memory: the limit is 128 MiB limited.py:fills"},
-		{free, "opens", "terminated builtins.OSError [Errno 24] Too many open files: '/dev/null'"},
-		{free, "burns", eof + "(killed by signal 24, CPU time limit exceeded: it exceeded its CPU time limit (cpu) of 1 s)"},
-		{free, "burns_stubbornly", eof + "(killed by signal 9, killed: it exceeded its CPU time limit (cpu) of 1 s)"},
-		{free, "child", `terminated "64\n"`},
+		{uncapped, "bounded", taskLimits},
+		{capped, "bounded", taskLimits},
+		{capped, "unbounded", nodeLimits},
+		{capped, "greedy", nodeLimits},
+		{uncapped, "fills", "terminated builtins.MemoryError out of memory: the limit is 128 MiB limited.py:fills"},
+		{uncapped, "opens", "terminated builtins.OSError [Errno 24] Too many open files: '/dev/null'"},
+		{uncapped, "burns", eof + "(killed by signal 24, CPU time limit exceeded: it exceeded its CPU time limit (cpu) of 1 s)"},
+		{uncapped, "burns_stubbornly", eof + "(killed by signal 9, killed: it exceeded its CPU time limit (cpu) of 1 s)"},
+		{uncapped, "child", `terminated "64\n"`},
 	} {
 		t.Run(c.target, func(t *testing.T) {
 			t.Parallel()
-			if burns, ok := burners[c.target]; ok && os.Getenv("COFLUX_SLOW") == "" && !burns(free) {
+			if applies, ok := burners[c.target]; ok && os.Getenv("COFLUX_SLOW") == "" && !applies(uncapped) {
 				t.Skip("uses a CPU for a second or two: all modes run with COFLUX_SLOW=1")
 			}
 			if got := c.e.start(Job{Module: "limited", Target: c.target}).wait(t).summary(); !strings.HasPrefix(got, c.want) {
@@ -71,7 +71,7 @@ func limits(t *testing.T, setMode func(*Config)) {
 			}
 		})
 	}
-	if h := free.start(Job{Module: "limited", Target: "unbounded"}).wait(t); !strings.Contains(string(h.value), "["+unlimited+","+unlimited+"]") {
+	if h := uncapped.start(Job{Module: "limited", Target: "unbounded"}).wait(t); !strings.Contains(string(h.value), "["+unlimited+","+unlimited+"]") {
 		t.Errorf("without limits: %s", h.summary())
 	}
 }
@@ -124,14 +124,14 @@ func memoryGroup(t *testing.T, size int) func(pid int) {
 
 // An OOM-killed execution is reported as such. One that kills itself with the same signal is not.
 func TestOutOfMemory(t *testing.T) {
-	put := memoryGroup(t, 96<<20)
+	addProcess := memoryGroup(t, 96<<20)
 	e := newEngine(t, func(c *Config) { c.Modules = []string{"limited"} })
 	if h := e.start(Job{Module: "basic", Target: "kill_self"}).wait(t); strings.Contains(h.summary(), "memory") {
 		t.Errorf("memory was not exhausted: %s", h.summary())
 	}
 	dir := t.TempDir()
 	h := e.start(Job{Module: "limited", Target: "eats", Arguments: values(t, dir)})
-	put(waitPids(t, filepath.Join(dir, "pids"))[0])
+	addProcess(waitPids(t, filepath.Join(dir, "pids"))[0])
 	write(t, filepath.Join(dir, "gate"), "")
 	if got := h.wait(t).summary(); !strings.Contains(got, "(killed by signal 9, killed: the kernel OOM-killed a process at that time") {
 		t.Errorf("ended as %s", got)

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// logMessage is a log line as Python sends it, with two extensions of ours.
+// logMessage is a log line as Python sends it, with two extensions that our SDK adds.
 type logMessage struct {
 	Level    int              `json:"level"`
 	Template *string          `json:"template"`

@@ -8,15 +8,16 @@ import (
 	"time"
 )
 
-// Threads and exit handlers keep running after a value is returned. After an error, which another
-// attempt may follow, they have 5 s. Whatever is cut short is named in the execution's log.
+// Threads and exit handlers keep running after a value is returned. After an error, which may be
+// followed by a retry, they get 5 s. Any that are terminated early are named in the execution's
+// log.
 func TestWorkAfterResult(t *testing.T) { forEachMode(t, workAfterResult) }
 
 func workAfterResult(t *testing.T, setMode func(*Config)) {
 	for name, c := range map[string]struct {
 		linger, timeout time.Duration
 		seconds         int
-		how, done       string
+		outcome, done   string
 	}{
 		"enough time":        {time.Hour, 0, 6, "return", "thread\nhandler\n"},
 		"the node's limit":   {time.Second, 0, 1000, "return", ""},
@@ -27,8 +28,8 @@ func workAfterResult(t *testing.T, setMode func(*Config)) {
 			t.Parallel()
 			e := newEngine(t, func(cfg *Config) { setMode(cfg); cfg.Linger = c.linger })
 			file := filepath.Join(t.TempDir(), "done")
-			h := e.start(Job{Target: "leaves_work", Arguments: values(t, file, c.seconds, c.how), Timeout: c.timeout})
-			<-h.got
+			h := e.start(Job{Target: "leaves_work", Arguments: values(t, file, c.seconds, c.outcome), Timeout: c.timeout})
+			<-h.resultReady
 			if done, _ := os.ReadFile(file); len(done) > 0 {
 				t.Error("the result came after the work")
 			}

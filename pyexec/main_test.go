@@ -38,12 +38,12 @@ func TestMain(m *testing.M) {
 	}))
 }
 
-// prepared holds what every engine needs and what takes longer to set up than most tests run: the
-// path of the interpreter, and the embedded package, unpacked and compiled.
+// prepared holds the setup that every engine needs and that takes longer than most tests: the path
+// of the interpreter, and the embedded package, unpacked and compiled.
 type prepared struct{ python, sdk string }
 
-// base prepares the interpreter and the package once. TestPackage and other tests of the
-// interpreter search and the package do not use it.
+// base prepares the interpreter and the package once. It is not used by TestPackage or by the other
+// tests of the interpreter search and of the package.
 var base = sync.OnceValues(func() (prepared, error) {
 	found, _, err := interpreter.Choose(exec.CommandContext, os.Getenv("COFLUX_TEST_PYTHON"), nil)
 	if err != nil {
@@ -75,18 +75,18 @@ func scratch(t testing.TB) (dir, python string) {
 	return dir, b.python
 }
 
-// executorTestEnv chooses Config.Executor for the tests that do not try both.
+// executorTestEnv selects Config.Executor for the tests that do not run in both modes.
 const executorTestEnv = "COFLUX_TEST_EXECUTOR"
 
-// ahead is a value of Config.Executor for newEngine. It means fork, with the modules already
-// discovered and imported by fork servers.
-const ahead = "ahead"
+// modePreloaded is a value of Config.Executor for newEngine. It means fork, with the modules
+// already discovered and imported by fork servers.
+const modePreloaded = "ahead"
 
 // forEachMode runs a test with executors forked from a process that has imported the module. With
 // COFLUX_SLOW=1, it also runs with executors forked without the import, and with spawned ones.
 func forEachMode(t *testing.T, test func(*testing.T, func(*Config))) {
 	t.Parallel()
-	modes := []string{ahead}
+	modes := []string{modePreloaded}
 	if os.Getenv("COFLUX_SLOW") != "" {
 		modes = append(modes, "fork", "spawn")
 	}
@@ -110,33 +110,33 @@ func slow(t *testing.T) {
 type engine struct {
 	t    testing.TB
 	pool *Pool
-	// reads is how long streams are read; 0 means that they are refused.
-	reads time.Duration
+	// readDuration is how long streams are read; 0 means that they are refused.
+	readDuration time.Duration
 
-	mu    sync.Mutex
-	last  int
-	execs map[string]*testHost
+	mu     sync.Mutex
+	lastID int
+	execs  map[string]*testHost
 }
 
 // testHost records the messages of one execution. Its last call closes ended.
 type testHost struct {
-	e        *engine
-	id       string
-	kids     int
-	mu       sync.Mutex
-	logs     []string
-	group    []string
-	res      *Result
-	used     []Usage
-	value    json.RawMessage // the result's value, inline or from a file
-	refs     []string        // the result's references, fragments with their content in place of the file
-	endState string          // terminated | lost
-	got      chan struct{}   // closed with the result, or at the end
-	ended    chan struct{}
-	onLog    func(string)
+	e           *engine
+	id          string
+	numChildren int
+	mu          sync.Mutex
+	logs        []string
+	group       []string
+	res         *Result
+	usages      []Usage
+	value       json.RawMessage // the result's value, inline or from a file
+	refs        []string        // the result's references; fragments hold their content instead of a file path
+	endState    string          // terminated | lost
+	resultReady chan struct{}   // closed when the result arrives or the execution ends
+	ended       chan struct{}
+	onLog       func(string)
 }
 
-func newEngine(t testing.TB, change func(*Config), more ...func(*Pool)) *engine {
+func newEngine(t testing.TB, configure func(*Config), poolOptions ...func(*Pool)) *engine {
 	t.Helper()
 	dir, python := scratch(t)
 	cfg := Config{
@@ -146,19 +146,19 @@ func newEngine(t testing.TB, change func(*Config), more ...func(*Pool)) *engine 
 	if testing.Verbose() {
 		cfg.Logger = hclog.New(&hclog.LoggerOptions{Output: testWriter{t}, Level: hclog.Debug})
 	}
-	if change != nil {
-		change(&cfg)
+	if configure != nil {
+		configure(&cfg)
 	}
 	mode := cfg.Executor
-	if mode == ahead {
+	if mode == modePreloaded {
 		cfg.Executor = "fork"
 	}
 	p, err := New(cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, set := range more {
-		set(p)
+	for _, apply := range poolOptions {
+		apply(p)
 	}
 	if err := p.Start(context.Background()); err != nil {
 		t.Fatal(err)
@@ -174,7 +174,7 @@ func newEngine(t testing.TB, change func(*Config), more ...func(*Pool)) *engine 
 		}
 	})
 	e := &engine{t: t, pool: p, execs: map[string]*testHost{}}
-	if mode == ahead {
+	if mode == modePreloaded {
 		if _, err := p.Discover(context.Background()); err != nil {
 			t.Fatal(err)
 		}
@@ -212,20 +212,20 @@ func (w testWriter) Write(b []byte) (int, error) { w.t.Logf("%s", b); return len
 
 func (e *engine) start(job Job) *testHost {
 	e.mu.Lock()
-	e.last++
+	e.lastID++
 	if job.ExecutionID == "" {
-		job.ExecutionID = fmt.Sprintf("R1:%d:1", e.last)
+		job.ExecutionID = fmt.Sprintf("R1:%d:1", e.lastID)
 	}
 	if job.Module == "" {
 		job.Module = "basic"
 	}
-	h := &testHost{e: e, id: job.ExecutionID, got: make(chan struct{}), ended: make(chan struct{})}
+	h := &testHost{e: e, id: job.ExecutionID, resultReady: make(chan struct{}), ended: make(chan struct{})}
 	e.execs[h.id] = h
 	e.mu.Unlock()
 	if err := e.pool.Run(job, h); err != nil {
 		h.res = &Result{Error: internal(err.Error())}
 		h.endState = "refused"
-		close(h.got)
+		close(h.resultReady)
 		close(h.ended)
 	}
 	return h
@@ -267,7 +267,7 @@ func (h *testHost) Submit(req SubmitRequest, reply func(SubmitReply, error)) {
 		reply(SubmitReply{}, err)
 		return
 	}
-	h.kids++
+	h.numChildren++
 	child := h.e.start(Job{Module: req.Module, Target: req.Target, Arguments: req.Arguments, Timeout: options.Timeout.Duration()})
 	reply(SubmitReply{ExecutionID: child.id, Module: req.Module, Target: req.Target}, nil)
 }
@@ -283,13 +283,13 @@ func (h *testHost) Select(req SelectRequest, reply func(*Outcome, error)) {
 	go func() {
 		if req.Timeout != nil {
 			select {
-			case <-child.got:
+			case <-child.resultReady:
 			case <-time.After(req.Timeout.Duration()):
 				reply(nil, nil)
 				return
 			}
 		}
-		<-child.got
+		<-child.resultReady
 		o := &Outcome{Status: StatusOK}
 		switch r := child.res; {
 		case r == nil:
@@ -386,7 +386,7 @@ func (h *testHost) Result(r Result) {
 		}
 	}
 	h.res = &r
-	close(h.got)
+	close(h.resultReady)
 }
 
 func withContent(t testing.TB, ref json.RawMessage) string {
@@ -412,19 +412,19 @@ func withContent(t testing.TB, ref json.RawMessage) string {
 func (h *testHost) Used(u Usage) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.used = append(h.used, u)
+	h.usages = append(h.usages, u)
 }
 
 func (h *testHost) Terminated() { h.finish("terminated") }
 func (h *testHost) Lost()       { h.finish("lost") }
 
-func (h *testHost) finish(how string) {
+func (h *testHost) finish(state string) {
 	if h.endState != "" {
-		h.e.t.Errorf("%s: %s after %s", h.id, how, h.endState)
+		h.e.t.Errorf("%s: %s after %s", h.id, state, h.endState)
 	}
-	h.endState = how
+	h.endState = state
 	if h.res == nil {
-		close(h.got)
+		close(h.resultReady)
 	}
 	close(h.ended)
 }

@@ -55,8 +55,8 @@ type Target struct {
 	Instruction string              `json:"instruction,omitempty"`
 	Share       []string            `json:"share,omitempty"`    // the groups that may start it at the desk
 	Schedule    json.RawMessage     `json:"schedule,omitempty"` // parsed by node/api
-	Watch       json.RawMessage     `json:"watch,omitempty"`    // likewise
-	Trigger     json.RawMessage     `json:"trigger,omitempty"`  // likewise
+	Watch       json.RawMessage     `json:"watch,omitempty"`    // parsed by node/api
+	Trigger     json.RawMessage     `json:"trigger,omitempty"`  // parsed by node/api
 }
 
 // SharedLimit is a named concurrency or rate limit. {x} in the name stands for the value of the

@@ -40,7 +40,7 @@ var mutations = []mutation.Bug{
 	{"the supervisor does not check leases", "LeasesExpireIndividually", "pyexec/supervisor/leases.go", "leased := len(s.leases) > 0", "leased := false"},
 	{"there is no grace period", "GracePeriodIsHonored", "pyexec/termination.go", "{ e.proc.Terminate() }", "{ e.proc.Kill() }"},
 	{"the grace period never expires", "GracePeriodExpires", "pyexec/supervisor/grace.go", "func() { s.kill(id) })\n\t\t\tunix.Kill(-pid", "func() {})\n\t\t\tunix.Kill(-pid"},
-	{"the process group gets no grace period", "GracePeriodIsHonored", "pyexec/supervisor/reap.go", "ours && !s.grace.active(id) &&", "ours &&"},
+	{"the process group gets no grace period", "GracePeriodIsHonored", "pyexec/supervisor/reap.go", "tracked && !s.grace.active(id) &&", "tracked &&"},
 	{"signals are ignored in executors", "SubProcessesCanBeTerminated", "pyexec/supervisor/main.go", "signal.Notify(make(chan os.Signal, 1), ", "signal.Ignore("},
 	{"started executors have no limits", "Limits", "pyexec/supervisor/start.go", "		limits.Apply(pid)\n", ""},
 	{"forked executors have no limits", "Limits", "pyexec/supervisor/forkserver.go", "		s.Limits.Apply(pid)\n", ""},

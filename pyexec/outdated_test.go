@@ -8,12 +8,12 @@ import (
 // Refresh serves code that was just saved, and Outdated reports what could not be imported.
 func TestRefresh(t *testing.T) {
 	t.Parallel()
-	r := newWatching(t, nil, []string{"m"}, map[string]string{"m.py": constant("0")})
+	r := newWatching(t, nil, []string{"m"}, map[string]string{"m.py": constantModule("0")})
 	file := filepath.Join(r.dir, "m.py")
-	for _, c := range []struct{ text, outdated, answer string }{
-		{constant("1"), "", "1"},
-		{constant("(2"), file, "1"},
-		{constant("3"), "", "3"},
+	for _, c := range []struct{ text, outdated, result string }{
+		{constantModule("1"), "", "1"},
+		{constantModule("(2"), file, "1"},
+		{constantModule("3"), "", "3"},
 	} {
 		r.write("m.py", c.text)
 		if got := r.pool.Outdated("m"); got != file {
@@ -25,7 +25,7 @@ func TestRefresh(t *testing.T) {
 		if got := r.pool.Outdated("m"); got != c.outdated {
 			t.Errorf("after the import, %q is outdated, want %q", got, c.outdated)
 		}
-		if h := r.start(Job{Module: "m", Target: "answer"}).wait(t); string(h.value) != c.answer {
+		if h := r.start(Job{Module: "m", Target: "answer"}).wait(t); string(h.value) != c.result {
 			t.Errorf("%s: %s", c.text, h.summary())
 		}
 	}

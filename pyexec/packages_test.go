@@ -109,7 +109,7 @@ func TestUpgradedPackages(t *testing.T) {
 			install(1)
 			dir := source(t, map[string]string{"m.py": usesLibrary})
 			e := newEngine(t, func(c *Config) {
-				c.Executor, c.Path, c.Modules, c.Keep = ahead, []string{dir}, []string{"m"}, 4
+				c.Executor, c.Path, c.Modules, c.Keep = modePreloaded, []string{dir}, []string{"m"}, 4
 				c.Environments = map[string]string{"m": venv}
 			})
 			start := func(target, gate string) *testHost {
@@ -211,7 +211,7 @@ func TestGeneratorsCreatedAtImport(t *testing.T) {
 			}
 			dir := source(t, map[string]string{"m.py": fmt.Sprintf(
 				"import %s\nfrom coflux import task\ndraw = %s\n@task()\ndef t():\n    return float(draw())\n", c.library, c.draw)})
-			e := newEngine(t, func(c *Config) { c.Executor, c.Path, c.Modules = ahead, []string{dir}, []string{"m"} })
+			e := newEngine(t, func(c *Config) { c.Executor, c.Path, c.Modules = modePreloaded, []string{dir}, []string{"m"} })
 			seen := map[string]bool{}
 			for range 3 {
 				h := e.start(Job{Module: "m", Target: "t"}).wait(t)

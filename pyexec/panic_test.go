@@ -20,7 +20,7 @@ func TestPanicWhileHandlingMessage(t *testing.T) {
 	t.Parallel()
 	var logged bytes.Buffer
 	e := newEngine(t, func(c *Config) { c.Logger = hclog.New(&hclog.LoggerOptions{Output: &logged}) })
-	h := &testHost{e: e, id: "R9:1:1", got: make(chan struct{}), ended: make(chan struct{})}
+	h := &testHost{e: e, id: "R9:1:1", resultReady: make(chan struct{}), ended: make(chan struct{})}
 	if err := e.pool.Run(Job{ExecutionID: h.id, Module: "basic", Target: "fan", Arguments: values(t, 1)}, buggyHost{h}); err != nil {
 		t.Fatal(err)
 	}

@@ -7,7 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// pipes are the executor's descriptors: ours and the child's.
+// pipes holds both the parent's and the child's ends of an executor's pipes.
 type pipes struct {
 	cmdR, cmdW, protoR, protoW, outR, outW, errR, errW *os.File
 }
@@ -47,11 +47,11 @@ func makePipes(foreign bool) (*pipes, error) {
 		}
 		// Only our end is non-blocking. The flag is per end, and Python expects blocking
 		// descriptors.
-		theirs := fds[1]
+		childFD := fds[1]
 		if x.w == &p.cmdW {
-			theirs = fds[0]
+			childFD = fds[0]
 		}
-		unix.FcntlInt(uintptr(theirs), unix.F_SETFL, 0)
+		unix.FcntlInt(uintptr(childFD), unix.F_SETFL, 0)
 		*x.r, *x.w = os.NewFile(uintptr(fds[0]), "|r"), os.NewFile(uintptr(fds[1]), "|w")
 	}
 	return p, nil

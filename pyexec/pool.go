@@ -101,11 +101,11 @@ func New(cfg Config) (*Pool, error) {
 	if cfg.DiscoverTimeout == 0 {
 		cfg.DiscoverTimeout = 10 * time.Minute
 	}
-	own, err := openArea(cfg.User, scratch)
+	scratchArea, err := openArea(cfg.User, scratch)
 	if err != nil {
 		return nil, err
 	}
-	pythons, environments, err := findPythons(cfg, own)
+	pythons, environments, err := findPythons(cfg, scratchArea)
 	if err != nil {
 		return nil, err
 	}
@@ -114,14 +114,14 @@ func New(cfg Config) (*Pool, error) {
 			modules:      cfg.Modules,
 			py:           pythons[0],
 			environments: environments,
-			code:         newCodeStore(filepath.Join(own.dir, "code")),
+			code:         newCodeStore(filepath.Join(scratchArea.dir, "code")),
 			offers:       map[string]Module{},
 		},
 		cfg:            cfg,
 		log:            cfg.Logger,
-		area:           own,
-		dirs:           workDirs{root: own.dir, area: own},
-		temps:          workDirs{area: own},
+		area:           scratchArea,
+		dirs:           workDirs{root: scratchArea.dir, area: scratchArea},
+		temps:          workDirs{area: scratchArea},
 		forkServers:    map[string]*forkServer{},
 		warmGroups:     map[reuseKey]*warmGroup{},
 		executions:     map[string]*execution{},
@@ -202,8 +202,8 @@ func (p *Pool) startSupervisor() (*supervisor.Client, error) {
 // clean removes what executors of an earlier boot left in the scratch directory.
 func (p *Pool) clean() error {
 	var stale []string
-	for _, names := range []string{"x[0-9]*", "code", areaName + "/*"} {
-		found, _ := filepath.Glob(filepath.Join(p.cfg.Scratch, names)) // the patterns are valid
+	for _, pattern := range []string{"x[0-9]*", "code", areaName + "/*"} {
+		found, _ := filepath.Glob(filepath.Join(p.cfg.Scratch, pattern)) // the patterns are valid
 		stale = append(stale, found...)
 	}
 	for _, dir := range stale {
@@ -236,8 +236,8 @@ func (p *Pool) useSupervisor(sup *supervisor.Client) {
 }
 
 // Stop kills all processes and waits for them. If ctx is done first, it kills the supervisor, and
-// everything with it. The supervisor sends no statement, because the node is alive and can report
-// its own state.
+// everything with it. The supervisor sends no death report, because the node is alive and can
+// report its own state.
 func (p *Pool) Stop(ctx context.Context) error {
 	p.mu.Lock()
 	prevState, sup := p.state, p.supervisor
@@ -269,8 +269,8 @@ func (p *Pool) Stop(ctx context.Context) error {
 	return err
 }
 
-// killSupervisorWhenDown kills a supervisor that may still try to send its statement, once none of
-// its processes is alive. The node can report its own state.
+// killSupervisorWhenDown kills a supervisor that may still try to send its death report, once none
+// of its processes is alive. The node can report its own state.
 func (p *Pool) killSupervisorWhenDown(sup *supervisor.Client) {
 	p.wg.Go(func() {
 		<-sup.Down()
@@ -278,8 +278,8 @@ func (p *Pool) killSupervisorWhenDown(sup *supervisor.Client) {
 	})
 }
 
-// SetPeers replaces the ordered list of peers that the supervisor may notify that a dead node's
-// executions are gone.
+// SetPeers replaces the ordered list of peers to which the supervisor may report that a dead node's
+// executions have ended.
 func (p *Pool) SetPeers(peers []supervisor.Statement) {
 	p.mu.Lock()
 	p.peers = slices.Clone(peers)

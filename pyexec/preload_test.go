@@ -10,9 +10,9 @@ import (
 	"time"
 )
 
-// forms defines tasks and workflows of each kind. The imports of their processes are written to the
-// file REPORT.
-const forms = `
+// taskKinds defines tasks and workflows of each kind. The imports of their processes are written to
+// the file REPORT.
+const taskKinds = `
 import os, sys
 from coflux import Checkpoint, Streams, task, workflow
 
@@ -90,8 +90,8 @@ def order(order: Order):
     return order
 `
 
-// Anything that one execution imports, every execution would import again, so the process that they
-// are forked from imports all of it.
+// Anything that an execution imports after the fork would be imported again by every execution, so
+// the fork server must import all of it.
 func TestForkedProcessesImportNothing(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -100,19 +100,19 @@ func TestForkedProcessesImportNothing(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	module, jobs := forms, []Job{}
+	module, jobs := taskKinds, []Job{}
 	if exec.Command(b.python, "-c", "import pydantic").Run() == nil {
 		module += models
-		jobs = append(jobs, Job{Target: "order", Outside: true, Arguments: values(t, map[string]any{"price": 1.5})})
+		jobs = append(jobs, Job{Target: "order", FromClient: true, Arguments: values(t, map[string]any{"price": 1.5})})
 	}
 	if err := os.WriteFile(filepath.Join(dir, "forms.py"), []byte(strings.ReplaceAll(module, "REPORT", report)), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	e := newEngine(t, func(c *Config) { c.Executor, c.Path, c.Modules = ahead, []string{dir}, []string{"forms"} })
-	e.reads = time.Second
+	e := newEngine(t, func(c *Config) { c.Executor, c.Path, c.Modules = modePreloaded, []string{dir}, []string{"forms"} })
+	e.readDuration = time.Second
 	for _, job := range append(jobs, []Job{
-		{Target: "plain", Outside: true},
-		{Target: "arguments", Outside: true, Arguments: values(t, 1, "b")},
+		{Target: "plain", FromClient: true},
+		{Target: "arguments", FromClient: true, Arguments: values(t, 1, "b")},
 		{Target: "calls"},
 		{Target: "maps"},
 		{Target: "part", Items: 1, Arguments: values(t, []any{[]any{1}}, map[string]any{})},
@@ -145,8 +145,8 @@ func TestUserModuleShadowsStandardLibrary(t *testing.T) {
 		"resource.py": "mine = 1\n",
 		"m.py":        "import resource\nfrom coflux import task\n\n@task()\ndef t(a: int):\n    return resource.mine + a\n",
 	})
-	e := newEngine(t, func(c *Config) { c.Executor, c.Path, c.Modules = ahead, []string{dir}, []string{"m"} })
-	if h := e.start(Job{Module: "m", Target: "t", Outside: true, Arguments: values(t, 4)}).wait(t); string(h.value) != "5" {
+	e := newEngine(t, func(c *Config) { c.Executor, c.Path, c.Modules = modePreloaded, []string{dir}, []string{"m"} })
+	if h := e.start(Job{Module: "m", Target: "t", FromClient: true, Arguments: values(t, 4)}).wait(t); string(h.value) != "5" {
 		t.Error(h.summary())
 	}
 }

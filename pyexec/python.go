@@ -56,7 +56,7 @@ func activationEnv(p interpreter.Probe, path string) []string {
 // findPython determines what to run: the given adapter, or else an interpreter with the embedded
 // package. An installed coflux package may be from another release or project, so it is used only
 // as an adapter.
-func findPython(cfg Config, own area) (*python, error) {
+func findPython(cfg Config, scratchArea area) (*python, error) {
 	path, err := SearchPath(cfg.Path)
 	if err != nil {
 		return nil, err
@@ -73,7 +73,7 @@ func findPython(cfg Config, own area) (*python, error) {
 		argv := append([]string{exe}, cfg.Adapter[1:]...)
 		return &python{argv: argv, env: append(environment(cfg.Boot, path, ""), cfg.User.Environment()...), foreign: true, path: path}, nil
 	}
-	found, why, err := interpreter.Choose(cfg.User.Command, cfg.Python, path)
+	probe, explanation, err := interpreter.Choose(cfg.User.Command, cfg.Python, path)
 	if err != nil {
 		return nil, err
 	}
@@ -81,18 +81,18 @@ func findPython(cfg Config, own area) (*python, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := compileSDK(own, sdkDir, found); err != nil {
+	if err := compileSDK(scratchArea, sdkDir, probe); err != nil {
 		return nil, err
 	}
-	package_ := "embedded"
-	if found.Coflux != "" && found.ProtocolVersion == "" {
-		package_ += "; " + found.Coflux + " is installed, but is not this program's package"
+	packageInfo := "embedded"
+	if probe.Coflux != "" && probe.ProtocolVersion == "" {
+		packageInfo += "; " + probe.Coflux + " is installed, but is not this program's package"
 	}
-	reason, _, _ := strings.Cut(why, "; passed over")
-	py := &python{argv: []string{found.Executable, "-c", launcher}, path: path, probe: found}
-	py.env = append(environment(cfg.Boot, path, sdkDir), activationEnv(found, os.Getenv("PATH"))...)
+	reason, _, _ := strings.Cut(explanation, "; passed over")
+	py := &python{argv: []string{probe.Executable, "-c", launcher}, path: path, probe: probe}
+	py.env = append(environment(cfg.Boot, path, sdkDir), activationEnv(probe, os.Getenv("PATH"))...)
 	py.env = append(append(py.env, "COFLUX_PROTOCOL_FD=3,4", "COFLUX_NODE="+cfg.Node, "COFLUX_PYTHON_BECAUSE="+reason), cfg.User.Environment()...)
-	cfg.Logger.Info("using python", "path", found.Executable, "version", found.Release(), "because", why, "package", package_)
+	cfg.Logger.Info("using python", "path", probe.Executable, "version", probe.Release(), "because", explanation, "package", packageInfo)
 	return py, nil
 }
 

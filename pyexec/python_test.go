@@ -41,7 +41,7 @@ func TestWrongPython(t *testing.T) {
 }
 
 // The embedded package is used regardless of what is installed: the package on PyPI belongs to
-// another project, and ours may be from another release.
+// another project, and an installed copy of this one may be from another release.
 func TestInstalledPackage(t *testing.T) {
 	t.Parallel()
 	b, err := base()

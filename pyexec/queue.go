@@ -26,25 +26,25 @@ func (p *Pool) Run(job Job, host Caller) error {
 	if p.executions[job.ExecutionID] != nil {
 		return fmt.Errorf("execution %s is already running", job.ExecutionID)
 	}
-	from, err := p.codebaseOf(job)
+	cb, err := p.codebaseOf(job)
 	if err != nil {
 		return err
 	}
-	x.codebase, x.snapshot = from, from.code.use(job.Module)
+	x.codebase, x.snapshot = cb, cb.code.use(job.Module)
 	p.checkPackages(p.serverOf(x).py)
 	x.server = p.serverOf(x)
 	if fs := p.moduleServerOf(x); fs != nil && fs.unforkableReason != "" {
 		x.warning = fmt.Sprintf("each step imports module %s separately, because %s", fs.name, fs.unforkableReason)
 	}
-	target := from.code.find(job.Module, job.Target)
-	if job.Look { // the workflow's options do not apply to a poll
+	target := cb.code.find(job.Module, job.Target)
+	if job.Poll { // the workflow's options do not apply to a poll
 		target = &Target{Reuse: pollsPerProcess}
 	}
 	if x.limits = p.cfg.Limits; target.Limits != nil {
 		x.limits = x.limits.And(*target.Limits)
 	}
 	x.kind, x.cpus = p.reuseKeyOf(x, target), target.Needs["cpu"]
-	if x.kind.calls > 0 && target.Reuse > 1 && !job.Look && target.Type != "workflow" { // workflows mostly wait
+	if x.kind.calls > 0 && target.Reuse > 1 && !job.Poll && target.Type != "workflow" { // workflows mostly wait
 		x.group = p.warmGroupOf(x.kind)
 	}
 	p.executions[job.ExecutionID] = x
@@ -136,11 +136,11 @@ func (p *Pool) startExecutors(fs *forkServer, n int) {
 		fs.starting++
 		p.seq++
 		p.wg.Add(1)
-		from := fs.id
+		serverID := fs.id
 		if fs.state != serverUp {
-			from = 0
+			serverID = 0
 		}
-		go p.startOne(p.supervisor, p.seq, fs, from, p.hashSeed.Load(), p.packagesOf(fs.py).generation)
+		go p.startOne(p.supervisor, p.seq, fs, serverID, p.hashSeed.Load(), p.packagesOf(fs.py).generation)
 	}
 }
 
@@ -186,10 +186,10 @@ func (p *Pool) startOne(sup *supervisor.Client, seq uint64, fs *forkServer, from
 
 // handleForkFailure kills a fork server that fails to fork. It is restarted when the supervisor
 // reports its exit. p.mu must be held.
-func (p *Pool) handleForkFailure(sup *supervisor.Client, fs *forkServer, from uint64) {
-	if p.supervisor == sup && fs.id == from && fs.state == serverUp {
+func (p *Pool) handleForkFailure(sup *supervisor.Client, fs *forkServer, serverID uint64) {
+	if p.supervisor == sup && fs.id == serverID && fs.state == serverUp {
 		fs.state = serverDown
-		sup.KillForkServer(from)
+		sup.KillForkServer(serverID)
 	}
 	p.reassign()
 }

@@ -13,9 +13,9 @@ import (
 )
 
 // replies writes to one executor. Replies are sent in request order, except those that may take a
-// long time, such as the reply to a select, which must not block another thread's submit that it is
-// waiting for. mu guards the fields below it. The writer goroutine runs only while there is
-// something to write.
+// long time. For example, the reply to a select must not block the reply to another thread's
+// submit, because the select may be waiting for that submit. mu guards the fields below it. The
+// writer goroutine runs only while there is something to write.
 type replies struct {
 	f   *os.File
 	raw syscall.RawConn
@@ -33,12 +33,12 @@ type replies struct {
 
 // slot is a placeholder for one reply.
 type slot struct {
-	r     *replies
-	id    int64
-	code  string
-	queue bool
-	line  []byte
-	once  sync.Once
+	r       *replies
+	id      int64
+	code    string
+	ordered bool
+	line    []byte
+	once    sync.Once
 }
 
 func newReplies(f *os.File) (*replies, error) {
@@ -51,7 +51,7 @@ func newReplies(f *os.File) (*replies, error) {
 
 // ordered reserves a slot in the reply order.
 func (r *replies) ordered(id int64, code string) *slot {
-	s := &slot{r: r, id: id, code: code, queue: true}
+	s := &slot{r: r, id: id, code: code, ordered: true}
 	r.mu.Lock()
 	r.order = append(r.order, s)
 	r.mu.Unlock()
@@ -72,8 +72,8 @@ type errorCode struct {
 	Message string `json:"message"`
 }
 
-// answer sends the reply. Later calls do nothing.
-func (s *slot) answer(result any, err error) {
+// reply sends the reply. Later calls do nothing.
+func (s *slot) reply(result any, err error) {
 	s.once.Do(func() {
 		w := replyWire{ID: s.id, Result: result}
 		if err != nil {
@@ -87,14 +87,14 @@ func (s *slot) answer(result any, err error) {
 		if err != nil {
 			line, _ = json.Marshal(replyWire{ID: s.id, Error: &errorCode{Code: s.code, Message: "cannot encode the reply as JSON: " + err.Error()}})
 		}
-		s.r.answer(s, append(line, '\n'))
+		s.r.fill(s, append(line, '\n'))
 	})
 }
 
-func (r *replies) answer(s *slot, line []byte) {
+func (r *replies) fill(s *slot, line []byte) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if !s.queue {
+	if !s.ordered {
 		r.push(line)
 		return
 	}
@@ -161,7 +161,7 @@ func (r *replies) write() {
 		}
 		r.mu.Lock()
 		r.sent += sent
-		if err != nil { // the executor is gone or closed its input; its exit is reported elsewhere
+		if err != nil { // the executor has exited or closed its input; its exit is reported elsewhere
 			r.queue = nil
 			break
 		}
@@ -191,11 +191,11 @@ func (r *replies) jobUnread() bool {
 	if r.writing || r.closed {
 		return false
 	}
-	left, err := 0, error(nil)
-	if r.raw.Control(func(fd uintptr) { left, err = unix.IoctlGetInt(int(fd), unix.TIOCINQ) }) != nil || err != nil {
+	unread, err := 0, error(nil)
+	if r.raw.Control(func(fd uintptr) { unread, err = unix.IoctlGetInt(int(fd), unix.TIOCINQ) }) != nil || err != nil {
 		return false
 	}
-	return r.sent-left <= r.jobOffset
+	return r.sent-unread <= r.jobOffset
 }
 
 // finish closes the executor's input once the queue is written.

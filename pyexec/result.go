@@ -12,11 +12,12 @@ type Result struct {
 	// errors.
 	FailedItems int
 	// Release signals that the files of Value and of its fragments have been read. They are kept
-	// until it is called, even after the process is gone. It is nil if there is nothing to release.
+	// until it is called, even after the process has exited. It is nil if there is nothing to
+	// release.
 	Release func()
 
-	linger time.Duration // how long threads and exit handlers may keep running
-	after  leftovers
+	linger    time.Duration // how long threads and exit handlers may keep running
+	leftovers leftovers
 }
 
 // Error is the failure of an execution. Retryable is nil if no retry filter was configured.
@@ -50,7 +51,7 @@ type Outcome struct {
 	Winner int    // index into the handles
 	Status string // one of the Status constants
 	Value  *Value // for ok; nil means null
-	Error  *Error // for error; for timeout and abandoned only the message, which may be missing
+	Error  *Error // for error; for timeout and abandoned it has only a message, which may be missing
 }
 
 // Statuses of an Outcome.

@@ -14,16 +14,16 @@ const (
 	// mapIdleTimeout is the idle timeout of processes that only batches share. Resources that they
 	// hold, such as memory or a lock, are no longer needed once the batches have finished.
 	mapIdleTimeout = 5 * time.Second
-	// maxProcessAge is how long after its first call a process may get another one.
+	// maxProcessAge is how long after its first call a process may still accept another call.
 	maxProcessAge = time.Hour
 )
 
 // reuseKey determines which executions may run one after another in a process
 // (@task(reuse_process=True)): those with the same target, code and environment variables.
 type reuseKey struct {
-	calls          int    // the batches' run; module state from another run may be stale
+	calls          int    // max calls per process; 0 if the process is not reused
 	batches        bool   // shared only by batches, which make several calls anyway
-	run            string // of the batches; module state from another run may be stale
+	run            string // the run that the batches belong to; module state from another run may be stale
 	codebase       *codebase
 	snapshot       string
 	module, target string
@@ -41,9 +41,9 @@ type processHistory struct {
 	extra     time.Duration // lease extension, as known to the supervisor
 	stopped   bool          // accepts no more calls
 	hasCgroup bool          // runs in its own cgroup
-	// total is the known resource usage since the process started, and before is its value when the
-	// process got its latest execution.
-	total, before supervisor.Usage
+	// total is the known resource usage since the process started, and baseline is its value when
+	// the process received its latest execution.
+	total, baseline supervisor.Usage
 }
 
 // leftovers is the SDK's report of what a call has left behind.
@@ -72,7 +72,7 @@ func (p *Pool) reuseKeyOf(x *execution, t *Target) reuseKey {
 	if batches {
 		r.run = x.job.Run
 	}
-	if x.job.Look { // all triggers of a module share processes
+	if x.job.Poll { // all triggers of a module share processes
 		r.target = ""
 	}
 	if len(x.job.Secrets)+len(x.job.Environment) > 0 {
@@ -124,13 +124,13 @@ func (e *executor) take(x *execution) bool {
 	if e.dead || e.used.stopped {
 		return false
 	}
-	if e.limit != nil {
-		e.limit.Stop()
+	if e.timer != nil {
+		e.timer.Stop()
 	}
 	if e.used.calls++; e.used.calls == 1 {
 		e.used.kind, e.used.since = x.kind, time.Now()
 	}
-	e.used.before = e.used.total
+	e.used.baseline = e.used.total
 	x.exec, x.startedAt, e.execution, e.tail = e, time.Now(), x, nil
 	return true
 }
@@ -168,8 +168,8 @@ func (e *executor) lease(x *execution, extra time.Duration) {
 
 // reuse finishes an execution whose result was delivered and keeps its process for the next one. It
 // returns false if the process must exit with the execution.
-func (e *executor) reuse(x *execution, after leftovers) bool {
-	if !after.Reusable || x.kind.calls == 0 || after.StartedSubprocesses && e.proc.KillStrays() != nil || !e.release(x) {
+func (e *executor) reuse(x *execution, report leftovers) bool {
+	if !report.Reusable || x.kind.calls == 0 || report.StartedSubprocesses && e.proc.KillStrays() != nil || !e.release(x) {
 		return false
 	}
 	e.removeShared()
@@ -181,8 +181,8 @@ func (e *executor) reuse(x *execution, after leftovers) bool {
 	return true
 }
 
-// release detaches the execution from the process and discards what it left in its working
-// directory.
+// release detaches the execution from the process and discards the files that the execution left in
+// its working directory.
 func (e *executor) release(x *execution) bool {
 	var fresh workDir
 	x.mu.Lock()
@@ -214,11 +214,11 @@ func (e *executor) release(x *execution) bool {
 // keep adds a process to the idle list, or stops it if its code was replaced. If there are too many
 // idle processes, the least recently used are stopped.
 func (p *Pool) keep(e *executor, x *execution) {
-	limit := p.idleTimeout
+	timeout := p.idleTimeout
 	if x.kind.batches {
-		limit = min(limit, mapIdleTimeout)
+		timeout = min(timeout, mapIdleTimeout)
 	}
-	e.killAfter(limit, func() {
+	e.killAfter(timeout, func() {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		p.dropReusable(func(o *executor) bool { return o == e })

@@ -17,8 +17,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// act is the process state that a call of again.act observes.
-type act struct {
+// processState is the process state that a call of again.act observes.
+type processState struct {
 	PID      int      `json:"pid"`
 	Calls    int      `json:"calls"`
 	Files    []string `json:"files"`
@@ -34,11 +34,11 @@ func newReusing(t *testing.T, setMode func(*Config)) *engine {
 	return newEngine(t, func(c *Config) { c.Modules, c.Keep = []string{"again"}, 4; setMode(c) })
 }
 
-func (e *engine) act(job Job, args ...any) (act, *testHost) {
+func (e *engine) act(job Job, args ...any) (processState, *testHost) {
 	e.t.Helper()
 	job.Module, job.Target, job.Arguments = "again", "act", values(e.t, args...)
 	h := e.start(job).wait(e.t)
-	var a act
+	var a processState
 	if h.value == nil || string(h.value) == "null" {
 		return a, h
 	}
@@ -49,7 +49,7 @@ func (e *engine) act(job Job, args ...any) (act, *testHost) {
 	return a, h
 }
 
-// discovered discovers the targets of the module, unless that was already done.
+// discovered discovers the targets of the module, unless that was already done, and returns e.
 func (e *engine) discovered() *engine {
 	e.t.Helper()
 	if _, err := e.pool.Discover(e.t.Context()); err != nil {
@@ -58,50 +58,50 @@ func (e *engine) discovered() *engine {
 	return e
 }
 
-// A process is reused for the next call, which finds it in the same state as the first did. It is
-// not reused if the last call left something behind.
+// A process is reused for the next call, which sees the same process state as the first call did.
+// It is not reused if the previous call left something behind.
 func TestReusedProcesses(t *testing.T) { forEachMode(t, reusedProcesses) }
 
 func reusedProcesses(t *testing.T, setMode func(*Config)) {
-	for what, c := range map[string]struct {
-		same bool
-		why  string // in the log
+	for action, c := range map[string]struct {
+		reused bool
+		reason string // expected in the log
 	}{
-		"":        {same: true},
-		"litter":  {same: true},
-		"program": {same: true},
-		"call":    {same: true},
+		"":        {reused: true},
+		"litter":  {reused: true},
+		"program": {reused: true},
+		"call":    {reused: true},
 		"leave":   {},
 		"fail":    {},
-		"thread":  {why: "this one left threads running (idler)"},
-		"process": {why: "this one left processes running"},
+		"thread":  {reason: "this one left threads running (idler)"},
+		"process": {reason: "this one left processes running"},
 	} {
-		t.Run(what, func(t *testing.T) {
+		t.Run(action, func(t *testing.T) {
 			t.Parallel()
 			e := newReusing(t, setMode).discovered()
 			first, _ := e.act(Job{})
-			second, h := e.act(Job{}, what)
-			if second.PID != first.PID && h.res.Error == nil && what != "leave" || !strings.HasPrefix(h.logs[0], "1 call 2") {
+			second, h := e.act(Job{}, action)
+			if second.PID != first.PID && h.res.Error == nil && action != "leave" || !strings.HasPrefix(h.logs[0], "1 call 2") {
 				t.Fatalf("the first call: %+v, the second: %+v, %q", first, second, h.logs)
 			}
 			third, _ := e.act(Job{})
-			if what == "call" {
-				third, _ = e.act(Job{}) // the other one was used last
+			if action == "call" {
+				third, _ = e.act(Job{}) // the other process was the most recently used
 			}
-			if (third.PID == first.PID) != c.same || len(third.Files) > 0 || third.Variable != nil || third.Timer != 0 || !third.Handler || third.Note != "none" || third.Number == 0.13436424411240122 {
-				t.Errorf("after %q: %+v", what, third)
+			if (third.PID == first.PID) != c.reused || len(third.Files) > 0 || third.Variable != nil || third.Timer != 0 || !third.Handler || third.Note != "none" || third.Number == 0.13436424411240122 {
+				t.Errorf("after %q: %+v", action, third)
 			}
-			if !strings.Contains(strings.Join(h.logs, "\n"), c.why) {
+			if !strings.Contains(strings.Join(h.logs, "\n"), c.reason) {
 				t.Errorf("its log: %q", h.logs)
 			}
 		})
 	}
 }
 
-// Processes that a call started and detached are gone before the next call starts.
+// Processes that a call started and detached have exited before the next call starts.
 func TestReusedProcessesLeaveNoOrphans(t *testing.T) {
 	t.Parallel()
-	e := newReusing(t, func(c *Config) { c.Executor = ahead })
+	e := newReusing(t, func(c *Config) { c.Executor = modePreloaded })
 	file := filepath.Join(t.TempDir(), "pid")
 	first, _ := e.act(Job{}, "orphan", []any{file})
 	text, _ := os.ReadFile(file)
@@ -120,7 +120,7 @@ func TestReusedProcessesLeaveNoOrphans(t *testing.T) {
 // A late message about one execution does not affect another execution in the same process.
 func TestLateMessagesForReusedProcesses(t *testing.T) {
 	t.Parallel()
-	e := newReusing(t, func(c *Config) { c.Executor = ahead })
+	e := newReusing(t, func(c *Config) { c.Executor = modePreloaded })
 	x := e.start(Job{Module: "again", Target: "act", Arguments: values(t, "wait", []any{0.3})})
 	for x.pid(e.pool) == 0 {
 		time.Sleep(time.Millisecond)
@@ -131,7 +131,7 @@ func TestLateMessagesForReusedProcesses(t *testing.T) {
 	e.pool.Extend(x.id, time.Hour)
 	x.wait(t)
 	y := e.start(Job{Module: "again", Target: "act", Arguments: values(t, "wait", []any{600})})
-	for y.pid(e.pool) == 0 || late.exec.hasBody(late) {
+	for y.pid(e.pool) == 0 || late.exec.isRunning(late) {
 		select {
 		case <-y.ended:
 			t.Fatalf("the execution has ended: %+v, the previous one: %+v", y.res.Error, x.res)
@@ -161,7 +161,7 @@ func TestLateMessagesForReusedProcesses(t *testing.T) {
 	}
 }
 
-func (e *executor) hasBody(x *execution) bool {
+func (e *executor) isRunning(x *execution) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return e.execution == x
@@ -170,7 +170,7 @@ func (e *executor) hasBody(x *execution) bool {
 // An execution is not lost if an idle process dies before reading its job.
 func TestReusedProcessDiesBetweenCalls(t *testing.T) {
 	t.Parallel()
-	e := newReusing(t, func(c *Config) { c.Executor = ahead })
+	e := newReusing(t, func(c *Config) { c.Executor = modePreloaded })
 	first, h := e.act(Job{})
 	if first.PID == 0 { // pid 0 would stop this process
 		t.Fatalf("%+v", h.res)
@@ -178,7 +178,7 @@ func TestReusedProcessDiesBetweenCalls(t *testing.T) {
 	if err := unix.Kill(first.PID, unix.SIGSTOP); err != nil {
 		t.Fatal(err)
 	}
-	for stopped := false; !stopped; time.Sleep(time.Millisecond) { // until then it may read
+	for stopped := false; !stopped; time.Sleep(time.Millisecond) { // until it has stopped, it may still read the job
 		stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", first.PID))
 		if err != nil {
 			t.Fatal(err)
@@ -202,7 +202,7 @@ func TestReusedProcessDiesBetweenCalls(t *testing.T) {
 // process are freed for others that need them.
 func TestProcessSharingRules(t *testing.T) {
 	t.Parallel()
-	e := newReusing(t, func(c *Config) { c.Executor = ahead })
+	e := newReusing(t, func(c *Config) { c.Executor = modePreloaded })
 	secret := func(value string) Job { return Job{Secrets: map[string]string{"SECRET": value}} }
 	first, _ := e.act(secret("a"))
 	other, _ := e.act(secret("b"))
@@ -236,12 +236,14 @@ func TestIdleProcessesExit(t *testing.T) {
 	}
 	define := "@task(reuse_process=True)\ndef pid():\n    return os.getpid()\n"
 	write(define)
-	e := newEngine(t, func(c *Config) { c.Path, c.Modules, c.Keep, c.Executor = []string{dir}, []string{"kept"}, 2, ahead }, func(p *Pool) { p.idleTimeout = time.Second })
+	e := newEngine(t, func(c *Config) {
+		c.Path, c.Modules, c.Keep, c.Executor = []string{dir}, []string{"kept"}, 2, modePreloaded
+	}, func(p *Pool) { p.idleTimeout = time.Second })
 	call := func(secret string) int {
 		n, _ := strconv.Atoi(string(e.start(Job{Module: "kept", Target: "pid", Secrets: map[string]string{"S": secret}}).wait(t).value))
 		return n
 	}
-	gone := func(pid int) {
+	waitExited := func(pid int) {
 		t.Helper()
 		for end := time.Now().Add(10 * time.Second); unix.Kill(pid, 0) != unix.ESRCH; time.Sleep(time.Millisecond) {
 			if time.Now().After(end) {
@@ -252,18 +254,19 @@ func TestIdleProcessesExit(t *testing.T) {
 	a := call("a")
 	call("b")
 	call("c")
-	gone(a)
-	gone(call("d"))
+	waitExited(a)
+	waitExited(call("d"))
 	old := call("e")
 	write(define + "# changed\n")
 	if e.discovered(); call("e") == old {
 		t.Error("new code runs in an old process")
 	}
-	gone(old)
+	waitExited(old)
 }
 
-// Batches of map share a process if each would otherwise import the module itself. Other calls and
-// other runs never do. Threads started by the module itself do not cause the process to exit.
+// Batches of a parallel map share a process if each would otherwise import the module itself. Other
+// calls and other runs never do. Threads started by the module itself do not cause the process to
+// exit.
 func TestBatchesShareAnImport(t *testing.T) {
 	t.Parallel()
 	const thread = "import threading\nthreading.Thread(target=threading.Event().wait, daemon=True).start()\n"
@@ -286,7 +289,7 @@ func TestBatchesShareAnImport(t *testing.T) {
 					job.Arguments = values(t, []any{[]any{}}, map[string]any{})
 				}
 				h := e.start(job).wait(t)
-				seen[number.FindString(string(h.value))] = true
+				seen[numberPattern.FindString(string(h.value))] = true
 				if module == "fit" && len(h.logs) > 0 {
 					t.Errorf("the log contains %q", h.logs)
 				}
@@ -298,7 +301,7 @@ func TestBatchesShareAnImport(t *testing.T) {
 	}
 }
 
-var number = regexp.MustCompile(`\d+`)
+var numberPattern = regexp.MustCompile(`\d+`)
 
 // serversSettled reports whether no fork server is starting.
 func (e *engine) serversSettled() bool {

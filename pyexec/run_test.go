@@ -87,7 +87,8 @@ func TestDeepRecursion(t *testing.T) {
 	}
 }
 
-// vector is one value of sdk/tests/vectors.json. A fragment holds its content in place of its file.
+// vector is one entry of sdk/tests/vectors.json. A fragment holds its content instead of a file
+// path.
 type vector struct {
 	Python     string            `json:"python"`
 	Back       string            `json:"back"`
@@ -109,16 +110,16 @@ func TestVectors(t *testing.T) {
 	}
 	e := newEngine(t, nil)
 	dir := t.TempDir()
-	// Use one list, because otherwise each value takes a process.
+	// Use a single list, because otherwise each value would need its own process.
 	var values, references []string
 	arg := Value{Type: "inline", Format: "json"}
 	for _, v := range vectors {
 		value := compact(t, v.Value)
 		for i, ref := range v.References {
-			place := len(references)
-			value = strings.ReplaceAll(value, fmt.Sprintf(`"index":%d}`, i), fmt.Sprintf(`"index": %d}`, place))
+			index := len(references)
+			value = strings.ReplaceAll(value, fmt.Sprintf(`"index":%d}`, i), fmt.Sprintf(`"index": %d}`, index))
 			references = append(references, compact(t, ref))
-			arg.References = append(arg.References, withFile(t, ref, filepath.Join(dir, strconv.Itoa(place))))
+			arg.References = append(arg.References, withFile(t, ref, filepath.Join(dir, strconv.Itoa(index))))
 		}
 		values = append(values, strings.ReplaceAll(value, `"index": `, `"index":`))
 	}
@@ -145,7 +146,8 @@ func compact(t *testing.T, text json.RawMessage) string {
 	return out.String()
 }
 
-// withFile puts the content of a fragment into a file, and its name into the reference.
+// withFile writes the content of a fragment to a file, and returns the reference with that file's
+// name.
 func withFile(t *testing.T, ref json.RawMessage, file string) json.RawMessage {
 	t.Helper()
 	var parts []any

@@ -127,7 +127,7 @@ func (e *executor) shareFile(path string) (string, error) {
 	return link, nil
 }
 
-// removeShared removes the shared files. It is called when the process is gone.
+// removeShared removes the shared files. It is called when the process has exited.
 func (e *executor) removeShared() {
 	e.mu.Lock()
 	shared := e.shared

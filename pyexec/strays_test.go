@@ -19,9 +19,9 @@ func TestStraysInMidExec(t *testing.T) {
 	}
 	e := newEngine(t, func(c *Config) { c.Warm = 4 })
 	dir := t.TempDir()
-	var all sync.WaitGroup
+	var wg sync.WaitGroup
 	for w := range 8 {
-		all.Go(func() {
+		wg.Go(func() {
 			for i := range 200 {
 				file := filepath.Join(dir, fmt.Sprint(w, "-", i))
 				e.start(Job{Target: "dies_with_stray", Arguments: values(t, file)}).wait(t)
@@ -36,15 +36,15 @@ func TestStraysInMidExec(t *testing.T) {
 			}
 		})
 	}
-	all.Wait()
+	wg.Wait()
 }
 
-// Subprocesses end with their execution, whatever ends it, including those that share neither its
+// Subprocesses end with their execution, however it ends, including those that share neither its
 // process group, session nor environment.
 func TestNothingEscapes(t *testing.T) { forEachMode(t, nothingEscapes) }
 
 func nothingEscapes(t *testing.T, setMode func(*Config)) {
-	for how, end := range map[string]func(e *engine, h *testHost){
+	for cause, end := range map[string]func(e *engine, h *testHost){
 		"cancel":            func(e *engine, h *testHost) { e.pool.Kill(h.id) },
 		"lease":             func(e *engine, h *testHost) { e.pool.Lose([]string{h.id}) },
 		"supervisor killed": func(e *engine, _ *testHost) { e.pool.supervisor.Kill() },
@@ -52,12 +52,12 @@ func nothingEscapes(t *testing.T, setMode func(*Config)) {
 		"return":            nil,
 		"crash":             nil,
 	} {
-		t.Run(how, func(t *testing.T) {
+		t.Run(cause, func(t *testing.T) {
 			t.Parallel()
 			e := newEngine(t, setMode)
 			file := filepath.Join(t.TempDir(), "pids")
-			job := Job{Target: "escapes", Arguments: values(t, file, how)}
-			if how == "timeout" {
+			job := Job{Target: "escapes", Arguments: values(t, file, cause)}
+			if cause == "timeout" {
 				job.Timeout = 3 * time.Second
 			}
 			h := e.start(job)

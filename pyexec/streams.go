@@ -22,7 +22,7 @@ type StreamReply struct {
 	Head  int64  `json:"head"`
 }
 
-// ReadRequest asks for the items of a stream (stream_subscribe).
+// ReadRequest subscribes to the items of a stream (stream_subscribe).
 type ReadRequest struct {
 	Subscription int64  `json:"subscription_id"`
 	Stream       string `json:"stream_id"`
@@ -159,7 +159,7 @@ func onStreamOpen(x *execution, id int64, params json.RawMessage) error {
 			if err == nil {
 				x.streams.opened(r.Index)
 			}
-			slot.answer(r, err)
+			slot.reply(r, err)
 		})
 	})
 	return nil
@@ -182,8 +182,8 @@ func onStreamItem(x *execution, _ int64, params json.RawMessage) error {
 
 func onStreamClose(x *execution, _ int64, params json.RawMessage) error {
 	var p struct {
-		Index int         `json:"index"`
-		Error *raisedWire `json:"error"`
+		Index int            `json:"index"`
+		Error *exceptionWire `json:"error"`
 	}
 	if err := parse(params, &p); err != nil {
 		return err

@@ -5,12 +5,12 @@ import (
 	"time"
 )
 
-// A generator that does not stop when its stream has ended is not treated as a thread that may run
-// for as long as --linger allows.
+// A generator that does not stop when its stream has ended does not get the --linger period that
+// threads get.
 func TestGeneratorThatDoesNotStop(t *testing.T) {
 	t.Parallel()
 	e := newEngine(t, func(c *Config) { c.Linger = time.Hour })
-	e.reads = time.Second
+	e.readDuration = time.Second
 	for _, pause := range []float64{0.01, 1000} {
 		if h := e.start(Job{Target: "ticks", Arguments: values(t, pause)}).wait(t); h.res == nil || h.res.Error != nil || h.endState != "terminated" {
 			t.Errorf("pause %v: %+v %s", pause, h.res, h.endState)
@@ -19,10 +19,10 @@ func TestGeneratorThatDoesNotStop(t *testing.T) {
 }
 
 func (h *testHost) OpenStream(_ StreamRequest, to Streams, reply func(StreamReply, error)) {
-	if h.e.reads > 0 {
+	if h.e.readDuration > 0 {
 		reply(StreamReply{ID: "R:1_0", Head: -1}, nil)
 		to.Demand(0, 1<<30)
-		time.AfterFunc(h.e.reads, func() { to.Close(0, "timeout") })
+		time.AfterFunc(h.e.readDuration, func() { to.Close(0, "timeout") })
 		return
 	}
 	reply(StreamReply{}, &RequestError{Code: "stream_error", Message: "nobody reads here"})

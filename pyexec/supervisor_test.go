@@ -35,14 +35,14 @@ func helperMain(args string) {
 		Path: []string{"testdata/mods"}, Modules: []string{"basic"}, Warm: 1, Scratch: scratch, Boot: helperBoot + scratch,
 		Python: os.Getenv("COFLUX_TEST_PYTHON"), Executor: mode, Logger: hclog.NewNullLogger(),
 	}
-	if mode == ahead {
+	if mode == modePreloaded {
 		cfg.Executor = "fork"
 	}
 	p, err := New(cfg)
 	if err == nil {
 		err = p.Start(context.Background())
 	}
-	if err == nil && mode == ahead {
+	if err == nil && mode == modePreloaded {
 		_, err = p.Discover(context.Background())
 	}
 	if err != nil {
@@ -54,7 +54,7 @@ func helperMain(args string) {
 		{Network: "tcp", Address: peer, Data: []byte("gone " + scratch + "\n"), Want: "ok"},
 	})
 	e := &engine{pool: p, execs: map[string]*testHost{}}
-	for mode == ahead && !e.allImported() {
+	for mode == modePreloaded && !e.allImported() {
 		time.Sleep(time.Millisecond)
 	}
 	arg, _ := json.Marshal(filepath.Join(scratch, "pids"))
@@ -79,13 +79,13 @@ func listener(t *testing.T) (string, chan string) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		for answer := "no\n"; ; answer = "ok\n" {
+		for response := "no\n"; ; response = "ok\n" {
 			c, err := l.Accept()
 			if err != nil {
 				return
 			}
 			line, _ := bufio.NewReader(c).ReadString('\n')
-			c.Write([]byte(answer))
+			c.Write([]byte(response))
 			c.Close()
 			received <- line
 		}
@@ -109,7 +109,7 @@ func startHelper(t *testing.T, lease int, mode string) (*exec.Cmd, []int, chan s
 	t.Cleanup(func() {
 		cmd.Process.Kill()
 		cmd.Wait()
-		// Its supervisor is the last to leave the scratch directory.
+		// Its supervisor is the last process to use the scratch directory.
 		if n, err := supervisor.Sweep(helperBoot+scratch, ""); n != 0 || err != nil {
 			t.Errorf("the sweep found %d processes (%v)", n, err)
 		}
@@ -117,16 +117,16 @@ func startHelper(t *testing.T, lease int, mode string) (*exec.Cmd, []int, chan s
 	return cmd, waitPids(t, filepath.Join(scratch, "pids")), received
 }
 
-func allGone(pids []int, limit time.Duration) (time.Duration, bool) {
+func waitAllExited(pids []int, timeout time.Duration) (time.Duration, bool) {
 	start := time.Now()
-	for time.Since(start) < limit {
-		left := 0
+	for time.Since(start) < timeout {
+		alive := 0
 		for _, pid := range pids {
 			if running(pid) {
-				left++
+				alive++
 			}
 		}
-		if left == 0 {
+		if alive == 0 {
 			return time.Since(start), true
 		}
 		time.Sleep(time.Millisecond)
@@ -136,14 +136,14 @@ func allGone(pids []int, limit time.Duration) (time.Duration, bool) {
 
 func expectStatements(t *testing.T, received chan string) {
 	t.Helper()
-	for _, which := range []string{"first", "second"} {
+	for _, ordinal := range []string{"first", "second"} {
 		select {
 		case line := <-received:
 			if !strings.HasPrefix(line, "gone ") {
-				t.Errorf("%s statement %q", which, line)
+				t.Errorf("%s statement %q", ordinal, line)
 			}
 		case <-time.After(10 * time.Second):
-			t.Fatalf("no %s statement was received", which)
+			t.Fatalf("no %s statement was received", ordinal)
 		}
 	}
 }
@@ -160,29 +160,29 @@ func TestHungNode(t *testing.T) {
 		}
 	}
 	cmd.Process.Signal(syscall.SIGSTOP)
-	took, ok := allGone(pids, lease+10*time.Second)
+	elapsed, ok := waitAllExited(pids, lease+10*time.Second)
 	if !ok {
 		t.Fatal("executions outlive the deadline of a hung node")
 	}
-	t.Logf("gone %s after SIGSTOP", took)
+	t.Logf("gone %s after SIGSTOP", elapsed)
 	cmd.Process.Kill() // now the supervisor kills its warm processes
 	expectStatements(t, received)
 }
 
 func TestKilledNode(t *testing.T) {
 	t.Parallel()
-	for mode, servers := range map[string]int{ahead: 2, "fork": 1, "spawn": 0} {
+	for mode, servers := range map[string]int{modePreloaded: 2, "fork": 1, "spawn": 0} {
 		t.Run(mode, func(t *testing.T) {
 			t.Parallel()
 			cmd, pids, received := startHelper(t, 0, mode)
 			pids = append(pids, forkServersUnder(t, cmd.Process.Pid, servers)...)
 			cmd.Process.Kill()
-			took, ok := allGone(pids, 5*time.Second)
+			elapsed, ok := waitAllExited(pids, 5*time.Second)
 			if !ok {
 				t.Fatal("executions outlive their node")
 			}
 			expectStatements(t, received)
-			t.Logf("gone %s after SIGKILL", took)
+			t.Logf("gone %s after SIGKILL", elapsed)
 		})
 	}
 }
@@ -211,7 +211,7 @@ func fenceAndRevive(t *testing.T, setMode func(*Config)) {
 			if h.wait(t).summary() != "lost" {
 				t.Errorf("ended as %q", h.summary())
 			}
-			if _, ok := allGone(pids, 10*time.Second); !ok {
+			if _, ok := waitAllExited(pids, 10*time.Second); !ok {
 				t.Error("reported lost, but alive")
 			}
 			refused := Result{}

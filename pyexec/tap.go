@@ -50,7 +50,7 @@ func (t *tap) pump() {
 		err := t.raw.Read(func(fd uintptr) bool {
 			var err error
 			if t.beforeRead != nil {
-				if left, err := unix.IoctlGetInt(int(fd), unix.TIOCINQ); err == nil && left > 0 {
+				if available, err := unix.IoctlGetInt(int(fd), unix.TIOCINQ); err == nil && available > 0 {
 					t.beforeRead()
 				}
 			}
@@ -69,13 +69,13 @@ func (t *tap) drain() {
 	// Also wait for data that pump has read but is still handling.
 	defer func() { t.mu.Lock(); t.mu.Unlock() }() //lint:ignore SA2001 the wait is the purpose
 	t.raw.Control(func(fd uintptr) {
-		left, err := unix.IoctlGetInt(int(fd), unix.TIOCINQ)
-		for err == nil && left > 0 {
+		remaining, err := unix.IoctlGetInt(int(fd), unix.TIOCINQ)
+		for err == nil && remaining > 0 {
 			var n int
-			if n, err = t.take(int(fd), left); n <= 0 {
+			if n, err = t.take(int(fd), remaining); n <= 0 {
 				return
 			}
-			left -= n
+			remaining -= n
 		}
 	})
 }

@@ -32,15 +32,15 @@ func NewTempDir(kind string) (*TempDir, error) {
 		return nil, fmt.Errorf("cannot use the temporary directory: %w", err)
 	}
 	prefix := "coflux-" + kind + "-"
-	old, _ := filepath.Glob(filepath.Join(tmp, prefix+"*")) // the patterns are valid
+	stale, _ := filepath.Glob(filepath.Join(tmp, prefix+"*")) // the patterns are valid
 	unlocked, _ := filepath.Glob(filepath.Join(tmp, unlockedTempPrefix+"*"))
 	for _, d := range unlocked {
-		if info, err := os.Stat(d); err == nil && time.Since(info.ModTime()) > time.Minute { // else it may be locked soon
-			old = append(old, d)
+		if info, err := os.Stat(d); err == nil && time.Since(info.ModTime()) > time.Minute { // a newer directory may be about to be locked
+			stale = append(stale, d)
 		}
 	}
-	for _, d := range old {
-		if lock, err := lockDir(d); err == nil { // else its process is alive, or it is another user's
+	for _, d := range stale {
+		if lock, err := lockDir(d); err == nil { // otherwise its process is alive, or it belongs to another user
 			confine.RemoveTree(d)
 			lock.Close()
 		}

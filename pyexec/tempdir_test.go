@@ -22,26 +22,26 @@ func TestTempDirs(t *testing.T) { // not parallel: it sets TMPDIR
 			t.Fatal(err)
 		}
 	}
-	long := time.Now().Add(-time.Hour)
-	if err := os.Chtimes(filepath.Join(tmp, unlockedTempPrefix+"dead"), long, long); err != nil {
+	hourAgo := time.Now().Add(-time.Hour)
+	if err := os.Chtimes(filepath.Join(tmp, unlockedTempPrefix+"dead"), hourAgo, hourAgo); err != nil {
 		t.Fatal(err)
 	}
-	mine, err := NewTempDir("kind")
+	created, err := NewTempDir("kind")
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer mine.Remove()
-	var left []string
+	defer created.Remove()
+	var remaining []string
 	entries, err := os.ReadDir(tmp)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, e := range entries {
-		left = append(left, e.Name())
+		remaining = append(remaining, e.Name())
 	}
-	want := []string{filepath.Base(live.Path), filepath.Base(mine.Path), unlockedTempPrefix + "born", "stranger"}
+	want := []string{filepath.Base(live.Path), filepath.Base(created.Path), unlockedTempPrefix + "born", "stranger"}
 	slices.Sort(want)
-	if !slices.Equal(left, want) {
-		t.Errorf("left: %v, want %v", left, want)
+	if !slices.Equal(remaining, want) {
+		t.Errorf("left: %v, want %v", remaining, want)
 	}
 }

@@ -30,10 +30,10 @@ func (e *executor) killAfter(limit time.Duration, kill func()) {
 	if e.dead {
 		return
 	}
-	if e.limit != nil {
-		e.limit.Stop()
+	if e.timer != nil {
+		e.timer.Stop()
 	}
-	e.limit = time.AfterFunc(limit, kill)
+	e.timer = time.AfterFunc(limit, kill)
 }
 
 // allowExit gives the process time to exit on its own after a result, then kills it. Unless the
@@ -41,9 +41,9 @@ func (e *executor) killAfter(limit time.Duration, kill func()) {
 // still running.
 func (e *executor) allowExit(x *execution, linger time.Duration) {
 	e.replies.close()
-	after := linger + exitTimeout
-	e.killAfter(after, func() {
-		x.output(logWarning, fmt.Sprintf("the process was still running exit handlers %s after the result and was killed", after))
+	timeout := linger + exitTimeout
+	e.killAfter(timeout, func() {
+		x.output(logWarning, fmt.Sprintf("the process was still running exit handlers %s after the result and was killed", timeout))
 		e.kill()
 	})
 }

@@ -80,7 +80,7 @@ func TestTap(t *testing.T) {
 	}
 }
 
-// The line of a progress bar is what it displayed last.
+// The log line of a progress bar is the last state that it displayed.
 func TestShownLine(t *testing.T) {
 	for line, want := range map[string]string{
 		"plain": "plain", "": "", "  ": "  ", "windows\r": "windows", "\r 1%\r 2%": " 2%", "1%\r2%\r": "2%", "\r 50%\r    \r": "", "\r 50%\r    \rdone": "done",

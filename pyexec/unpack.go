@@ -28,7 +28,7 @@ sys.exit(not compileall.compile_dir(sys.argv[1], quiet=2, force=True, invalidati
 
 // compileSDK compiles the package once per interpreter version, and again if a compiled file has
 // changed.
-func compileSDK(own area, dir string, p interpreter.Probe) error {
+func compileSDK(scratchArea area, dir string, p interpreter.Probe) error {
 	marker := filepath.Join(dir, "compiled-"+p.Release())
 	recorded, err := os.ReadFile(marker)
 	if err == nil {
@@ -37,7 +37,7 @@ func compileSDK(own area, dir string, p interpreter.Probe) error {
 			return nil
 		}
 	}
-	suffix, err := runCompile(own, dir, p)
+	suffix, err := runCompile(scratchArea, dir, p)
 	if err != nil {
 		return fmt.Errorf("cannot compile the embedded Python package: %w", err)
 	}
@@ -47,17 +47,17 @@ func compileSDK(own area, dir string, p interpreter.Probe) error {
 	return nil
 }
 
-// runCompile compiles the package and returns the suffix of the compiled files. Another user
-// compiles into a separate directory, because that user may be able to modify the interpreter but
-// must not modify the package.
-func runCompile(own area, dir string, p interpreter.Probe) (suffix string, err error) {
+// runCompile compiles the package and returns the suffix of the compiled files. If Python runs as
+// another user, it compiles into a separate directory, because that user may be able to modify the
+// interpreter but must not modify the package.
+func runCompile(scratchArea area, dir string, p interpreter.Probe) (suffix string, err error) {
 	source := filepath.Join(dir, "coflux")
-	cmd := own.user.Command(context.Background(), p.Executable, "-S", "-c", compileScript, source)
+	cmd := scratchArea.user.Command(context.Background(), p.Executable, "-S", "-c", compileScript, source)
 	cmd.Env = append(cmd.Env, "PYTHONPATH=") // it may contain a file like json.py
 	cacheDir := ""
-	if own.user != nil {
-		cacheDir = filepath.Join(own.dir, own.unguessableName("compiled"))
-		if err := own.make(cacheDir); err != nil {
+	if scratchArea.user != nil {
+		cacheDir = filepath.Join(scratchArea.dir, scratchArea.unguessableName("compiled"))
+		if err := scratchArea.make(cacheDir); err != nil {
 			return "", err
 		}
 		defer confine.RemoveTree(cacheDir)
@@ -74,7 +74,7 @@ func runCompile(own area, dir string, p interpreter.Probe) (suffix string, err e
 		return suffix, nil
 	}
 	for _, pkg := range sdkPackages() {
-		if err := copyCompiled(own.user, filepath.Join(cacheDir, dir, pkg), filepath.Join(dir, pkg, "__pycache__"), suffix); err != nil {
+		if err := copyCompiled(scratchArea.user, filepath.Join(cacheDir, dir, pkg), filepath.Join(dir, pkg, "__pycache__"), suffix); err != nil {
 			return "", err
 		}
 	}

@@ -20,8 +20,8 @@ const (
 type Usage struct {
 	CPU           time.Duration
 	Read, Written int64
-	// Memory is the peak memory, or a lower bound unless Exact is set. It is 0 if the process used
-	// as much in an earlier execution.
+	// Memory is the peak memory, or a lower bound unless Exact is set. It is 0 if the process had
+	// already reached that peak in an earlier execution.
 	Memory int64
 	Exact  bool
 	Limit  int64 // memory limit; 0 for none
@@ -63,11 +63,11 @@ func (p *Pool) isQuick(job Job) bool {
 
 // measure reports to the host the execution's resource usage up to its result.
 func (x *execution) measure(reported supervisor.Usage) {
-	e, took := x.exec, time.Since(x.startedAt)
+	e, elapsed := x.exec, time.Since(x.startedAt)
 	e.mu.Lock()
-	grouped := e.used.hasCgroup && e.used.calls == 1
+	inCgroup := e.used.hasCgroup && e.used.calls == 1
 	e.mu.Unlock()
-	if took >= measureAfter || grouped || e.server.py.foreign {
+	if elapsed >= measureAfter || inCgroup || e.server.py.foreign {
 		reported = reported.Merge(e.proc.Measure())
 	}
 	x.account(reported)
@@ -75,17 +75,17 @@ func (x *execution) measure(reported supervisor.Usage) {
 
 // account merges a measurement into the usage of the process, and reports the execution's share to
 // the host: the increase since the process got the execution.
-func (x *execution) account(more supervisor.Usage) {
+func (x *execution) account(measured supervisor.Usage) {
 	e := x.exec
-	more.Shared = max(more.Shared, e.proc.Base())
+	measured.Shared = max(measured.Shared, e.proc.Base())
 	e.mu.Lock()
-	e.used.total = e.used.total.Merge(more)
-	total, before, first := e.used.total, e.used.before, e.used.calls == 1
+	e.used.total = e.used.total.Merge(measured)
+	total, baseline, first := e.used.total, e.used.baseline, e.used.calls == 1
 	e.mu.Unlock()
-	u := Usage{CPU: time.Duration(total.CPU-before.CPU) * time.Microsecond, Read: total.Read - before.Read, Written: total.Written - before.Written,
-		Limit: x.limits.Memory, OOMKilled: total.OOMKilled && !before.OOMKilled}
-	earlier, _ := before.Memory()
-	if memory, exact := total.Memory(); memory > earlier {
+	u := Usage{CPU: time.Duration(total.CPU-baseline.CPU) * time.Microsecond, Read: total.Read - baseline.Read, Written: total.Written - baseline.Written,
+		Limit: x.limits.Memory, OOMKilled: total.OOMKilled && !baseline.OOMKilled}
+	earlierPeak, _ := baseline.Memory()
+	if memory, exact := total.Memory(); memory > earlierPeak {
 		u.Memory, u.Exact = memory, exact && first
 	}
 	if quick := time.Since(x.startedAt) < cgroupAfter; e.pool.groups.Dir != "" && quick != e.pool.isQuick(x.job) {

@@ -12,24 +12,24 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// usedBy runs a target of the module hungry, and returns the usage that the Host had received by
+// usageOf runs a target of the "hungry" module, and returns the usage that the Host had received by
 // the time of the result.
-func (e *engine) usedBy(t *testing.T, target string, arguments ...any) Usage {
+func (e *engine) usageOf(t *testing.T, target string, arguments ...any) Usage {
 	t.Helper()
 	h := e.start(Job{Module: "hungry", Target: target, Arguments: values(t, arguments...)})
-	<-h.got
+	<-h.resultReady
 	if target != "again" {
 		e.pool.Kill(h.id)
 	}
 	h.wait(t)
-	if len(h.used) == 0 {
+	if len(h.usages) == 0 {
 		t.Fatalf("%s reported no usage: %s", target, h.summary())
 	}
-	return h.used[0]
+	return h.usages[0]
 }
 
-func hungry(t *testing.T, groups confine.Groups) *engine {
-	return newEngine(t, func(c *Config) { c.Modules, c.Executor, c.Keep = []string{"hungry"}, ahead, 1 }, func(p *Pool) { p.openGroups = func() confine.Groups { return groups } })
+func newUsageEngine(t *testing.T, groups confine.Groups) *engine {
+	return newEngine(t, func(c *Config) { c.Modules, c.Executor, c.Keep = []string{"hungry"}, modePreloaded, 1 }, func(p *Pool) { p.openGroups = func() confine.Groups { return groups } })
 }
 
 func TestUsage(t *testing.T) {
@@ -43,11 +43,11 @@ func TestUsageInCgroups(t *testing.T) { usage(t, needCgroups(t)) }
 // execution.
 func usage(t *testing.T, groups confine.Groups) {
 	const mib = 1 << 20
-	e, grouped := hungry(t, groups), groups.Dir != ""
+	e, grouped := newUsageEngine(t, groups), groups.Dir != ""
 	for target, c := range map[string]struct {
-		minimum, limit int64 // MiB
-		cpu            time.Duration
-		exact          bool
+		minimum, maximum int64 // MiB
+		cpu              time.Duration
+		exact            bool
 	}{
 		"spike":    {195, 235, 250 * time.Millisecond, true},
 		"children": {240, 350, 800 * time.Millisecond, true},
@@ -57,15 +57,15 @@ func usage(t *testing.T, groups confine.Groups) {
 		if target == "files" && inMemory(t) {
 			continue
 		}
-		u := e.usedBy(t, target)
-		if u.Memory < c.minimum*mib || u.Memory > c.limit*mib || u.CPU < c.cpu || u.Exact != (c.exact && grouped) {
+		u := e.usageOf(t, target)
+		if u.Memory < c.minimum*mib || u.Memory > c.maximum*mib || u.CPU < c.cpu || u.Exact != (c.exact && grouped) {
 			t.Errorf("%s: %d MiB, %+v", target, u.Memory/mib, u)
 		}
 		if target == "files" && (u.Read/mib != 200 || u.Written/mib != 200) {
 			t.Errorf("%s read %d MiB and wrote %d", target, u.Read/mib, u.Written/mib)
 		}
 	}
-	first, second, third := e.usedBy(t, "again", 100, 0.5), e.usedBy(t, "again", 1, 0), e.usedBy(t, "again", 150, 0)
+	first, second, third := e.usageOf(t, "again", 100, 0.5), e.usageOf(t, "again", 1, 0), e.usageOf(t, "again", 150, 0)
 	if first.Memory < 95*mib || second.Memory > 0 || third.Memory < 145*mib || third.Exact || second.CPU >= first.CPU {
 		t.Errorf("calls in one process: %+v, %+v, %+v", first, second, third)
 	}
@@ -73,8 +73,8 @@ func usage(t *testing.T, groups confine.Groups) {
 
 // inMemory reports whether temporary files are on tmpfs, where they do not count as cache.
 func inMemory(t *testing.T) bool {
-	var system unix.Statfs_t
-	return unix.Statfs(t.TempDir(), &system) == nil && system.Type == unix.TMPFS_MAGIC
+	var stat unix.Statfs_t
+	return unix.Statfs(t.TempDir(), &stat) == nil && stat.Type == unix.TMPFS_MAGIC
 }
 
 func TestCgroupWeights(t *testing.T) {
@@ -83,12 +83,13 @@ func TestCgroupWeights(t *testing.T) {
 	if !slices.Contains(strings.Fields(string(controllers)), "cpu") {
 		t.Skip("the cgroup has no CPU controller")
 	}
-	if got := hungry(t, groups).start(Job{Module: "hungry", Target: "weight"}).wait(t).summary(); got != "terminated 200" {
+	if got := newUsageEngine(t, groups).start(Job{Module: "hungry", Target: "weight"}).wait(t).summary(); got != "terminated 200" {
 		t.Error(got)
 	}
 }
 
-// A cgroup that only measures does not kill the background processes of a shell command.
+// A cgroup that is used only for accounting does not kill the background processes of a shell
+// command.
 func TestBackgroundInCgroups(t *testing.T) {
 	needCgroups(t)
 	forEachMode(t, background)

@@ -42,18 +42,19 @@ func TestOtherUser(t *testing.T) {
 			}
 		})
 	}
-	for _, mode := range []string{ahead, "fork", "spawn"} {
+	for _, mode := range []string{modePreloaded, "fork", "spawn"} {
 		t.Run(mode, func(t *testing.T) {
-			if mode != ahead {
+			if mode != modePreloaded {
 				slow(t)
 			}
 			t.Parallel()
-			otherUser(t, mode)
+			checkOtherUser(t, mode)
 		})
 	}
 }
 
-// nobody returns a user that exists on every system, and an interpreter that this user can run.
+// nobody returns the user "nobody", which exists on every system, and an interpreter that this user
+// can run.
 func nobody(t *testing.T) (*confine.User, string) {
 	t.Helper()
 	u, err := confine.FindUser("nobody")
@@ -73,8 +74,8 @@ func nobody(t *testing.T) (*confine.User, string) {
 	return nil, ""
 }
 
-// openDir returns a world-writable directory with the test modules.
-func openDir(t *testing.T) string {
+// worldWritableDir returns a world-writable directory with the test modules.
+func worldWritableDir(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()
 	for _, d := range []string{filepath.Dir(dir), dir} {
@@ -105,7 +106,7 @@ type otherUserPool struct {
 func newOtherUserPool(t *testing.T, mode string) otherUserPool {
 	t.Helper()
 	u, python := nobody(t)
-	dir := openDir(t)
+	dir := worldWritableDir(t)
 	data := filepath.Join(dir, "data")
 	scratch := filepath.Join(data, "scratch")
 	if err := os.MkdirAll(scratch, 0o700); err != nil {
@@ -132,17 +133,17 @@ func (o otherUserPool) hostile(t *testing.T, target string, args ...any) *testHo
 	return o.start(Job{Module: "hostile", Target: target, Arguments: values(t, args...)})
 }
 
-func otherUser(t *testing.T, mode string) {
+func checkOtherUser(t *testing.T, mode string) {
 	o := newOtherUserPool(t, mode)
-	t.Run("identity", func(t *testing.T) { otherIdentity(t, o) })
-	t.Run("values", func(t *testing.T) { otherValues(t, o) })
-	t.Run("others", func(t *testing.T) { otherExecutions(t, o) })
-	for _, how := range []string{"return", "cancel", "supervisor killed"} {
-		t.Run(how, func(t *testing.T) {
-			file := filepath.Join(o.dir, "pids of "+how)
-			h := o.start(Job{Target: "escapes", Arguments: values(t, file, how)})
+	t.Run("identity", func(t *testing.T) { checkOtherUserIdentity(t, o) })
+	t.Run("values", func(t *testing.T) { checkOtherUserValues(t, o) })
+	t.Run("others", func(t *testing.T) { checkExecutionIsolation(t, o) })
+	for _, cause := range []string{"return", "cancel", "supervisor killed"} {
+		t.Run(cause, func(t *testing.T) {
+			file := filepath.Join(o.dir, "pids of "+cause)
+			h := o.start(Job{Target: "escapes", Arguments: values(t, file, cause)})
 			pids := waitPids(t, file)
-			switch how {
+			switch cause {
 			case "cancel":
 				o.pool.Kill(h.id)
 			case "supervisor killed":
@@ -158,7 +159,7 @@ func otherUser(t *testing.T, mode string) {
 	}
 }
 
-func otherIdentity(t *testing.T, o otherUserPool) {
+func checkOtherUserIdentity(t *testing.T, o otherUserPool) {
 	var about struct {
 		UIDs, GIDs, Core, Open []int
 		Rights, Frozen         string
@@ -189,15 +190,15 @@ func otherIdentity(t *testing.T, o otherUserPool) {
 	}
 }
 
-// Values that are files pass in both directions, although neither side can read the directories of
-// the other.
-func otherValues(t *testing.T, o otherUserPool) {
-	closed := filepath.Join(o.data, "blobs")
+// File-backed values are passed in both directions, although neither side can read the other's
+// directories.
+func checkOtherUserValues(t *testing.T, o otherUserPool) {
+	privateDir := filepath.Join(o.data, "blobs")
 	text, _ := json.Marshal(strings.Repeat("long ", 50_000))
-	if err := os.Mkdir(closed, 0o700); err != nil {
+	if err := os.Mkdir(privateDir, 0o700); err != nil {
 		t.Fatal(err)
 	}
-	file := filepath.Join(closed, "value")
+	file := filepath.Join(privateDir, "value")
 	if err := os.WriteFile(file, text, 0o400); err != nil {
 		t.Fatal(err)
 	}
@@ -207,9 +208,9 @@ func otherValues(t *testing.T, o otherUserPool) {
 	}
 }
 
-// Executions of one user cannot see each other's files or affect each other's processes, nor those
+// Executions of the same user cannot see the files or affect the processes of other executions or
 // of the pool.
-func otherExecutions(t *testing.T, o otherUserPool) {
+func checkExecutionIsolation(t *testing.T, o otherUserPool) {
 	file := filepath.Join(o.dir, "waits")
 	victim := o.hostile(t, "waits", file)
 	victims := waitPids(t, file)
@@ -221,19 +222,19 @@ func otherExecutions(t *testing.T, o otherUserPool) {
 	paths := []string{o.data, secret, scratch, filepath.Join(scratch, "guard.log"), filepath.Join(scratch, areaName), o.pool.temp.Path}
 	pids := append([]int{os.Getpid(), o.pool.supervisor.PID()}, victims...)
 	h := o.hostile(t, "tries", paths, pids).wait(t)
-	var done []string
-	if err := json.Unmarshal(h.value, &done); err != nil {
+	var succeeded []string
+	if err := json.Unmarshal(h.value, &succeeded); err != nil {
 		t.Fatalf("%v: %+v", err, h.res)
 	}
-	answer, _, _ := unix.Syscall(unix.SYS_LANDLOCK_CREATE_RULESET, 0, 0, unix.LANDLOCK_CREATE_RULESET_VERSION)
-	landlock := int(answer) // the version; negative = none
-	for _, what := range done {
+	abi, _, _ := unix.Syscall(unix.SYS_LANDLOCK_CREATE_RULESET, 0, 0, unix.LANDLOCK_CREATE_RULESET_VERSION)
+	landlock := int(abi) // the version; negative = none
+	for _, action := range succeeded {
 		switch {
-		case strings.HasPrefix(what, "writes into "+filepath.Join(scratch, areaName)), strings.HasPrefix(what, "writes into "+o.pool.temp.Path): // its own file
-		case strings.HasPrefix(what, "signals") && landlock < 6 && !strings.HasSuffix(what, fmt.Sprint(" ", pids[0])) && !strings.HasSuffix(what, fmt.Sprint(" ", pids[1])):
-		case strings.HasPrefix(what, "sees") && landlock < 2:
+		case strings.HasPrefix(action, "writes into "+filepath.Join(scratch, areaName)), strings.HasPrefix(action, "writes into "+o.pool.temp.Path): // its own file
+		case strings.HasPrefix(action, "signals") && landlock < 6 && !strings.HasSuffix(action, fmt.Sprint(" ", pids[0])) && !strings.HasSuffix(action, fmt.Sprint(" ", pids[1])):
+		case strings.HasPrefix(action, "sees") && landlock < 2:
 		default:
-			t.Errorf("an execution %s", what)
+			t.Errorf("an execution %s", action)
 		}
 	}
 	if landlock >= 6 {

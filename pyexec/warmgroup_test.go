@@ -25,11 +25,14 @@ def meet(place, count):
 		calls, processes int
 	}{{time.Hour, 24, initialProcesses}, {minSetup, 6, 6}} {
 		t.Run(c.setup.String(), func(t *testing.T) {
-			e := newEngine(t, func(c *Config) { c.Executor, c.Path, c.Modules, c.Keep = ahead, []string{dir}, []string{"m"}, 24 })
+			e := newEngine(t, func(c *Config) {
+				c.Executor, c.Path, c.Modules, c.Keep = modePreloaded, []string{dir}, []string{"m"}, 24
+			})
 			place := t.TempDir()
 			var calls []*testHost
 			for i := range c.calls {
-				// No call returns until the count is reached, so the setup time is not measured yet.
+				// No call returns until the count is reached, so the setup time is not measured
+				// yet.
 				calls = append(calls, e.start(Job{Module: "m", Target: "meet", Arguments: values(t, place, c.processes+1)}))
 				if i == 0 {
 					e.pool.mu.Lock()

@@ -44,7 +44,7 @@ func (p *Pool) Watch(ctx context.Context, onDiscovery func(Discovery)) {
 	scan := time.NewTicker(p.scanEvery)
 	defer scan.Stop()
 	events, errs := s.channels()
-	var since time.Time // time of the first pending change
+	var firstChangeAt time.Time // time of the first pending change
 	var refreshed []chan struct{}
 	disc := p.newDiscoverer(ctx)
 	defer func() { disc.stop() }()
@@ -69,11 +69,11 @@ func (p *Pool) Watch(ctx context.Context, onDiscovery func(Discovery)) {
 		case <-scan.C:
 			changed = s.scan()
 		case <-due.C:
-			since = time.Time{}
+			firstChangeAt = time.Time{}
 			disc.start()
 		case done := <-p.refreshes:
 			refreshed = append(refreshed, done)
-			since = time.Time{}
+			firstChangeAt = time.Time{}
 			due.Stop() // pending changes are imported now
 			disc.start()
 		case <-disc.restartDue():
@@ -93,10 +93,10 @@ func (p *Pool) Watch(ctx context.Context, onDiscovery func(Discovery)) {
 			}
 		}
 		if changed {
-			if since.IsZero() {
-				since = time.Now()
+			if firstChangeAt.IsZero() {
+				firstChangeAt = time.Now()
 			}
-			due.Reset(min(debounceDelay, max(0, maxDebounceDelay-time.Since(since))))
+			due.Reset(min(debounceDelay, max(0, maxDebounceDelay-time.Since(firstChangeAt))))
 		}
 	}
 }
@@ -126,7 +126,7 @@ type sources struct {
 	log             hclog.Logger
 	watched         map[string]bool
 	scanned         map[string]string // directory -> fingerprint
-	links           map[string]string // path with symbolic links -> directory; one may be switched to another release
+	links           map[string]string // path with symbolic links -> directory; a link may be switched to another release
 	warned          bool
 }
 
@@ -138,43 +138,43 @@ func (s *sources) channels() (chan fsnotify.Event, chan error) {
 }
 
 // add watches a directory. It may be called again for a known directory: one that was replaced
-// needs a new watch, and others are unaffected. If must is set and the directory does not exist
-// yet, it is polled for.
-func (s *sources) add(dir string, must bool) {
+// needs a new watch, and others are unaffected. If required is set and the directory does not exist
+// yet, add polls until it appears.
+func (s *sources) add(dir string, required bool) {
 	if resolved, err := filepath.EvalSymlinks(dir); err == nil && resolved != dir {
 		s.links[dir] = resolved
 		dir = resolved
 	}
 	if st, err := os.Stat(dir); err != nil || !st.IsDir() {
-		if must {
+		if required {
 			s.scanInstead(dir, "")
 		}
 		return
 	}
-	why := s.noWatcherReason
+	reason := s.noWatcherReason
 	if s.w != nil {
 		if err := s.w.Add(dir); err != nil {
-			why = err.Error()
+			reason = err.Error()
 		} else {
 			s.watched[dir] = true
 			delete(s.scanned, dir)
 		}
 	}
-	if kind := RemoteDisk(dir); why == "" && kind != "" {
-		why = kind + " does not report changes made by other machines"
+	if kind := RemoteDisk(dir); reason == "" && kind != "" {
+		reason = kind + " does not report changes made by other machines"
 	}
-	if why != "" {
-		s.scanInstead(dir, fmt.Sprintf("%s: %s", dir, why))
+	if reason != "" {
+		s.scanInstead(dir, fmt.Sprintf("%s: %s", dir, reason))
 	}
 }
 
-func (s *sources) scanInstead(dir, why string) {
+func (s *sources) scanInstead(dir, reason string) {
 	if _, known := s.scanned[dir]; !known {
 		s.scanned[dir] = dirFingerprint(dir)
 	}
-	if why != "" && !s.warned {
+	if reason != "" && !s.warned {
 		s.warned = true
-		s.log.Warn("polling source files once a second: change notifications are unavailable", "reason", why)
+		s.log.Warn("polling source files once a second: change notifications are unavailable", "reason", reason)
 	}
 }
 
@@ -182,16 +182,16 @@ func (s *sources) scanInstead(dir, why string) {
 // directories are scanned too.
 func (s *sources) scan() bool {
 	changed := false
-	for link, before := range s.links {
-		if now, _ := filepath.EvalSymlinks(link); now != before { // "" while the link is dangling
+	for link, prev := range s.links {
+		if current, _ := filepath.EvalSymlinks(link); current != prev { // "" while the link is dangling
 			changed = true
-			s.links[link] = now
+			s.links[link] = current
 		}
 	}
-	for dir, before := range s.scanned {
-		if now := dirFingerprint(dir); now != before {
+	for dir, prev := range s.scanned {
+		if current := dirFingerprint(dir); current != prev {
 			changed = true
-			s.scanned[dir] = now
+			s.scanned[dir] = current
 			entries, _ := os.ReadDir(dir)
 			for _, e := range entries {
 				if e.IsDir() && e.Name() != "__pycache__" && !strings.HasPrefix(e.Name(), ".") {

@@ -25,7 +25,7 @@ var watchers = map[string]func() (*fsnotify.Watcher, error){
 	},
 }
 
-func constant(n string) string {
+func constantModule(n string) string {
 	return "from coflux import task\n\n@task()\ndef answer():\n    return " + n + "\n"
 }
 
@@ -38,9 +38,9 @@ func TestWaysToSave(t *testing.T) {
 				slow(t)
 			}
 			t.Parallel()
-			r := newWatching(t, watcher, []string{"m", "p"}, map[string]string{"m.py": constant("0"), "p/__init__.py": ""})
+			r := newWatching(t, watcher, []string{"m", "p"}, map[string]string{"m.py": constantModule("0"), "p/__init__.py": ""})
 			file := filepath.Join(r.dir, "m.py")
-			do := func(errs ...error) {
+			check := func(errs ...error) {
 				t.Helper()
 				if err := errors.Join(errs...); err != nil {
 					t.Fatal(err)
@@ -49,42 +49,42 @@ func TestWaysToSave(t *testing.T) {
 			inPlace := func(text string) error { return os.WriteFile(file, []byte(text), 0o644) }
 			for n, save := range map[string]func(text string){
 				"1": func(text string) { write(t, file, text) }, // a new file renamed over the old one
-				"2": func(text string) { do(inPlace(text)) },
-				"3": func(text string) { do(os.Rename(file, file+"~"), inPlace(text)) }, // the old one kept as a copy
-				"4": func(text string) { do(os.Remove(file), inPlace(text)) },
-				"5": func(text string) { // in two steps, of which the first leaves half a line
+				"2": func(text string) { check(inPlace(text)) },
+				"3": func(text string) { check(os.Rename(file, file+"~"), inPlace(text)) }, // the old file kept as a backup
+				"4": func(text string) { check(os.Remove(file), inPlace(text)) },
+				"5": func(text string) { // in two writes; the first ends in the middle of a line
 					f, err := os.OpenFile(file, os.O_WRONLY|os.O_TRUNC, 0o644)
-					do(err)
+					check(err)
 					_, err = f.WriteString(text[:20])
-					do(err, f.Sync())
+					check(err, f.Sync())
 					_, err = f.WriteString(text[20:])
-					do(err, f.Close())
+					check(err, f.Close())
 				},
 			} {
-				save(constant(n))
-				r.serves("m", "answer", n)
+				save(constantModule(n))
+				r.waitServes("m", "answer", n)
 			}
 			// A subpackage is added and then removed.
 			write(t, filepath.Join(r.dir, "p/sub/deep/__init__.py"), "")
-			write(t, filepath.Join(r.dir, "p/sub/deep/late.py"), constant("6"))
+			write(t, filepath.Join(r.dir, "p/sub/deep/late.py"), constantModule("6"))
 			write(t, filepath.Join(r.dir, "p/sub/__init__.py"), "")
-			r.serves("p.sub.deep.late", "answer", "6")
-			write(t, filepath.Join(r.dir, "p/sub/deep/late.py"), constant("7"))
-			r.serves("p.sub.deep.late", "answer", "7")
-			do(os.RemoveAll(filepath.Join(r.dir, "p/sub")))
+			r.waitServes("p.sub.deep.late", "answer", "6")
+			write(t, filepath.Join(r.dir, "p/sub/deep/late.py"), constantModule("7"))
+			r.waitServes("p.sub.deep.late", "answer", "7")
+			check(os.RemoveAll(filepath.Join(r.dir, "p/sub")))
 			r.until("nothing in p", func(d Discovery) bool { return d.Modules[1].Error == "" && len(d.Modules[1].Targets) == 0 })
 			// The whole directory is replaced in one step.
-			do(os.Rename(r.dir, r.dir+".old"), os.Mkdir(r.dir, 0o755))
+			check(os.Rename(r.dir, r.dir+".old"), os.Mkdir(r.dir, 0o755))
 			r.until("nothing", func(d Discovery) bool { return strings.Contains(d.Modules[0].Error, "last good code") })
-			write(t, file, constant("8"))
+			write(t, file, constantModule("8"))
 			write(t, filepath.Join(r.dir, "p/__init__.py"), "")
-			r.serves("m", "answer", "8")
+			r.waitServes("m", "answer", "8")
 		})
 	}
 }
 
-// serves waits until a target is offered that returns want.
-func (r *reloading) serves(module, target, want string) {
+// waitServes waits until a target is served and returns want.
+func (r *reloadingEngine) waitServes(module, target, want string) {
 	r.t.Helper()
 	got := ""
 	r.until(module+"/"+target+" = "+want, func(d Discovery) bool {
@@ -156,11 +156,11 @@ def versions(file):
     return [helper.N, late.N, tools.deep.N, plain.late.N, os.path.basename(os.path.dirname(__file__))]
 `
 	release := func(n string) {
-		to := filepath.Join(dir, n)
+		releaseDir := filepath.Join(dir, n)
 		for _, name := range []string{"helper", "late", "tools/__init__", "tools/deep", "plain/late"} {
-			write(t, filepath.Join(to, name+".py"), "N = "+n+"\n")
+			write(t, filepath.Join(releaseDir, name+".py"), "N = "+n+"\n")
 		}
-		write(t, filepath.Join(to, "flow.py"), flow)
+		write(t, filepath.Join(releaseDir, "flow.py"), flow)
 		if err := os.Symlink(n, link+".new"); err != nil {
 			t.Fatal(err)
 		}
@@ -170,7 +170,7 @@ def versions(file):
 	}
 	release("41")
 	e := newEngine(t, func(c *Config) { setMode(c); c.Path, c.Modules = []string{link}, []string{"flow"} })
-	r := &reloading{t: t, dir: dir, seen: make(chan Discovery, 64), engine: e}
+	r := &reloadingEngine{t: t, dir: dir, discoveries: make(chan Discovery, 64), engine: e}
 	r.watch()
 	r.until("the first discovery", func(d Discovery) bool { return len(d.Importing) == 0 })
 	waiting := e.start(Job{Module: "flow", Target: "versions", Arguments: values(t, filepath.Join(dir, "go"))})

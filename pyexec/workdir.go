@@ -46,8 +46,9 @@ func (w *workDirs) take(name string) (workDir, error) {
 		if !ok {
 			break
 		}
-		// It was empty when it was returned, and any later modification has changed its state.
-		if now, err := stateOf(d.path); err == nil && now == d.initial {
+		// The directory was empty when it was returned to the pool, and any later modification
+		// would have changed its state.
+		if current, err := stateOf(d.path); err == nil && current == d.initial {
 			return d, nil
 		}
 		confine.RemoveTree(d.path)
@@ -107,21 +108,21 @@ func (w *workDirs) drop() {
 const kernelTick = 50 * time.Millisecond
 
 // cleanSince is like clean, for a directory that was empty at the given time. It is three times as
-// fast if that time was well after the directory was created, because any later modification has
-// changed its timestamps.
-func (d workDir) cleanSince(then time.Time) bool {
-	if then.UnixNano()-d.initial.ctim.Nano() < int64(kernelTick) {
+// fast if that time was well after the directory was created, because any later modification would
+// have changed its timestamps.
+func (d workDir) cleanSince(emptyAt time.Time) bool {
+	if emptyAt.UnixNano()-d.initial.ctim.Nano() < int64(kernelTick) {
 		return d.clean()
 	}
-	now, err := stateOf(d.path)
-	return err == nil && now == d.initial
+	current, err := stateOf(d.path)
+	return err == nil && current == d.initial
 }
 
 // clean reports whether the directory was never modified. File timestamps have a granularity of
 // some milliseconds, so an unchanged state alone does not prove that it is empty.
 func (d workDir) clean() bool {
-	now, err := stateOf(d.path)
-	return err == nil && now == d.initial && confine.AsOwner(d.path, func() error { return checkEmpty(d.path) }) == nil
+	current, err := stateOf(d.path)
+	return err == nil && current == d.initial && confine.AsOwner(d.path, func() error { return checkEmpty(d.path) }) == nil
 }
 
 // checkEmpty returns an error unless a directory is known to be empty. It takes three system calls;

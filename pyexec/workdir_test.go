@@ -16,22 +16,22 @@ func TestWorkingDirectories(t *testing.T) { forEachMode(t, workingDirectories) }
 func workingDirectories(t *testing.T, setMode func(*Config)) {
 	e := newEngine(t, func(c *Config) { setMode(c); c.Warm = 1 })
 	used := map[string]bool{}
-	where := func() string {
+	workingDir := func() string {
 		t.Helper()
 		var got []any
 		h := e.run("where")
 		if err := json.Unmarshal(h.value, &got); err != nil {
 			t.Fatal(h.summary())
 		}
-		if left := got[1].([]any); len(left) > 0 {
-			t.Errorf("found %v", left)
+		if leftovers := got[1].([]any); len(leftovers) > 0 {
+			t.Errorf("found %v", leftovers)
 		}
 		path := got[0].(string)
 		used[path] = true
 		return path
 	}
 	for range 20 {
-		where()
+		workingDir()
 	}
 	if len(used) > 4 {
 		t.Errorf("%d directories for 20 executions that did nothing to them", len(used))
@@ -42,22 +42,22 @@ func workingDirectories(t *testing.T, setMode func(*Config)) {
 	if e.pool.cfg.Executor == "spawn" && os.Getenv("COFLUX_SLOW") == "" {
 		changes = []string{"nested", "come and gone"} // each takes five processes; the executor mode does not affect directories
 	}
-	for _, how := range changes {
-		h := e.run("mess", how)
-		var messed string
-		if err := json.Unmarshal(h.value, &messed); err != nil {
-			if how == "attribute" {
-				continue // the file system has none
+	for _, change := range changes {
+		h := e.run("mess", change)
+		var dirtyDir string
+		if err := json.Unmarshal(h.value, &dirtyDir); err != nil {
+			if change == "attribute" {
+				continue // the file system does not support attributes
 			}
 			t.Fatal(h.summary())
 		}
 		for range 4 {
-			if path := where(); path == messed {
-				t.Errorf("%s: %s was reused", how, path)
+			if path := workingDir(); path == dirtyDir {
+				t.Errorf("%s: %s was reused", change, path)
 			}
 		}
-		if !removed(messed) {
-			t.Errorf("%s: %s was not removed", how, messed)
+		if !waitRemoved(dirtyDir) {
+			t.Errorf("%s: %s was not removed", change, dirtyDir)
 		}
 	}
 	if st, err := os.Stat("/tmp"); err != nil || !st.IsDir() {
@@ -69,19 +69,19 @@ func workingDirectories(t *testing.T, setMode func(*Config)) {
 // (newEngine checks that).
 func TestWorkingDirectoriesAfterCrash(t *testing.T) {
 	t.Parallel()
-	var left string
+	var stale string
 	newEngine(t, func(c *Config) {
-		left = filepath.Join(c.Scratch, "x7")
-		write(t, filepath.Join(left, "secret"), "")
-		write(t, left+"-values/coflux_1_1.json", "1")
-		os.Chmod(left, 0)
+		stale = filepath.Join(c.Scratch, "x7")
+		write(t, filepath.Join(stale, "secret"), "")
+		write(t, stale+"-values/coflux_1_1.json", "1")
+		os.Chmod(stale, 0)
 	})
-	if found, _ := filepath.Glob(left + "*"); len(found) > 0 {
+	if found, _ := filepath.Glob(stale + "*"); len(found) > 0 {
 		t.Errorf("left: %v", found)
 	}
 }
 
-// A directory is not reused if something is still working in it when it is needed.
+// A directory is not reused if something has written to it since it was released.
 func TestWorkingDirectoryIsRecheckedBeforeReuse(t *testing.T) {
 	t.Parallel()
 	w := workDirs{root: t.TempDir()}
@@ -115,9 +115,9 @@ func TestWorkingDirectoryIsRecheckedBeforeReuse(t *testing.T) {
 	}
 }
 
-// removed waits until a file is gone. The files of an execution are removed asynchronously after it
-// ends.
-func removed(path string) bool {
+// waitRemoved waits until a file has been removed. The files of an execution are removed
+// asynchronously after it ends.
+func waitRemoved(path string) bool {
 	for end := time.Now().Add(10 * time.Second); time.Now().Before(end); time.Sleep(time.Millisecond) {
 		if _, err := os.Lstat(path); err != nil {
 			return true
@@ -139,19 +139,19 @@ func temporaryFiles(t *testing.T, setMode func(*Config)) {
 		}
 		c.Scratch = long
 	})
-	for _, how := range []string{"python", "shell", "socket"} {
-		var made []string
-		h := e.run("temporary", how)
-		if err := json.Unmarshal(h.value, &made); err != nil || len(made) == 0 {
-			t.Fatalf("%s: %s", how, h.summary())
+	for _, method := range []string{"python", "shell", "socket"} {
+		var created []string
+		h := e.run("temporary", method)
+		if err := json.Unmarshal(h.value, &created); err != nil || len(created) == 0 {
+			t.Fatalf("%s: %s", method, h.summary())
 		}
-		for _, path := range made {
-			if !strings.HasPrefix(path, e.pool.temp.Path+"/") || !removed(path) {
-				t.Errorf("%s: %s was left behind", how, path)
+		for _, path := range created {
+			if !strings.HasPrefix(path, e.pool.temp.Path+"/") || !waitRemoved(path) {
+				t.Errorf("%s: %s was left behind", method, path)
 			}
 		}
 		if len(h.logs) > 0 {
-			t.Errorf("%s: %q", how, h.logs)
+			t.Errorf("%s: %q", method, h.logs)
 		}
 	}
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// The roles. Each is also the name of the permission that it adds to the others, which is what a
-// request requires.
+// Roles. Each role's name is also the name of the permission that the role adds. A request requires
+// one of these permissions.
 const (
 	// RoleRead allows reading everything.
 	RoleRead = "read"
@@ -58,7 +58,7 @@ type Principal struct {
 	// Name is the display name: the name of the token or, for example, "anonymous".
 	Name string `codec:"n,omitempty"`
 	Role string `codec:"r"`
-	// Project is the project that it is confined to, or "" for none.
+	// Project is the project that the principal is restricted to, or "" if it is not restricted.
 	Project string `codec:"p,omitempty"`
 	// Workspaces are patterns: * for all, NAME for one, and PREFIX/* for those below a prefix.
 	Workspaces []string `codec:"w"`
@@ -97,8 +97,8 @@ func (p Principal) Label() string {
 // userCreatorPrefix is the prefix of the Creator of users authenticated by an issuer.
 const userCreatorPrefix = "user:"
 
-// Creator returns what rows store about their creator: the ID of a token, or the user. It is "" for
-// principals that need no token.
+// Creator returns the value that rows store as their creator: the ID of a token, or the user. It is
+// "" for principals that need no token.
 func (p Principal) Creator() string {
 	if p.User != "" {
 		return userCreatorPrefix + p.User
@@ -111,8 +111,10 @@ func UserOf(creator string) (user string, ok bool) {
 	return strings.CutPrefix(creator, userCreatorPrefix)
 }
 
-// Allows reports whether the principal's role has the permission need.
-func (p Principal) Allows(need string) bool { return slices.Contains(permissionsOf(p.Role), need) }
+// Allows reports whether the principal's role has the given permission.
+func (p Principal) Allows(permission string) bool {
+	return slices.Contains(permissionsOf(p.Role), permission)
+}
 
 // CanAccess reports whether the principal has access to a workspace of a project.
 func (p Principal) CanAccess(project, workspace string) bool {
@@ -127,8 +129,8 @@ func (p Principal) CanAccessAll(project string) bool {
 
 func (p Principal) inProject(project string) bool { return p.Project == "" || p.Project == project }
 
-// covers reports whether a pattern matches a name, or everything that another pattern matches. It
-// compares whole segments.
+// covers reports whether pattern matches name. If name is itself a pattern, covers reports whether
+// pattern matches everything that name does. It compares whole segments.
 func covers(pattern, name string) bool {
 	prefix, ok := strings.CutSuffix(pattern, "*")
 	return pattern == name || pattern == AllWorkspaces || ok && strings.HasPrefix(name, prefix)
@@ -139,9 +141,9 @@ func validPattern(pattern string) bool {
 	return pattern == AllWorkspaces || ValidWorkspace(strings.TrimSuffix(pattern, "/*"))
 }
 
-// CheckRole returns an error if the principal's role lacks the permission need.
-func (p Principal) CheckRole(need string) error {
-	if p.Allows(need) {
+// CheckRole returns an error if the principal's role lacks the given permission.
+func (p Principal) CheckRole(permission string) error {
+	if p.Allows(permission) {
 		return nil
 	}
 	if p.DeskOnly() {
@@ -149,22 +151,22 @@ func (p Principal) CheckRole(need string) error {
 		e.Hint, e.Details = "open /do/ in a browser", map[string]string{"role": RoleDesk}
 		return e
 	}
-	if need == RoleDesk {
-		need = RoleSubmit // which needs no group
+	if permission == RoleDesk {
+		permission = RoleSubmit // unlike the desk role, it needs no group
 	}
-	e := refuse(CodeForbidden, "this requires the %s role, but %s has the %s role", need, p, p.Role)
-	e.Hint = "ask a mesh administrator for a token with that role: coflux tokens create --role " + need
+	e := refuse(CodeForbidden, "this requires the %s role, but %s has the %s role", permission, p, p.Role)
+	e.Hint = "ask a mesh administrator for a token with that role: coflux tokens create --role " + permission
 	return e
 }
 
-// OutOfScope returns the error for a request outside the principal's workspaces. where describes
+// OutOfScope returns the error for a request outside the principal's workspaces. target describes
 // what was requested.
-func (p Principal) OutOfScope(where string) error {
-	only := strings.Join(p.Workspaces, ", ")
+func (p Principal) OutOfScope(target string) error {
+	allowed := strings.Join(p.Workspaces, ", ")
 	if p.Project != "" {
-		only += " in project " + p.Project
+		allowed += " in project " + p.Project
 	}
-	e := refuse(CodeForbidden, "%s is limited to workspaces %s and has no access to %s", p, only, where)
+	e := refuse(CodeForbidden, "%s is limited to workspaces %s and has no access to %s", p, allowed, target)
 	e.Hint = "ask a mesh administrator for a token that includes it"
 	return e
 }

@@ -53,22 +53,22 @@ func (r *EvaluateAlerts) decide(d *decision) (Answer, error) {
 	return Answer{}, d.createDeskMails()
 }
 
-// evaluateAlert creates a notification if a rule has something to report. If ending is set, runs
-// are about to leave the tables, so it cannot wait for more events.
-func (d *decision) evaluateAlert(old *state.Alert, req *EvaluateAlerts, ending bool) error {
+// evaluateAlert creates a notification if a rule has something to report. If flush is set, runs are
+// about to be removed from the tables, so the rule cannot wait for more events.
+func (d *decision) evaluateAlert(old *state.Alert, req *EvaluateAlerts, flush bool) error {
 	w := &alertEvaluator{decision: d, Alert: *old, reported: map[string]bool{}, reportedByKind: map[string]int{}, req: req}
 	for _, condition := range old.Reported {
 		w.addCondition(condition)
 	}
-	w.collectEvents(!ending)
-	if w.wants(AlertAlive) && !ending {
+	w.collectEvents(!flush)
+	if w.wants(AlertAlive) && !flush {
 		w.addHeartbeat(old)
 	}
-	if len(w.events) > 0 && !ending && (!w.urgent && d.now-w.firstEventAt() < alertBatchWindow || d.notifiedRecently(old)) {
+	if len(w.events) > 0 && !flush && (!w.urgent && d.now-w.firstEventAt() < alertBatchWindow || d.notifiedRecently(old)) {
 		return nil // the next evaluation finds the same events
 	}
 	w.Reported = slices.Sorted(maps.Keys(w.reported))
-	if w.Seen = d.now; len(w.events) == 0 && w.ended < maxRescannedRuns && slices.Equal(w.Reported, old.Reported) {
+	if w.Seen = d.now; len(w.events) == 0 && w.scannedRuns < maxRescannedRuns && slices.Equal(w.Reported, old.Reported) {
 		return nil // nothing is written
 	}
 	d.Put(&w.Alert)
@@ -95,16 +95,16 @@ func (w *alertEvaluator) addHeartbeat(old *state.Alert) {
 // notifiedRecently reports whether a rule must wait before its next notification, so that a growing
 // problem produces a few messages rather than one per evaluation.
 func (d *decision) notifiedRecently(a *state.Alert) bool {
-	last, pause := a.SentAt, int64(alertBatchWindow)
+	last, interval := a.SentAt, int64(alertBatchWindow)
 	for n := range d.Notifications() {
 		if n.Workspace == a.Workspace && n.Alert == a.Name {
 			last = max(last, n.CreatedAt)
 		}
 	}
 	if a.LastError != "" {
-		pause = unreachableAlertInterval
+		interval = unreachableAlertInterval
 	}
-	return d.now-last < pause
+	return d.now-last < interval
 }
 
 // alertEvaluator finds the events that one rule has to report.
@@ -116,7 +116,7 @@ type alertEvaluator struct {
 	req            *EvaluateAlerts
 	events         []AlertEvent
 	urgent         bool // a condition has already persisted for a while
-	ended          int  // number of finished runs scanned
+	scannedRuns    int  // number of finished runs scanned
 }
 
 // addCondition records that a condition is active. It returns false if that is already recorded, or
@@ -154,7 +154,7 @@ func (w *alertEvaluator) covers(workspace, module, target string) bool {
 	return (w.Workspace == "" || w.Workspace == workspace) && (w.Workflow == "" || w.Workflow == module+"/"+target)
 }
 
-func (w *alertEvaluator) collectEvents(conditions bool) {
+func (w *alertEvaluator) collectEvents(includeConditions bool) {
 	if w.wants(AlertFailed) || w.wants(AlertRecovered) {
 		w.scanEndedRuns()
 	}
@@ -162,30 +162,30 @@ func (w *alertEvaluator) collectEvents(conditions bool) {
 		w.scanSchedules()
 		w.refusedDeliveries()
 	}
-	if !conditions {
+	if !includeConditions {
 		return
 	}
 	active := map[string]AlertEvent{}
-	w.openRoots(active)
-	for _, find := range []struct {
+	w.findLateRuns(active)
+	for _, finder := range []struct {
 		kind string
 		find func(since int64, found map[string]AlertEvent)
 	}{
 		{AlertMissed, w.pausedSchedules}, {AlertMissed, w.strandedSchedules}, {AlertMissed, w.failingTriggers}, {AlertMissed, w.overdueTriggers},
-		{AlertQuestion, w.questions}, {AlertNode, w.unreachableNodes}, {AlertNode, w.faults}, {AlertDisk, w.fullDisks},
+		{AlertQuestion, w.unansweredQuestions}, {AlertNode, w.unreachableNodes}, {AlertNode, w.faults}, {AlertDisk, w.fullDisks},
 	} {
-		if w.wants(find.kind) {
-			find.find(w.now-cmp.Or(w.After, AlertKinds[find.kind]), active)
+		if w.wants(finder.kind) {
+			finder.find(w.now-cmp.Or(w.After, AlertKinds[finder.kind]), active)
 		}
 	}
 	for condition := range w.reported {
 		_, isActive := active[condition]
 		if strings.HasPrefix(condition, failingPrefix) {
-			isActive = !w.isOfDeletedSchedule(condition)
+			isActive = !w.belongsToDeletedSchedule(condition)
 		}
 		if !isActive {
 			w.clearCondition(condition)
-			w.reportNodeBack(condition)
+			w.reportNodeRecovery(condition)
 		}
 	}
 	for _, condition := range slices.Sorted(maps.Keys(active)) {
@@ -196,8 +196,8 @@ func (w *alertEvaluator) collectEvents(conditions bool) {
 	}
 }
 
-// failingPrefix is the prefix of the condition that the last run of a schedule, or the last
-// unscheduled run, has failed. It is followed by the workspace, the workflow and the name of the
+// failingPrefix is the prefix of the condition that records that the last run of a schedule, or the
+// last unscheduled run, failed. It is followed by the workspace, the workflow and the name of the
 // schedule. Many schedules may run the same workflow, as all jobs of a crontab do.
 const failingPrefix = "failing "
 
@@ -228,21 +228,21 @@ func (w *alertEvaluator) hasOtherBackfillFailures(e *state.Execution, schedule s
 	return s != nil && s.Plan.Each != nil && (len(s.Failed)+len(s.Waiting) > 0 || slices.ContainsFunc(s.Runs, func(run string) bool { return run != e.Run }))
 }
 
-// isOfDeletedSchedule reports whether a condition concerns a deleted schedule, which cannot
+// belongsToDeletedSchedule reports whether a condition belongs to a deleted schedule, which cannot
 // recover.
-func (w *alertEvaluator) isOfDeletedSchedule(condition string) bool {
+func (w *alertEvaluator) belongsToDeletedSchedule(condition string) bool {
 	parts := strings.SplitN(condition, " ", 4)
 	return len(parts) == 4 && parts[3] != "" && w.Schedule(parts[1], parts[3]) == nil
 }
 
 // scanEndedRuns scans the runs that have ended since the last evaluation. Runs that ended in the
-// current millisecond are left for the next one, because more may follow.
+// current millisecond are left for the next evaluation, because more may follow.
 func (w *alertEvaluator) scanEndedRuns() {
 	for e := range w.EndedRootsSince(w.Seen) {
 		if e.CompletedAt >= w.now {
 			return
 		}
-		w.ended++
+		w.scannedRuns++
 		if e.Result.Retry > 0 || !w.covers(e.Workspace, e.Module, e.Target) {
 			continue
 		}
@@ -288,15 +288,15 @@ func (w *alertEvaluator) scanSchedules() {
 }
 
 // pausedSchedules finds the schedules that the scheduler has paused because their runs cannot be
-// started, and those that their calendar blocks.
+// started, and the schedules that are blocked by their calendar.
 func (w *alertEvaluator) pausedSchedules(_ int64, found map[string]AlertEvent) {
 	for s := range w.AllSchedules() {
 		if s.Reason != "" && !s.Removed && w.covers(s.Workspace, s.Plan.Module, s.Plan.Target) {
 			found["paused "+s.Workspace+" "+s.Name] = AlertEvent{Kind: AlertMissed, At: w.now, Workspace: w.workspaceName(s.Workspace),
 				Workflow: s.Plan.Module + "/" + s.Plan.Target, Schedule: s.Name, Text: truncateLine("schedule " + s.Name + " is paused: " + s.Reason)}
-		} else if why := Blocked(&w.View, s); why != "" && s.Active() && !w.archived(s.Workspace) && w.covers(s.Workspace, s.Plan.Module, s.Plan.Target) {
+		} else if reason := Blocked(&w.View, s); reason != "" && s.Active() && !w.archived(s.Workspace) && w.covers(s.Workspace, s.Plan.Module, s.Plan.Target) {
 			found["blocked "+s.Workspace+" "+s.Name] = AlertEvent{Kind: AlertMissed, At: w.now, Workspace: w.workspaceName(s.Workspace),
-				Workflow: s.Plan.Module + "/" + s.Plan.Target, Schedule: s.Name, Text: truncateLine("schedule " + s.Name + " cannot start: " + why)}
+				Workflow: s.Plan.Module + "/" + s.Plan.Target, Schedule: s.Name, Text: truncateLine("schedule " + s.Name + " cannot start: " + reason)}
 		}
 	}
 }
@@ -337,21 +337,21 @@ func truncateLine(text string) string {
 	return text
 }
 
-// openRoots finds the runs that have not started or not finished in time.
-func (w *alertEvaluator) openRoots(found map[string]AlertEvent) {
+// findLateRuns finds the runs that have not started or not finished in time.
+func (w *alertEvaluator) findLateRuns(found map[string]AlertEvent) {
 	if !w.wants(AlertNotStarted) && !w.wants(AlertNotFinished) {
 		return
 	}
-	known := map[state.Class]runAlertTimeouts{}
+	timeoutsByClass := map[state.Class]runAlertTimeouts{}
 	for e := range w.Open() {
 		if e.Step != 1 || !w.covers(e.Workspace, e.Module, e.Target) {
 			continue
 		}
 		class := e.Class().Untagged()
-		limits, ok := known[class]
+		limits, ok := timeoutsByClass[class]
 		if !ok {
 			limits = w.timeoutsFor(e)
-			known[class] = limits
+			timeoutsByClass[class] = limits
 		}
 		if limits == (runAlertTimeouts{}) {
 			continue // so a backlog of runs without a time limit costs next to nothing
@@ -383,20 +383,20 @@ func (w *alertEvaluator) openRoots(found map[string]AlertEvent) {
 type runAlertTimeouts struct{ start, finish int64 }
 
 func (w *alertEvaluator) timeoutsFor(e *state.Execution) runAlertTimeouts {
-	p := runAlertTimeouts{w.After, w.After}
-	if f := w.decision.Workflow(e.Workspace, e.Module, e.Target); f != nil && f.Watch != nil && w.After == 0 {
-		p = runAlertTimeouts{f.Watch.LateAfter, f.Watch.Deadline}
+	timeouts := runAlertTimeouts{w.After, w.After}
+	if workflow := w.decision.Workflow(e.Workspace, e.Module, e.Target); workflow != nil && workflow.Watch != nil && w.After == 0 {
+		timeouts = runAlertTimeouts{workflow.Watch.LateAfter, workflow.Watch.Deadline}
 	}
 	if !w.wants(AlertNotStarted) {
-		p.start = 0
+		timeouts.start = 0
 	}
 	if !w.wants(AlertNotFinished) {
-		p.finish = 0
+		timeouts.finish = 0
 	}
-	return p
+	return timeouts
 }
 
-func (w *alertEvaluator) questions(since int64, found map[string]AlertEvent) {
+func (w *alertEvaluator) unansweredQuestions(since int64, found map[string]AlertEvent) {
 	for in := range w.AllOpenInputs() {
 		run := w.Run(in.Run)
 		if in.CreatedAt > since || run == nil || !w.covers(in.Workspace, run.Module, run.Target) || !Awaited(&w.View, in.ID()) {
@@ -408,7 +408,7 @@ func (w *alertEvaluator) questions(since int64, found map[string]AlertEvent) {
 }
 
 // strandedGracePeriod is how long, in milliseconds, a scheduled run may wait for a suitable node
-// before alerts report it, since one may be starting.
+// before alerts report it, since such a node may be starting.
 const strandedGracePeriod = 5 * 60_000
 
 // strandedSchedules finds the schedules whose latest run is waiting for something that no node has.
@@ -424,7 +424,7 @@ func (w *alertEvaluator) strandedSchedules(since int64, found map[string]AlertEv
 		}
 		reason := unmet(&w.View, waiting.Class())
 		if reason == "" {
-			continue // no node serves it at all: they are probably restarting
+			continue // no node serves it at all, so the nodes are probably restarting
 		}
 		event := w.event(AlertMissed, waiting)
 		event.At, event.Workflow, event.Schedule = waitingSince(waiting), s.Plan.Module+"/"+s.Plan.Target, s.Name
@@ -437,20 +437,20 @@ func (w *alertEvaluator) unreachableNodes(since int64, found map[string]AlertEve
 	for m := range w.Members() {
 		// By the time the leader records that a node is away, it has already been silent for a
 		// minute.
-		if silent := m.AwaySince - AwayAfter; !m.Removed && m.AwaySince > 0 && silent <= since {
-			found[AlertNode+" "+m.ID] = AlertEvent{Kind: AlertNode, At: silent, Node: m.Name,
+		if silentSince := m.AwaySince - AwayAfter; !m.Removed && m.AwaySince > 0 && silentSince <= since {
+			found[AlertNode+" "+m.ID] = AlertEvent{Kind: AlertNode, At: silentSince, Node: m.Name,
 				Text: "no node can reach it: restart it, or check its network"}
 		}
 	}
 }
 
-// reportNodeBack adds an event if a node that the rule reported as unreachable is reachable again.
-// Full disks and faults have no such event, because the leader gets them from the nodes and may
-// just not have received them yet. An older node, which may be the next leader, has no message for
-// the event.
-func (w *alertEvaluator) reportNodeBack(condition string) {
-	id, silent := strings.CutPrefix(condition, AlertNode+" ")
-	if m := w.Member(id); silent && m != nil && !m.Removed && m.AwaySince == 0 && len(outdatedNodes(&w.View, backAlerts.Schema)) == 0 {
+// reportNodeRecovery adds an event if a node that the rule reported as unreachable is reachable
+// again. Full disks and faults have no such event, because the leader gets them from the nodes and
+// may simply not have received them yet. A node running an older version, which may become the next
+// leader, has no message text for this event.
+func (w *alertEvaluator) reportNodeRecovery(condition string) {
+	id, isNodeCondition := strings.CutPrefix(condition, AlertNode+" ")
+	if m := w.Member(id); isNodeCondition && m != nil && !m.Removed && m.AwaySince == 0 && len(outdatedNodes(&w.View, nodeRecoveryAlertFormat.Schema)) == 0 {
 		w.urgent = true
 		w.events = append(w.events, AlertEvent{Kind: AlertBack, At: w.now, Node: m.Name})
 	}

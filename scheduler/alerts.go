@@ -15,19 +15,19 @@ const (
 	AlertFailed      = "failed"       // a run has failed permanently, after its retries
 	AlertRecovered   = "recovered"    // a run succeeded after a failed one of its schedule or, if unscheduled, its workflow
 	AlertMissed      = "missed"       // a schedule started no run at a due time, and will not catch up
-	AlertTrigger     = "trigger"      // a trigger cannot poll; rules name it as "missed"
+	AlertTrigger     = "trigger"      // a trigger cannot poll; rules select it with "missed"
 	AlertNotStarted  = "not-started"  // a run has not started in time
 	AlertNotFinished = "not-finished" // a run has not finished in time
 	AlertQuestion    = "question"     // a question has been unanswered for too long
 	AlertNode        = "node"         // a node has been unreachable from all others for too long
 	AlertBack        = "back"         // a node that an alert reported is reachable again
-	AlertFault       = "fault"        // a node or its network has a fault; rules name it as "node"
+	AlertFault       = "fault"        // a node or its network has a fault; rules select it with "node"
 	AlertDisk        = "disk"         // the disk of a node is full
 	AlertAlive       = "alive"        // a periodic heartbeat: the mesh is working
 	AlertTest        = "test"         // a user is testing the alert
 )
 
-// AlertKinds maps the kinds that a rule may name to how long each must last by default, in
+// AlertKinds maps each kind that a rule may select to its default minimum duration, in
 // milliseconds. Kinds without a default are reported immediately, or after the time that the
 // workflow's code specifies (state.Watched).
 var AlertKinds = map[string]int64{
@@ -53,7 +53,7 @@ type PutAlert struct {
 var alertName = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_.-]{0,99}$`)
 
 func (r *PutAlert) decide(d *decision) (Answer, error) {
-	if known, err := d.previousAnswer(r.RequestID); known != "" || err != nil {
+	if previous, err := d.previousAnswer(r.RequestID); previous != "" || err != nil {
 		return Answer{}, err
 	}
 	if r.Workspace != "" {
@@ -65,7 +65,7 @@ func (r *PutAlert) decide(d *decision) (Answer, error) {
 		return Answer{}, err
 	}
 	if slices.Contains(r.On, AlertAlive) {
-		if err := d.allow(aliveAlerts); err != nil {
+		if err := d.allow(aliveAlertFormat); err != nil {
 			return Answer{}, err
 		}
 	}
@@ -107,7 +107,7 @@ type DeleteAlert struct {
 func (r *DeleteAlert) decide(d *decision) (Answer, error) {
 	old := d.Alert(r.Workspace, r.Name)
 	if old == nil {
-		return Answer{}, noAlert(r.Name)
+		return Answer{}, alertNotFound(r.Name)
 	}
 	if old.Calls != "" {
 		return Answer{}, &Error{Code: CodeBadRequest, Message: "this alert is defined by on_failure in the code of " + old.Workflow, Hint: "remove it there"}
@@ -155,7 +155,7 @@ func (d *decision) declareAlerts(workspace string, m ModuleManifest) {
 	}
 }
 
-func noAlert(name string) *Error {
+func alertNotFound(name string) *Error {
 	return &Error{Code: CodeNotFound, Message: "there is no alert " + name, Hint: "'coflux alerts list' shows the existing alerts"}
 }
 
@@ -167,7 +167,7 @@ type TestAlert struct {
 func (r *TestAlert) decide(d *decision) (Answer, error) {
 	a := d.Alert(r.Workspace, r.Name)
 	if a == nil {
-		return Answer{}, noAlert(r.Name)
+		return Answer{}, alertNotFound(r.Name)
 	}
 	id, err := d.putNotification(a, []AlertEvent{{Kind: AlertTest, At: d.now, Text: "this is a test"}})
 	return Answer{Notice: id}, err
@@ -200,9 +200,9 @@ func (r *SettleNotification) decide(d *decision) (Answer, error) {
 	if r.Trouble == "" || r.GivenUp {
 		d.Delete(n)
 	} else if n.LastError == "" {
-		tried := *n
-		tried.LastError = r.Trouble
-		d.Put(&tried)
+		updated := *n
+		updated.LastError = r.Trouble
+		d.Put(&updated)
 	}
 	return Answer{}, nil
 }
@@ -246,11 +246,11 @@ func (d *decision) putNotification(a *state.Alert, events []AlertEvent) (id stri
 	if w := d.Workspace(a.Workspace); w != nil {
 		content.Workspace = w.Name
 	}
-	text, err := json.Marshal(content)
+	data, err := json.Marshal(content)
 	if err != nil {
 		return "", err
 	}
-	d.Put(&state.Notification{ID: id, Workspace: a.Workspace, Alert: a.Name, CreatedAt: d.now, Content: text})
+	d.Put(&state.Notification{ID: id, Workspace: a.Workspace, Alert: a.Name, CreatedAt: d.now, Content: data})
 	return id, nil
 }
 

@@ -10,8 +10,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// alerting returns a rig with one agent and an alert named a.
-func alerting(t *testing.T, rule PutAlert) (*rig, string) {
+// newAlertRig returns a rig with one agent and an alert named "a".
+func newAlertRig(t *testing.T, rule PutAlert) (*rig, string) {
 	r := newRig(t)
 	w := r.workspace()
 	r.session("S1", 50)
@@ -28,10 +28,10 @@ func failure(execution, message string) *ReportResult {
 
 // notifications evaluates the alerts, settles the resulting notifications, and returns one string
 // for each.
-func (r *rig) notifications(after int64, full ...string) (out []string) {
+func (r *rig) notifications(after int64, fullDisks ...string) (out []string) {
 	r.Helper()
 	r.now += after
-	r.ok(&EvaluateAlerts{FullDisks: full})
+	r.ok(&EvaluateAlerts{FullDisks: fullDisks})
 	var ids []string
 	for n := range r.store.View().Notifications() {
 		var content NotificationContent
@@ -59,7 +59,7 @@ func (r *rig) wantNotifications(got []string, want ...string) {
 
 func TestFailuresAreBatchedAndReportedOnce(t *testing.T) {
 	t.Parallel()
-	r, w := alerting(t, PutAlert{On: []string{AlertFailed, AlertRecovered}})
+	r, w := newAlertRig(t, PutAlert{On: []string{AlertFailed, AlertRecovered}})
 	for range 30 {
 		r.ok(failure(r.ok(submitRun(w, r.now)).ExecutionID, "no\nstore"))
 	}
@@ -92,7 +92,7 @@ func (r *rig) write(row state.Row) {
 // another still fails.
 func TestSchedulesRecoverIndependently(t *testing.T) {
 	t.Parallel()
-	r, w := alerting(t, PutAlert{On: []string{AlertFailed, AlertRecovered, AlertNotFinished}, After: 60_000})
+	r, w := newAlertRig(t, PutAlert{On: []string{AlertFailed, AlertRecovered, AlertNotFinished}, After: 60_000})
 	for _, name := range []string{"backup", "hello"} {
 		r.ok(&PutSchedule{Workspace: w, Name: name, Create: true, Plan: state.Plan{Module: "m", Target: "flow", Cron: "@yearly"}})
 	}
@@ -135,10 +135,10 @@ func TestBackfillRecoversAsAWhole(t *testing.T) {
 	t.Parallel()
 	r, w := newScheduleRig(t, backfillPlan(nil))
 	r.ok(&PutAlert{Name: "a", On: []string{AlertFailed, AlertRecovered}, To: []byte("x")})
-	finish := func(fails string) {
+	finish := func(failingValue string) {
 		t.Helper()
 		for row := r.store.View().Schedule(w, "s"); len(row.Runs) > 0; row = r.store.View().Schedule(w, "s") {
-			if fmt.Sprint(row.Numbers[0]) == fails {
+			if fmt.Sprint(row.Numbers[0]) == failingValue {
 				r.ok(failure(row.Runs[0]+":1:1", "no"))
 			} else {
 				r.ok(valueOf("S1", row.Runs[0]+":1:1", "1"))
@@ -160,7 +160,7 @@ func TestBackfillRecoversAsAWhole(t *testing.T) {
 func TestFailuresRecordedByEarlierBuild(t *testing.T) {
 	t.Parallel()
 	for _, schedules := range [][]string{{}, {"backup"}, {"backup", "hello"}} {
-		r, w := alerting(t, PutAlert{On: []string{AlertRecovered}})
+		r, w := newAlertRig(t, PutAlert{On: []string{AlertRecovered}})
 		for _, name := range schedules {
 			r.ok(&PutSchedule{Workspace: w, Name: name, Create: true, Plan: state.Plan{Module: "m", Target: "flow", Cron: "@yearly"}})
 		}
@@ -178,7 +178,7 @@ func TestFailuresRecordedByEarlierBuild(t *testing.T) {
 
 func TestOutcomesNotReportedAsFailures(t *testing.T) {
 	t.Parallel()
-	r, w := alerting(t, PutAlert{On: []string{AlertFailed}})
+	r, w := newAlertRig(t, PutAlert{On: []string{AlertFailed}})
 	limit := 1
 	retried := submitRun(w, r.now)
 	retried.Retries = &state.Retries{Limit: &limit}
@@ -186,9 +186,9 @@ func TestOutcomesNotReportedAsFailures(t *testing.T) {
 	r.ok(failure(first.ExecutionID, "once"))
 	cancelled := r.ok(submitRun(w, r.now)).ExecutionID
 	r.ok(&Cancel{Workspace: w, Execution: cancelled})
-	page := submitRun(w, r.now)
-	page.ForAlert = true
-	r.ok(failure(r.ok(page).ExecutionID, "nobody there"))
+	alertRun := submitRun(w, r.now)
+	alertRun.ForAlert = true
+	r.ok(failure(r.ok(alertRun).ExecutionID, "nobody there"))
 	r.wantNotifications(r.notifications(alertBatchWindow + 1))
 	r.drain()
 	r.ok(failure(first.RunID+":1:2", "twice"))
@@ -197,7 +197,7 @@ func TestOutcomesNotReportedAsFailures(t *testing.T) {
 
 func TestConditionsAreReportedOnce(t *testing.T) {
 	t.Parallel()
-	r, w := alerting(t, PutAlert{On: []string{AlertNode, AlertDisk, AlertNotFinished}, After: 2 * AwayAfter})
+	r, w := newAlertRig(t, PutAlert{On: []string{AlertNode, AlertDisk, AlertNotFinished}, After: 2 * AwayAfter})
 	r.ok(&SeeMember{ID: "N1", Name: "host1", Schema: 2})
 	root := r.ok(submitRun(w, r.now)).ExecutionID
 	r.now += AwayAfter
@@ -211,7 +211,7 @@ func TestConditionsAreReportedOnce(t *testing.T) {
 	r.wantNotifications(r.notifications(60_000))
 	r.ok(&SeeMember{ID: "N1", Away: true})
 	r.wantNotifications(r.notifications(60_000, "host2"), "2 disk host2 node host1 no node can reach it: restart it, or check its network")
-	r.ok(&SeeMember{ID: "N2", Name: "older", Schema: 1}) // it would write the message without words
+	r.ok(&SeeMember{ID: "N2", Name: "older", Schema: 1}) // the older node would write the message without its text
 	r.ok(&SeeMember{ID: "N1", Name: "host1", Schema: 2})
 	r.wantNotifications(r.notifications(60_000, "host2"))
 }
@@ -221,7 +221,7 @@ func TestConditionsAreReportedOnce(t *testing.T) {
 func TestSilentNodesAreReportedAfterAMinute(t *testing.T) {
 	t.Parallel()
 	for after, wait := range map[int64]int64{0: 0, 30_000: 0, 3 * AwayAfter: 2 * AwayAfter} {
-		r, _ := alerting(t, PutAlert{On: []string{AlertNode}, After: after})
+		r, _ := newAlertRig(t, PutAlert{On: []string{AlertNode}, After: after})
 		r.ok(&SeeMember{ID: "N1", Name: "host1"})
 		r.ok(&SeeMember{ID: "N1", Away: true})
 		if wait > 0 {
@@ -234,29 +234,29 @@ func TestSilentNodesAreReportedAfterAMinute(t *testing.T) {
 
 func TestHeartbeatAlerts(t *testing.T) {
 	t.Parallel()
-	r, _ := alerting(t, PutAlert{On: []string{AlertAlive}})
+	r, _ := newAlertRig(t, PutAlert{On: []string{AlertAlive}})
 	for i, tt := range []struct {
 		after int64
 		want  int
 	}{{0, 1}, {10 * 60_000, 1}, {5*60_000 - 1, 0}, {1, 1}} {
 		r.now += tt.after
 		r.ok(&EvaluateAlerts{})
-		open := slices.Collect(r.store.View().Notifications())
-		if len(open) != tt.want {
-			t.Errorf("evaluation %d: %d notifications, want %d", i, len(open), tt.want)
+		pending := slices.Collect(r.store.View().Notifications())
+		if len(pending) != tt.want {
+			t.Errorf("evaluation %d: %d notifications, want %d", i, len(pending), tt.want)
 		}
-		if i > 0 && len(open) > 0 { // the first was in flight for ten minutes
-			r.ok(&SettleNotification{ID: open[0].ID})
+		if i > 0 && len(pending) > 0 { // the first was in flight for ten minutes
+			r.ok(&SettleNotification{ID: pending[0].ID})
 		}
 	}
 	r.refused(CodeBadRequest, &PutAlert{Name: "both", On: []string{AlertAlive, AlertFailed}, To: []byte("x")})
 }
 
-// A workflow fails with the error of a task that it called, after another task has failed without
-// consequence.
+// A workflow fails with the error of a task that it called, after catching the error of another
+// task.
 func TestFailureOrigin(t *testing.T) {
 	t.Parallel()
-	r, w := alerting(t, PutAlert{On: []string{AlertFailed}})
+	r, w := newAlertRig(t, PutAlert{On: []string{AlertFailed}})
 	root := r.ok(submitRun(w, r.now)).ExecutionID
 	caught, read := r.ok(call("S1", root, 1)).ExecutionID, r.ok(call("S1", root, 2)).ExecutionID
 	for _, end := range []struct{ id, message string }{{caught, "caught"}, {read, "broken"}, {root, "broken"}} {
@@ -271,7 +271,7 @@ func TestFailureOrigin(t *testing.T) {
 
 func TestPersistentFaultsAreReported(t *testing.T) {
 	t.Parallel()
-	r, _ := alerting(t, PutAlert{On: []string{AlertNode}})
+	r, _ := newAlertRig(t, PutAlert{On: []string{AlertNode}})
 	evaluate := func(after int64, faults ...NodeFault) (content string) {
 		r.now += after
 		r.ok(&EvaluateAlerts{Faults: faults})
@@ -282,24 +282,24 @@ func TestPersistentFaultsAreReported(t *testing.T) {
 		return content
 	}
 	clock := NodeFault{Kind: "clock", Node: "N1", Name: "host1", Text: "the clock of host1 is wrong", Since: r.now}
-	seen := clock
-	seen.Since += 1000 // another node observed it later
-	if content := evaluate(minFaultDuration-1, clock, seen); content != "" {
+	duplicate := clock
+	duplicate.Since += 1000 // another node observed it later
+	if content := evaluate(minFaultDuration-1, clock, duplicate); content != "" {
 		t.Errorf("too early: %s", content)
 	}
-	if content := evaluate(1, clock, seen); !strings.Contains(content, "the clock of host1 is wrong") || !strings.Contains(content, `"count":1`) {
+	if content := evaluate(1, clock, duplicate); !strings.Contains(content, "the clock of host1 is wrong") || !strings.Contains(content, `"count":1`) {
 		t.Errorf("got notification: %s", content)
 	}
-	if content := evaluate(minFaultDuration, clock, seen); content != "" {
+	if content := evaluate(minFaultDuration, clock, duplicate); content != "" {
 		t.Errorf("reported again: %s", content)
 	}
 }
 
-// A growing number of runs is late. That produces one notification every ten seconds, and fewer
-// while they are not being delivered.
+// A growing number of runs are late. This produces one notification every ten seconds, and fewer
+// while deliveries are failing.
 func TestLateRunNotificationsAreRateLimited(t *testing.T) {
 	t.Parallel()
-	r, w := alerting(t, PutAlert{On: []string{AlertNotFinished}, After: 1000})
+	r, w := newAlertRig(t, PutAlert{On: []string{AlertNotFinished}, After: 1000})
 	late := func(seconds int64) (sent int) {
 		t.Helper()
 		for range seconds / 3 {
@@ -323,10 +323,10 @@ func TestLateRunNotificationsAreRateLimited(t *testing.T) {
 	}
 }
 
-// Too many conditions of one kind to record must not suppress the other kinds.
+// When there are too many conditions of one kind to record, the other kinds must still be reported.
 func TestManyLateRunsDoNotHideOtherConditions(t *testing.T) {
 	t.Parallel()
-	r, w := alerting(t, PutAlert{On: []string{AlertNotFinished, AlertDisk}, After: 1000})
+	r, w := newAlertRig(t, PutAlert{On: []string{AlertNotFinished, AlertDisk}, After: 1000})
 	for range maxReportedConditions + 10 {
 		r.ok(submitRun(w, r.now))
 	}
@@ -341,8 +341,8 @@ func TestMissedSchedulesAreReported(t *testing.T) {
 	t.Parallel()
 	r, w := newScheduleRig(t, state.Plan{Cron: "*/10 * * * *"})
 	r.ok(&PutAlert{Name: "a", On: []string{AlertMissed}, To: []byte("x")})
-	r.at("12:35:00")
-	r.want(w, "12:10-12:30 missed, 12:30 missed")
+	r.advanceTo("12:35:00")
+	r.wantPast(w, "12:10-12:30 missed, 12:30 missed")
 	r.wantNotifications(r.notifications(1000))
 	r.wantNotifications(r.notifications(alertBatchWindow), "2 missed m/flow s schedule s missed 2026-01-01 12:10 UTC and later times missed m/flow s schedule s missed 2026-01-01 12:30 UTC")
 	r.wantNotifications(r.notifications(alertBatchWindow))
@@ -360,7 +360,7 @@ func TestMissedSchedulesAreReported(t *testing.T) {
 
 func TestAlertsDeclaredInCode(t *testing.T) {
 	t.Parallel()
-	r, w := alerting(t, PutAlert{On: []string{AlertNotStarted, AlertNotFinished}})
+	r, w := newAlertRig(t, PutAlert{On: []string{AlertNotStarted, AlertNotFinished}})
 	register := func(version string, watch *state.AlertSettings) {
 		t.Helper()
 		r.ok(&RegisterManifests{Workspace: w, Modules: []ModuleManifest{{Module: "m", Workflows: []WorkflowDefinition{{Name: "flow", Definition: []byte(version), Watch: watch}}}}})
@@ -384,7 +384,7 @@ func TestAlertsDeclaredInCode(t *testing.T) {
 // Runs may be archived within a second, before the leader evaluates alerts.
 func TestArchivingReportsFailures(t *testing.T) {
 	t.Parallel()
-	r, w := alerting(t, PutAlert{On: []string{AlertFailed}})
+	r, w := newAlertRig(t, PutAlert{On: []string{AlertFailed}})
 	r.ok(failure(r.ok(submitRun(w, r.now)).ExecutionID, "no"))
 	r.now += 1000
 	r.ok(&PackRuns{File: PackFile{ID: "P1"}, Workspace: w, Before: r.now})
@@ -393,7 +393,7 @@ func TestArchivingReportsFailures(t *testing.T) {
 
 func TestIdleMeshWritesNothing(t *testing.T) {
 	t.Parallel()
-	r, w := alerting(t, PutAlert{On: []string{AlertFailed, AlertNode}})
+	r, w := newAlertRig(t, PutAlert{On: []string{AlertFailed, AlertNode}})
 	r.ok(valueOf("S1", r.ok(submitRun(w, r.now)).ExecutionID, "1"))
 	r.now += alertBatchWindow
 	scratch := r.store.Scratch()
@@ -405,7 +405,7 @@ func TestIdleMeshWritesNothing(t *testing.T) {
 
 func TestAlertRequests(t *testing.T) {
 	t.Parallel()
-	r, w := alerting(t, PutAlert{On: []string{AlertFailed}})
+	r, w := newAlertRig(t, PutAlert{On: []string{AlertFailed}})
 	rule := func(change func(*PutAlert)) *PutAlert {
 		p := &PutAlert{Name: "a", On: []string{AlertFailed}, To: []byte("x")}
 		change(p)
@@ -433,27 +433,27 @@ func TestAlertRequests(t *testing.T) {
 
 func TestArchivedWorkspacesHaveNoAlerts(t *testing.T) {
 	t.Parallel()
-	r, w := alerting(t, PutAlert{On: []string{AlertFailed}})
+	r, w := newAlertRig(t, PutAlert{On: []string{AlertFailed}})
 	r.ok(&PutAlert{Workspace: w, Name: "b", On: []string{AlertFailed}, To: []byte("x")})
 	r.ok(&TestAlert{Workspace: w, Name: "b"})
 	r.ok(&TestAlert{Name: "a"})
 	r.ok(&ArchiveWorkspace{Workspace: w})
 	r.drain()
-	left := ""
+	remaining := ""
 	for a := range r.store.View().Alerts() {
-		left += a.Name
+		remaining += a.Name
 	}
 	for n := range r.store.View().Notifications() {
-		left += " notice of " + n.Alert
+		remaining += " notice of " + n.Alert
 	}
-	if left != "a notice of a" {
-		t.Errorf("remaining: %q", left)
+	if remaining != "a notice of a" {
+		t.Errorf("remaining: %q", remaining)
 	}
 }
 
 func TestUndeliveredNotificationsAreKept(t *testing.T) {
 	t.Parallel()
-	r, _ := alerting(t, PutAlert{On: []string{AlertFailed}})
+	r, _ := newAlertRig(t, PutAlert{On: []string{AlertFailed}})
 	id := r.ok(&TestAlert{Name: "a"}).Notice
 	r.ok(&SettleNotification{ID: id, Trouble: "refused"})
 	if a, n := r.store.View().Alert("", "a"), r.store.View().Notification(id); n == nil || n.LastError != "refused" || a.LastError != "refused" || a.SentAt != 0 {

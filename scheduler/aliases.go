@@ -16,8 +16,8 @@ import (
 
 func hasCanonical(v state.Value) bool { return v.Canonical != "" }
 
-// canonical returns values that argumentsKey identifies by their canonical keys. Local keys count
-// only if local is set.
+// canonical returns the values in a form that argumentsKey identifies by their canonical keys.
+// Local keys are used only if local is set.
 func canonical(values []state.Value, local bool) []state.Value {
 	if !slices.ContainsFunc(values, hasCanonical) {
 		return values
@@ -31,8 +31,8 @@ func canonical(values []state.Value, local bool) []state.Value {
 	return values
 }
 
-// CanonicalCallKey is like CallKey, by the canonical keys of the arguments. It is "" if they have
-// none, and never equals a CallKey.
+// CanonicalCallKey is like CallKey but uses the canonical keys of the arguments. It returns "" if
+// they have none. The result never equals a CallKey.
 func CanonicalCallKey(r *SubmitStep) string {
 	if !slices.ContainsFunc(r.Arguments, hasCanonical) {
 		return ""
@@ -40,13 +40,14 @@ func CanonicalCallKey(r *SubmitStep) string {
 	return argumentsKey(r.Module+":"+r.Target, "", Params{All: true}, canonical(r.Arguments, true))
 }
 
-// stepScope is shared by the attempts of one step within one recurrence.
+// stepScope returns a scope that is shared by the attempts of one step within one recurrence.
 func stepScope(e *state.Execution) string {
 	return fmt.Sprintf("step %d %d", e.Step, e.RecurrenceStart)
 }
 
-// resolveAlias returns the memo key under which a call is found and stored, given its ordinary
-// one, and its alias. The key is that of an earlier step with the same alias, if there is one.
+// resolveAlias takes a call's ordinary memo key and returns the key under which the call is looked
+// up and stored, along with its alias. If an earlier step has the same alias, that step's key is
+// returned.
 func (d *decision) resolveAlias(run *state.Run, parent *state.Execution, r *SubmitStep, key string) (_, alias string) {
 	if key == "" {
 		return "", ""
@@ -54,7 +55,7 @@ func (d *decision) resolveAlias(run *state.Run, parent *state.Execution, r *Subm
 	isDurableKey := run.Durable && r.Memo == nil // the key is a durableKey
 	arguments := r.Arguments
 	if r.Memo != nil && !r.Memo.All {
-		arguments = selected(arguments, r.Memo.Indexes)
+		arguments = selectArguments(arguments, r.Memo.Indexes)
 	}
 	if !slices.ContainsFunc(arguments, hasCanonical) {
 		return key, ""
@@ -82,7 +83,8 @@ func (d *decision) resolveAlias(run *state.Run, parent *state.Execution, r *Subm
 		return s.MemoKey, alias
 	}
 	if s := d.AliasedStep(run.ID, key); s != nil && strings.HasPrefix(s.Alias, content) {
-		// Another one of several equal calls had this ordinary key in an earlier attempt.
+		// In an earlier attempt, this ordinary key belonged to a different call with equal
+		// arguments.
 		if usesFiles {
 			return alias + " " + d.homeOf(parent), alias
 		}
@@ -91,8 +93,8 @@ func (d *decision) resolveAlias(run *state.Run, parent *state.Execution, r *Subm
 	return key, alias
 }
 
-// selected returns the arguments at the indexes, with a marker for each absent one.
-func selected(arguments []state.Value, indexes []int) []state.Value {
+// selectArguments returns the arguments at the indexes, with a marker for each absent argument.
+func selectArguments(arguments []state.Value, indexes []int) []state.Value {
 	out := make([]state.Value, len(indexes))
 	for n, i := range indexes {
 		out[n].Key = "absent"
@@ -104,12 +106,12 @@ func selected(arguments []state.Value, indexes []int) []state.Value {
 }
 
 // inputAlias returns the alias of a question, or "" if it has none.
-func (d *decision) inputAlias(by *state.Execution, r *SubmitInput) string {
+func (d *decision) inputAlias(caller *state.Execution, r *SubmitInput) string {
 	switch {
 	case r.Alias == "" || !slices.ContainsFunc(r.Placeholders, func(p state.Placeholder) bool { return p.Value.Local }):
 		return r.Alias
-	case d.Run(by.Run).Durable:
-		return r.Alias + " " + stepScope(by)
+	case d.Run(caller.Run).Durable:
+		return r.Alias + " " + stepScope(caller)
 	}
 	return ""
 }

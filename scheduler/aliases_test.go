@@ -100,7 +100,7 @@ func TestCacheFindsEntriesByEitherKey(t *testing.T) {
 		if hit := r.execution(r.execution(root).Run+":3:1").Result != nil; hit != tt.hit {
 			t.Errorf("%s: hit is %t", tt.name, hit)
 		}
-		r.schema(state.Baseline)
+		r.wantSchema(state.Baseline)
 	}
 }
 
@@ -119,15 +119,15 @@ func TestQuestionsAreFoundByTheirAlias(t *testing.T) {
 	} {
 		r := newRig(t)
 		root := r.durable(func(q *SubmitRun) { q.Durable = tt.durable })
-		ask := func(number int64, key, alias string, v state.Value) string {
+		submitInput := func(number int64, key, alias string, v state.Value) string {
 			q := question("S1", root, number, key)
 			q.Alias, q.Placeholders[0].Value = alias, v
 			return r.ok(q).InputID
 		}
-		if same := ask(1, tt.first.Key, tt.first.Canonical, tt.first) == ask(2, tt.second.Key, tt.second.Canonical, tt.second); same != tt.same {
+		if same := submitInput(1, tt.first.Key, tt.first.Canonical, tt.first) == submitInput(2, tt.second.Key, tt.second.Canonical, tt.second); same != tt.same {
 			t.Errorf("%s: same question is %t", tt.name, same)
 		}
-		if ask(3, "own", "", tt.first) != ask(4, "own", "", tt.second) {
+		if submitInput(3, "own", "", tt.first) != submitInput(4, "own", "", tt.second) {
 			t.Errorf("%s: with_key asks twice", tt.name)
 		}
 	}

@@ -9,9 +9,9 @@ import (
 )
 
 const (
-	// assetTouch is how far an asset's UsedAt may lag behind the last row that refers to it, in
-	// milliseconds of log time.
-	assetTouch = 5 * 60 * 1000
+	// assetTouchInterval is how far an asset's UsedAt may lag behind the last row that refers to
+	// the asset, in milliseconds of log time.
+	assetTouchInterval = 5 * 60 * 1000
 	// maxAssetText limits the size, in bytes, of the non-numeric fields in an asset's row.
 	maxAssetText = 16 << 10
 )
@@ -21,7 +21,7 @@ const (
 type PersistAsset struct {
 	// Session is the fencing token of the agent that runs Execution.
 	Session, Execution string
-	// The rest is as in the row.
+	// The remaining fields are the same as in state.Asset.
 	Name    string
 	Count   int
 	Size    int64
@@ -46,7 +46,8 @@ func (r *PersistAsset) decide(d *decision) (Answer, error) {
 	return Answer{Asset: &ref}, nil
 }
 
-// putAsset returns the row of an asset, which from now on exists for the workspace.
+// putAsset creates the row of an asset if necessary, makes the asset available to the workspace,
+// and returns the row.
 func (d *decision) putAsset(workspace string, r *PersistAsset) (*state.Asset, error) {
 	id, ok := AssetID(r.BlobKey)
 	textLen := len(r.Name)
@@ -79,12 +80,12 @@ func (d *decision) putAsset(workspace string, r *PersistAsset) (*state.Asset, er
 	return a, nil
 }
 
-// appendIfMissing returns list if it contains text, and otherwise a copy with text appended.
-func appendIfMissing(list []string, text string) []string {
-	if slices.Contains(list, text) {
+// appendIfMissing returns list if it contains item, and otherwise a copy with item appended.
+func appendIfMissing(list []string, item string) []string {
+	if slices.Contains(list, item) {
 		return list
 	}
-	return append(slices.Clone(list), text)
+	return append(slices.Clone(list), item)
 }
 
 // AssetID returns the ID of the asset whose file list has the given blob key. It uses 90 bits of
@@ -130,17 +131,17 @@ func (r *UseAsset) decide(d *decision) (Answer, error) {
 // leader makes this request itself.
 //
 // There is no reference counting. Each value that refers to an asset names the asset's file list,
-// and only that keeps the asset alive. The leader periodically scans a state and its packs for
-// unreferenced lists. A reference written since that state has set UsedAt, which may lag by
-// assetTouch so that a wide fan-out writes it only once. Therefore only assets last used before
-// Before are removed, and no reference ever dangles.
+// and only such values keep the asset alive. The leader periodically scans a state and its packs
+// for unreferenced lists. Any reference written after that state has updated UsedAt, which may lag
+// by assetTouchInterval so that a wide fan-out writes it only once. Therefore only assets last used
+// before Before are removed, and no reference ever dangles.
 type ForgetAssets struct {
 	Assets []string
 	Before int64
 }
 
 // ForgetBefore returns the value of Before for a state that was read at the given log time.
-func ForgetBefore(readAt int64) int64 { return readAt - assetTouch }
+func ForgetBefore(readAt int64) int64 { return readAt - assetTouchInterval }
 
 func (r *ForgetAssets) decide(d *decision) (Answer, error) {
 	for _, id := range r.Assets {
@@ -154,9 +155,9 @@ func (r *ForgetAssets) decide(d *decision) (Answer, error) {
 // touch records that a row that refers to the asset is being written now.
 func (d *decision) touch(a *state.Asset) {
 	if d.now-a.UsedAt >= d.sizes.AssetTouch {
-		used := *a
-		used.UsedAt = d.now
-		d.Put(&used)
+		updated := *a
+		updated.UsedAt = d.now
+		d.Put(&updated)
 	}
 }
 

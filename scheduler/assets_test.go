@@ -72,7 +72,7 @@ func TestAssetMetadataIsFilledIn(t *testing.T) {
 	r.refused(CodeFenced, &PersistAsset{Session: "other", Execution: root, Count: 2, BlobKey: listKey("ef")})
 }
 
-// Assets that the leader found unused are distinguished from those that were used since.
+// An asset that the leader found unused is kept if it has been used since.
 func TestOnlyUnusedAssetsAreForgotten(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
@@ -81,13 +81,13 @@ func TestOnlyUnusedAssetsAreForgotten(t *testing.T) {
 	root := r.ok(submitRun(w, r.now)).ExecutionID
 	r.step()
 	a, b, c := r.persist("S", root, listKey("ab")), r.persist("S", root, listKey("cd")), r.persist("S", root, listKey("ef"))
-	read := int64(start + assetTouch + 1) // when the leader read the state; assume nothing referenced them
-	r.now = read + 1
+	readAt := int64(start + assetTouchInterval + 1) // when the leader read the state; assume nothing referenced them
+	r.now = readAt + 1
 	other := r.ok(submitRun(w, r.now)).ExecutionID
 	r.step()
 	r.ok(&UseAsset{Session: "S", Execution: other, Asset: b.ID})
 	r.persist("S", other, listKey("ef"))
-	r.ok(&ForgetAssets{Assets: []string{a.ID, b.ID, c.ID, "Anone"}, Before: ForgetBefore(read)})
+	r.ok(&ForgetAssets{Assets: []string{a.ID, b.ID, c.ID, "Anone"}, Before: ForgetBefore(readAt)})
 	if v := r.store.View(); v.Asset(a.ID) != nil || v.Asset(b.ID) == nil || v.Asset(c.ID) == nil {
 		t.Errorf("%v %v %v", v.Asset(a.ID), v.Asset(b.ID), v.Asset(c.ID))
 	}

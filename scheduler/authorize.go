@@ -7,23 +7,23 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// Asked is a client's request, together with the principal that made it. The node that received it
+// Authenticated is a client's request, together with the principal that made it. The node that received it
 // has checked the principal's permissions. They are checked again here, against the state that the
 // decision is based on, so that a revoked token can no longer change anything.
-type Asked struct {
+type Authenticated struct {
 	By Principal
 	Request
 }
 
-func (r *Asked) decide(d *decision) (Answer, error) {
-	by, err := r.By.Current(&d.View, d.now)
+func (r *Authenticated) decide(d *decision) (Answer, error) {
+	principal, err := r.By.Current(&d.View, d.now)
 	if err == nil {
-		err = by.authorize(&d.View, r.Request)
+		err = principal.authorize(&d.View, r.Request)
 	}
 	if err != nil {
 		return Answer{}, err
 	}
-	d.by = &by
+	d.by = &principal
 	return r.Request.decide(d)
 }
 
@@ -72,7 +72,7 @@ func (d *decision) author() string {
 
 // unwrapRequest returns the request itself, without the principal.
 func unwrapRequest(r Request) Request {
-	if a, ok := r.(*Asked); ok {
+	if a, ok := r.(*Authenticated); ok {
 		return a.Request
 	}
 	return r
@@ -95,13 +95,13 @@ func Unauthorized(t *state.Token) error {
 
 // authorize returns an error if the principal may not make the request.
 func (p Principal) authorize(v *state.View, r Request) error {
-	need, where := requiredAccess(v, r)
-	if err := p.CheckRole(need); err != nil {
+	role, scopes := requiredAccess(v, r)
+	if err := p.CheckRole(role); err != nil {
 		return err
 	}
-	for _, at := range where {
-		if !p.CanAccess(at.project, at.workspace) {
-			return p.OutOfScope(at.String())
+	for _, scope := range scopes {
+		if !p.CanAccess(scope.project, scope.workspace) {
+			return p.OutOfScope(scope.String())
 		}
 	}
 	if run, ok := r.(*SubmitRun); ok {
@@ -142,8 +142,8 @@ func (p Principal) canReference(v *state.View, ref state.Reference) bool {
 	return accessible || len(workspaces) == 0
 }
 
-// accessScope is a workspace by name or, with AllWorkspaces, all workspaces of a project or of the
-// mesh.
+// accessScope identifies one workspace by name or, with AllWorkspaces, all workspaces of a project
+// or of the mesh.
 type accessScope struct{ project, workspace string }
 
 func (p accessScope) String() string {
@@ -157,14 +157,14 @@ func (p accessScope) String() string {
 // request affects, including that of the run, step or input itself. Something that does not exist
 // has no workspace, and is refused by the decision. Requests that clients do not make need
 // RoleAdmin.
-func requiredAccess(v *state.View, r Request) (need string, where []accessScope) {
-	scopesOf := func(ids ...string) (where []accessScope) {
+func requiredAccess(v *state.View, r Request) (role string, scopes []accessScope) {
+	scopesOf := func(ids ...string) (result []accessScope) {
 		for _, id := range ids {
 			if w := v.Workspace(id); w != nil {
-				where = append(where, accessScope{w.Project, w.Name})
+				result = append(result, accessScope{w.Project, w.Name})
 			}
 		}
-		return where
+		return result
 	}
 	switch q := r.(type) {
 	case *SubmitRun:
@@ -182,10 +182,10 @@ func requiredAccess(v *state.View, r Request) (need string, where []accessScope)
 	case *RerunStep:
 		return RoleSubmit, scopesOf(q.Workspace, v.WorkspaceOf(state.RunOf(q.Step)))
 	case *RepairStep:
-		if where = scopesOf(q.Workspace, v.WorkspaceOf(state.RunOf(q.Step))); q.manual() {
-			return RoleOperate, where // it calls a task with arguments that no workflow has checked
+		if scopes = scopesOf(q.Workspace, v.WorkspaceOf(state.RunOf(q.Step))); q.manual() {
+			return RoleOperate, scopes // it calls a task with arguments that no workflow has checked
 		}
-		return RoleSubmit, where
+		return RoleSubmit, scopes
 	case *PutSchedule:
 		return RoleSubmit, scopesOf(q.Workspace)
 	case *PauseSchedule:
@@ -209,11 +209,11 @@ func requiredAccess(v *state.View, r Request) (need string, where []accessScope)
 	case *CreateWorkspace:
 		return RoleSubmit, append(scopesOf(q.Base), accessScope{q.Project, q.Name})
 	case *UpdateWorkspace:
-		where = scopesOf(q.Workspace, q.Base)
+		scopes = scopesOf(q.Workspace, q.Base)
 		if q.Name != "" {
-			where = append(where, accessScope{v.Project(q.Workspace), q.Name})
+			scopes = append(scopes, accessScope{v.Project(q.Workspace), q.Name})
 		}
-		return RoleOperate, where
+		return RoleOperate, scopes
 	case *PauseWorkspace:
 		return RoleOperate, scopesOf(q.Workspace)
 	case *ResumeWorkspace:

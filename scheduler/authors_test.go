@@ -12,25 +12,25 @@ func TestEveryActionRecordsItsAuthor(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	token := r.ok(&CreateToken{Name: "ann", Hash: strings.Repeat("00", 32), Role: RoleAdmin, Workspaces: []string{AllWorkspaces}}).TokenID
-	ann := func(q Request) Answer { return r.ok(&Asked{Holder(r.store.View().Token(token)), q}) }
+	asAnn := func(q Request) Answer { return r.ok(&Authenticated{Holder(r.store.View().Token(token)), q}) }
 
 	root := r.running()
 	input := r.ok(question("S1", root, 1, "")).InputID
-	ann(answerTo(input, "true"))
+	asAnn(answerTo(input, "true"))
 	if by := r.input(input).Response.CreatedBy; by != token {
 		t.Errorf("the question was answered by %q", by)
 	}
-	ann(r.cancel(root))
+	asAnn(r.cancel(root))
 	if reason := r.execution(root).Result.Reason; reason != "cancelled by ann" {
 		t.Errorf("the run was %s", reason)
 	}
-	again := ann(r.rerun(r.execution(root).ID().StepID().String())).ExecutionID
+	again := asAnn(r.rerun(r.execution(root).ID().StepID().String())).ExecutionID
 	if by := r.execution(again).CreatedBy; by != token {
 		t.Errorf("the step was rerun by %q", by)
 	}
 
 	w := r.workspace()
-	ann(&PutSchedule{Workspace: w, Name: "nightly", Create: true, Plan: state.Plan{Module: "m", Target: "flow", Cron: "0 2 * * *"}})
+	asAnn(&PutSchedule{Workspace: w, Name: "nightly", Create: true, Plan: state.Plan{Module: "m", Target: "flow", Cron: "0 2 * * *"}})
 	paused := func() string {
 		s := r.store.View().Schedule(w, "nightly")
 		if s.Paused != (s.PausedAt > 0) {
@@ -38,7 +38,7 @@ func TestEveryActionRecordsItsAuthor(t *testing.T) {
 		}
 		return s.PausedBy
 	}
-	ann(&PauseSchedule{Workspace: w, Name: "nightly"})
+	asAnn(&PauseSchedule{Workspace: w, Name: "nightly"})
 	if by := paused(); by != "ann" {
 		t.Errorf("the schedule was paused by %q", by)
 	}

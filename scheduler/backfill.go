@@ -30,7 +30,7 @@ func checkBackfill(p *state.Plan) error {
 }
 
 // scheduleNameTaken returns the error for a new schedule whose name is in use. The detail "exists"
-// indicates to a client that resubmits a backfill that it is the same one.
+// tells a client that resubmits a backfill that the existing backfill is identical.
 func scheduleNameTaken(old *state.Schedule, p *state.Plan) error {
 	e := &Error{Code: CodeBadRequest, Message: "a schedule named " + old.Name + " is already defined", Details: map[string]string{"name": "exists"}}
 	if old.Plan.Each == nil || p.Each == nil {

@@ -31,14 +31,14 @@ func TestEachValueGetsOneRun(t *testing.T) {
 	r, w := newScheduleRig(t, backfillPlan(nil))
 	rng := rand.New(rand.NewPCG(1, 1))
 	row := func() *state.Schedule { return r.store.View().Schedule(w, "s") }
-	finish := func(fails string) {
+	finish := func(failingValue string) {
 		t.Helper()
 		for range 20 {
 			if len(row().Runs) > 2 {
 				t.Fatalf("more than two concurrent runs: %+v", row())
 			}
 			for i, run := range row().Runs {
-				if n := fmt.Sprint(row().Numbers[i]); n == fails {
+				if n := fmt.Sprint(row().Numbers[i]); n == failingValue {
 					r.ok(failure(run+":1:1", "no"))
 				} else {
 					r.ok(valueOf("S1", run+":1:1", "1"))

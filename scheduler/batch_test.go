@@ -7,14 +7,15 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// broken is a request whose decision has a bug or is refused after it has written.
-type broken struct{ how string }
+// brokenRequest is a request whose decision hits a bug or is refused after it has written to the
+// state.
+type brokenRequest struct{ failureMode string }
 
-func (b *broken) decide(d *decision) (Answer, error) {
+func (b *brokenRequest) decide(d *decision) (Answer, error) {
 	d.Put(&state.Setting{Name: "trace", Value: 1})
 	d.emit(EventFinished, "trace", state.ExecutionID{Run: "R", Step: 1, Attempt: 1})
 	answer := Answer{RunID: "trace"}
-	switch b.how {
+	switch b.failureMode {
 	case "panics":
 		panic("a bug")
 	case "nil":
@@ -30,15 +31,15 @@ func (b *broken) decide(d *decision) (Answer, error) {
 
 func TestBadRequestDoesNotAffectBatch(t *testing.T) {
 	t.Parallel()
-	for how, code := range map[string]string{"panics": CodeInternal, "nil": CodeInternal, "refused": CodeBadRequest, "too large": CodeTooLarge} {
-		t.Run(how, func(t *testing.T) {
+	for failureMode, code := range map[string]string{"panics": CodeInternal, "nil": CodeInternal, "refused": CodeBadRequest, "too large": CodeTooLarge} {
+		t.Run(failureMode, func(t *testing.T) {
 			t.Parallel()
 			r := newRig(t)
 			w := r.workspace()
 			logged := 0
 			scratch := r.store.Scratch()
 			out := Step(scratch, Input{Now: r.now, Random: r.ids, Log: func(string, ...any) { logged++ },
-				Requests: []Request{submitRun(w, r.now), &broken{how}, submitRun(w, r.now)}})
+				Requests: []Request{submitRun(w, r.now), &brokenRequest{failureMode}, submitRun(w, r.now)}})
 			if len(out.Replies) != 3 || out.Replies[0].Err != nil || out.Replies[2].Err != nil {
 				t.Fatalf("replies %+v", out.Replies)
 			}
@@ -93,12 +94,12 @@ func TestBatchLimits(t *testing.T) {
 			} else if first != c.want {
 				t.Errorf("%d decided, want %d", first, c.want)
 			}
-			for left := batch[first:]; len(left) > 0; {
-				n := len(r.step(left...))
+			for remaining := batch[first:]; len(remaining) > 0; {
+				n := len(r.step(remaining...))
 				if n == 0 {
 					t.Fatal("no progress")
 				}
-				left = left[n:]
+				remaining = remaining[n:]
 			}
 		})
 	}

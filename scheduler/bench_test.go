@@ -115,8 +115,8 @@ func BenchmarkBehindFullLimit(b *testing.B) {
 				var calls []Request
 				for i := range int64(250) {
 					c := call("S1", root, n+i+1)
-					if c.Arguments = number(7); name == "of many customers" || name == "of all customers" {
-						c.Arguments = number(int(n + i))
+					if c.Arguments = intArgs(7); name == "of many customers" || name == "of all customers" {
+						c.Arguments = intArgs(int(n + i))
 					}
 					calls = append(calls, c)
 				}
@@ -137,7 +137,7 @@ func BenchmarkBehindFullLimit(b *testing.B) {
 // BenchmarkAlertsWithABacklog measures the evaluation of an alert for late runs while 10,000 runs
 // of a workflow without a deadline are open.
 func BenchmarkAlertsWithABacklog(b *testing.B) {
-	r, w := alerting(&testing.T{}, PutAlert{On: []string{AlertNotStarted, AlertNotFinished}})
+	r, w := newAlertRig(&testing.T{}, PutAlert{On: []string{AlertNotStarted, AlertNotFinished}})
 	for range 50 {
 		var runs []Request
 		for range 200 {

@@ -60,7 +60,7 @@ func (d *decision) useCache(e *state.Execution) {
 				result, newest = &state.Result{Type: state.ResultCached, Link: x.ID().String()}, x.CreatedAt
 			}
 		}
-		if k := d.kept(e, key, step.Cache.MaxAge); k != nil && (result == nil || k.CreatedAt > newest) {
+		if k := d.findKeptValue(e, key, step.Cache.MaxAge); k != nil && (result == nil || k.CreatedAt > newest) {
 			result, newest = &state.Result{Type: state.ResultCached, Link: k.Execution, Value: &k.Value}, k.CreatedAt
 		}
 	}
@@ -70,8 +70,9 @@ func (d *decision) useCache(e *state.Execution) {
 }
 
 // candidate returns the newest execution in a workspace that e may reuse, or nil if there is none.
-// An execution that is out of contact is not reused, although memos and durable runs do find it.
-func (d *decision) candidate(e *state.Execution, workspace, key string, age *int64) *state.Execution {
+// An execution that is out of contact is not reused here, although memo and durable-run lookups do
+// match it.
+func (d *decision) candidate(e *state.Execution, workspace, key string, maxAge *int64) *state.Execution {
 	examined := 0
 	for x := range d.Cached(workspace, key) {
 		if examined++; examined > maxCandidates {
@@ -80,7 +81,7 @@ func (d *decision) candidate(e *state.Execution, workspace, key string, age *int
 		switch {
 		case x.Run == e.Run && x.Step == e.Step, HasTruncatedStream(&d.View, x):
 		case d.Run(x.Run) == nil: // being archived
-		case x.Result != nil && age != nil && (*age == 0 || d.now-x.CompletedAt > *age):
+		case x.Result != nil && maxAge != nil && (*maxAge == 0 || d.now-x.CompletedAt > *maxAge):
 		case x.Result == nil && (d.isOutOfContact(x) || d.archived(x.Workspace) || d.isBeingCancelled(x) || d.waitsFor(x, e)):
 		default:
 			return x

@@ -43,8 +43,8 @@ func TestCachedValueIsUsedUntilMaxAge(t *testing.T) {
 	if diff := cmp.Diff([]string{"none", "cached " + third}, r.links(third, noMaxAge)); diff != "" {
 		t.Error(diff)
 	}
-	never := r.cached(root, 6, state.Cache{All: true, MaxAge: age(0)}, "2") // matches only unfinished calls
-	if diff := cmp.Diff([]string{"cached " + other}, r.links(never)); diff != "" {
+	zeroMaxAge := r.cached(root, 6, state.Cache{All: true, MaxAge: age(0)}, "2") // matches only unfinished calls
+	if diff := cmp.Diff([]string{"cached " + other}, r.links(zeroMaxAge)); diff != "" {
 		t.Error(diff)
 	}
 	r.ok(valueOf("S1", other, "7"))
@@ -58,7 +58,7 @@ func TestLinkedExecutionsShareOutcome(t *testing.T) {
 	r := newRig(t)
 	root := r.running()
 	q := call("S1", root, 1)
-	q.Cache, q.Retries = &state.Cache{}, limited(1)
+	q.Cache, q.Retries = &state.Cache{}, limitedRetries(1)
 	first := r.ok(q).ExecutionID
 	second := r.cached(root, 2, state.Cache{})
 	r.ok(failed("S1", first, state.ResultError))
@@ -78,17 +78,17 @@ func TestLinkedExecutionsShareOutcome(t *testing.T) {
 	}
 }
 
-// From the entry that records a cancellation, no descendant serves as a cache hit, whether or not
-// the sweep has reached it.
+// Starting with the entry that records a cancellation, no descendant is used as a cache hit,
+// whether or not the sweep has reached it.
 func TestCancelledExecutionIsNotCacheHit(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
-	one := r.ok(call("S1", root, 1)).ExecutionID
-	r.cached(one, 1, state.Cache{}, "1")
+	child := r.ok(call("S1", root, 1)).ExecutionID
+	r.cached(child, 1, state.Cache{}, "1")
 	again := call("S1", root, 2)
 	again.Cache, again.Arguments = &state.Cache{}, []state.Value{{Data: []byte("1")}}
-	replies := r.step(&Cancel{Workspace: r.execution(root).Workspace, Execution: one}, again)
+	replies := r.step(&Cancel{Workspace: r.execution(root).Workspace, Execution: child}, again)
 	if replies[0].Err != nil || replies[1].Err != nil {
 		t.Fatal(replies)
 	}
@@ -141,15 +141,15 @@ func TestCacheLinksDoNotDeadlock(t *testing.T) {
 		return r.ok(s).ExecutionID
 	}
 	a, b := flow("a"), flow("b")
-	own := r.cached(a, 1, state.Cache{Namespace: "a"})
-	if r.result(own) != "none" {
+	selfCall := r.cached(a, 1, state.Cache{Namespace: "a"})
+	if r.result(selfCall) != "none" {
 		t.Error("a call is linked to its caller")
 	}
-	r.ok(r.cancel(own)) // it could be a cache hit for the calls below
+	r.ok(r.cancel(selfCall)) // it could be a cache hit for the calls below
 	child := r.cached(b, 1, state.Cache{Namespace: "c"})
 	toA := r.cached(child, 1, state.Cache{Namespace: "a"}) // b waits for a, through its child
-	back := r.cached(a, 2, state.Cache{Namespace: "b"})
-	if diff := cmp.Diff([]string{"cached " + a, "none"}, r.links(toA, back)); diff != "" {
+	toB := r.cached(a, 2, state.Cache{Namespace: "b"})
+	if diff := cmp.Diff([]string{"cached " + a, "none"}, r.links(toA, toB)); diff != "" {
 		t.Error(diff)
 	}
 }

@@ -19,9 +19,10 @@ const (
 	maxDayName      = 100
 	maxImports      = 50
 
-	calendarNames = "a calendar's name must consist of at most 100 letters, digits, _, - and dots"
-	// skippedFree is the reason for skipping a due time on a holiday that a new version introduced.
-	skippedFree = "a free day"
+	invalidCalendarName = "a calendar's name must consist of at most 100 letters, digits, _, - and dots"
+	// skippedHoliday is the reason for skipping a due time on a holiday that a new version
+	// introduced.
+	skippedHoliday = "a free day"
 	// skippedMoved is the reason for skipping a due time that a calendar change has moved from an
 	// earlier day.
 	skippedMoved = "it already ran before the calendar was changed"
@@ -50,7 +51,7 @@ type SetCalendar struct {
 }
 
 func (r *SetCalendar) decide(d *decision) (Answer, error) {
-	if known, err := d.previousAnswer(r.RequestID); known != "" || err != nil {
+	if previous, err := d.previousAnswer(r.RequestID); previous != "" || err != nil {
 		return Answer{}, err
 	}
 	old, c := d.Calendar(r.Name), &state.Calendar{Name: r.Name}
@@ -58,7 +59,7 @@ func (r *SetCalendar) decide(d *decision) (Answer, error) {
 	case old != nil:
 		*c = *old
 	case !scheduleName.MatchString(r.Name):
-		return Answer{}, refuse(CodeBadRequest, calendarNames)
+		return Answer{}, refuse(CodeBadRequest, invalidCalendarName)
 	case len(slices.Collect(d.Calendars())) >= maxCalendars:
 		return Answer{}, refuse(CodeTooLarge, "a mesh can have at most %d calendars: delete one first", maxCalendars)
 	}
@@ -71,7 +72,7 @@ func (r *SetCalendar) decide(d *decision) (Answer, error) {
 	c.At, c.By = d.now, d.author()
 	d.Put(c)
 	for _, s := range schedulesUsingCalendar(&d.View, c.Name) {
-		d.moveDue(s, old, c)
+		d.reschedule(s, old, c)
 	}
 	d.storeAnswer(r.RequestID, noRun)
 	return Answer{}, nil
@@ -99,16 +100,16 @@ func (r *SetCalendar) setWeek(c *state.Calendar) error {
 func (r *SetCalendar) setDays(c *state.Calendar) (err error) {
 	c.Days, c.Imports = slices.Clone(c.Days), slices.Clone(c.Imports)
 	size := func() int { return len(c.Days) + len(c.Imports) }
-	before := size()
+	oldSize := size()
 	for _, name := range r.Forget {
 		c.Days = slices.DeleteFunc(c.Days, func(day state.CalendarDay) bool { return day.Date == name })
 		c.Imports = slices.DeleteFunc(c.Imports, func(i state.CalendarImport) bool { return i.File == name })
 	}
-	if len(r.Forget) > 0 && size() == before {
+	if len(r.Forget) > 0 && size() == oldSize {
 		return &Error{Code: CodeNotFound, Message: "calendar " + c.Name + " has no day or file " + truncateLine(r.Forget[0]) + " of its own",
 			Hint: "to work on a public holiday or on an imported day, set it as a working day"}
 	}
-	if c.Days, err = checkedDays(append(c.Days, r.Days...)); err != nil {
+	if c.Days, err = normalizeDays(append(c.Days, r.Days...)); err != nil {
 		return err
 	}
 	if r.Import != nil {
@@ -116,7 +117,7 @@ func (r *SetCalendar) setDays(c *state.Calendar) (err error) {
 		if _, err := time.Parse(time.DateOnly, i.Until); i.File == "" || utf8.RuneCountInString(i.File) > 255 || i.Until != "" && err != nil {
 			return refuse(CodeBadRequest, "an import requires a file name, and its end must be a date such as 2040-12-31")
 		}
-		if i.Days, err = checkedDays(i.Days); err != nil {
+		if i.Days, err = normalizeDays(i.Days); err != nil {
 			return err
 		}
 		c.Imports = append(slices.DeleteFunc(c.Imports, func(old state.CalendarImport) bool { return old.File == i.File }), i)
@@ -133,12 +134,12 @@ func (r *SetCalendar) setDays(c *state.Calendar) (err error) {
 	return nil
 }
 
-// checkedDays validates and sorts days. Of two with the same date, the later one wins.
-func checkedDays(days []state.CalendarDay) ([]state.CalendarDay, error) {
+// normalizeDays validates and sorts days. If two entries have the same date, the later one wins.
+func normalizeDays(days []state.CalendarDay) ([]state.CalendarDay, error) {
 	byDate := map[string]state.CalendarDay{}
 	for _, day := range days {
-		_, once := time.Parse(time.DateOnly, day.Date)
-		if _, yearly := time.Parse(time.DateOnly, "2028-"+day.Date); once != nil && yearly != nil {
+		_, dateErr := time.Parse(time.DateOnly, day.Date)
+		if _, yearlyErr := time.Parse(time.DateOnly, "2028-"+day.Date); dateErr != nil && yearlyErr != nil {
 			return nil, refuse(CodeBadRequest, "%q is not a valid day: use 2027-12-24, or 12-24 for every year", truncateLine(day.Date))
 		}
 		if utf8.RuneCountInString(day.Name) > maxDayName {
@@ -159,10 +160,10 @@ func schedulesUsingCalendar(v *state.View, calendar string) (found []*state.Sche
 	return found
 }
 
-// moveDue moves the next due time of a schedule whose calendar has changed. No past time becomes
+// reschedule moves the next due time of a schedule whose calendar has changed. No past time becomes
 // due. If the next due time moves into the past, as when tomorrow was the last working day, it
 // counts as missed, so that alerts report it.
-func (d *decision) moveDue(s *state.Schedule, old, c *state.Calendar) {
+func (d *decision) reschedule(s *state.Schedule, old, c *state.Calendar) {
 	table, err := timetable(s.Plan, c)
 	if err != nil {
 		return // Blocked reports the reason
@@ -182,10 +183,10 @@ func (d *decision) moveDue(s *state.Schedule, old, c *state.Calendar) {
 	if f.Due == s.Due {
 		return
 	}
-	if before, err := timetable(s.Plan, old); err == nil && s.Active() && s.Due > 0 && f.Due > s.Due && table.Moves() {
+	if oldTable, err := timetable(s.Plan, old); err == nil && s.Active() && s.Due > 0 && f.Due > s.Due && table.Moves() {
 		const month = 31 * 24 * 60 * 60_000
 		if first := table.Next(max(after-month, s.CreatedAt)); first > 0 && first <= after {
-			if last := table.Latest(first, after); before.Next(last-1) != last {
+			if last := table.Latest(first, after); oldTable.Next(last-1) != last {
 				f.skip(last, 0, skippedMissed)
 			}
 		}
@@ -193,16 +194,17 @@ func (d *decision) moveDue(s *state.Schedule, old, c *state.Calendar) {
 	d.Put(&f.Schedule)
 }
 
-// hasRunBefore reports whether the next due time is that of the latest run, moved to a later day by
-// a calendar change. In that case the time of that run is no longer due, and the next due time is
-// closer to it than to the time that was to follow, and closer than any earlier one.
+// hasRunBefore reports whether the next due time is the latest run's due time, moved to a later day
+// by a calendar change. That is the case if the run's time is no longer a due time, and the next
+// due time is closer to the run's time than to following (the previously scheduled next time), and
+// no earlier due time is as close.
 func (f *firing) hasRunBefore(table *Timetable, following int64) bool {
 	for _, o := range slices.Backward(f.Past) {
 		if o.Run == "" {
 			continue
 		}
-		moved := f.Due - o.At
-		return table.Moves() && moved > 0 && moved < following-f.Due && table.Next(o.At-moved) == f.Due
+		shift := f.Due - o.At
+		return table.Moves() && shift > 0 && shift < following-f.Due && table.Next(o.At-shift) == f.Due
 	}
 	return false
 }
@@ -213,7 +215,7 @@ type DeleteCalendar struct {
 }
 
 func (r *DeleteCalendar) decide(d *decision) (Answer, error) {
-	if known, err := d.previousAnswer(r.RequestID); known != "" || err != nil {
+	if previous, err := d.previousAnswer(r.RequestID); previous != "" || err != nil {
 		return Answer{}, err
 	}
 	c := d.Calendar(r.Name)
@@ -235,6 +237,6 @@ func (r *DeleteCalendar) decide(d *decision) (Answer, error) {
 	return Answer{}, nil
 }
 
-func noCalendar(name string) *Error {
+func calendarNotFound(name string) *Error {
 	return refuse(CodeNotFound, "there is no calendar %s: create it with 'coflux calendars set %[1]s --country CODE'", name)
 }

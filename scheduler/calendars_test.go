@@ -10,9 +10,9 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// banking returns a rig with the calendar bank and a schedule s that follows it. It starts on
-// Thursday, 2026-01-01, at 12:00 UTC, and the 6th is a holiday.
-func banking(t *testing.T, plan state.Plan) (*rig, string) {
+// newCalendarRig returns a rig with the calendar "bank" and a schedule "s" that follows it. It
+// starts on Thursday, 2026-01-01, at 12:00 UTC, and the 6th is a holiday.
+func newCalendarRig(t *testing.T, plan state.Plan) (*rig, string) {
 	r, w := newScheduleRig(t, state.Plan{Cron: "@yearly"})
 	r.ok(&SetCalendar{Name: "bank", Country: new("de-by")})
 	plan.Calendar, plan.Overlap = "bank", state.OverlapAllow
@@ -20,8 +20,8 @@ func banking(t *testing.T, plan state.Plan) (*rig, string) {
 	return r, w
 }
 
-// wantDays compares the outcomes and the waiting times of a schedule, and then its next due time,
-// as days of the month.
+// wantDays checks a schedule's past outcomes, waiting due times and next due time, as days of the
+// month.
 func (r *rig) wantDays(workspace, name, want string) {
 	r.Helper()
 	day := func(at int64) string { return time.UnixMilli(at).UTC().Format("2") }
@@ -47,8 +47,8 @@ func dayOff(date string) *SetCalendar {
 
 func TestCalendarChangeMovesNextDueTime(t *testing.T) {
 	t.Parallel()
-	r, w := banking(t, state.Plan{Cron: "0 6 * * *"})
-	r.at("2 06:00:00")
+	r, w := newCalendarRig(t, state.Plan{Cron: "0 6 * * *"})
+	r.advanceTo("2 06:00:00")
 	r.wantDays(w, "s", "2, next 5")
 	r.ok(dayOff("01-05"))
 	r.wantDays(w, "s", "2, next 7")
@@ -56,27 +56,27 @@ func TestCalendarChangeMovesNextDueTime(t *testing.T) {
 	r.wantDays(w, "s", "2, next 6")
 	r.ok(&SetCalendar{Name: "bank", Forget: []string{"01-05"}})
 	r.wantDays(w, "s", "2, next 5")
-	r.at("3 12:00:00")
+	r.advanceTo("3 12:00:00")
 	r.ok(&SetCalendar{Name: "bank", NoWeekend: true}) // no past time becomes due
 	r.wantDays(w, "s", "2, next 4")
 }
 
 func TestNonWorkingDaysAreNotMissed(t *testing.T) {
 	t.Parallel()
-	r, w := banking(t, state.Plan{Cron: "0 6 * * *", CatchUp: state.CatchUpAll})
-	r.at("7 12:00:00")
+	r, w := newCalendarRig(t, state.Plan{Cron: "0 6 * * *", CatchUp: state.CatchUpAll})
+	r.advanceTo("7 12:00:00")
 	r.wantDays(w, "s", "2, 5 waits, 7 waits, next 8")
 
-	r, w = banking(t, state.Plan{Cron: "0 6 * * *", CatchUp: DefaultCatchUp})
-	r.at("2 06:00:00")
-	r.at("4 12:00:00")
+	r, w = newCalendarRig(t, state.Plan{Cron: "0 6 * * *", CatchUp: DefaultCatchUp})
+	r.advanceTo("2 06:00:00")
+	r.advanceTo("4 12:00:00")
 	r.wantDays(w, "s", "2, next 5")
 }
 
 func TestDueTimeMovedIntoPastIsMissed(t *testing.T) {
 	t.Parallel()
-	r, w := banking(t, state.Plan{Cron: "last working day at 6:00"})
-	r.at("29 12:00:00")
+	r, w := newCalendarRig(t, state.Plan{Cron: "last working day at 6:00"})
+	r.advanceTo("29 12:00:00")
 	r.wantDays(w, "s", "next 30")
 	r.ok(dayOff("2026-01-30"))
 	r.wantDays(w, "s", "29 missed, next 27")
@@ -93,7 +93,7 @@ func TestMissingCalendarIsReported(t *testing.T) {
 	}
 	r.ok(register)
 	blocked := func() string { return Blocked(r.store.View(), r.store.View().Schedule(w, "m/flow")) }
-	r.at("2 12:00:00")
+	r.advanceTo("2 12:00:00")
 	if r.wantDays(w, "m/flow", ""); !strings.Contains(blocked(), "there is no calendar bank") {
 		t.Error(blocked())
 	}
@@ -108,13 +108,13 @@ func TestMissingCalendarIsReported(t *testing.T) {
 
 func TestNothingStartsAfterCalendarEnds(t *testing.T) {
 	t.Parallel()
-	r, w := banking(t, state.Plan{Cron: "0 6 * * *"})
+	r, w := newCalendarRig(t, state.Plan{Cron: "0 6 * * *"})
 	r.ok(&SetCalendar{Name: "bank", Import: &state.CalendarImport{File: "a.ics", Until: "2026-01-02"}})
-	r.at("2 06:00:00")
-	if why := Blocked(r.store.View(), r.store.View().Schedule(w, "s")); !strings.Contains(why, "ends on 2026-01-02") {
-		t.Error(why)
+	r.advanceTo("2 06:00:00")
+	if reason := Blocked(r.store.View(), r.store.View().Schedule(w, "s")); !strings.Contains(reason, "ends on 2026-01-02") {
+		t.Error(reason)
 	}
-	r.at("5 06:00:00")
+	r.advanceTo("5 06:00:00")
 	if s := r.store.View().Schedule(w, "s"); !s.Paused || !strings.Contains(s.Reason, "import the file again") || len(s.Past) != 1 {
 		t.Errorf("%+v", s)
 	}
@@ -122,7 +122,7 @@ func TestNothingStartsAfterCalendarEnds(t *testing.T) {
 
 func TestCalendarRefusals(t *testing.T) {
 	t.Parallel()
-	r, w := banking(t, state.Plan{Cron: "@daily"})
+	r, w := newCalendarRig(t, state.Plan{Cron: "@daily"})
 	for _, q := range []Request{
 		&SetCalendar{Name: "a b"}, &SetCalendar{Name: "bank", Country: new("Atlantis")}, &SetCalendar{Name: "bank", Weekend: []int{7}}, dayOff("2026-02-30"), dayOff("24.12."),
 		&PutSchedule{Workspace: w, Name: "s", Plan: state.Plan{Cron: "@weekly"}, Given: []string{"Cron"}}, // only on Sundays
@@ -155,9 +155,9 @@ func TestCalendarExamplesInDocs(t *testing.T) {
 
 func TestMovedDueTimeDoesNotRunTwice(t *testing.T) {
 	t.Parallel()
-	r, w := banking(t, state.Plan{Cron: "0 6 25 * *", FreeDay: "before"})
-	r.at("23 06:00:00") // the 25th is a Sunday
-	r.at("23 12:00:00")
+	r, w := newCalendarRig(t, state.Plan{Cron: "0 6 25 * *", FreeDay: "before"})
+	r.advanceTo("23 06:00:00") // the 25th is a Sunday
+	r.advanceTo("23 12:00:00")
 	r.ok(&SetCalendar{Name: "bank", Days: []state.CalendarDay{{Date: "2026-01-24", Working: true}}})
 	r.ok(dayOff("2026-03-03"))
 	r.wantDays(w, "s", "23, 24 "+skippedMoved+", next 25")
@@ -165,8 +165,8 @@ func TestMovedDueTimeDoesNotRunTwice(t *testing.T) {
 		t.Errorf("the schedule is due on %s", due)
 	}
 
-	r, w = banking(t, state.Plan{Cron: "last working day at 6:00"}) // this due time moves into the past, and the next one is distinct
-	r.at("30 06:00:00")
+	r, w = newCalendarRig(t, state.Plan{Cron: "last working day at 6:00"}) // this due time moves into the past, and the next one is distinct
+	r.advanceTo("30 06:00:00")
 	r.ok(&SetCalendar{Name: "bank", Days: []state.CalendarDay{{Date: "2026-01-30"}, {Date: "2026-02-27"}}})
 	r.wantDays(w, "s", "30, next 26")
 }

@@ -20,8 +20,8 @@ func (r *Cancel) decide(d *decision) (Answer, error) {
 		return Answer{}, refuse(CodeNotFound, "execution %s does not exist in this workspace", r.Execution)
 	}
 	reason := "cancelled on request"
-	if by := d.author(); by != "" {
-		reason = "cancelled by " + by
+	if authorName := d.author(); authorName != "" {
+		reason = "cancelled by " + authorName
 	}
 	d.cancel(e, reason)
 	return Answer{ExecutionID: r.Execution}, nil
@@ -37,29 +37,29 @@ type CancelHandles struct {
 func (r *CancelHandles) session() *string { return &r.Session }
 
 func (r *CancelHandles) decide(d *decision) (Answer, error) {
-	by, err := d.live(r.Session, r.Execution)
+	caller, err := d.live(r.Session, r.Execution)
 	if err != nil {
 		return Answer{}, err
 	}
 	for _, h := range r.Handles {
-		if err := d.requireUnpacked(by.Workspace, state.RunOf(h)); err != nil {
+		if err := d.requireUnpacked(caller.Workspace, state.RunOf(h)); err != nil {
 			return Answer{}, err
 		}
-		if d.cancelInput(by, h) {
+		if d.cancelInput(caller, h) {
 			continue
 		}
-		if e := Visible(&d.View, by.Workspace, h); e != nil {
+		if e := Visible(&d.View, caller.Workspace, h); e != nil {
 			d.cancel(e, "cancelled by execution "+r.Execution)
 		}
 	}
 	return Answer{}, nil
 }
 
-// cancel ends one execution and marks its descendants. From this entry on, every decision treats
-// them as cancelled, and the sweep records that row by row (RULES.md 3). Attempts linked by retries
-// are one call: whichever of them is cancelled, the last one ends, along with everything that any of
-// them called. A run that the call spawned ends too, but another call that has superseded it does
-// not.
+// cancel ends one execution and marks its descendants. From this log entry on, every decision
+// treats them as cancelled, and the sweep records that row by row (RULES.md 3). Attempts linked by
+// retries count as one call: cancelling any of them ends the last attempt, along with everything
+// that any of them called. A run that the call spawned is also cancelled, but a call that has
+// superseded this one is not.
 func (d *decision) cancel(e *state.Execution, reason string) {
 	last := lastAttempt(&d.View, e)
 	if last.Result == nil {
@@ -73,11 +73,11 @@ func (d *decision) cancel(e *state.Execution, reason string) {
 	// After a rerun, the execution continues steps that earlier attempts called. A workflow call
 	// has no such steps.
 	if d.Run(e.Run).Durable && (e.Step == 1 || e.Type == state.TypeTask) {
-		for before := range earlierAttempts(&d.View, first) {
-			if before.RecurrenceStart != first.RecurrenceStart {
+		for earlier := range earlierAttempts(&d.View, first) {
+			if earlier.RecurrenceStart != first.RecurrenceStart {
 				break
 			}
-			first = before
+			first = earlier
 		}
 	}
 	d.cancelDescendants(first.ID(), last.Attempt)
@@ -101,7 +101,7 @@ func (d *decision) cancelRun(root *state.Execution, reason string) {
 // to and including through, if there may be any.
 func (d *decision) cancelDescendants(first state.ExecutionID, through int) {
 	sweep := &state.Sweep{ID: "cancel " + first.String(), Kind: state.SweepCancel, Subject: first.String(), NextStep: first.Step + 1}
-	if running := d.Sweep(sweep.ID); running != nil { // it is replaced, so it must not be narrowed
+	if running := d.Sweep(sweep.ID); running != nil { // the running sweep is replaced, so its range must not shrink
 		through = max(through, running.Through)
 	}
 	if through > first.Attempt {
@@ -115,20 +115,20 @@ func (d *decision) cancelDescendants(first state.ExecutionID, through int) {
 	}
 }
 
-// isBeingCancelled reports whether a cancellation in progress covers the execution. It costs nothing
-// while there is none.
+// isBeingCancelled reports whether a cancellation in progress covers the execution. It costs
+// nothing when no cancellation is in progress.
 func (d *decision) isBeingCancelled(e *state.Execution) bool {
-	var all cancelTargets
+	var targets cancelTargets
 	for s := range d.Sweeps() {
 		if s.Kind == state.SweepCancel {
-			all = all.with(&d.View, s)
+			targets = targets.with(&d.View, s)
 		}
 	}
-	return all != nil && covered(&d.View, e, all, map[state.StepID]bool{})
+	return targets != nil && covered(&d.View, e, targets, map[state.StepID]bool{})
 }
 
-// cancelTargets are the executions whose descendants are being cancelled, as ranges of attempts of a
-// step in a workspace.
+// cancelTargets are the executions whose descendants are being cancelled, as ranges of attempts of
+// a step in a workspace.
 type cancelTargets map[cancelTarget][][2]int
 
 type cancelTarget struct {
@@ -161,20 +161,20 @@ func (s cancelTargets) has(e *state.Execution) bool {
 // covered reports whether an execution or one of its ancestors is among the cancel targets. It
 // stops at the workspace boundary, because a cancellation does not reach into other workspaces.
 // seen caches the result for steps whose executions in that workspace were already checked.
-func covered(v *state.View, e *state.Execution, all cancelTargets, seen map[state.StepID]bool) bool {
-	if all.has(e) {
+func covered(v *state.View, e *state.Execution, targets cancelTargets, seen map[state.StepID]bool) bool {
+	if targets.has(e) {
 		return true
 	}
 	id := e.ID().StepID()
-	if known, ok := seen[id]; ok {
-		return known
+	if cached, ok := seen[id]; ok {
+		return cached
 	}
-	in := false
+	isCovered := false
 	if parent := parentOf(v, id); parent != nil && parent.Workspace == e.Workspace {
-		in = covered(v, parent, all, seen)
+		isCovered = covered(v, parent, targets, seen)
 	}
-	seen[id] = in
-	return in
+	seen[id] = isCovered
+	return isCovered
 }
 
 // parentOf returns the execution that called a step or, for the root of a run, the one that called

@@ -19,7 +19,7 @@ func TestSecondCancelDoesNotNarrowTheFirst(t *testing.T) {
 	r.ok(call("S1", first, 1))
 	second := r.rerunAfterFailure(first)
 	q := call("S1", second, 1)
-	q.Arguments = number(2)
+	q.Arguments = intArgs(2)
 	child := r.ok(q).ExecutionID
 	r.step(r.cancel(second), r.cancel(first))
 	if r.drain(); r.result(child) != "cancelled" {
@@ -185,8 +185,8 @@ func TestCancel10000StepsSweepsInBoundedEntries(t *testing.T) {
 	}
 }
 
-// From the entry that records a cancellation, every decision treats the descendants as cancelled,
-// swept or not.
+// Starting with the entry that records a cancellation, every decision treats the descendants as
+// cancelled, whether or not they have been swept.
 func TestUnsweptDescendantsCountAsCancelled(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
@@ -196,23 +196,23 @@ func TestUnsweptDescendantsCountAsCancelled(t *testing.T) {
 	ids := r.tree(root, 2_000, false)
 	r.soft = ready
 	r.step() // places 8
-	var held string
+	var assigned string
 	for e := range r.store.View().Assigned("S1") {
-		held = e.ID().String()
+		assigned = e.ID().String()
 	}
-	if held == root || held == ids[0] {
-		t.Fatalf("holds %s", held)
+	if assigned == root || assigned == ids[0] {
+		t.Fatalf("holds %s", assigned)
 	}
 	r.soft = Soft{}
 	queued := ids[len(ids)-1]
-	grandchild := r.ok(call("S1", held, 1)).ExecutionID
-	before := r.result(held)
-	replies := r.step(r.cancel(root), call("S1", held, 2), valueOf("S1", held, "1"))
+	grandchild := r.ok(call("S1", assigned, 1)).ExecutionID
+	before := r.result(assigned)
+	replies := r.step(r.cancel(root), call("S1", assigned, 2), valueOf("S1", assigned, "1"))
 	if before != "none" || replies[1].Err == nil || replies[1].Err.Code != CodeCancelled {
 		t.Errorf("a call during cancellation returned %+v", replies[1])
 	}
-	if replies[2].Err != nil || r.result(held) != "cancelled" {
-		t.Errorf("a result after the cancellation returned %v and was recorded as %s", replies[2].Err, r.result(held))
+	if replies[2].Err != nil || r.result(assigned) != "cancelled" {
+		t.Errorf("a result after the cancellation returned %v and was recorded as %s", replies[2].Err, r.result(assigned))
 	}
 	r.soft = ready
 	if r.result(queued) != "none" || r.result(grandchild) != "none" {

@@ -19,8 +19,8 @@ type SaveCheckpoints struct {
 	// Writes names each checkpoint at most once. If it is empty, the answer confirms that all
 	// earlier requests of the session are stored.
 	Writes []CheckpointWrite
-	// Observed is committed with the writes, because it records which calls they make a replay
-	// skip.
+	// Observed is committed with the writes, because it records which calls a replay skips as a
+	// result of those writes.
 	Observed *Observed `codec:",omitempty"`
 }
 
@@ -42,7 +42,7 @@ func (r *SaveCheckpoints) decide(d *decision) (Answer, error) {
 		return Answer{}, nil
 	}
 	step := e.ID().StepID()
-	if own := slices.Collect(d.Checkpoints(step, e.Workspace)); len(own) == 0 {
+	if existing := slices.Collect(d.Checkpoints(step, e.Workspace)); len(existing) == 0 {
 		// From now on the base workspace is not consulted, because its values may be inconsistent
 		// with the new ones.
 		for _, c := range Checkpoints(&d.View, e) {

@@ -8,9 +8,9 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// saved returns a request that writes checkpoints of an execution: "a=1 b=2 c" sets two and resets
-// one.
-func saved(session, execution, writes string) *SaveCheckpoints {
+// saveRequest returns a request that writes checkpoints of an execution: "a=1 b=2 c" sets two and
+// resets one.
+func saveRequest(session, execution, writes string) *SaveCheckpoints {
 	r := &SaveCheckpoints{Session: session, Execution: execution}
 	for _, text := range strings.Fields(writes) {
 		name, json, set := strings.Cut(text, "=")
@@ -23,7 +23,8 @@ func saved(session, execution, writes string) *SaveCheckpoints {
 	return r
 }
 
-// initialCheckpoints returns the checkpoints that an execution starts with, in the format of saved.
+// initialCheckpoints returns the checkpoints that an execution starts with, in the format that
+// saveRequest accepts.
 func (r *rig) initialCheckpoints(execution string) string {
 	r.Helper()
 	var out []string
@@ -42,7 +43,7 @@ func (r *rig) wantInitialCheckpoints(execution, want string) {
 
 func TestNextAttemptSeesCheckpoints(t *testing.T) {
 	t.Parallel()
-	one := 1
+	retryLimit := 1
 	for name, end := range map[string]func(r *rig, e string){
 		"an error":       func(r *rig, e string) { r.ok(failed("S1", e, state.ResultError)) },
 		"a lost session": func(r *rig, _ string) { r.ok(&LoseSession{Session: "S1"}); r.drain() },
@@ -53,15 +54,15 @@ func TestNextAttemptSeesCheckpoints(t *testing.T) {
 			r := newRig(t)
 			root := r.running()
 			c := call("S1", root, 1)
-			c.Options.Retries = &state.Retries{Limit: &one}
+			c.Options.Retries = &state.Retries{Limit: &retryLimit}
 			task := r.ok(c).ExecutionID
 			r.wantInitialCheckpoints(task, "")
-			r.ok(saved("S1", task, "page=1 total=5"))
-			r.ok(saved("S1", task, "page=2 seen=[] total"))
+			r.ok(saveRequest("S1", task, "page=1 total=5"))
+			r.ok(saveRequest("S1", task, "page=2 seen=[] total"))
 			end(r, task)
 			next := strings.TrimSuffix(task, ":1") + ":2"
 			r.wantInitialCheckpoints(next, "page=2 seen=[]")
-			r.refused(CodeFenced, saved("S1", task, "page=3"))
+			r.refused(CodeFenced, saveRequest("S1", task, "page=3"))
 			r.wantInitialCheckpoints(next, "page=2 seen=[]")
 			r.wantInitialCheckpoints(root, "") // other steps have their own
 		})
@@ -72,13 +73,13 @@ func TestCheckpointWritesAreAtomic(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
-	r.refused(CodeFenced, saved("S2", root, "a=1"))
-	r.refused(CodeBadRequest, saved("S1", root, "a=1 =2"))
-	r.refused(CodeBadRequest, saved("S1", root, "a=1 "+strings.Repeat("b", maxCheckpointName+1)+"=2"))
-	lost := saved("S1", root, "a=1 b=2")
-	lost.Writes[1].Value.References = []state.Reference{{Kind: state.KindAsset, ID: "Anone"}}
-	r.refused(CodeNotFound, lost)
-	many := saved("S1", root, "")
+	r.refused(CodeFenced, saveRequest("S2", root, "a=1"))
+	r.refused(CodeBadRequest, saveRequest("S1", root, "a=1 =2"))
+	r.refused(CodeBadRequest, saveRequest("S1", root, "a=1 "+strings.Repeat("b", maxCheckpointName+1)+"=2"))
+	missingAsset := saveRequest("S1", root, "a=1 b=2")
+	missingAsset.Writes[1].Value.References = []state.Reference{{Kind: state.KindAsset, ID: "Anone"}}
+	r.refused(CodeNotFound, missingAsset)
+	many := saveRequest("S1", root, "")
 	for i := range maxCheckpoints + 1 {
 		many.Writes = append(many.Writes, CheckpointWrite{Name: fmt.Sprint(i), Value: &state.Value{Data: []byte("1")}})
 	}
@@ -86,7 +87,7 @@ func TestCheckpointWritesAreAtomic(t *testing.T) {
 	r.wantInitialCheckpoints(root, "")
 	many.Writes = many.Writes[1:]
 	r.ok(many)
-	r.refused(CodeTooLarge, saved("S1", root, "one_more=1"))
+	r.refused(CodeTooLarge, saveRequest("S1", root, "one_more=1"))
 }
 
 // A derived workspace starts with the checkpoints of its base. Once it has written any itself, the
@@ -95,7 +96,7 @@ func TestCheckpointsInDerivedWorkspace(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
-	r.ok(saved("S1", root, "cursor=3 total=30"))
+	r.ok(saveRequest("S1", root, "cursor=3 total=30"))
 	r.ok(valueOf("S1", root, "1"))
 	derived := r.ok(&CreateWorkspace{Project: "p", Name: "derived", Base: r.execution(root).Workspace}).WorkspaceID
 	again := r.ok(&RerunStep{RequestID: ulidAt(r.now), Workspace: derived, Step: strings.TrimSuffix(root, ":1")}).ExecutionID
@@ -103,9 +104,9 @@ func TestCheckpointsInDerivedWorkspace(t *testing.T) {
 	r.ok(&OpenSession{Session: "S2", Project: "p", Workspace: "derived", Node: "node-S2", NodeName: "S2", Boot: "1", Slots: 1})
 	r.ready("S2", derived)
 	r.step()
-	r.ok(saved("S2", again, "cursor"))
+	r.ok(saveRequest("S2", again, "cursor"))
 	r.wantInitialCheckpoints(again, "total=30")
 	r.wantInitialCheckpoints(root, "cursor=3 total=30")
-	r.ok(saved("S2", again, "total"))
+	r.ok(saveRequest("S2", again, "total"))
 	r.wantInitialCheckpoints(again, "")
 }

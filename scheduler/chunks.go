@@ -8,8 +8,8 @@ const largeChunk = 256 << 10
 // putChunk writes a chunk and sets its position among the adjacent chunks of its level.
 func (d *decision) putChunk(id state.StreamID, c *state.Chunk) {
 	c.Stream, c.Part = id.String(), 1
-	if before := d.ChunkBefore(id, c.First); before != nil && before.Level == c.Level {
-		c.Part = before.Part + 1
+	if prev := d.ChunkBefore(id, c.First); prev != nil && prev.Level == c.Level {
+		c.Part = prev.Part + 1
 	}
 	d.Put(c)
 	d.wakeReaders(id)

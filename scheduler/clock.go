@@ -3,25 +3,25 @@ package scheduler
 import "time"
 
 const (
-	// steadyLead is how long the voters' clocks must be ahead of log time before it jumps forward
-	// to them.
-	steadyLead = time.Minute
-	// steadyLag is how long log time must be at least minClockLag ahead of the voters' clocks
+	// minLeadDuration is how long the voters' clocks must be ahead of log time before log time
+	// jumps forward to match them.
+	minLeadDuration = time.Minute
+	// minLagDuration is how long log time must be at least minClockLag ahead of the voters' clocks
 	// before it is set back.
-	steadyLag, minClockLag = 2 * time.Minute, time.Minute
-	// slowDown is the divisor for the fraction by which log time slows while it is ahead of the
-	// voters' clocks.
-	slowDown = 10
+	minLagDuration, minClockLag = 2 * time.Minute, time.Minute
+	// While log time is ahead of the voters' clocks, it runs slower by 1/slewDivisor.
+	slewDivisor = 10
 )
 
 // Clock keeps log time on the leader (RULES.md 4). It follows the monotonic clock, and the voters'
 // wall clocks correct it: once at the start, forward only after they have been ahead for a minute,
-// and backward by running a tenth slower. If that would take too long, the leader sets it back.
+// and backward by running 10% slower. If slowing down would take too long, the leader sets the
+// clock back.
 type Clock struct {
-	nanos int64
-	ahead time.Duration // lead over the voters' clocks; it runs slower until this is zero
-	lead  time.Duration // the smallest lead of the voters' clocks since `since`; 0 when they did not lead
-	since int64         // log time, nanoseconds
+	nanos     int64
+	ahead     time.Duration // lead over the voters' clocks; the clock runs slower until this is zero
+	lead      time.Duration // the smallest lead of the voters' clocks since leadSince; 0 if they were not ahead
+	leadSince int64         // log time, nanoseconds
 
 	lag      time.Duration // the smallest lead of log time since lagSince; 0 when that was insignificant
 	lagSince int64         // log time, nanoseconds
@@ -38,9 +38,9 @@ func NewClock(last int64, voters time.Time) *Clock {
 // milliseconds.
 func (c *Clock) Advance(elapsed time.Duration) int64 {
 	elapsed = max(elapsed, 0)
-	slower := min(elapsed/slowDown, c.ahead)
-	c.ahead -= slower
-	c.nanos += int64(elapsed - slower)
+	slew := min(elapsed/slewDivisor, c.ahead)
+	c.ahead -= slew
+	c.nanos += int64(elapsed - slew)
 	return c.nanos / int64(time.Millisecond)
 }
 
@@ -48,8 +48,8 @@ func (c *Clock) Advance(elapsed time.Duration) int64 {
 // jumps forward by the smallest lead observed over a minute, so a wall clock that is wrong for a
 // few seconds has no effect.
 //
-// A majority of the voters has reached the first time, and a majority has not passed the second.
-// Log time is set back only if a majority shows that it is ahead.
+// A majority of the voters' clocks are at or after reached, and a majority are at or before
+// notPassed. Log time is set back only if a majority shows that it is ahead.
 func (c *Clock) Observe(reached, notPassed time.Time) {
 	lead, lag := time.Duration(reached.UnixNano()-c.nanos), time.Duration(c.nanos-notPassed.UnixNano())
 	switch {
@@ -65,10 +65,10 @@ func (c *Clock) Observe(reached, notPassed time.Time) {
 	case lead <= 0:
 		c.lead = 0
 	case c.lead == 0:
-		c.lead, c.since = lead, c.nanos
+		c.lead, c.leadSince = lead, c.nanos
 	default:
 		c.lead = min(c.lead, lead)
-		if c.nanos-c.since >= int64(steadyLead) {
+		if c.nanos-c.leadSince >= int64(minLeadDuration) {
 			c.nanos += int64(c.lead)
 			c.lead = 0
 		}
@@ -78,7 +78,7 @@ func (c *Clock) Observe(reached, notPassed time.Time) {
 // Lag returns how far log time is ahead of the voters' clocks, if it has been ahead for long enough
 // to be set back, and otherwise 0.
 func (c *Clock) Lag() time.Duration {
-	if c.lag > 0 && c.nanos-c.lagSince >= int64(steadyLag) {
+	if c.lag > 0 && c.nanos-c.lagSince >= int64(minLagDuration) {
 		return c.lag.Truncate(time.Millisecond)
 	}
 	return 0

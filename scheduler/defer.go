@@ -2,7 +2,8 @@ package scheduler
 
 import "github.com/coflux-mesh/coflux/consensus/state"
 
-// deferKey returns the key shared by calls of which only the last is to be made, or "" if p is nil.
+// deferKey returns the key shared by a group of calls of which only the last one runs, or "" if p
+// is nil.
 func deferKey(s *state.Step, p *Params) (string, error) {
 	if p == nil {
 		return "", nil
@@ -14,8 +15,8 @@ func deferKey(s *state.Step, p *Params) (string, error) {
 }
 
 // collapse keeps only one of the unassigned executions with e's defer key: the one with the latest
-// start time or, on a tie, the newest, which is e. The others are linked to its outcome, except for
-// those that it waits for.
+// start time or, on a tie, the newest, which is e. The others are linked to the survivor's outcome,
+// except for those that the survivor waits for.
 func (d *decision) collapse(e *state.Execution) {
 	var others []*state.Execution
 	survivor := e

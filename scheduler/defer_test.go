@@ -7,9 +7,9 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// postponed makes a call that is due after delay milliseconds, and that later calls with the same
-// arguments replace.
-func (r *rig) postponed(parent string, number, delay int64, p Params, arguments ...string) string {
+// deferredCall makes a call that is due after delay milliseconds and is replaced by later calls
+// with the same arguments.
+func (r *rig) deferredCall(parent string, number, delay int64, p Params, arguments ...string) string {
 	r.Helper()
 	c := call("S1", parent, number)
 	c.Delay, c.Defer = delay, &p
@@ -35,21 +35,21 @@ func TestOnlyLastDeferredCallRuns(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
-	first := r.postponed(root, 1, 100, Params{All: true}, "1", "2")
+	first := r.deferredCall(root, 1, 100, Params{All: true}, "1", "2")
 	r.now += 50
-	second := r.postponed(root, 2, 100, Params{All: true}, "1", "2")
-	other := r.postponed(root, 3, 100, Params{All: true}, "1", "3")
+	second := r.deferredCall(root, 2, 100, Params{All: true}, "1", "2")
+	other := r.deferredCall(root, 3, 100, Params{All: true}, "1", "3")
 	r.now += 60
 	if r.drain(); r.execution(first).Session != "" || r.execution(second).Session != "" {
 		t.Fatal("the delay was not reset")
 	}
-	third := r.postponed(root, 4, 100, Params{All: true}, "1", "2")
+	third := r.deferredCall(root, 4, 100, Params{All: true}, "1", "2")
 	if diff := cmp.Diff([]string{"deferred " + second, "deferred " + third, "none", "none"}, r.links(first, second, third, other)); diff != "" {
 		t.Error(diff)
 	}
 	r.now += 100
 	r.drain()
-	late := r.postponed(root, 5, 0, Params{All: true}, "1", "2") // the third has started
+	late := r.deferredCall(root, 5, 0, Params{All: true}, "1", "2") // the third has started
 	r.ok(valueOf("S1", third, "7"))
 	if r.outcome(first) != "value" || r.outcome(second) != "value" || r.outcome(late) != "none" || r.outcome(other) != "none" {
 		t.Errorf("outcomes: %s %s %s %s", r.outcome(first), r.outcome(second), r.outcome(late), r.outcome(other))
@@ -60,12 +60,12 @@ func TestDeferKeyUsesSelectedArguments(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
-	a := r.postponed(root, 1, 100, Params{Indexes: []int{1}}, "1", "2")
-	b := r.postponed(root, 2, 100, Params{Indexes: []int{1}}, "9", "2")
-	c := r.postponed(root, 3, 100, Params{Indexes: []int{1}}, "9", "3")
-	d := r.postponed(root, 4, 100, Params{Indexes: []int{5}}, "9", "3") // a missing argument
-	e := r.postponed(root, 5, 100, Params{}, "1", "2")
-	f := r.postponed(root, 6, 100, Params{}, "7")
+	a := r.deferredCall(root, 1, 100, Params{Indexes: []int{1}}, "1", "2")
+	b := r.deferredCall(root, 2, 100, Params{Indexes: []int{1}}, "9", "2")
+	c := r.deferredCall(root, 3, 100, Params{Indexes: []int{1}}, "9", "3")
+	d := r.deferredCall(root, 4, 100, Params{Indexes: []int{5}}, "9", "3") // a missing argument
+	e := r.deferredCall(root, 5, 100, Params{}, "1", "2")
+	f := r.deferredCall(root, 6, 100, Params{}, "7")
 	if diff := cmp.Diff([]string{"deferred " + b, "none", "none", "none", "deferred " + f, "none"}, r.links(a, b, c, d, e, f)); diff != "" {
 		t.Error(diff)
 	}
@@ -74,20 +74,21 @@ func TestDeferKeyUsesSelectedArguments(t *testing.T) {
 	r.refused(CodeBadRequest, bad)
 }
 
-// A call without a delay is replaced by one that is due later, and collapses a backlog.
+// A call without a delay is replaced by a call that is due later. Such calls also collapse a
+// backlog.
 func TestCallDueLastSurvives(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
-	slow := r.postponed(root, 1, 100, Params{})
-	quick := r.postponed(root, 2, 0, Params{})
+	slow := r.deferredCall(root, 1, 100, Params{})
+	quick := r.deferredCall(root, 2, 0, Params{})
 	if diff := cmp.Diff([]string{"none", "deferred " + slow}, r.links(slow, quick)); diff != "" {
 		t.Error(diff)
 	}
 	r.now += 100
 	r.drain()
 	r.occupy("S1", 8, 1)
-	a, b := r.postponed(root, 3, 0, Params{}), r.postponed(root, 4, 0, Params{})
+	a, b := r.deferredCall(root, 3, 0, Params{}), r.deferredCall(root, 4, 0, Params{})
 	if diff := cmp.Diff([]string{"deferred " + b, "none"}, r.links(a, b)); diff != "" {
 		t.Error(diff)
 	}
@@ -126,7 +127,7 @@ func TestCancelledCallDoesNotReplaceOthers(t *testing.T) {
 		c.Delay = 1000
 		r.ok(c)
 	}
-	doomed := r.postponed(root, maxSweep+200, 1000, Params{})
+	cancelledCall := r.deferredCall(root, maxSweep+200, 1000, Params{})
 	r.step(r.cancel(root), func() Request { // in the same entry, before the sweep reaches it
 		c := call("S1", other, 1)
 		c.Delay, c.Defer = 10, &Params{}
@@ -134,7 +135,7 @@ func TestCancelledCallDoesNotReplaceOthers(t *testing.T) {
 	}())
 	live := r.last.Replies[1].Answer.ExecutionID
 	r.drain()
-	if diff := cmp.Diff([]string{"cancelled", "none"}, r.links(doomed, live)); diff != "" {
+	if diff := cmp.Diff([]string{"cancelled", "none"}, r.links(cancelledCall, live)); diff != "" {
 		t.Error(diff)
 	}
 }
@@ -144,14 +145,14 @@ func TestRetryParticipatesInDeferral(t *testing.T) {
 	r := newRig(t)
 	root := r.running()
 	c := call("S1", root, 1)
-	c.Retries, c.Defer = limited(2, 100, 200), &Params{}
+	c.Retries, c.Defer = limitedRetries(2, 100, 200), &Params{}
 	first := r.ok(c).ExecutionID
-	waiting := r.postponed(root, 2, 50, Params{})
+	waiting := r.deferredCall(root, 2, 50, Params{})
 	r.ok(failed("S1", first, state.ResultError)) // retried in 100 ms, later than the call
 	if diff := cmp.Diff([]string{"error", "none", "deferred " + next(first, 1)}, r.links(first, next(first, 1), waiting)); diff != "" {
 		t.Error(diff)
 	}
-	newer := r.postponed(root, 3, 500, Params{})
+	newer := r.deferredCall(root, 3, 500, Params{})
 	if diff := cmp.Diff([]string{"deferred " + newer, "deferred " + next(first, 1)}, r.links(next(first, 1), waiting)); diff != "" {
 		t.Error(diff)
 	}

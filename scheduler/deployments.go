@@ -58,8 +58,8 @@ type Deploy struct {
 }
 
 func (r *Deploy) decide(d *decision) (Answer, error) {
-	if known, err := d.previousAnswer(r.RequestID); known != "" || err != nil {
-		version, _ := strconv.Atoi(known)
+	if previous, err := d.previousAnswer(r.RequestID); previous != "" || err != nil {
+		version, _ := strconv.Atoi(previous)
 		return Answer{Version: version}, err
 	}
 	ws, err := d.workspace(r.Workspace)
@@ -72,7 +72,7 @@ func (r *Deploy) decide(d *decision) (Answer, error) {
 	}
 	next := state.Deployment{Workspace: r.Workspace, Name: r.Name}
 	old := d.Deployment(r.Workspace, r.Name)
-	if err := r.compare(old); err != nil {
+	if err := r.checkExpectedVersion(old); err != nil {
 		return Answer{}, err
 	}
 	if old != nil {
@@ -117,7 +117,7 @@ func (r *Deploy) Outdated(v *state.View) error {
 	if r.RequestID != "" && v.Request(state.RequestULID, "", r.RequestID) != nil {
 		return nil // a retry of a decided request
 	}
-	return r.compare(v.Deployment(r.Workspace, r.Name))
+	return r.checkExpectedVersion(v.Deployment(r.Workspace, r.Name))
 }
 
 // check validates the request itself, and returns the blobs that the environment needs.
@@ -142,8 +142,8 @@ func (r *Deploy) check() (files []state.DeployedFile, err error) {
 	return files, nil
 }
 
-// compare refuses a version whose deployer has not seen the current one.
-func (r *Deploy) compare(old *state.Deployment) error {
+// checkExpectedVersion refuses a new version if its deployer has not seen the current version.
+func (r *Deploy) checkExpectedVersion(old *state.Deployment) error {
 	if old == nil {
 		if r.Expects != 0 {
 			return refuse(CodeNotFound, "there is no deployment %s in this workspace", r.Name)
@@ -168,21 +168,21 @@ func (r *Deploy) compare(old *state.Deployment) error {
 // takeModules refuses modules that are served by another deployment or by nodes' local code, or
 // takes them over for new runs. A project takes over from a single-file script without replace,
 // unless a schedule runs the script, because the file was a first draft of the project.
-func (d *decision) takeModules(to *state.Deployment, modules []string, replace bool) error {
+func (d *decision) takeModules(target *state.Deployment, modules []string, replace bool) error {
 	for _, module := range modules {
-		if slices.Contains(to.Serves, module) {
+		if slices.Contains(target.Serves, module) {
 			continue
 		}
-		other, by := d.DeploymentOf(to.Workspace, module), ""
+		other, owner := d.DeploymentOf(target.Workspace, module), ""
 		if other != nil {
-			by = "deployment " + other.Name
-		} else if node := servedBy(&d.View, to.Workspace, module); node != "" {
-			by = "node " + node + ", which has it in its local files"
+			owner = "deployment " + other.Name
+		} else if node := servedBy(&d.View, target.Workspace, module); node != "" {
+			owner = "node " + node + ", which has it in its local files"
 		}
 		switch {
-		case by == "":
-		case !replace && !(other != nil && other.Script && !to.Script && !d.scheduled(to.Workspace)[module]):
-			return &Error{Code: CodeModuleServed, Message: "the module " + module + " is already served by " + by, Details: map[string]string{"module": module},
+		case owner == "":
+		case !replace && !(other != nil && other.Script && !target.Script && !d.scheduledModules(target.Workspace)[module]):
+			return &Error{Code: CodeModuleServed, Message: "the module " + module + " is already served by " + owner, Details: map[string]string{"module": module},
 				Hint: "deploy with --replace to take it over for new runs, or rename the module"}
 		case other != nil:
 			updated := *other
@@ -205,15 +205,15 @@ func servedBy(v *state.View, workspace, module string) string {
 
 // withoutUnused returns versions without the old ones that no unfinished execution needs.
 func (d *decision) withoutUnused(workspace string, versions []state.DeployedVersion) []state.DeployedVersion {
-	old := len(versions) - keptVersions
-	if old <= 0 {
+	excess := len(versions) - keptVersions
+	if excess <= 0 {
 		return versions
 	}
 	uses := d.CodeInUse(workspace)
 	var kept []state.DeployedVersion
 	for i, v := range versions {
 		redeployed := slices.ContainsFunc(versions[i+1:], func(later state.DeployedVersion) bool { return later.Code == v.Code })
-		if i >= old || uses[v.Code] > 0 && !redeployed {
+		if i >= excess || uses[v.Code] > 0 && !redeployed {
 			kept = append(kept, v)
 		}
 	}
@@ -225,8 +225,8 @@ func (d *decision) withoutUnused(workspace string, versions []state.DeployedVers
 // (RULES.md 9).
 func (d *decision) codeFor(s *state.Step, workspace string, attempt int) string {
 	next := &state.Execution{Run: s.Run, Step: s.Number, Attempt: attempt, Workspace: workspace}
-	for before := range earlierAttempts(&d.View, next) {
-		return before.Code
+	for earlier := range earlierAttempts(&d.View, next) {
+		return earlier.Code
 	}
 	caller := s.Parent
 	if caller == "" {
@@ -245,12 +245,12 @@ func (d *decision) reactivateCode(e *state.Execution) error {
 	if e.Code == "" {
 		return nil
 	}
-	by, _ := d.DeployedAs(e.Workspace, e.Code)
-	if by == nil {
+	deployment, _ := d.DeployedAs(e.Workspace, e.Code)
+	if deployment == nil {
 		return &Error{Code: CodeNotFound, Message: "the version that it ran with was removed", Hint: "rerun it with the current version"}
 	}
-	same := *by
-	d.Put(&same) // writing the row makes nodes recheck which versions are needed
+	unchanged := *deployment
+	d.Put(&unchanged) // writing the row makes nodes recheck which versions are needed
 	return nil
 }
 
@@ -267,16 +267,16 @@ func (d *decision) codeHasModule(e *state.Execution, module string) bool {
 // their module, once no node has the module locally (RULES.md 9).
 func (b *batch) takeOver() {
 	v := b.scratch.View()
-	for by := range v.AllDeployments() {
-		for _, module := range by.Serves {
-			for c, ok := v.ClassFrom(state.QueueOf(by.Workspace, module)); ok && c.Workspace == by.Workspace && c.Module == module; c, ok = v.ClassFrom(c.PastTarget()) {
+	for deployment := range v.AllDeployments() {
+		for _, module := range deployment.Serves {
+			for c, ok := v.ClassFrom(state.QueueOf(deployment.Workspace, module)); ok && c.Workspace == deployment.Workspace && c.Module == module; c, ok = v.ClassFrom(c.PastTarget()) {
 				if c.Code != "" {
 					continue
 				}
-				if servedBy(v, by.Workspace, module) != "" {
+				if servedBy(v, deployment.Workspace, module) != "" {
 					break
 				}
-				if b.takeOverClass(v, c, by.Current().Code) {
+				if b.takeOverClass(v, c, deployment.Current().Code) {
 					b.out.More = true // the target may have other classes, with tags
 				}
 			}
@@ -303,8 +303,8 @@ func (b *batch) takeOverClass(v *state.View, c state.Class, code string) (movedA
 // registers what new runs use.
 func (d *decision) checkNotDeployed(workspace string, modules []ModuleManifest) error {
 	for _, m := range modules {
-		if by := d.DeploymentOf(workspace, m.Module); by != nil {
-			return &Error{Code: CodeModuleServed, Message: "new runs use module " + m.Module + " of deployment " + by.Name,
+		if deployment := d.DeploymentOf(workspace, m.Module); deployment != nil {
+			return &Error{Code: CodeModuleServed, Message: "new runs use module " + m.Module + " of deployment " + deployment.Name,
 				Hint: "redeploy it to change it, and omit it from --repo", Details: map[string]string{"module": m.Module}}
 		}
 	}
@@ -313,8 +313,8 @@ func (d *decision) checkNotDeployed(workspace string, modules []ModuleManifest) 
 
 // versionText describes the version of the code that a class needs: "7 of shop".
 func versionText(v *state.View, c state.Class) string {
-	if by, version := v.DeployedAs(c.Workspace, c.Code); version != nil {
-		return strconv.Itoa(version.Number) + " of " + by.Name
+	if deployment, version := v.DeployedAs(c.Workspace, c.Code); version != nil {
+		return strconv.Itoa(version.Number) + " of " + deployment.Name
 	}
 	return c.Code
 }

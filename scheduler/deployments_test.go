@@ -9,13 +9,13 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// deployment returns a version of the deployment shop with module m. Its bundle is named after its
-// content.
+// deployment returns a request that deploys a version of "shop" with module m. Its bundle is named
+// after its content.
 func deployment(workspace, bundle string, expects int) *Deploy {
 	return &Deploy{Workspace: workspace, Name: "shop", Expects: expects, BlobKey: bundle, Size: 1, Imports: []string{"m"}, Modules: []ModuleManifest{module("m", "flow "+bundle)}}
 }
 
-// offer declares, for a session, the targets of the rig with the code of bundles.
+// offer makes a session serve the rig's targets with the code of the given bundles.
 func (r *rig) offer(session, workspace string, bundles ...string) {
 	serves := map[state.Class]bool{}
 	for _, b := range bundles {
@@ -83,8 +83,8 @@ func TestModuleIsServedFromOneSource(t *testing.T) {
 	r.refused(CodeModuleServed, other)
 	other.Replace = true
 	r.ok(other)
-	if by := r.store.View().DeploymentOf(w, "m"); by == nil || by.Name != "other" {
-		t.Errorf("the module is served by %+v", by)
+	if owner := r.store.View().DeploymentOf(w, "m"); owner == nil || owner.Name != "other" {
+		t.Errorf("the module is served by %+v", owner)
 	}
 	r.refused(CodeModuleServed, deployment(w, "d", 2))
 
@@ -179,9 +179,9 @@ func TestOldVersionsAreRemoved(t *testing.T) {
 	again = r.rerun(strings.TrimSuffix(sleeping, ":2"))
 	again.SameVersion = true
 	r.refused(CodeNotFound, again)
-	gone := deployment(w, "a", 9)
-	gone.From = 1
-	r.refused(CodeNotFound, gone)
+	removedVersion := deployment(w, "a", 9)
+	removedVersion.From = 1
+	r.refused(CodeNotFound, removedVersion)
 }
 
 // The bundles of an archived workspace would otherwise be kept forever.
@@ -192,12 +192,13 @@ func TestArchivedWorkspacesHaveNoDeployments(t *testing.T) {
 	r.ok(deployment(w, "a", 0))
 	r.ok(&ArchiveWorkspace{Workspace: w})
 	r.drain()
-	if left := r.store.View().Deployment(w, "shop"); left != nil {
-		t.Errorf("a deployment remains: %+v", left)
+	if remaining := r.store.View().Deployment(w, "shop"); remaining != nil {
+		t.Errorf("a deployment remains: %+v", remaining)
 	}
 }
 
-// A project that was stored on the nodes is deployed, and the nodes are then restarted without it.
+// A project that was stored on the nodes is deployed, and the nodes are then restarted without
+// their local copy.
 func TestDeploymentTakesOverRunsFromNodes(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
@@ -296,9 +297,9 @@ func TestUnusedScriptsAreEvicted(t *testing.T) {
 	r.ok(named("more", true))
 	v = r.store.View()
 	if v.Deployment(w, "s2") != nil || v.Deployment(w, "s0") == nil || v.Deployment(w, "s1") == nil || v.Deployment(w, "project") == nil {
-		for by := range v.Deployments(w) {
-			if by.Script || by.Name == "s1" {
-				t.Errorf("%s remains: %+v", by.Name, by)
+		for dep := range v.Deployments(w) {
+			if dep.Script || dep.Name == "s1" {
+				t.Errorf("%s remains: %+v", dep.Name, dep)
 			}
 		}
 	}
@@ -314,7 +315,7 @@ func TestUnservedDeployedTargetReason(t *testing.T) {
 	r := newRig(t)
 	w := r.workspace()
 	r.ok(deployment(w, "a", 0))
-	r.tagged("S1", "", "")
+	r.openTagged("S1", "", "")
 	code := state.CodeOf("shop", "a", []string{"m"}, nil)
 	wanted := state.Class{Workspace: w, Module: "m", Target: "folw", Type: state.TypeWorkflow, Code: code}
 	for _, c := range []struct{ served, want string }{

@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	// DeskRuns is how many runs the desk keeps per user, and DeskRetention for how long, in
-	// milliseconds.
+	// DeskRuns is how many runs the desk keeps per user, and DeskRetention is how long it keeps
+	// them, in milliseconds.
 	DeskRuns      = 50
 	DeskRetention = 90 * 24 * 60 * 60 * 1000
 	// maxDeskMails is how many emails a user, token or link may request within mailWindow
@@ -23,9 +23,9 @@ const (
 	DeskAlert = "(desk)"
 )
 
-// StartAtDesk starts a run with the workflow's registered options, except for Defer and a Cache on
-// only some arguments, and records its owner. The requesting node has checked whom the workflow is
-// shared with.
+// StartAtDesk starts a run and records its owner. The run uses the workflow's registered options,
+// except for Defer and for a Cache that is keyed on only some arguments. The requesting node has
+// already checked that the workflow is shared with the client.
 type StartAtDesk struct {
 	RequestID      string
 	Workspace      string
@@ -50,7 +50,7 @@ func (r *StartAtDesk) decide(d *decision) (Answer, error) {
 	// Both options could return the result of another user, who may have passed different
 	// arguments.
 	submit.Given = []string{"Defer"}
-	if f := d.Workflow(r.Workspace, r.Module, r.Target); f != nil && f.Options.Cache != nil && !f.Options.Cache.All {
+	if workflow := d.Workflow(r.Workspace, r.Module, r.Target); workflow != nil && workflow.Options.Cache != nil && !workflow.Options.Cache.All {
 		submit.Given = append(submit.Given, "Cache")
 	}
 	answer, err := submit.decide(d)
@@ -78,24 +78,24 @@ func DeskRunsOf(v *state.View, owner string) []*state.DeskRun {
 // pruneDeskRuns makes room for one more run of the requesting client, and removes some expired runs
 // of any owner. Runs with a pending email request are kept.
 func (d *decision) pruneDeskRuns() {
-	own := DeskRunsOf(&d.View, d.owner())
-	old := own[min(len(own), DeskRuns-1):]
+	owned := DeskRunsOf(&d.View, d.owner())
+	stale := owned[min(len(owned), DeskRuns-1):]
 	for row := range d.OldestDeskRuns() {
-		if row.CreatedAt > d.now-DeskRetention || len(old) >= DeskRuns {
+		if row.CreatedAt > d.now-DeskRetention || len(stale) >= DeskRuns {
 			break
 		}
-		if !row.MailRequested() && !slices.Contains(old, row) {
-			old = append(old, row)
+		if !row.MailRequested() && !slices.Contains(stale, row) {
+			stale = append(stale, row)
 		}
 	}
-	for _, row := range old {
+	for _, row := range stale {
 		if !row.MailRequested() {
 			d.Delete(row)
 		}
 	}
 }
 
-func (d *decision) ownRun(run string) (*state.DeskRun, error) {
+func (d *decision) ownedDeskRun(run string) (*state.DeskRun, error) {
 	row := d.DeskRun(d.owner(), run)
 	if row == nil {
 		return nil, refuse(CodeNotFound, "you did not start run %q here", run)
@@ -122,18 +122,18 @@ type StopAtDesk struct {
 }
 
 func (r *StopAtDesk) decide(d *decision) (Answer, error) {
-	row, err := d.ownRun(r.Run)
+	row, err := d.ownedDeskRun(r.Run)
 	if err != nil {
 		return Answer{}, err
 	}
-	if e := d.root(row); e != nil && e.Result == nil { // one with a result may link to another user's run
+	if e := d.root(row); e != nil && e.Result == nil { // an execution with a result may link to another user's run
 		return (&Cancel{Workspace: row.Workspace, Execution: e.ID().String()}).decide(d)
 	}
 	return Answer{}, nil
 }
 
-// RequestMail requests an email for when a run of the requesting client has ended. There is one
-// email per run: until it is created, another request changes the address.
+// RequestMail requests an email to be sent when a run of the requesting client ends. There is one
+// email per run: until it is created, a further request replaces the recipient.
 type RequestMail struct {
 	Run, To string
 	// Link is the URL of the run's page, or "" if it is unknown.
@@ -141,7 +141,7 @@ type RequestMail struct {
 }
 
 func (r *RequestMail) decide(d *decision) (Answer, error) {
-	old, err := d.ownRun(r.Run)
+	old, err := d.ownedDeskRun(r.Run)
 	if err != nil || old.NotificationID != "" {
 		return Answer{}, err
 	}
@@ -156,8 +156,8 @@ func (r *RequestMail) decide(d *decision) (Answer, error) {
 	return Answer{}, nil
 }
 
-// countMail enforces the rate limit on emails. It counts by creator, because the holder of a link
-// can be any number of owners.
+// countMail enforces the rate limit on emails. It counts by creator, because a single link can have
+// any number of owners.
 func (d *decision) countMail() error {
 	count, end := 0, d.now+mailWindow
 	if k := d.Request(state.RequestMails, "", d.creator()); k != nil && k.ExpiresAt > d.now {
@@ -176,8 +176,8 @@ func (d *decision) countMail() error {
 // DeskMail is the content of a notification from the desk.
 type DeskMail struct {
 	To       string `json:"to"`
-	Workflow string `json:"workflow"` // its name, without the module
-	// Ending completes a sentence that begins with that name.
+	Workflow string `json:"workflow"` // the workflow's name, without the module
+	// Ending completes a sentence that begins with the workflow's name.
 	Ending string `json:"ending"`
 	Link   string `json:"link"`
 }

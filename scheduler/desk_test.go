@@ -12,10 +12,10 @@ import (
 func (r *rig) startAtDesk(by Principal, workspace string) Answer {
 	r.Helper()
 	r.now++
-	return r.ok(&Asked{by, &StartAtDesk{RequestID: submitRun(workspace, r.now).RequestID, Workspace: workspace, Module: "m", Target: "flow"}})
+	return r.ok(&Authenticated{by, &StartAtDesk{RequestID: submitRun(workspace, r.now).RequestID, Workspace: workspace, Module: "m", Target: "flow"}})
 }
 
-var colleague = Principal{User: "ann", Role: "desk:office", Workspaces: []string{AllWorkspaces}}
+var deskUser = Principal{User: "ann", Role: "desk:office", Workspaces: []string{AllWorkspaces}}
 
 // Older nodes look up a role in the same table, but their copy lacks the desk roles.
 func TestDeskRolesAllowNothingElse(t *testing.T) {
@@ -27,11 +27,11 @@ func TestDeskRolesAllowNothingElse(t *testing.T) {
 		}
 	}
 	r := newRig(t)
-	token := func(role string, end int64) *CreateToken {
-		return &CreateToken{Hash: strings.Repeat("ab", 32), Role: role, Workspaces: []string{AllWorkspaces}, ExpiresAt: end}
+	token := func(role string, expiresAt int64) *CreateToken {
+		return &CreateToken{Hash: strings.Repeat("ab", 32), Role: role, Workspaces: []string{AllWorkspaces}, ExpiresAt: expiresAt}
 	}
 	r.refused(CodeBadRequest, token("link:m/flow", 0))
-	r.refused(CodeForbidden, &Asked{colleague, submitRun(r.workspace(), r.now)})
+	r.refused(CodeForbidden, &Authenticated{deskUser, submitRun(r.workspace(), r.now)})
 	r.ok(&SeeMember{ID: "old", Name: "old"})
 	r.refused(CodeUpgradeNeeded, token("desk:office", 0))
 }
@@ -39,20 +39,20 @@ func TestDeskRolesAllowNothingElse(t *testing.T) {
 func TestDeskSendsOneEmailWhenRunEnds(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	run := r.startAtDesk(colleague, r.workspace()).RunID
-	other := colleague
+	run := r.startAtDesk(deskUser, r.workspace()).RunID
+	other := deskUser
 	other.User = "bob"
-	r.refused(CodeNotFound, &Asked{other, &RequestMail{Run: run, To: "bob@example.com"}})
-	r.refused(CodeNotFound, &Asked{other, &StopAtDesk{Run: run}})
+	r.refused(CodeNotFound, &Authenticated{other, &RequestMail{Run: run, To: "bob@example.com"}})
+	r.refused(CodeNotFound, &Authenticated{other, &StopAtDesk{Run: run}})
 	notifications := func(to string) []*state.Notification {
-		r.ok(&Asked{colleague, &RequestMail{Run: run, To: to}})
+		r.ok(&Authenticated{deskUser, &RequestMail{Run: run, To: to}})
 		r.ok(&EvaluateAlerts{})
 		return slices.Collect(r.store.View().Notifications())
 	}
 	if early := notifications("typo@example.com"); len(early) > 0 {
 		t.Fatal("an email was sent before the run ended")
 	}
-	r.ok(&Asked{colleague, &StopAtDesk{Run: run}})
+	r.ok(&Authenticated{deskUser, &StopAtDesk{Run: run}})
 	notifications("ann@example.com")
 	var mail DeskMail
 	if all := notifications("again@example.com"); len(all) != 1 || json.Unmarshal(all[0].Content, &mail) != nil || mail != (DeskMail{To: "ann@example.com", Workflow: "flow", Ending: "was stopped"}) {
@@ -64,18 +64,18 @@ func TestDeskPrunesOldRuns(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	w := r.workspace()
-	withMail := r.startAtDesk(colleague, w).RunID
-	r.ok(&Asked{colleague, &RequestMail{Run: withMail, To: "ann@example.com"}})
+	withMail := r.startAtDesk(deskUser, w).RunID
+	r.ok(&Authenticated{deskUser, &RequestMail{Run: withMail, To: "ann@example.com"}})
 	for range DeskRuns + 5 {
-		r.startAtDesk(colleague, w)
+		r.startAtDesk(deskUser, w)
 	}
-	if own := DeskRunsOf(r.store.View(), colleague.Owner()); len(own) != DeskRuns+1 || own[DeskRuns].Run != withMail {
-		t.Errorf("%d runs are retained", len(own))
+	if runs := DeskRunsOf(r.store.View(), deskUser.Owner()); len(runs) != DeskRuns+1 || runs[DeskRuns].Run != withMail {
+		t.Errorf("%d runs are retained", len(runs))
 	}
 	r.now += DeskRetention
 	r.startAtDesk(Unlimited("another"), w)
-	if own := DeskRunsOf(r.store.View(), colleague.Owner()); len(own) != 1 {
-		t.Errorf("%d old runs are retained", len(own))
+	if runs := DeskRunsOf(r.store.View(), deskUser.Owner()); len(runs) != 1 {
+		t.Errorf("%d old runs are retained", len(runs))
 	}
 }
 
@@ -86,7 +86,7 @@ func TestDeskNeverSharesResultsAcrossArguments(t *testing.T) {
 		w := r.workspace()
 		options := state.Options{Cache: &cache, Defer: &state.Params{All: true}, Delay: 1000}
 		r.ok(&RegisterManifests{Workspace: w, Modules: []ModuleManifest{{Module: "m", Workflows: []WorkflowDefinition{{Name: "flow", Options: options}}}}})
-		run := r.startAtDesk(colleague, w).RunID
+		run := r.startAtDesk(deskUser, w).RunID
 		if s := r.store.View().Step(state.StepID{Run: run, Number: 1}); s.DeferKey != "" || (s.CacheKey != "") != cache.All || s.Delay != 1000 {
 			t.Errorf("with %+v, the step is %+v", cache, s)
 		}
@@ -97,8 +97,8 @@ func TestLinkHoldersShareEmailRateLimit(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	w := r.workspace()
-	request := func(by Principal) *Asked {
-		return &Asked{by, &RequestMail{Run: r.startAtDesk(by, w).RunID, To: "ann@example.com"}}
+	request := func(by Principal) *Authenticated {
+		return &Authenticated{by, &RequestMail{Run: r.startAtDesk(by, w).RunID, To: "ann@example.com"}}
 	}
 	holder := Principal{User: "adviser", Role: "link:m/flow", Workspaces: []string{AllWorkspaces}}
 	for range maxDeskMails {
@@ -110,7 +110,7 @@ func TestLinkHoldersShareEmailRateLimit(t *testing.T) {
 	holder.Visitor = "new"
 	last := request(holder)
 	r.refused(CodeRateLimited, last)
-	r.ok(request(colleague))
+	r.ok(request(deskUser))
 	r.now += mailWindow
 	r.ok(last)
 }

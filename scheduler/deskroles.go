@@ -11,7 +11,8 @@ import (
 )
 
 // Desk roles encode their scope in the role name. An older node does not recognize such a role, and
-// so allows nothing. If the scope were a separate field, it would ignore the restriction.
+// so allows nothing. If the scope were a separate field, an older node would ignore the
+// restriction.
 const (
 	// RoleDesk is the permission that desk requests need. The role desk:office,sales allows them
 	// for the workflows that are shared with one of those groups.
@@ -22,14 +23,14 @@ const (
 )
 
 var (
-	deskRole  = regexp.MustCompile(`^(desk:[\w.-]{1,50}(,[\w.-]{1,50}){0,19}|link:[\w.]{1,200}/[\w-]{1,200})$`)
-	deskRoles = state.Format{Schema: 2, Release: "0.1.0", What: "a desk role"}
+	deskRole       = regexp.MustCompile(`^(desk:[\w.-]{1,50}(,[\w.-]{1,50}){0,19}|link:[\w.]{1,200}/[\w-]{1,200})$`)
+	deskRoleFormat = state.Format{Schema: 2, Release: "0.1.0", What: "a desk role"}
 )
 
 // permissionsOf returns the permissions of a role, or none if the role does not exist.
 func permissionsOf(role string) []string {
-	if known := roles[role]; known != nil || !deskRole.MatchString(role) {
-		return known
+	if permissions := roles[role]; permissions != nil || !deskRole.MatchString(role) {
+		return permissions
 	}
 	return []string{RoleDesk}
 }
@@ -37,12 +38,12 @@ func permissionsOf(role string) []string {
 // unknownRoleMessage is the error message for a role that does not exist.
 const unknownRoleMessage = "unknown role %q: use read, submit, worker, operate or admin, or desk:GROUP for workflows with share=\"GROUP\""
 
-// allowRole refuses a desk role while older nodes would not support it.
+// allowRole refuses a desk role as long as the mesh has older nodes that do not support it.
 func (d *decision) allowRole(role string) error {
 	if !deskRole.MatchString(role) {
 		return nil
 	}
-	return d.allow(deskRoles)
+	return d.allow(deskRoleFormat)
 }
 
 // DeskOnly reports whether the principal may use the desk and nothing else.

@@ -7,14 +7,15 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// A draining session accepts calls that only it can run, if its node waits for the caller.
+// A draining session accepts calls that no other session can run, if its node is waiting for the
+// caller.
 func TestCallsAcceptedByDrainingSession(t *testing.T) {
 	t.Parallel()
 	task := func(number int64) func(*SubmitStep) { return func(c *SubmitStep) { c.Number = number } }
 	onS1 := func(c *SubmitStep) { c.Requires = tagsOf("node:S1") }
 	for name, c := range map[string]struct {
 		durable, alone bool // the caller is durable; there is no other session
-		before         func(r *rig, root string)
+		setup          func(r *rig, root string)
 		call           func(c *SubmitStep)
 		want           string // its session, or part of the reason why it waits
 	}{
@@ -22,11 +23,11 @@ func TestCallsAcceptedByDrainingSession(t *testing.T) {
 		"same_node=True":                    {call: func(c *SubmitStep) { c.SameNode = true }, want: "S1"},
 		"same_node=True in a durable run":   {durable: true, call: func(c *SubmitStep) { c.SameNode = true }, want: "S1"},
 		"requires this node":                {call: onS1, want: "S1"},
-		"no free slot on this node":         {before: func(r *rig, _ string) { r.occupy("S1", 8, 1) }, call: onS1, want: "it will start when a slot is free on S1"},
+		"no free slot on this node":         {setup: func(r *rig, _ string) { r.occupy("S1", 8, 1) }, call: onS1, want: "it will start when a slot is free on S1"},
 		"no other node":                     {alone: true, call: task(1), want: "S1"},
 		"a durable caller can resume later": {alone: true, durable: true, call: task(1), want: "are being stopped"},
-		"a durable caller with a stream":    {alone: true, durable: true, before: func(r *rig, root string) { r.openStreams("S1", root, 0) }, call: task(1), want: "S1"},
-		"the workspace is paused": {alone: true, before: func(r *rig, root string) {
+		"a durable caller with a stream":    {alone: true, durable: true, setup: func(r *rig, root string) { r.openStreams("S1", root, 0) }, call: task(1), want: "S1"},
+		"the workspace is paused": {alone: true, setup: func(r *rig, root string) {
 			r.ok(&PauseWorkspace{Workspace: r.execution(root).Workspace, RequestID: ulidAt(r.now)})
 		}, call: task(1), want: "the workspace is paused"},
 	} {
@@ -34,12 +35,12 @@ func TestCallsAcceptedByDrainingSession(t *testing.T) {
 			t.Parallel()
 			r := newRig(t)
 			root := r.drainingCaller(c.durable, c.alone)
-			if c.before != nil {
-				c.before(r, root)
+			if c.setup != nil {
+				c.setup(r, root)
 			}
 			request := call("S1", root, 1)
 			c.call(request)
-			if got := r.where(r.ok(request).ExecutionID); got != c.want && !strings.Contains(got, " "+c.want) {
+			if got := r.placementOf(r.ok(request).ExecutionID); got != c.want && !strings.Contains(got, " "+c.want) {
 				t.Errorf("%q, want %q", got, c.want)
 			}
 		})
@@ -50,19 +51,20 @@ func TestCallsAcceptedByDrainingSession(t *testing.T) {
 // the run's calls.
 func (r *rig) drainingCaller(durable, alone bool) (root string) {
 	r.Helper()
-	r.tagged("S1", "", "")
+	r.openTagged("S1", "", "")
 	request := submitRun(r.store.View().WorkspaceByName("p", "w").ID, r.now)
 	request.Durable = durable
 	root = r.ok(request).ExecutionID
 	if !alone {
-		r.tagged("S2", "", "")
+		r.openTagged("S2", "", "")
 	}
-	r.drains("S1")
+	r.markDraining("S1")
 	return root
 }
 
-// where returns the session that an execution is assigned to, or else the reason why it waits.
-func (r *rig) where(id string) string {
+// placementOf returns the session that an execution is assigned to, or else the reason why it is
+// waiting.
+func (r *rig) placementOf(id string) string {
 	r.Helper()
 	e := r.execution(id)
 	if e.Session != "" {
@@ -80,18 +82,18 @@ func TestCallsSkippedByDrainingSession(t *testing.T) {
 	other := r.ok(submitRun(r.execution(root).Workspace, r.now)).ExecutionID // on S2
 	fromS2 := call("S2", other, 1)
 	fromS2.Requires = tagsOf("node:S1")
-	left := r.ok(fromS2).ExecutionID
-	if got := r.where(left); !strings.Contains(got, "are being stopped") {
+	skipped := r.ok(fromS2).ExecutionID
+	if got := r.placementOf(skipped); !strings.Contains(got, "are being stopped") {
 		t.Errorf("a call from another node: %q", got)
 	}
 	r.now++
 	fromS1 := call("S1", root, 1)
 	fromS1.Requires = tagsOf("node:S1")
-	if got := r.where(r.ok(fromS1).ExecutionID); got != "S1" {
+	if got := r.placementOf(r.ok(fromS1).ExecutionID); got != "S1" {
 		t.Errorf("the call behind it: %q", got)
 	}
 	r.ok(&LoseSession{Session: "S2"})
-	if got := r.where(r.ok(submitRun(r.execution(root).Workspace, r.now)).ExecutionID); !strings.Contains(got, "are being stopped") {
+	if got := r.placementOf(r.ok(submitRun(r.execution(root).Workspace, r.now)).ExecutionID); !strings.Contains(got, "are being stopped") {
 		t.Errorf("a new run: %q", got)
 	}
 	r.occupy("S1", 8, 1)
@@ -99,7 +101,7 @@ func TestCallsSkippedByDrainingSession(t *testing.T) {
 	r.ok(valueOf("S1", root, "1"))
 	r.occupy("S1", 0, 0)
 	r.drain()
-	if got := r.where(late); !strings.Contains(got, "are being stopped") {
+	if got := r.placementOf(late); !strings.Contains(got, "are being stopped") {
 		t.Errorf("a call whose caller has returned: %q", got)
 	}
 }
@@ -113,15 +115,15 @@ func TestDrainingSessionAcceptsCallsFromCalledWorkflow(t *testing.T) {
 	flow := call("S1", root, 1)
 	flow.Type, flow.Target, flow.Durable = state.TypeWorkflow, "flow", true
 	called := r.execution(r.ok(flow).ExecutionID).Result.Link
-	if got := r.where(called); got != "S1" {
+	if got := r.placementOf(called); got != "S1" {
 		t.Fatalf("the workflow: %q", got)
 	}
 	r.ok(suspend("S1", called))
 	called = next(called, 1)
-	if got := r.where(called); got != "S1" {
+	if got := r.placementOf(called); got != "S1" {
 		t.Fatalf("its next attempt: %q", got)
 	}
-	if got := r.where(r.ok(call("S1", called, 1)).ExecutionID); got != "S1" {
+	if got := r.placementOf(r.ok(call("S1", called, 1)).ExecutionID); got != "S1" {
 		t.Errorf("its call: %q", got)
 	}
 }

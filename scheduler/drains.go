@@ -16,7 +16,7 @@ type DrainNode struct {
 }
 
 func (r *DrainNode) decide(d *decision) (Answer, error) {
-	name, err := d.machineNamed(r.Node)
+	name, err := d.resolveMachineName(r.Node)
 	if err != nil {
 		return Answer{}, err
 	}
@@ -46,17 +46,17 @@ func (d *decision) putOpen(s state.Session) {
 	d.Put(&s)
 }
 
-// machineNamed returns the name of the node or worker with the given name or ID.
-func (d *decision) machineNamed(text string) (string, error) {
-	if d.Drain(text) != nil {
-		return text, nil // it may have left the mesh since
+// resolveMachineName returns the name of the node or worker with the given name or ID.
+func (d *decision) resolveMachineName(nameOrID string) (string, error) {
+	if d.Drain(nameOrID) != nil {
+		return nameOrID, nil // it may have left the mesh since
 	}
 	var names []string
 	for m := range d.Members() {
 		if m.Removed {
 			continue
 		}
-		if m.ID == text {
+		if m.ID == nameOrID {
 			return m.Name, nil
 		}
 		names = append(names, m.Name)
@@ -64,11 +64,11 @@ func (d *decision) machineNamed(text string) (string, error) {
 	for s := range d.Sessions() {
 		names = append(names, s.NodeName)
 	}
-	if slices.Contains(names, text) {
-		return text, nil
+	if slices.Contains(names, nameOrID) {
+		return nameOrID, nil
 	}
 	slices.Sort(names)
-	return "", refuse(CodeNotFound, "there is no node or worker %q; available: %s", text, strings.Join(slices.Compact(names), ", "))
+	return "", refuse(CodeNotFound, "there is no node or worker %q; available: %s", nameOrID, strings.Join(slices.Compact(names), ", "))
 }
 
 // Busy returns the executions that would delay stopping the nodes and workers with the given name.
@@ -83,8 +83,8 @@ func (y *Why) Busy(name string) (busy []*state.Execution) {
 			if e.Result != nil && !writesStreams(y.view, e) {
 				continue
 			}
-			if y.view.Step(e.ID().StepID()).Durable && !streamed(y.view, e) {
-				if on, questions := y.waitsFor(e); len(on)+len(questions) > 0 {
+			if y.view.Step(e.ID().StepID()).Durable && !hasOpenedStream(y.view, e) {
+				if awaited, questions := y.waitsFor(e); len(awaited)+len(questions) > 0 {
 					continue
 				}
 			}
@@ -94,10 +94,10 @@ func (y *Why) Busy(name string) (busy []*state.Execution) {
 	return busy
 }
 
-// drainedFor returns the drained session that accepts an execution because no other session can run
-// it and it is running one of the execution's callers, direct or indirect. Unlike a stop, a drain
-// has no time limit and moves no durable workflow.
-func drainedFor(v *state.View, e *state.Execution) *state.Session {
+// drainedSessionFor returns the drained session that accepts an execution. A drained session does
+// so if no other session can run the execution and it is running one of the execution's direct or
+// indirect callers. Unlike a stop, a drain has no time limit and does not move durable workflows.
+func drainedSessionFor(v *state.View, e *state.Execution) *state.Session {
 	for range v.Drains() { // usually there are none
 		for caller := callerOf(v, e); caller != nil; caller = callerOf(v, caller) {
 			if s := v.Session(caller.Session); s != nil && s.Drained && s.OpenOrDrained() && (caller.Result == nil || writesStreams(v, caller)) && onlyEligible(v, s, e) {
@@ -121,22 +121,22 @@ func drainingReason(sessions []*state.Session) string {
 // awaitedRuns returns a predicate that reports whether one of the sessions has an execution of a
 // run, or of a run that called it. It returns nil if they have no executions.
 func (p *placer) awaitedRuns(sessions []*candidate) func(run string) bool {
-	known := map[string]bool{}
+	awaitedByRun := map[string]bool{}
 	for _, c := range sessions {
 		for e := range p.view.Leased(c.session.ID) {
-			known[e.Run] = true
+			awaitedByRun[e.Run] = true
 		}
 	}
-	if len(known) == 0 {
+	if len(awaitedByRun) == 0 {
 		return nil
 	}
 	var awaited func(string) bool
 	awaited = func(id string) bool {
-		result, ok := known[id]
+		result, ok := awaitedByRun[id]
 		if !ok {
 			run := p.view.Run(id)
 			result = run != nil && run.Parent != "" && awaited(state.RunOf(run.Parent))
-			known[id] = result
+			awaitedByRun[id] = result
 		}
 		return result
 	}

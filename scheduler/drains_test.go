@@ -10,27 +10,27 @@ import (
 func TestDrainedNodeAcceptsNoWorkUntilUndrained(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	r.tagged("S1", "", "")
+	r.openTagged("S1", "", "")
 	w := r.store.View().Session("S1").Workspace
 	r.refused(CodeNotFound, &DrainNode{Node: "S9"})
 	r.ok(&DrainNode{Node: "S1"})
 	r.ok(&DrainNode{Node: "S1"})
 	run := r.ok(submitRun(w, r.now)).ExecutionID
-	waits := func(when string) {
+	wantWaiting := func(stage string) {
 		t.Helper()
-		if got := r.where(run); !strings.Contains(got, "are drained: run 'coflux nodes back S1'") {
-			t.Fatalf("%s: %q", when, got)
+		if got := r.placementOf(run); !strings.Contains(got, "are drained: run 'coflux nodes back S1'") {
+			t.Fatalf("%s: %q", stage, got)
 		}
 	}
-	waits("initially")
+	wantWaiting("initially")
 	targets := r.store.View().Session("S1").Targets
 	r.ok(&UpdateSession{Session: "S1", Targets: targets})
-	waits("after a code update")
+	wantWaiting("after a code update")
 	r.ok(&OpenSession{Session: "S2", Project: "p", Workspace: "w", Node: "node-S1", NodeName: "S1", Boot: "2", Slots: 8, Schema: 2, Targets: targets})
 	r.ready("S2", w)
-	waits("after a restart")
+	wantWaiting("after a restart")
 	r.ok(&DrainNode{Node: "S1", Back: true})
-	if got := r.where(run); got != "S2" {
+	if got := r.placementOf(run); got != "S2" {
 		t.Errorf("after the drain is lifted: %q", got)
 	}
 }
@@ -38,9 +38,9 @@ func TestDrainedNodeAcceptsNoWorkUntilUndrained(t *testing.T) {
 func TestUndrainDoesNotReopenStoppingNode(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	r.tagged("S1", "", "")
+	r.openTagged("S1", "", "")
 	r.ok(&DrainNode{Node: "S1"})
-	r.drains("S1")
+	r.markDraining("S1")
 	r.ok(&DrainNode{Node: "S1", Back: true})
 	if s := r.store.View().Session("S1"); s.State != state.SessionDraining {
 		t.Errorf("the session is in state %d", s.State)
@@ -53,17 +53,17 @@ func TestDrainedNodeFinishesItsRuns(t *testing.T) {
 	t.Parallel()
 	for _, durable := range []bool{false, true} {
 		r := newRig(t)
-		r.tagged("S1", "", "")
+		r.openTagged("S1", "", "")
 		request := submitRun(r.store.View().Session("S1").Workspace, r.now)
 		request.Durable = durable
 		root := r.ok(request).ExecutionID
 		r.ok(&DrainNode{Node: "S1"})
 		first := r.ok(call("S1", root, 1)).ExecutionID
-		r.tagged("S2", "", "")
+		r.openTagged("S2", "", "")
 		other := call("S1", root, 2)
 		other.Arguments = []state.Value{{Data: []byte("2")}}
 		second := r.ok(other).ExecutionID
-		if a, b := r.where(first), r.where(second); a != "S1" || b != "S2" {
+		if a, b := r.placementOf(first), r.placementOf(second); a != "S1" || b != "S2" {
 			t.Errorf("durable %v: the call is on %q without another node, and on %q with one", durable, a, b)
 		}
 		r.ok(valueOf("S1", first, "1"))
@@ -78,13 +78,13 @@ func TestDrainedNodeFinishesItsRuns(t *testing.T) {
 func TestDrainedNodeAcceptsIndirectCalls(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	r.tagged("S1", "", "")
+	r.openTagged("S1", "", "")
 	root := r.ok(submitRun(r.store.View().Session("S1").Workspace, r.now)).ExecutionID
-	r.tagged("S2", "", "")
+	r.openTagged("S2", "", "")
 	r.ok(&DrainNode{Node: "S1"})
 	indirect := call("S2", r.ok(call("S1", root, 1)).ExecutionID, 1)
 	indirect.Requires = tagsOf("node:S1")
-	if got := r.where(r.ok(indirect).ExecutionID); got != "S1" {
+	if got := r.placementOf(r.ok(indirect).ExecutionID); got != "S1" {
 		t.Error(got)
 	}
 }

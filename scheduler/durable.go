@@ -15,11 +15,11 @@ const maxLosses = 3
 // process. The length of its lease also depends on this.
 func (d *decision) willRestart(e *state.Execution) bool {
 	step := d.Step(e.ID().StepID())
-	return !step.Once && (step.Durable || retriesLeft(step, e)) && !streamed(&d.View, e)
+	return !step.Once && (step.Durable || retriesLeft(step, e)) && !hasOpenedStream(&d.View, e)
 }
 
-// unprotected reports whether the step specifies no policy for the loss of the execution.
-func (d *decision) unprotected(e *state.Execution) bool {
+// lacksLossPolicy reports whether the execution's step specifies no policy for a lost execution.
+func (d *decision) lacksLossPolicy(e *state.Execution) bool {
 	step := d.Step(e.ID().StepID())
 	return !step.Once && !step.Durable && step.Retries == nil && !d.archived(e.Workspace)
 }

@@ -20,8 +20,8 @@ func (r *rig) durable(options ...func(*SubmitRun)) string {
 	return r.ok(q).ExecutionID
 }
 
-// called submits a step of a durable run. equal is the number of equal calls before it.
-func (r *rig) called(parent string, number int64, argument string, equal int) string {
+// durableCallKey submits a step of a durable run. equal is the number of equal calls before it.
+func (r *rig) durableCall(parent string, number int64, argument string, equal int) string {
 	r.Helper()
 	c := call("S1", parent, number)
 	c.Arguments, c.Equal = []state.Value{{Data: []byte(argument)}}, equal
@@ -38,12 +38,12 @@ func TestDurableFindsItsSteps(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.durable()
-	first := r.called(root, 1, "1", 0)
-	again := r.called(root, 2, "1", 1)
+	first := r.durableCall(root, 1, "1", 0)
+	again := r.durableCall(root, 2, "1", 1)
 	if first == again {
 		t.Fatal("two equal calls share one step")
 	}
-	other := r.called(root, 3, "2", 0)
+	other := r.durableCall(root, 3, "2", 0)
 	r.ok(valueOf("S1", first, `"a"`))
 	r.ok(valueOf("S1", again, `"b"`))
 	r.ok(failed("S1", other, state.ResultError))
@@ -58,21 +58,21 @@ func TestDurableFindsItsSteps(t *testing.T) {
 		t.Fatalf("the next attempt is %+v", e)
 	}
 	// In a different order, and with different numbers.
-	if got := r.called(root, 1, "2", 0); got != other {
+	if got := r.durableCall(root, 1, "2", 0); got != other {
 		t.Error("a step that failed is called again")
 	}
-	if got := r.called(root, 2, "1", 0); got != first {
+	if got := r.durableCall(root, 2, "1", 0); got != first {
 		t.Errorf("the first of two equal calls is %s, want %s", got, first)
 	}
-	if got := r.called(root, 3, "1", 1); got != again {
+	if got := r.durableCall(root, 3, "1", 1); got != again {
 		t.Errorf("the second of two equal calls is %s, want %s", got, again)
 	}
-	if got := r.called(root, 4, "1", 2); got == first || got == again {
+	if got := r.durableCall(root, 4, "1", 2); got == first || got == again {
 		t.Error("a third equal call is not new")
 	}
 	// Calls made by its steps are not matched with the workflow's calls.
-	step := r.called(root, 5, "3", 0)
-	if got := r.called(step, 1, "1", 0); got == first {
+	step := r.durableCall(root, 5, "3", 0)
+	if got := r.durableCall(step, 1, "1", 0); got == first {
 		t.Error("a step's call was matched with the workflow's call")
 	}
 	// A call with explicit memo options.
@@ -116,7 +116,7 @@ func TestLossesWithoutProgressFailRun(t *testing.T) {
 		r.now += 10
 		if progress {
 			number++
-			r.ok(valueOf("S1", r.called(root, 1, `"n"`, number), "1"))
+			r.ok(valueOf("S1", r.durableCall(root, 1, `"n"`, number), "1"))
 		}
 		r.ok(failed("S1", root, state.ResultAbandoned))
 		r.drain()
@@ -145,13 +145,13 @@ func TestProgressFromEarlierAttempt(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.durable()
-	step := r.called(root, 1, "1", 0)
+	step := r.durableCall(root, 1, "1", 0)
 	for range 2 {
 		r.now += 10
 		r.ok(failed("S1", root, state.ResultAbandoned))
 		root = next(root, 1)
 		r.drain()
-		if got := r.called(root, 1, "1", 0); got != step {
+		if got := r.durableCall(root, 1, "1", 0); got != step {
 			t.Fatalf("the call is %s, want %s", got, step)
 		}
 	}
@@ -168,7 +168,7 @@ func TestProgressFromEarlierAttempt(t *testing.T) {
 func TestDurableWithRetries(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.durable(func(q *SubmitRun) { q.Retries = limited(1) })
+	root := r.durable(func(q *SubmitRun) { q.Retries = limitedRetries(1) })
 	for attempt := 1; attempt <= 2*maxLosses; attempt++ {
 		r.ok(failed("S1", root, state.ResultAbandoned))
 		r.drain()
@@ -209,38 +209,38 @@ func TestDurableRecurrence(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.durable(func(q *SubmitRun) { q.Recurrent = true })
-	step := r.called(root, 1, "1", 0)
+	step := r.durableCall(root, 1, "1", 0)
 	r.ok(valueOf("S1", step, "1"))
 	r.ok(valueOf("S1", root, "null"))
 	root = next(root, 1)
 	r.drain()
-	again := r.called(root, 1, "1", 0)
+	again := r.durableCall(root, 1, "1", 0)
 	if again == step {
 		t.Fatal("the second recurrence reused the step of the first")
 	}
 	r.ok(failed("S1", root, state.ResultAbandoned))
 	root = next(root, 1)
 	r.drain()
-	if got := r.called(root, 1, "1", 0); got != again {
+	if got := r.durableCall(root, 1, "1", 0); got != again {
 		t.Errorf("after a loss the call is %s, want %s", got, again)
 	}
 }
 
-// A handle that is passed on stays the same even if its step was retried in the meantime, so the
-// call that receives it is found.
+// A handle that is passed as an argument stays the same even if its step was retried in the
+// meantime, so the call that receives it is still matched.
 func TestDurableHandles(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.durable()
 	c := call("S1", root, 1)
-	c.Retries = limited(1)
+	c.Retries = limitedRetries(1)
 	step := r.ok(c).ExecutionID
-	refer := func(number int64, id string) string {
+	callWithHandle := func(number int64, id string) string {
 		c := call("S1", root, number)
 		c.Arguments = []state.Value{{Data: []byte(`{"type":"ref","index":0}`), References: []state.Reference{{Kind: state.KindExecution, ID: id}}}}
 		return r.ok(c).ExecutionID
 	}
-	user := refer(2, step)
+	consumer := callWithHandle(2, step)
 	r.ok(failed("S1", step, state.ResultError))
 	r.ok(valueOf("S1", next(step, 1), "1"))
 	r.ok(failed("S1", root, state.ResultAbandoned))
@@ -250,8 +250,8 @@ func TestDurableHandles(t *testing.T) {
 	if again != step {
 		t.Errorf("the call is %s, want %s", again, step)
 	}
-	if got := refer(2, again); got != user {
-		t.Errorf("the call with the handle is %s, want %s", got, user)
+	if got := callWithHandle(2, again); got != consumer {
+		t.Errorf("the call with the handle is %s, want %s", got, consumer)
 	}
 }
 
@@ -260,33 +260,33 @@ func TestDurableRerun(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.durable()
-	first, second := r.called(root, 1, "1", 0), r.called(root, 2, "2", 0)
+	first, second := r.durableCall(root, 1, "1", 0), r.durableCall(root, 2, "2", 0)
 	r.ok(valueOf("S1", first, "1"))
 	r.ok(failed("S1", second, state.ResultError))
 	r.ok(failed("S1", root, state.ResultError))
 	e := r.execution(root)
 	root = r.ok(&RerunStep{RequestID: ulidAt(r.now), Workspace: e.Workspace, Step: e.ID().StepID().String()}).ExecutionID
 	r.drain()
-	if got := r.called(root, 1, "1", 0); got != first {
+	if got := r.durableCall(root, 1, "1", 0); got != first {
 		t.Errorf("the completed step is %s, want %s", got, first)
 	}
-	if got := r.called(root, 2, "2", 0); got == second {
+	if got := r.durableCall(root, 2, "2", 0); got == second {
 		t.Error("the failed step is not called again")
 	}
 }
 
-// However often a durable execution is suspended while a step of it is open, it finds the step.
+// A durable execution finds its unfinished step, no matter how often it has been suspended.
 func TestDurableFindsAnOpenStepAfterManySuspensions(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.durable()
-	step := r.called(root, 1, "1", 0)
+	step := r.durableCall(root, 1, "1", 0)
 	for range maxSearch + 1 {
 		r.now++
 		r.ok(suspend("S1", root))
 		root = next(root, 1)
 	}
-	if got := r.called(root, 1, "1", 0); got != step {
+	if got := r.durableCall(root, 1, "1", 0); got != step {
 		t.Errorf("the call is %s, want %s", got, step)
 	}
 }
@@ -295,7 +295,7 @@ func TestDurableFindsAnOpenStepAfterManySuspensions(t *testing.T) {
 // meantime. Before it starts, it may be deferred.
 func TestDurableIsNotDeferredOnceStarted(t *testing.T) {
 	t.Parallel()
-	later := func(q *SubmitRun) { q.Defer = &Params{All: true} }
+	withDefer := func(q *SubmitRun) { q.Defer = &Params{All: true} }
 	lose := func(r *rig, root string) { r.ok(failed("S1", root, state.ResultAbandoned)) }
 	for name, c := range map[string]struct {
 		end  func(r *rig, root string)
@@ -310,12 +310,12 @@ func TestDurableIsNotDeferredOnceStarted(t *testing.T) {
 		}, "deferred"},
 	} {
 		r := newRig(t)
-		root := r.durable(later)
+		root := r.durable(withDefer)
 		soft := r.soft
 		r.soft = Soft{} // nothing is placed from here on
 		c.end(r, root)
 		q := submitRun(r.execution(root).Workspace, r.now)
-		later(q)
+		withDefer(q)
 		q.Delay = 100
 		r.ok(q)
 		if got := r.result(next(root, 1)); got != c.want {
@@ -331,7 +331,7 @@ func TestLostTaskOfDurableRunIsRetried(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.durable()
-	task := r.called(root, 1, "1", 0)
+	task := r.durableCall(root, 1, "1", 0)
 	for n := 1; n <= 3; n++ {
 		if got := r.execution(task); got.Session != "S1" || got.Failures != 0 {
 			t.Fatalf("attempt %d is %+v", n, got)
@@ -347,8 +347,8 @@ func TestLostTaskOfDurableRunIsRetried(t *testing.T) {
 	}
 }
 
-// TestAtMostOnceTaskIsNotRetried loses a task that may run only once. Neither its run nor its
-// retries call it again, nor does the workflow when it is lost in turn.
+// TestAtMostOnceTaskIsNotRetried loses a task that may run only once. It is not run again by the
+// durable run, by its own retries, or by the workflow after that is lost too.
 func TestAtMostOnceTaskIsNotRetried(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)

@@ -66,11 +66,11 @@ func (d *decision) readsSameStreams(e *state.Execution, arguments []state.Value)
 	return len(ids) == 0 || slices.Equal(ids, streamsIn(d.Step(e.ID().StepID()).Arguments))
 }
 
-// mustRewriteStream reports whether a call that was answered by e, and finally by last, must be
-// made again, because it returned a stream that ended prematurely and not all readers succeeded
-// with that. While its caller is only resuming, the readers may still be running, so it returns
-// false.
-func (d *decision) mustRewriteStream(e, last, by *state.Execution) bool {
+// mustRewriteStream reports whether a call must be made again because it returned a stream that
+// ended prematurely and not all of the stream's readers succeeded. e is the execution that the call
+// first resolved to, and last is the one that it finally resolved to. It returns false while the
+// caller is only resuming, because the readers may still be running.
+func (d *decision) mustRewriteStream(e, last, requester *state.Execution) bool {
 	r := last.Result
 	if r == nil {
 		return false
@@ -87,12 +87,12 @@ func (d *decision) mustRewriteStream(e, last, by *state.Execution) bool {
 		return false
 	}
 	caller, _ := state.ParseExecutionID(d.Step(e.ID().StepID()).Parent)
-	return caller.Attempt < d.resumedFrom(by).Attempt && (lost || d.unread(e, broken))
+	return caller.Attempt < d.resumedFrom(requester).Attempt && (lost || d.hasUnreadStreams(e, broken))
 }
 
-// unread reports whether some reader of the streams has not returned a value, or there is no
-// reader. It searches for readers among the steps that were called soon after e.
-func (d *decision) unread(e *state.Execution, streams []string) bool {
+// hasUnreadStreams reports whether some reader of the streams has not returned a value, or there is
+// no reader. It searches for readers among the steps that were called soon after e.
+func (d *decision) hasUnreadStreams(e *state.Execution, streams []string) bool {
 	read := false
 	for n := e.Step + 1; n <= e.Step+maxCandidates; n++ {
 		id := state.StepID{Run: e.Run, Number: n}
@@ -111,8 +111,8 @@ func (d *decision) unread(e *state.Execution, streams []string) bool {
 	return !read
 }
 
-// inheritCheckpoints copies to a new step of a durable run the checkpoints of the step that failed
-// for the same call by the same caller.
+// inheritCheckpoints gives a new step of a durable run the checkpoints of the failed step that the
+// same caller created for the same call.
 func (d *decision) inheritCheckpoints(s *state.Step, workspace string) {
 	var newest *state.Execution
 	for w := range d.Lineage(workspace) {

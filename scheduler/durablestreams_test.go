@@ -7,11 +7,11 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// streamed creates a task of a durable run that returns a stream. It returns the task and the value
-// that holds the stream.
-func (r *rig) streamed(root string) (task, value string) {
+// streamingTask creates a task of a durable run that returns a stream. It returns the task and the
+// value that holds the stream.
+func (r *rig) streamingTask(root string) (task, value string) {
 	r.Helper()
-	task = r.called(root, 1, "1", 0)
+	task = r.durableCall(root, 1, "1", 0)
 	value = `{"type":"stream","id":"` + r.openStreams("S1", task, 0)[0] + `"}`
 	r.ok(valueOf("S1", task, value))
 	return task, value
@@ -23,21 +23,21 @@ func TestLostStreamsAreRewritten(t *testing.T) {
 	for name, c := range map[string]struct {
 		lose         func(r *rig, task string)
 		read, resume bool
-		again        bool
+		rewritten    bool
 	}{
-		"its node was lost":          {lose: func(r *rig, task string) { r.ok(&EndLease{Session: "S1", Execution: task, Reason: "node n1 was lost"}) }, again: true},
-		"its generator failed":       {lose: func(r *rig, task string) { r.ok(write("S1", task, 0, 0, 1, StreamErrored)) }, again: true},
-		"it is complete":             {lose: func(r *rig, task string) { r.ok(write("S1", task, 0, 0, 1, StreamComplete)) }},
-		"its reader did not need it": {lose: func(r *rig, task string) { r.ok(write("S1", task, 0, 0, 1, StreamErrored)) }, read: true},
-		"the run only resumes":       {lose: func(r *rig, task string) { r.ok(write("S1", task, 0, 0, 1, StreamErrored)) }, resume: true},
+		"its node was lost":          {lose: func(r *rig, task string) { r.ok(&EndLease{Session: "S1", Execution: task, Reason: "node n1 was lost"}) }, rewritten: true},
+		"its generator failed":       {lose: func(r *rig, task string) { r.ok(writeItems("S1", task, 0, 0, 1, StreamErrored)) }, rewritten: true},
+		"it is complete":             {lose: func(r *rig, task string) { r.ok(writeItems("S1", task, 0, 0, 1, StreamComplete)) }},
+		"its reader did not need it": {lose: func(r *rig, task string) { r.ok(writeItems("S1", task, 0, 0, 1, StreamErrored)) }, read: true},
+		"the run only resumes":       {lose: func(r *rig, task string) { r.ok(writeItems("S1", task, 0, 0, 1, StreamErrored)) }, resume: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r := newRig(t)
 			root := r.durable()
-			task, value := r.streamed(root)
-			reader := r.called(root, 2, value, 0)
-			r.ok(saved("S1", reader, "block=10"))
+			task, value := r.streamingTask(root)
+			reader := r.durableCall(root, 2, value, 0)
+			r.ok(saveRequest("S1", reader, "block=10"))
 			c.lose(r, task)
 			if c.read {
 				r.ok(valueOf("S1", reader, "1"))
@@ -52,13 +52,13 @@ func TestLostStreamsAreRewritten(t *testing.T) {
 				root = r.ok(&RerunStep{RequestID: ulidAt(r.now), Workspace: e.Workspace, Step: e.ID().StepID().String()}).ExecutionID
 			}
 			r.drain()
-			if got := r.called(root, 1, "1", 0); (got != task) != c.again {
+			if got := r.durableCall(root, 1, "1", 0); (got != task) != c.rewritten {
 				t.Fatalf("the task is called again: %v", got != task)
-			} else if c.again {
+			} else if c.rewritten {
 				value = `{"type":"stream","id":"` + r.openStreams("S1", got, 0)[0] + `"}`
 				r.ok(valueOf("S1", got, value))
 			}
-			found := r.called(root, 3, value, 0)
+			found := r.durableCall(root, 3, value, 0)
 			if same := c.read || c.resume; (found == reader) != same {
 				t.Errorf("the reader is the same: %v", found == reader)
 			}
@@ -69,11 +69,11 @@ func TestLostStreamsAreRewritten(t *testing.T) {
 	}
 }
 
-// Readers are informed whose stream was lost, and how.
+// A reader's error says whose stream was lost, and why.
 func TestLostStreamNamesItsWriter(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	task, _ := r.streamed(r.durable())
+	task, _ := r.streamingTask(r.durable())
 	r.ok(&EndLease{Session: "S1", Execution: task, Reason: "node n1 has been unreachable for 5s"})
 	id := r.execution(task).ID().StepID()
 	ending := StreamEnding(r.store.View(), r.store.View().Stream(state.StreamID{StepID: id}))

@@ -19,9 +19,9 @@ const SameNode = "@node"
 
 // onNodeOf returns tags plus the requirement that a call run on the node of its caller.
 func onNodeOf(caller *state.Execution, tags state.Tags) state.Tags {
-	all := state.Tags{SameNode: {caller.Node}}
-	maps.Copy(all, tags)
-	return all
+	merged := state.Tags{SameNode: {caller.Node}}
+	maps.Copy(merged, tags)
+	return merged
 }
 
 // homeOf returns the node to which an execution's calls with same_node=True are attributed. If the
@@ -30,17 +30,17 @@ func onNodeOf(caller *state.Execution, tags state.Tags) state.Tags {
 // execution could suspend for them forever.
 func (d *decision) homeOf(e *state.Execution) string {
 	for {
-		before := predecessorOf(&d.View, e)
-		if before == nil || before.Result.Type != state.ResultSuspended {
+		prev := predecessorOf(&d.View, e)
+		if prev == nil || prev.Result.Type != state.ResultSuspended {
 			return e.Node
 		}
-		e = before
+		e = prev
 	}
 }
 
-// callersNode splits the requirements of a class into the caller's node, or "" if any node may run
-// it, and the tags.
-func callersNode(requires string) (node, tags string) {
+// splitCallerNode splits the requirements of a class into the caller's node ("" if any node may run
+// the class) and the remaining tags.
+func splitCallerNode(requires string) (node, tags string) {
 	others := state.Tags{}
 	for _, r := range state.ParseRequires(requires) {
 		if r.Name == SameNode {
@@ -55,18 +55,18 @@ func callersNode(requires string) (node, tags string) {
 // sameNodeSuffix returns a note to append to a wait reason if only the caller's node may run the
 // execution.
 func sameNodeSuffix(requires string) string {
-	if node, _ := callersNode(requires); node == "" {
+	if node, _ := splitCallerNode(requires); node == "" {
 		return ""
 	}
 	return " (with same_node=True, only its caller's node is eligible)"
 }
 
-// lastSession returns the draining session that still accepts an execution, or nil. That is the
-// case if no other session can run the execution and the node is waiting for its caller. A stopping
-// node does not wait for a durable caller that can resume elsewhere, unless only this node may run
-// the call.
-func lastSession(v *state.View, e *state.Execution) *state.Session {
-	if s := drainedFor(v, e); s != nil {
+// drainingSessionFor returns the draining session that still accepts an execution, or nil. A
+// session does so if no other session can run the execution and its node is waiting for the
+// execution's caller. A stopping node does not wait for a durable caller that can resume elsewhere,
+// unless only this node may run the call.
+func drainingSessionFor(v *state.View, e *state.Execution) *state.Session {
+	if s := drainedSessionFor(v, e); s != nil {
 		return s
 	}
 	caller := callerOf(v, e)
@@ -77,7 +77,7 @@ func lastSession(v *state.View, e *state.Execution) *state.Session {
 	if s == nil || s.State != state.SessionDraining || !onlyEligible(v, s, e) {
 		return nil
 	}
-	if node, _ := callersNode(e.Requires); node == "" && v.Step(caller.ID().StepID()).Durable && !streamed(v, caller) && lastSession(v, caller) == nil {
+	if node, _ := splitCallerNode(e.Requires); node == "" && v.Step(caller.ID().StepID()).Durable && !hasOpenedStream(v, caller) && drainingSessionFor(v, caller) == nil {
 		return nil
 	}
 	return s
@@ -113,8 +113,8 @@ func nodeGone(v *state.View, workspace, node string) bool {
 	return true
 }
 
-// fits reports whether a session satisfies the requirements: it has one value of each, and each tag
-// that it accepts is required with a value that it accepts.
+// fits reports whether a session satisfies the requirements: it provides one value of each
+// requirement, and the requirements include every tag in its Accepts, with an accepted value.
 func fits(s *state.Session, required []state.Requirement) bool {
 	for _, r := range required {
 		if !provides(s, r) {
@@ -157,28 +157,28 @@ func NoSession(v *state.View, c state.Class) string {
 	if v.Paused() {
 		return "the mesh was recovered or restored and is paused until 'coflux resume'"
 	}
-	node, tags := callersNode(c.Requires)
+	node, tags := splitCallerNode(c.Requires)
 	if node != "" && nodeGone(v, c.Workspace, node) {
 		return "it must run on its caller's node (same_node=True), which is gone"
 	}
-	only := sameNodeSuffix(c.Requires)
+	suffix := sameNodeSuffix(c.Requires)
 	c.Requires = tags
 	if reason := noSession(v, c, node); reason != "" {
-		return reason + only
+		return reason + suffix
 	}
 	return ""
 }
 
 // noSession is NoSession for all nodes, or for one.
 func noSession(v *state.View, c state.Class, node string) string {
-	what := nameOfTarget(c)
+	target := nameOfTarget(c)
 	var serving, stopping []*state.Session
-	known := false
+	moduleServed := false
 	for s := range v.SessionsByWorkspace(c.Workspace) {
 		switch {
 		case s.State == state.SessionLost || node != "" && s.Node != node:
 		case !s.Serves(c):
-			known = known || slices.ContainsFunc(s.Targets, func(t state.DeclaredTarget) bool { return t.Module == c.Module && (c.Code == "" || t.Code == c.Code) })
+			moduleServed = moduleServed || slices.ContainsFunc(s.Targets, func(t state.DeclaredTarget) bool { return t.Module == c.Module && (c.Code == "" || t.Code == c.Code) })
 		case s.State == state.SessionDraining:
 			stopping = append(stopping, s)
 		default:
@@ -190,33 +190,33 @@ func noSession(v *state.View, c state.Class, node string) string {
 	fitting := slices.DeleteFunc(slices.Clone(serving), unfit)
 	eligible := slices.DeleteFunc(slices.Clone(stopping), func(s *state.Session) bool { return unfit(s) || len(missingResources(s, c)) > 0 })
 	switch {
-	case len(fitting) > 0 && (len(eligible) == 0 || tooSmall(fitting, c, what) == ""):
-		return tooSmall(fitting, c, what)
+	case len(fitting) > 0 && (len(eligible) == 0 || tooSmall(fitting, c, target) == ""):
+		return tooSmall(fitting, c, target)
 	case len(serving) == 0 && len(stopping) > 0:
-		return "the only nodes that serve " + what + " " + drainingReason(stopping)
+		return "the only nodes that serve " + target + " " + drainingReason(stopping)
 	case len(eligible) > 0:
-		return "the only nodes that can run " + what + " " + drainingReason(eligible)
-	case len(serving) == 0 && c.Code != "" && known:
-		return what + " is not in version " + versionText(v, c)
+		return "the only nodes that can run " + target + " " + drainingReason(eligible)
+	case len(serving) == 0 && c.Code != "" && moduleServed:
+		return target + " is not in version " + versionText(v, c)
 	case len(serving) == 0 && c.Code != "":
 		return "no node has imported version " + versionText(v, c) + " yet: 'coflux deployments' shows what is blocking it"
-	case len(serving) == 0 && known:
-		return "no node serves " + what + ", although its module is served: 'coflux nodes' shows which targets are refused, and the code may be older or newer"
+	case len(serving) == 0 && moduleServed:
+		return "no node serves " + target + ", although its module is served: 'coflux nodes' shows which targets are refused, and the code may be older or newer"
 	case len(serving) == 0:
-		return "no node serves " + what + " in this workspace: deploy it, or start a node with --repo " + c.Module + ". If a node has the module, 'coflux nodes' shows why it cannot be imported"
+		return "no node serves " + target + " in this workspace: deploy it, or start a node with --repo " + c.Module + ". If a node has the module, 'coflux nodes' shows why it cannot be imported"
 	}
-	if reason := unmetRequirement(v, serving, c, what); reason != "" {
+	if reason := unmetRequirement(v, serving, c, target); reason != "" {
 		return reason
 	}
 	if len(required) == 0 {
-		return "the nodes that serve " + what + " accept only work that requires their tags (--accepts), but this requires none"
+		return "the nodes that serve " + target + " accept only work that requires their tags (--accepts), but this requires none"
 	}
-	return "the nodes that serve " + what + " and provide " + tagsText(required) + " accept only work that requires other tags too (--accepts)"
+	return "the nodes that serve " + target + " and provide " + tagsText(required) + " accept only work that requires other tags too (--accepts)"
 }
 
 // unmetRequirement describes the requirement of a class's target that none of the serving nodes
 // meets. It returns "" if one node meets them all.
-func unmetRequirement(v *state.View, serving []*state.Session, c state.Class, what string) string {
+func unmetRequirement(v *state.View, serving []*state.Session, c state.Class, target string) string {
 	if len(serving) == 0 {
 		return ""
 	}
@@ -225,33 +225,33 @@ func unmetRequirement(v *state.View, serving []*state.Session, c state.Class, wh
 	for _, r := range required {
 		lacks := func(s *state.Session) bool { return !provides(s, r) }
 		if !slices.ContainsFunc(serving, func(s *state.Session) bool { return !lacks(s) }) {
-			return "no node that serves " + what + " provides " + tagText(withNodeNames(v, r)) + providedTagsSuffix(serving, r.Name)
+			return "no node that serves " + target + " provides " + tagText(withNodeNames(v, r)) + providedTagsSuffix(serving, r.Name)
 		}
 		providing = slices.DeleteFunc(providing, lacks)
 	}
 	if len(providing) == 0 {
-		return "no node that serves " + what + " provides all of " + tagsText(required)
+		return "no node that serves " + target + " provides all of " + tagsText(required)
 	}
-	return tooSmall(providing, c, what)
+	return tooSmall(providing, c, target)
 }
 
 // slots describes the nodes that could run an execution, returns the executions running there, and
 // counts those queued ahead of it.
 func (y *Why) slots(e *state.Execution) (reason string, holders []string, ahead int) {
-	var names, silent []string
+	var names, unreachable []string
 	var eligible []*state.Session
 	required := state.ParseRequires(e.Requires)
 	for s := range y.view.SessionsByWorkspace(e.Workspace) {
 		switch {
 		case !y.open(s, e) || !s.Serves(e.Class()) || !fits(s, required) || !y.hasRoom(s, e):
 		case s.SilentSince != 0:
-			silent = append(silent, s.NodeName)
+			unreachable = append(unreachable, s.NodeName)
 		default:
 			names, eligible = append(names, s.NodeName), append(eligible, s)
 		}
 	}
 	if len(names) == 0 {
-		return "the nodes that could run it are out of contact: " + strings.Join(silent, ", ") + sameNodeSuffix(e.Requires), nil, 0
+		return "the nodes that could run it are out of contact: " + strings.Join(unreachable, ", ") + sameNodeSuffix(e.Requires), nil, 0
 	}
 	slices.Sort(names)
 	return "it will start when a slot is free on " + strings.Join(slices.Compact(names), " or ") + sameNodeSuffix(e.Requires), y.running(eligible), y.ahead(e, eligible)
@@ -262,12 +262,12 @@ func (y *Why) hasRoom(s *state.Session, e *state.Execution) bool {
 	if y.capacity == nil {
 		y.capacity = newCapacity(y.view, y.view.Time())
 	}
-	needs, wants := needsOf(s)[e.Class().Untagged()], y.demand(e)
-	if _, ok := y.capacity.findGrant(s, needs); !ok || y.capacity.fits(s, needs, wants) {
+	needs, demand := needsOf(s)[e.Class().Untagged()], y.demand(e)
+	if _, ok := y.capacity.findGrant(s, needs); !ok || y.capacity.fits(s, needs, demand) {
 		return ok
 	}
-	last, _ := y.capacity.lastResort(wants)
-	return last != nil && last.ID == s.ID
+	fallback, _ := y.capacity.lastResort(demand)
+	return fallback != nil && fallback.ID == s.ID
 }
 
 // resourcesInUse describes the resources that an execution waits for because others hold them, and
@@ -313,22 +313,22 @@ const maxProvided = 10
 // providedTagsSuffix returns a message suffix that lists the tags that the sessions do provide,
 // since one of them may have been intended. Node tags are listed only if a node tag was wanted.
 func providedTagsSuffix(serving []*state.Session, wanted string) string {
-	all := map[string]bool{}
+	tagSet := map[string]bool{}
 	for _, s := range serving {
 		for name, values := range s.Provides {
 			for _, value := range values {
 				if name != "node" || name == wanted {
-					all[name+":"+value] = true
+					tagSet[name+":"+value] = true
 				}
 			}
 		}
 	}
-	if len(all) == 0 {
+	if len(tagSet) == 0 {
 		return ""
 	}
-	texts := slices.Sorted(maps.Keys(all))
-	if more := len(texts) - maxProvided; more > 0 {
-		texts = append(texts[:maxProvided], strconv.Itoa(more)+" more")
+	texts := slices.Sorted(maps.Keys(tagSet))
+	if excess := len(texts) - maxProvided; excess > 0 {
+		texts = append(texts[:maxProvided], strconv.Itoa(excess)+" more")
 	}
 	return "; available: " + strings.Join(texts, ", ")
 }

@@ -8,12 +8,11 @@ import (
 
 // This file ranks the lanes of the queue. Both placement and Why use it (RULES.md 12).
 
-// rank is the claim of a lane to the next free capacity, among the lanes of its priority. Lower
-// values go first.
+// rank orders the lanes of one priority for the next free capacity. Lower values go first.
 type rank struct {
 	// ownerUse and jobUse count the working executions that use what the lane needs.
 	ownerUse, jobUse int
-	// ownerTurn and jobTurn are sort keys: the longest without a start goes first.
+	// ownerTurn and jobTurn are sort keys: whichever has gone longest without a start comes first.
 	ownerTurn, jobTurn int64
 }
 
@@ -57,10 +56,11 @@ type shares struct {
 	use     map[useKey]int     // nil until it is needed
 	started []*state.Execution // not yet counted in use
 	targets map[targetKey]*contender
-	// owners holds the owners that compete. The usage of a single owner is ignored, because it would
-	// only favor some of its pools over others.
+	// owners holds the owners that compete. The usage of a single owner is ignored, because it
+	// would only favor some of its pools over others.
 	owners map[string]bool
-	// latest is the time of the last start among the targets. clock numbers the turns taken since.
+	// latest is the time of the last start among the targets. clock is a counter that orders the
+	// turns taken since then.
 	latest, clock int64
 }
 
@@ -91,8 +91,8 @@ func (s *shares) rank(e *state.Execution, contested bool) (r rank) {
 	if !contested {
 		return r
 	}
-	// Usage no longer counts after a long time without a start, because the executions that cause
-	// it may be polling for this one.
+	// Usage no longer counts after a long time without a start, because the executions that account
+	// for the usage may be polling for e.
 	s.countUse()
 	if len(s.owners) > 1 && s.now-ownerSince < longRunningAfter {
 		r.ownerUse = s.use[useKey{target.pool, owner}]
@@ -103,20 +103,20 @@ func (s *shares) rank(e *state.Execution, contested bool) (r rank) {
 	return r
 }
 
-// waitingSince returns the time since which a sharer has waited for e to start. The sharer that had
-// the latest turn is not waiting yet, so that a call that arrived since then goes first.
-func (s *shares) waitingSince(e *state.Execution, target *contender, of state.Sharer) int64 {
-	if at, ok := target.turns[of]; ok {
+// waitingSince returns when a sharer began waiting for e to start. The sharer that had the latest
+// turn does not count as waiting yet, so that a call that arrived after that turn goes first.
+func (s *shares) waitingSince(e *state.Execution, target *contender, sharer state.Sharer) int64 {
+	if at, ok := target.turns[sharer]; ok {
 		return at
 	}
-	since, at := waitingSince(e), target.LastTurn(of)
+	since, at := waitingSince(e), target.LastTurn(sharer)
 	if at > 0 && at == s.latest {
 		return s.now
 	}
 	return max(since, at)
 }
 
-// takeTurn sends e's owner and job to the back of the line for e's target.
+// takeTurn moves e's owner and job to the back of the queue for e's target.
 func (s *shares) takeTurn(e *state.Execution) {
 	target := s.target(e)
 	if target.turns == nil {
@@ -149,8 +149,9 @@ func (s *shares) countUse() {
 }
 
 // poolOf returns the pool of an execution: the one limit or resource that it needs, or else the
-// slots. Someone who uses many slots therefore still gets an equal share of the GPUs. If e needs
-// several things, only its own target counts: others could keep one of them in use forever.
+// slots. An owner that uses many slots therefore still gets an equal share of the GPUs. If e needs
+// several limits or resources, only usage by its own target counts, because other targets could
+// keep one of them in use forever.
 func (s *shares) poolOf(e *state.Execution) pool {
 	c := e.Class().Untagged()
 	limits, resources := s.limits.targets[c], s.limits.resources[c]
@@ -158,7 +159,7 @@ func (s *shares) poolOf(e *state.Execution) pool {
 	case len(limits) == 1 && len(limits[0].Params) == 0 && len(resources) == 0:
 		return pool{c.Workspace, "limit", limits[0].Name}
 	case len(limits) > 0:
-	case resources[state.ResourceGPU]: // the others accompany it
+	case resources[state.ResourceGPU]: // the other resources are secondary to the GPU
 		return pool{c.Workspace, "resource", state.ResourceGPU}
 	case len(resources) == 0:
 		return pool{workspace: c.Workspace}

@@ -10,15 +10,15 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// farm is a node that runs tasks for given durations of log time. Roots start, make their calls and
-// then wait without a slot.
+// farm simulates a node that runs tasks for given durations of log time. Root executions start,
+// make their calls and then wait without a slot.
 type farm struct {
 	*rig
-	w       string
-	ends    map[string]int64 // by working execution
-	lasts   func(*state.Execution) int64
-	started []*state.Execution // tasks, in order
-	numbers int64
+	w              string
+	ends           map[string]int64 // end times, by working execution
+	duration       func(*state.Execution) int64
+	started        []*state.Execution // tasks, in order
+	lastCallNumber int64
 }
 
 const farmSlots = 6
@@ -47,7 +47,7 @@ var farmTasks = func() []state.DeclaredTarget {
 func newFarm(t *testing.T) *farm {
 	f := &farm{rig: newRig(t), ends: map[string]int64{}}
 	// The durations differ, so that tasks rarely end together.
-	f.lasts = func(*state.Execution) int64 { return 10_000 + f.ids.Int64N(10_000) }
+	f.duration = func(*state.Execution) int64 { return 10_000 + f.ids.Int64N(10_000) }
 	f.w = f.ok(&OpenSession{Session: "S1", Project: "p", Workspace: "w", Node: "node-S1", NodeName: "S1", Boot: "1", Slots: farmSlots,
 		Resources: state.Amounts{state.ResourceGPU: 2 * state.One}, Targets: farmTasks}).WorkspaceID
 	f.ready("S1", f.w)
@@ -73,19 +73,19 @@ func (f *farm) commit(requests ...Request) (replies []Reply) {
 		replies = append(replies, f.step(requests[len(replies):]...)...)
 		for _, event := range f.last.Events {
 			if e := f.store.View().Execution(event.Execution); event.Kind == EventAssigned && e.Type == state.TypeTask {
-				f.ends[e.ID().String()], f.started = f.now+f.lasts(e), append(f.started, e)
+				f.ends[e.ID().String()], f.started = f.now+f.duration(e), append(f.started, e)
 			}
 		}
 	}
 	return replies
 }
 
-// tick advances to the next end of a task, or to the time at which the scheduler asked to run.
+// tick advances the clock until the next task ends, or until the scheduler's next wakeup.
 func (f *farm) tick() {
 	f.Helper()
 	next, at := "", f.now+3_600_000
-	if f.last.Again > 0 {
-		at = f.last.Again
+	if f.last.RecheckAt > 0 {
+		at = f.last.RecheckAt
 	}
 	for id, end := range f.ends {
 		if end < at || end == at && id > next {
@@ -105,7 +105,7 @@ func (f *farm) user() *Principal { return f.token(nil, RoleSubmit, "", AllWorksp
 // start submits a run and waits until its root has started.
 func (f *farm) start(by *Principal) (root string) {
 	f.Helper()
-	root = f.commit(f.asked(by, submitRun(f.w, f.now)))[0].Answer.ExecutionID
+	root = f.commit(f.onBehalfOf(by, submitRun(f.w, f.now)))[0].Answer.ExecutionID
 	f.await(root, 100)
 	return root
 }
@@ -114,9 +114,9 @@ func (f *farm) sweep(root, target string, n int) (ids []string) {
 	f.Helper()
 	var calls []Request
 	for range n {
-		f.numbers++
-		c := call("S1", root, f.numbers)
-		if c.Target, c.Arguments = target, number(7); target == "flow" {
+		f.lastCallNumber++
+		c := call("S1", root, f.lastCallNumber)
+		if c.Target, c.Arguments = target, intArgs(7); target == "flow" {
 			c.Type = state.TypeWorkflow
 		}
 		calls = append(calls, c)
@@ -133,7 +133,7 @@ func (f *farm) await(id string, ticks int) (before int) {
 	from := len(f.started)
 	for ; f.execution(id).Session == ""; f.tick() {
 		if ticks--; ticks < 0 {
-			f.Fatalf("%s %s starves: %s", id, f.execution(id).Target, f.why(id))
+			f.Fatalf("%s %s starves: %s", id, f.execution(id).Target, f.waitReason(id))
 		}
 	}
 	if i := slices.IndexFunc(f.started[from:], func(e *state.Execution) bool { return e.ID().String() == id }); i >= 0 {
@@ -142,7 +142,7 @@ func (f *farm) await(id string, ticks int) (before int) {
 	return len(f.started) - from
 }
 
-func (f *farm) why(id string) string {
+func (f *farm) waitReason(id string) string {
 	c := NewWhy(f.store.View()).Causes(f.execution(id).ID(), f.now)[0]
 	return c.Reason + "; " + c.Order
 }
@@ -200,7 +200,7 @@ func TestSlotsAreSharedByUserAndThenByRun(t *testing.T) {
 	ann, bob := f.user(), f.user()
 	roots := []string{f.start(ann), f.start(ann), f.start(ann), f.start(bob)}
 	// Long tasks must not accumulate more than their share.
-	f.lasts = func(e *state.Execution) int64 {
+	f.duration = func(e *state.Execution) int64 {
 		if e.Run == f.execution(roots[0]).Run {
 			return 50_000 + f.ids.Int64N(10_000)
 		}
@@ -220,11 +220,11 @@ func TestSlotsAreSharedByUserAndThenByRun(t *testing.T) {
 func TestSlotsInUseDoNotReduceTheShareOfGPUs(t *testing.T) {
 	t.Parallel()
 	f := newFarm(t)
-	anns, bobs := f.start(f.user()), f.start(f.user())
-	f.sweep(anns, "gpu", 100)
-	f.sweep(bobs, "plain", 100)
+	annRoot, bobRoot := f.start(f.user()), f.start(f.user())
+	f.sweep(annRoot, "gpu", 100)
+	f.sweep(bobRoot, "plain", 100)
 	f.run(10)
-	f.await(f.sweep(bobs, "gpu", 1)[0], 8)
+	f.await(f.sweep(bobRoot, "gpu", 1)[0], 8)
 }
 
 func TestCalledWorkflowsShareTheJobOfTheirCaller(t *testing.T) {
@@ -240,7 +240,7 @@ func TestCalledWorkflowsShareTheJobOfTheirCaller(t *testing.T) {
 	}
 }
 
-// With a single permit, nobody uses anything when it is handed out.
+// With a single permit, every run's usage is zero whenever the permit is granted.
 func TestRunsTakeTurnsForOnePermit(t *testing.T) {
 	t.Parallel()
 	f := newFarm(t)
@@ -259,7 +259,7 @@ func TestRunsTakeTurnsForOnePermit(t *testing.T) {
 	}
 }
 
-// More runs wait than compete at once.
+// More runs are waiting than can compete at once.
 func TestSingleCallsOfManyRunsStartInOrder(t *testing.T) {
 	t.Parallel()
 	f := newFarm(t)
@@ -284,15 +284,15 @@ func TestPriorityOutranksFairShare(t *testing.T) {
 	high, normal := f.commit(urgent)[0].Answer.ExecutionID, f.start(nil)
 	f.sweep(high, "plain", 1000)
 	id, since := f.sweep(normal, "plain", 1)[0], f.now
-	if why := f.why(id); !strings.HasSuffix(why, "goes first, because it has a higher priority") {
-		t.Errorf("the call %s", why)
+	if reason := f.waitReason(id); !strings.HasSuffix(reason, "goes first, because it has a higher priority") {
+		t.Errorf("the call %s", reason)
 	}
 	if f.await(id, 900); f.now-since < 9*60_000 || f.now-since > 11*60_000 {
 		t.Errorf("the call started after %d s, want ten minutes", (f.now-since)/1000)
 	}
 }
 
-// Without a reservation, the sweeps would take each part as soon as it is free.
+// Without a reservation, the sweeps would take each resource as soon as it became free.
 func TestReservationPreventsStarvation(t *testing.T) {
 	t.Parallel()
 	for large, sweeps := range map[string][]string{
@@ -316,22 +316,22 @@ func TestReservationPreventsStarvation(t *testing.T) {
 func TestReservationIsExplainedAndYieldsToLighterUsers(t *testing.T) {
 	t.Parallel()
 	f := newFarm(t)
-	f.lasts = func(*state.Execution) int64 { return 1_000_000 + int64(len(f.started))*100_000 }
-	anns, bobs := f.start(f.user()), f.start(f.user())
-	small := f.sweep(anns, "gpu", 3)[2]
-	large := f.sweep(bobs, "gpus", 1)[0]
+	f.duration = func(*state.Execution) int64 { return 1_000_000 + int64(len(f.started))*100_000 }
+	annRoot, bobRoot := f.start(f.user()), f.start(f.user())
+	small := f.sweep(annRoot, "gpu", 3)[2]
+	large := f.sweep(bobRoot, "gpus", 1)[0]
 	for len(f.ends) == 2 {
 		f.tick()
 	}
 	want := fmt.Sprintf("is queued: the free resources on S1 are reserved for %[1]s:2 m/gpus, which is ahead in the queue and is waiting for more capacity; "+
 		"run %[1]s goes first, because its user has fewer executions running (0 versus 1)", f.execution(large).Run)
-	if got := f.why(small); got != want {
+	if got := f.waitReason(small); got != want {
 		t.Errorf("the small call\n%s, want\n%s", got, want)
 	}
 	if n := f.await(large, 50); n > 0 {
 		t.Errorf("%d small calls started first", n)
 	}
-	f.sweep(bobs, "gpus", 5)
+	f.sweep(bobRoot, "gpus", 5)
 	if n := f.await(small, 50); n > 0 {
 		t.Errorf("%d more large calls started first", n)
 	}
@@ -342,12 +342,12 @@ func TestReservationDoesNotBlockWhatItsHoldersWaitFor(t *testing.T) {
 	t.Parallel()
 	for large, small := range map[string]string{"gpus": "gpu", "db_lock": "db"} {
 		f := newFarm(t)
-		f.lasts = func(*state.Execution) int64 { return 1_000_000 }
+		f.duration = func(*state.Execution) int64 { return 1_000_000 }
 		holder := f.sweep(f.start(nil), map[string]string{"gpu": "gpu", "db": "db_lock"}[small], 1)[0]
 		f.sweep(f.start(nil), large, 1)
 		f.now += 2 * reserveAfter
 		if id := f.sweep(holder, small, 1)[0]; f.execution(id).Session == "" {
-			t.Errorf("next to %s, the holder's call %s", large, f.why(id))
+			t.Errorf("next to %s, the holder's call %s", large, f.waitReason(id))
 		}
 	}
 }
@@ -355,7 +355,7 @@ func TestReservationDoesNotBlockWhatItsHoldersWaitFor(t *testing.T) {
 func TestReservationLapsesBehindAService(t *testing.T) {
 	t.Parallel()
 	f := newFarm(t)
-	f.lasts = func(*state.Execution) int64 { return 10 * serviceAfter }
+	f.duration = func(*state.Execution) int64 { return 10 * serviceAfter }
 	root, since := f.start(nil), f.now
 	f.sweep(root, "gpu", 1)
 	f.sweep(f.start(nil), "gpus", 1)
@@ -369,7 +369,7 @@ func TestReservationLapsesBehindAService(t *testing.T) {
 func TestUsageStopsCountingAfterALongWait(t *testing.T) {
 	t.Parallel()
 	f := newFarm(t)
-	f.lasts = func(e *state.Execution) int64 {
+	f.duration = func(e *state.Execution) int64 {
 		return map[string]int64{"other": serviceAfter, "plain": 60_000}[e.Target] + f.ids.Int64N(1000)
 	}
 	polling, sweep := f.start(nil), f.start(nil)
@@ -378,8 +378,8 @@ func TestUsageStopsCountingAfterALongWait(t *testing.T) {
 	f.await(f.sweep(polling, "plain", 1)[0], 200)
 }
 
-// Whatever random sweeps keep the node busy, a call of a new run starts within a time that does not
-// depend on their size.
+// With random sweeps keeping the node busy, a call of a new run starts within a time that does not
+// depend on the size of the sweeps.
 func TestWaitIsBounded(t *testing.T) {
 	t.Parallel()
 	// The slowest rate has a period of 170 s, and each of the four sweeps may have a turn first.

@@ -17,20 +17,20 @@ func (d *decision) filesFor(e *state.Execution, s *state.Step) string {
 	if e.Code != "" {
 		return ""
 	}
-	for before := range earlierAttempts(&d.View, e) {
-		return before.Files
+	for earlier := range earlierAttempts(&d.View, e) {
+		return earlier.Files
 	}
 	id, called := state.ParseExecutionID(cmp.Or(s.Parent, d.Run(s.Run).Parent))
 	parent := d.Execution(id)
 	if !called || parent == nil || parent.Files == "" {
 		return ""
 	}
-	on := d.Session(parent.Session)
-	if on == nil {
+	session := d.Session(parent.Session)
+	if session == nil {
 		return ""
 	}
-	files := on.FilesOf(e.Class())
-	if files == on.FilesOf(parent.Class()) {
+	files := session.FilesOf(e.Class())
+	if files == session.FilesOf(parent.Class()) {
 		return parent.Files // the node may have newer files than the parent's process
 	}
 	return files

@@ -29,8 +29,8 @@ func TestRunPrefersItsOriginalFiles(t *testing.T) {
 		}
 	}
 	r.ok(&UpdateSession{Session: "S1", Targets: r.store.View().Session("S2").Targets}) // it reloads its files; the root's process has the old ones
-	after := r.ok(call("S1", root, 9)).ExecutionID
-	if e := r.execution(after); e.Files != "new" || !e.OtherFiles {
+	laterCall := r.ok(call("S1", root, 9)).ExecutionID
+	if e := r.execution(laterCall); e.Files != "new" || !e.OtherFiles {
 		t.Errorf("with no node left that has the old files, the execution is %+v", e)
 	}
 	next := r.ok(submitRun(r.workspace(), r.now)).ExecutionID

@@ -31,7 +31,7 @@ func (b *batch) schedules() {
 		if next == nil || next.Due+next.Delay() > b.Now {
 			break
 		}
-		if !b.schedule(next, (*firing).due) {
+		if !b.schedule(next, (*firing).handleDue) {
 			return
 		}
 	}
@@ -50,10 +50,10 @@ func (b *batch) schedules() {
 func (b *batch) schedule(s *state.Schedule, apply func(*firing) error) bool {
 	err := b.try(func(d *decision) error { return b.change(d, s, apply) })
 	if err != nil && !errors.Is(err, state.ErrBatchFull) {
-		why := asError(err).Message
+		reason := asError(err).Message
 		err = b.try(func(d *decision) error {
 			return b.change(d, s, func(f *firing) error {
-				f.Paused, f.PausedAt, f.Reason, f.changed = true, d.now, "cannot start a run: "+why, true
+				f.Paused, f.PausedAt, f.Reason, f.changed = true, d.now, "cannot start a run: "+reason, true
 				return nil
 			})
 		})
@@ -96,22 +96,22 @@ func (d *decision) firing(old *state.Schedule) *firing {
 	return f
 }
 
-// due decides the current due time and all missed due times.
-func (f *firing) due() error {
+// handleDue decides the current due time and all missed due times.
+func (f *firing) handleDue() error {
 	table, err := NewTimetable(&f.View, f.Plan)
 	if err != nil {
 		return err
 	}
 	at, latest := f.Due, f.now-f.Delay()
 	if !table.Known(at) || !table.Known(latest) && !table.Known(table.Latest(at, latest)) {
-		return refuse(CodeBadRequest, "%s", table.days.Ends)
+		return refuse(CodeBadRequest, "%s", table.days.EndMessage)
 	}
-	late, all := latest-at > maxLateness, f.Plan.CatchUp == state.CatchUpAll
+	late, catchUpAll := latest-at > maxLateness, f.Plan.CatchUp == state.CatchUpAll
 	switch {
-	case f.started(at): // before log time moved backward
+	case f.started(at): // its run was started before log time moved backward
 	case table.IsNonWorking(at):
-		f.skip(at, 0, skippedFree)
-	case all && (late || len(f.Waiting) > 0):
+		f.skip(at, 0, skippedHoliday)
+	case catchUpAll && (late || len(f.Waiting) > 0):
 		f.wait(at)
 	case late:
 		if last := table.Latest(at, latest); last > at {
@@ -146,8 +146,8 @@ func (f *firing) fire(at int64) error {
 	freed := f.cancelOutdated()
 	switch {
 	case f.Plan.Overlap == state.OverlapCancel:
-		for _, before := range f.Waiting {
-			f.skip(before, 0, "the next due time arrived before it could start")
+		for _, waitingAt := range f.Waiting {
+			f.skip(waitingAt, 0, "the next due time arrived before it could start")
 		}
 		f.Waiting = nil
 		for _, run := range f.Runs {
@@ -169,8 +169,8 @@ func (f *firing) cancelRunOf(run, reason string) {
 }
 
 // startWaiting starts the first waiting run if no execution of the previous runs is alive. A single
-// missed run need not wait if overlap is allowed. When all missed runs are caught up they do wait,
-// because there may be thousands.
+// missed run need not wait if overlap is allowed. With CatchUpAll, missed runs do wait, because
+// there may be thousands.
 func (f *firing) startWaiting() error {
 	if f.Plan.Each != nil {
 		return f.advanceBackfill()
@@ -210,8 +210,8 @@ func (f *firing) run(at int64, arguments []state.Value) (string, error) {
 
 // skip records that no run is started for the due time at or, if before is set, for all due times
 // in [at, before).
-func (f *firing) skip(at, before int64, why string) {
-	f.recordOutcome(state.Outcome{At: at, Before: before, Skipped: why})
+func (f *firing) skip(at, before int64, reason string) {
+	f.recordOutcome(state.Outcome{At: at, Before: before, Skipped: reason})
 }
 
 func (f *firing) recordOutcome(o state.Outcome) {
@@ -251,23 +251,23 @@ func (f *firing) alive(run string) bool {
 	})
 }
 
-// unfinished reports whether any execution of the tracked runs has no result. If all have one, only
-// their processes may still be alive: briefly, or until they are known to have ended with their
-// node.
+// unfinished reports whether any execution of the tracked runs has no result. If all have results,
+// their processes may still be alive, either briefly or until they are known to have ended with
+// their node.
 func (f *firing) unfinished() bool {
 	return slices.ContainsFunc(f.Runs, func(run string) bool {
 		return f.anyExecution(run, func(e *state.Execution) bool { return e.Result == nil })
 	})
 }
 
-// anyExecution reports whether wanted is true for any execution of the run, or of a run that it
+// anyExecution reports whether match is true for any execution of the run, or of a run that it
 // called.
-func (f *firing) anyExecution(run string, wanted func(*state.Execution) bool) bool {
+func (f *firing) anyExecution(run string, match func(*state.Execution) bool) bool {
 	for e := range f.RunExecutions(run, 0) {
-		if wanted(e) {
+		if match(e) {
 			return true
 		}
-		if root := f.spawned(e); root != nil && f.anyExecution(root.Run, wanted) {
+		if root := f.spawned(e); root != nil && f.anyExecution(root.Run, match) {
 			return true
 		}
 	}
@@ -305,12 +305,13 @@ func (f *firing) outdated(run string) bool {
 		return false // if nodes do not serve the target at all, the cause may be different
 	}
 	current := f.options(f.Workspace, f.Plan.Module, f.Plan.Target, state.Options{Requires: f.Plan.Requires}, nil)
-	return f.hasNewCode(waiting) && !f.stillLacks(waiting.Class()) || current.Requires.Text() != f.Run(run).Requires.Text()
+	return f.hasNewCode(waiting) && !f.stillHasUnmetRequirement(waiting.Class()) || current.Requires.Text() != f.Run(run).Requires.Text()
 }
 
-// stillLacks reports whether the current code of a target also has a requirement that no node
-// meets. If so, the next run would wait too, and cancelling this run would waste its completed work.
-func (f *firing) stillLacks(c state.Class) bool {
+// stillHasUnmetRequirement reports whether the current code of a target also has a requirement that
+// no node meets. If so, the next run would wait too, and cancelling this run would waste its
+// completed work.
+func (f *firing) stillHasUnmetRequirement(c state.Class) bool {
 	c = c.Untagged()
 	c.Code = f.CodeFor(c.Workspace, c.Module)
 	for s := range f.SessionsByWorkspace(c.Workspace) {

@@ -10,10 +10,11 @@ import (
 )
 
 // A call may be subject to a limit whose name contains an argument value. If that limit is full,
-// the call moves, once, into a separate class behind the name, so that a backlog of 100,000 calls
-// costs a single check. The name's gate records the earliest time at which it may have capacity,
-// and the limits under which that time was computed. Placement skips the name until that time or
-// until the limits change. A name that was served moves behind the other names that have capacity.
+// the call is moved, once, into a separate class that is blocked on the limit's name, so that a
+// backlog of 100,000 calls costs a single check. The name's gate records the earliest time at which
+// the limit may have capacity, and the limits under which that time was computed. Placement skips
+// the name until that time or until the limits change. A name that was just served moves behind the
+// other names that have capacity.
 
 // maxGates is the maximum number of names opened per target, and of gates changed, in one batch.
 const maxGates = 200
@@ -47,8 +48,8 @@ func (l *Limits) gate(c state.Class, name string) *state.Gate {
 	return g
 }
 
-// opensAt records the time at which a rate limit has capacity again.
-func (l *Limits) opensAt(at int64) {
+// recordOpenTime records the time at which a rate limit has capacity again.
+func (l *Limits) recordOpenTime(at int64) {
 	if at < math.MaxInt64 && (l.reopens == 0 || at < l.reopens) {
 		l.reopens = at
 	}
@@ -79,7 +80,7 @@ func (p *placer) openGates() {
 			continue
 		}
 		n := 0
-		for g := range p.view.DueGates(c, p.limits.fingerprint(c.Workspace), p.now, p.limits.opensAt) {
+		for g := range p.view.DueGates(c, p.limits.fingerprint(c.Workspace), p.now, p.limits.recordOpenTime) {
 			if n == maxGates {
 				p.gated = true
 				break
@@ -102,10 +103,10 @@ func (p *placer) openGates() {
 // removes the gate.
 func (p *placer) openGate(c state.Class, g *state.Gate) (opened bool) {
 	hasWaiters := false
-	for behind := range p.view.ClassesBlockedBy(c, g.Name) {
+	for blocked := range p.view.ClassesBlockedBy(c, g.Name) {
 		hasWaiters = true
-		if fit, _ := p.fitting(behind); len(fit) > 0 && !p.limits.gateClosed(behind) {
-			p.add(behind, fit)
+		if eligible, _ := p.fitting(blocked); len(eligible) > 0 && !p.limits.gateClosed(blocked) {
+			p.add(blocked, eligible)
 			opened = true
 		}
 	}
@@ -114,7 +115,7 @@ func (p *placer) openGate(c state.Class, g *state.Gate) (opened bool) {
 	case !hasWaiters:
 		p.gates = append(p.gates, func(d *decision) error { d.Delete(g); return nil })
 	case current.OpensAt > p.now:
-		p.limits.opensAt(current.OpensAt)
+		p.limits.recordOpenTime(current.OpensAt)
 		p.gates = append(p.gates, func(d *decision) error { d.Put(current); return nil })
 	}
 	return opened
@@ -137,12 +138,12 @@ func (p *placer) createMissingGates(first state.Class) {
 	p.gates, p.more = append(p.gates, missing...), true
 }
 
-// add adds the executions of a class to the placement. Draining sessions accept only a few of them,
-// so the queue is searched past its head for those.
-func (p *placer) add(c state.Class, fit []*candidate) {
-	class := &openClass{fit: fit}
-	if slices.ContainsFunc(fit, (*candidate).isDraining) {
-		awaited := p.awaitedRuns(fit)
+// add adds the executions of a class to the placement. Draining sessions accept only a few
+// executions, so for these sessions the queue is searched past its head.
+func (p *placer) add(c state.Class, eligible []*candidate) {
+	class := &openClass{eligible: eligible}
+	if slices.ContainsFunc(eligible, (*candidate).isDraining) {
+		awaited := p.awaitedRuns(eligible)
 		if awaited == nil {
 			return
 		}
@@ -150,8 +151,8 @@ func (p *placer) add(c state.Class, fit []*candidate) {
 			if !awaited(e.Run) {
 				return false
 			}
-			to, _ := p.choose(fit, demandOf(p.view, e, p.queue.target(e).Served, p.now), true)
-			return to != nil
+			chosen, _ := p.choose(eligible, demandOf(p.view, e, p.queue.target(e).Served, p.now), true)
+			return chosen != nil
 		}
 	}
 	p.queue.add(c, class)

@@ -13,13 +13,13 @@ func (r *rig) callMany(root string, count int) (ids []string) {
 }
 
 // callManyFrom is like callMany for a root that has already made the given number of calls.
-func (r *rig) callManyFrom(root string, made, count int) (ids []string) {
+func (r *rig) callManyFrom(root string, previous, count int) (ids []string) {
 	r.Helper()
 	for n := 0; n < count; n += 100 {
 		var calls []Request
 		for i := range 100 {
-			c := call("S1", root, int64(made+n+i+1))
-			c.Arguments = number(n + i)
+			c := call("S1", root, int64(previous+n+i+1))
+			c.Arguments = intArgs(n + i)
 			calls = append(calls, c)
 		}
 		for _, reply := range r.step(calls...) {
@@ -39,8 +39,8 @@ func (r *rig) gates() (n int) {
 	return n
 }
 
-// Limit names without free capacity cost nothing, however many there are. When their limits change,
-// all calls that wait for them start.
+// Limit names without free capacity add no cost to a step, however many there are. When their
+// limits change, all calls that wait for them start.
 func TestFullLimitNamesAreNotExamined(t *testing.T) { // not parallel: it counts allocations
 	customer := state.DeclaredLimit{Name: "customer:{id}", Max: 1, Params: []state.LimitParam{{Index: 0}}}
 	step := func(customers int) float64 {
@@ -71,10 +71,10 @@ func TestFullLimitNamesAreNotExamined(t *testing.T) { // not parallel: it counts
 	}
 }
 
-// Each name opens at its own time, and the earliest of these is reported to the leader.
+// Each name's gate opens at its own time, and the earliest time is reported to the leader.
 func TestGatesOpenOnTime(t *testing.T) {
 	t.Parallel()
-	customer := rated("customer:{id}", 1, 60_000)
+	customer := rateLimit("customer:{id}", 1, 60_000)
 	customer.Params = []state.LimitParam{{Index: 0}}
 	r := newRig(t)
 	root := r.limited(9_999, customer)
@@ -83,10 +83,10 @@ func TestGatesOpenOnTime(t *testing.T) {
 	second := r.calls(root, 10, 2, 2)
 	r.drain()
 	for _, want := range []int{1, 2} {
-		if r.last.Again <= r.now {
-			t.Fatalf("the leader's next wakeup is at %d, now is %d", r.last.Again, r.now)
+		if r.last.RecheckAt <= r.now {
+			t.Fatalf("the leader's next wakeup is at %d, now is %d", r.last.RecheckAt, r.now)
 		}
-		r.now = r.last.Again
+		r.now = r.last.RecheckAt
 		r.drain()
 		if got := len(r.assignedIndexes(first)) + len(r.assignedIndexes(second)); got != 2+want {
 			t.Errorf("%d have started after %d ms, want %d", got, r.now-start, 2+want)
@@ -94,7 +94,7 @@ func TestGatesOpenOnTime(t *testing.T) {
 	}
 }
 
-// Earlier versions had no gates. Calls that have been waiting for names since then still start.
+// Earlier versions had no gates. Calls that were queued by such a version still start.
 func TestCallsWaitingWithoutGateStart(t *testing.T) {
 	t.Parallel()
 	customer := state.DeclaredLimit{Name: "customer:{id}", Max: 1, Params: []state.LimitParam{{Index: 0}}}
@@ -165,31 +165,31 @@ func TestNamesTakeTurns(t *testing.T) {
 // start until that batch finished.
 func TestLimitChangeIsAppliedInBatches(t *testing.T) {
 	t.Parallel()
-	customer := rated("customer:{id}", 1, 3_600_000)
+	customer := rateLimit("customer:{id}", 1, 3_600_000)
 	customer.Params = []state.LimitParam{{Index: 0}}
 	r := newRig(t)
 	root := r.limited(9_999, customer)
 	r.callMany(root, 3*maxGates) // these start
 	r.callManyFrom(root, 3*maxGates, 3*maxGates)
-	examined := func() (n int) {
-		under := map[int64]int{}
+	countLimitVersions := func() (n int) {
+		byVersion := map[int64]int{}
 		for row := range r.store.View().Rows() {
 			if g, ok := row.(*state.Gate); ok {
-				under[g.LimitsVersion]++
-				n = max(n, len(under))
+				byVersion[g.LimitsVersion]++
+				n = max(n, len(byVersion))
 			}
 		}
 		return n
 	}
-	if examined() != 1 {
+	if countLimitVersions() != 1 {
 		t.Fatal("the gates differ before the change")
 	}
 	r.ok(&SetLimit{Workspace: r.execution(root).Workspace, Name: "other", Most: 1})
-	if examined() != 2 || !r.last.More {
+	if countLimitVersions() != 2 || !r.last.More {
 		t.Error("all names were examined in one batch")
 	}
-	if r.drain(); examined() != 1 || r.gates() != 3*maxGates {
-		t.Errorf("%d gates, found under %d different limits", r.gates(), examined())
+	if r.drain(); countLimitVersions() != 1 || r.gates() != 3*maxGates {
+		t.Errorf("%d gates, found under %d different limits", r.gates(), countLimitVersions())
 	}
 }
 
@@ -204,7 +204,7 @@ func TestArchivedWorkspacesHaveNoGates(t *testing.T) {
 	}
 	r.ok(&ArchiveWorkspace{Workspace: w})
 	r.drain()
-	if left := r.gates(); left != 0 {
-		t.Errorf("%d gates remain", left)
+	if remaining := r.gates(); remaining != 0 {
+		t.Errorf("%d gates remain", remaining)
 	}
 }

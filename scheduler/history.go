@@ -96,15 +96,15 @@ type replay struct {
 	strict   bool
 	workflow bool // the step is the root of its run
 	observed []placedObservation
-	done     []state.Observation // completed turns stay, like the checkpoints that completed them
+	done     []state.Observation // completed turns are kept, like the checkpoints that completed them
 	// turn holds the done and skip records since the latest ObservedTurn. undone holds the records
 	// reverted by an ObservedUndo.
 	turn, undone []placedObservation
 	skipped      map[int64]bool
-	skippedBy    map[int64]string // the checkpoints
+	skippedBy    map[int64]string // the checkpoint that caused each skip
 	lastID       int64
 	calls        []placedCall // calls that the next attempt should repeat
-	effects      []position   // of all calls and prompts, in order
+	effects      []position   // positions of all calls and prompts, in order
 	forgotten    string
 	suspensions  int
 	// asOf is the start time of the attempt whose history is being computed. Later events must not
@@ -116,25 +116,25 @@ type replay struct {
 func replayFor(v *state.View, e *state.Execution) *replay {
 	r := &replay{v: v, strict: v.Run(e.Run).Strict, workflow: e.Step == 1, skipped: map[int64]bool{}, skippedBy: map[int64]string{}, asOf: math.MaxInt64}
 	attempts := []*state.Execution{e}
-	for before := range v.AttemptsBefore(e.ID()) {
-		if before.RecurrenceStart != e.RecurrenceStart {
+	for earlier := range v.AttemptsBefore(e.ID()) {
+		if earlier.RecurrenceStart != e.RecurrenceStart {
 			break
 		}
-		if v.Inherits(attempts[len(attempts)-1].Workspace, before.Workspace) {
-			attempts = append(attempts, before)
+		if v.Inherits(attempts[len(attempts)-1].Workspace, earlier.Workspace) {
+			attempts = append(attempts, earlier)
 		}
 	}
 	slices.Reverse(attempts)
-	for i, before := range attempts[:len(attempts)-1] {
-		r.add(before)
-		r.restart(before, attempts[i+1])
+	for i, earlier := range attempts[:len(attempts)-1] {
+		r.add(earlier)
+		r.restart(earlier, attempts[i+1])
 	}
 	return r
 }
 
 // add appends what an attempt has called and observed.
 func (r *replay) add(e *state.Execution) {
-	known := len(r.effects)
+	start := len(r.effects)
 	for s := range r.v.Children(e.ID()) {
 		if at := (position{e.Attempt, s.Request}); s.Item == nil { // whether an item gets a step depends on timing
 			r.calls, r.effects = append(r.calls, placedCall{s, at}), append(r.effects, at)
@@ -143,11 +143,11 @@ func (r *replay) add(e *state.Execution) {
 	for in := range r.v.InputsOf(e.ID()) {
 		r.effects = append(r.effects, position{e.Attempt, in.Request})
 	}
-	slices.SortFunc(r.effects[known:], position.compare)
-	if len(r.effects) > known {
+	slices.SortFunc(r.effects[start:], position.compare)
+	if len(r.effects) > start {
 		r.suspensions = 0
 	}
-	known, r.turn, r.undone = len(r.observed), nil, nil
+	start, r.turn, r.undone = len(r.observed), nil, nil
 	var batch []state.Observation
 	for row := range r.v.Observations(e.ID()) {
 		if batch = append(batch, row.List...); !row.More {
@@ -157,7 +157,7 @@ func (r *replay) add(e *state.Execution) {
 			batch = nil
 		}
 	}
-	slices.SortStableFunc(r.observed[known:], func(a, b placedObservation) int { return a.at.compare(b.at) })
+	slices.SortStableFunc(r.observed[start:], func(a, b placedObservation) int { return a.at.compare(b.at) })
 }
 
 func (r *replay) observe(o placedObservation) {
@@ -170,23 +170,23 @@ func (r *replay) observe(o placedObservation) {
 		r.done = append(r.done, o.Observation)
 		r.turn = append(r.turn, o)
 	case state.ObservedRewind:
-		r.done = slices.DeleteFunc(r.done, func(each state.Observation) bool { return each.Checkpoint == o.Checkpoint })
+		r.done = slices.DeleteFunc(r.done, func(record state.Observation) bool { return record.Checkpoint == o.Checkpoint })
 		maps.DeleteFunc(r.skipped, func(id int64, _ bool) bool { return r.skippedBy[id] == o.Checkpoint })
 		r.turn, r.undone = nil, nil
 	case state.ObservedTurn:
 		r.turn = nil
 	case state.ObservedUndo:
-		for _, each := range r.turn {
-			if each.Kind == state.ObservedSkip {
-				delete(r.skipped, each.Value)
+		for _, record := range r.turn {
+			if record.Kind == state.ObservedSkip {
+				delete(r.skipped, record.Value)
 			} else {
 				r.done = r.done[:len(r.done)-1]
 			}
 		}
 		r.undone, r.turn = r.turn, nil
 	case state.ObservedRedo:
-		for _, each := range r.undone {
-			r.observe(each)
+		for _, record := range r.undone {
+			r.observe(record)
 		}
 		r.undone = nil
 	case state.ObservedCheckpoint:
@@ -203,21 +203,21 @@ func (r *replay) callsBefore(at position) int {
 }
 
 // restart discards the history that does not carry over from one attempt to the next.
-func (r *replay) restart(before, next *state.Execution) {
+func (r *replay) restart(prev, next *state.Execution) {
 	r.forgotten, r.asOf = "", cmp.Or(next.AssignedAt, math.MaxInt64)
 	defer func() { r.asOf = math.MaxInt64 }()
 	switch {
 	case next.ReplaysFrom > 0:
-	case before.Result != nil && before.Result.Type == state.ResultSuspended && before.Result.Retry == next.Attempt:
+	case prev.Result != nil && prev.Result.Type == state.ResultSuspended && prev.Result.Retry == next.Attempt:
 		r.suspensions++
 		r.forget(func(placedObservation) bool { return true })
 		r.calls = nil
 	default:
 		r.suspensions = 0
-		r.retry(next.KeepsFailures || r.strict && !next.ForgetsFailures, next.ForgetsFailures || timedOut(before))
+		r.retry(next.KeepsFailures || r.strict && !next.ForgetsFailures, next.ForgetsFailures || timedOut(prev))
 	}
-	if before.Code != next.Code || before.Files != next.Files && next.Files != "" && before.Files != "" || next.Repair != nil && len(next.Repair.Former) > 0 {
-		r.calls = nil // other code or arguments may make other calls, from other call sites
+	if prev.Code != next.Code || prev.Files != next.Files && next.Files != "" && prev.Files != "" || next.Repair != nil && len(next.Repair.Former) > 0 {
+		r.calls = nil // different code or arguments may make different calls, from different call sites
 		r.done = slices.DeleteFunc(r.done, func(o state.Observation) bool { return o.Key != "" })
 	}
 }
@@ -234,9 +234,9 @@ func (r *replay) forget(drop func(placedObservation) bool) {
 	})
 }
 
-// retry forgets everything from the first unsuccessful step on, so that the step runs again. With
-// keep, failures stay if calls were made after them. With timeout, the last empty poll or timer
-// counts as a failure if there is no other.
+// retry discards the history from the first unsuccessful step onward, so that the step runs again.
+// If keep is set, failures are kept if calls were made after them. If timeout is set and there is
+// no other failure, the last empty poll or timer counts as a failure.
 func (r *replay) retry(keep, timeout bool) {
 	losers := map[string]bool{} // cancelling them was intentional, not a failure
 	uncaught := map[string]bool{}
@@ -280,14 +280,15 @@ func (r *replay) retry(keep, timeout bool) {
 		r.effects = r.effects[:n]
 		r.observed = r.observed[:cut]
 	}
-	// Replaying a timeout or a time on which no call depends would only make the next attempt fail
-	// in the same way. A task also repeats its sleeps, but a workflow need not wait for days again.
+	// Replaying a timeout or a clock reading on which no call depends would only make the next
+	// attempt fail in the same way. A task also repeats its sleeps, but a workflow need not wait
+	// for days again.
 	r.forget(func(o placedObservation) bool {
 		timed := o.Kind == state.ObservedEmpty || o.Kind == state.ObservedTimer || o.Kind == state.ObservedNow
 		return !r.influenced(o) && (timed || o.Kind == state.ObservedSleep && !r.workflow)
 	})
-	// Failed calls and those without a memo key are made again, and their handles are new
-	// arguments.
+	// Failed calls and calls without a memo key are made again. They return new handles, so calls
+	// that take those handles get new arguments.
 	r.calls = slices.DeleteFunc(r.calls, func(c placedCall) bool {
 		return c.MemoKey == "" || refersToCalls(c.Step) || r.unsuccessful(c.first())
 	})
@@ -358,7 +359,8 @@ func (r *replay) describe(o placedObservation) string {
 	return text
 }
 
-// wasRerun reports whether the step of an execution was rerun or repaired afterward, up to a time.
+// wasRerun reports whether the step of an execution was later rerun or repaired, at or before
+// until.
 func wasRerun(v *state.View, execution string, until int64) bool {
 	id, _ := state.ParseExecutionID(execution)
 	e := v.Execution(id)
@@ -383,7 +385,7 @@ func (r *replay) history() *History {
 	}
 	for _, c := range r.calls {
 		if wasRerun(r.v, c.first(), r.asOf) {
-			break // it may have another result now, which leads to other calls
+			break // it may have a different result now, which leads to different calls
 		}
 		// With same_node=True, the key names the node.
 		if !strings.Contains(c.MemoKey, " ") && (c.MemoKey == "" || latest[c.MemoKey] == c.Number) {

@@ -17,8 +17,8 @@ func (r *rig) observe(execution string, request int64, list ...state.Observation
 	r.ok(&SaveCheckpoints{Session: "S1", Execution: execution, Observed: &Observed{Number: request, List: list}})
 }
 
-// recorded makes a call as an agent that records a history does.
-func recorded(parent string, number int64, argument string) *SubmitStep {
+// recordedCall returns a call as made by an agent that records a history.
+func recordedCall(parent string, number int64, argument string) *SubmitStep {
 	c := call("S1", parent, number)
 	c.Arguments, c.Replay.Call = []state.Value{{Data: []byte(argument)}}, argument
 	return c
@@ -69,11 +69,11 @@ func TestObservationsReplayedByNextAttempt(t *testing.T) {
 			root := r.durable()
 			r.ok(&SaveCheckpoints{Session: "S1", Execution: root, Observed: &Observed{Strict: &tt.strict}})
 			r.observe(root, 1, state.Observation{ID: 1, Kind: state.ObservedNow}, state.Observation{Kind: state.ObservedDone, Call: "x"})
-			reserve, charge := r.ok(recorded(root, 1, "1")).ExecutionID, r.ok(recorded(root, 2, "2")).ExecutionID
+			reserve, charge := r.ok(recordedCall(root, 1, "1")).ExecutionID, r.ok(recordedCall(root, 2, "2")).ExecutionID
 			r.ok(valueOf("S1", reserve, "1"))
 			r.ok(failed("S1", charge, state.ResultError))
 			r.observe(root, 3, state.Observation{ID: 2, Kind: state.ObservedFailure, Key: charge, Call: "2"}, state.Observation{ID: 3, Kind: state.ObservedSleep})
-			release := r.ok(recorded(root, 3, "3")).ExecutionID
+			release := r.ok(recordedCall(root, 3, "3")).ExecutionID
 			r.observe(root, 4, state.Observation{ID: 4, Kind: state.ObservedEmpty, Key: release, Value: 1})
 			r.now += 10
 			tt.interrupt(r, root)
@@ -106,10 +106,10 @@ func TestOnlyRecordedRefusesNewCalls(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.durable()
-	old := r.ok(recorded(root, 1, "1")).ExecutionID
+	old := r.ok(recordedCall(root, 1, "1")).ExecutionID
 	r.ok(vanished("S1", root))
 	r.drain()
-	held, again := recorded(next(root, 1), 1, "2"), recorded(next(root, 1), 2, "1")
+	held, again := recordedCall(next(root, 1), 1, "2"), recordedCall(next(root, 1), 2, "1")
 	held.Replay.OnlyRecorded, again.Replay.OnlyRecorded = true, true
 	r.refused(CodeNewCall, held)
 	if got := r.ok(again); got.ExecutionID != old || got.New {
@@ -126,22 +126,22 @@ func TestRerunResumesTaskThatMadeCalls(t *testing.T) {
 	for _, compensates := range []bool{false, true} {
 		r := newRig(t)
 		root := r.durable()
-		task := r.ok(recorded(root, 1, "1")).ExecutionID
-		paid, broken := r.ok(recorded(task, 1, "2")).ExecutionID, r.ok(recorded(task, 2, "3")).ExecutionID
+		task := r.ok(recordedCall(root, 1, "1")).ExecutionID
+		paid, broken := r.ok(recordedCall(task, 1, "2")).ExecutionID, r.ok(recordedCall(task, 2, "3")).ExecutionID
 		r.ok(valueOf("S1", paid, "1"))
 		r.ok(failed("S1", broken, state.ResultError))
 		if compensates {
 			r.observe(task, 3, state.Observation{ID: 1, Kind: state.ObservedFailure, Key: broken})
-			r.ok(valueOf("S1", r.ok(recorded(task, 3, "4")).ExecutionID, "1"))
+			r.ok(valueOf("S1", r.ok(recordedCall(task, 3, "4")).ExecutionID, "1"))
 		}
 		r.ok(failed("S1", task, state.ResultError))
 		r.ok(failed("S1", root, state.ResultError))
 		r.now += 10
 		root = r.ok(r.rerun(strings.TrimSuffix(root, ":1"))).ExecutionID
 		r.drain()
-		again := r.ok(recorded(root, 1, "1")).ExecutionID
+		again := r.ok(recordedCall(root, 1, "1")).ExecutionID
 		r.drain()
-		found := r.ok(recorded(again, 1, "2")).ExecutionID == paid
+		found := r.ok(recordedCall(again, 1, "2")).ExecutionID == paid
 		if warned := len(r.execution(root).Warnings) > 0; found == compensates || warned != compensates {
 			t.Errorf("compensates=%v: %s found its completed call: %v, with a warning: %v", compensates, again, found, warned)
 		}

@@ -32,8 +32,9 @@ type SubmitInput struct {
 	FormerKey string `codec:",omitempty"`
 	// Alias is Key computed from the canonical keys of the placeholders, or "" if they have none.
 	Alias string `codec:",omitempty"`
-	// Ordinal is set for a question whose answer is not shared: it is the n-th with this Key that
-	// Execution asks, from 1. Only other attempts of the same step and recurrence find it.
+	// Ordinal is set for a question whose answer is not shared. It is the question's position, from
+	// 1, among the questions with this Key that Execution asks. Only other attempts of the same
+	// step and recurrence can reuse the input.
 	Ordinal int `codec:",omitempty"`
 	// Reused is the ID of an input whose answer Execution has consumed twice. Such a request
 	// creates no input. Answer.Repeated reports whether another execution did so first, so that the
@@ -55,52 +56,52 @@ func (r *SubmitInput) decide(d *decision) (Answer, error) {
 	if r.Number < 1 {
 		return Answer{}, refuse(CodeBadRequest, "an execution's requests are numbered from 1, not %d", r.Number)
 	}
-	by, err := d.live(r.Session, r.Execution)
-	if by == nil {
+	caller, err := d.live(r.Session, r.Execution)
+	if caller == nil {
 		return Answer{}, err
 	}
-	if in := d.InputByCause(by.ID(), r.Number); in != nil {
+	if in := d.InputByCause(caller.ID(), r.Number); in != nil {
 		return Answer{InputID: in.ID().String()}, nil // a duplicate; checked after fencing so that a fenced execution gets no answer
 	}
-	if h := d.Hit(by.ID(), r.Number); h != nil {
+	if h := d.Hit(caller.ID(), r.Number); h != nil {
 		return Answer{InputID: h.Input}, nil
 	}
 	if err != nil {
 		return Answer{}, err
 	}
 	if r.Reused != "" {
-		return d.recordReuse(by, r.Reused)
+		return d.recordReuse(caller, r.Reused)
 	}
 	if err := r.check(); err != nil {
 		return Answer{}, err
 	}
 	placeholders := slices.SortedFunc(slices.Values(r.Placeholders), func(a, b state.Placeholder) int { return strings.Compare(a.Name, b.Name) })
 	for i := range placeholders {
-		if placeholders[i].Value, err = d.resolve(by.Workspace, placeholders[i].Value); err != nil {
+		if placeholders[i].Value, err = d.resolve(caller.Workspace, placeholders[i].Value); err != nil {
 			return Answer{}, err
 		}
 	}
 	key := r.Key
 	if r.Ordinal > 0 {
-		key = fmt.Sprintf("%s (step %d, recurrence %d, ask %d)", key, by.Step, by.RecurrenceStart, r.Ordinal)
+		key = fmt.Sprintf("%s (step %d, recurrence %d, ask %d)", key, caller.Step, caller.RecurrenceStart, r.Ordinal)
 	}
-	alias := d.inputAlias(by, r)
-	found := d.findInput(by, key, d.InputByKey)
-	former := found == nil && r.Ordinal == 0
-	if former {
-		found = cmp.Or(d.findInput(by, r.FormerKey, d.InputByKey), d.findInput(by, alias, d.InputByAlias))
+	alias := d.inputAlias(caller, r)
+	found := d.findInput(caller, key, d.InputByKey)
+	useFallbackKeys := found == nil && r.Ordinal == 0
+	if useFallbackKeys {
+		found = cmp.Or(d.findInput(caller, r.FormerKey, d.InputByKey), d.findInput(caller, alias, d.InputByAlias))
 	}
 	if found != nil {
-		if !former && !r.matches(found, placeholders) {
+		if !useFallbackKeys && !r.matches(found, placeholders) {
 			return Answer{}, refuse(CodeInputMismatch, "the run already has a different question with key %q, input %s: the template, placeholders, schema or requires differ",
 				r.Key, found.ID())
 		}
-		d.Put(&state.Hit{Parent: by.ID().String(), Request: r.Number, Input: found.ID().String()})
+		d.Put(&state.Hit{Parent: caller.ID().String(), Request: r.Number, Input: found.ID().String()})
 		return Answer{InputID: found.ID().String()}, nil
 	}
-	run := *d.Run(by.Run)
+	run := *d.Run(caller.Run)
 	run.Inputs++
-	in := &state.Input{Run: run.ID, Number: run.Inputs, Workspace: by.Workspace, Execution: by.ID().String(), Request: r.Number, Key: key, Alias: alias,
+	in := &state.Input{Run: run.ID, Number: run.Inputs, Workspace: caller.Workspace, Execution: caller.ID().String(), Request: r.Number, Key: key, Alias: alias,
 		Template: r.Template, Placeholders: placeholders, Schema: r.Schema, Initial: r.Initial, Title: r.Title, Actions: r.Actions,
 		Requires: r.Requires, CreatedAt: d.now}
 	d.Put(&run)
@@ -109,18 +110,18 @@ func (r *SubmitInput) decide(d *decision) (Answer, error) {
 }
 
 // recordReuse records that a step has consumed the answer of an input twice.
-func (d *decision) recordReuse(by *state.Execution, input string) (Answer, error) {
-	in := VisibleInput(&d.View, by.Workspace, input)
+func (d *decision) recordReuse(caller *state.Execution, input string) (Answer, error) {
+	in := VisibleInput(&d.View, caller.Workspace, input)
 	if in == nil {
 		return Answer{}, refuse(CodeNotFound, "input %s does not exist", input)
 	}
 	if in.ReusedBy == "" {
 		updated := *in
-		updated.ReusedBy = by.ID().String()
+		updated.ReusedBy = caller.ID().String()
 		d.Put(&updated)
 		in = &updated
 	}
-	return Answer{InputID: input, Repeated: in.ReusedBy != by.ID().String()}, nil
+	return Answer{InputID: input, Repeated: in.ReusedBy != caller.ID().String()}, nil
 }
 
 func (r *SubmitInput) check() error {
@@ -128,9 +129,9 @@ func (r *SubmitInput) check() error {
 	for _, label := range r.Actions {
 		size += len(label)
 	}
-	values := sizeOf(valuesOf(r.Placeholders))
+	placeholderBytes := sizeOf(valuesOf(r.Placeholders))
 	for _, p := range r.Placeholders {
-		values += len(p.Name)
+		placeholderBytes += len(p.Name)
 	}
 	switch {
 	case r.Template == "":
@@ -139,8 +140,8 @@ func (r *SubmitInput) check() error {
 		return refuse(CodeTooLarge, "the prompt's text fields total %d bytes: the maximum is %d", size, maxInputText)
 	case len(r.Placeholders) > maxPlaceholders:
 		return refuse(CodeTooLarge, "a prompt can have at most %d placeholders, not %d", maxPlaceholders, len(r.Placeholders))
-	case values > maxPlaceholderBytes:
-		return refuse(CodeTooLarge, "the prompt's placeholders total %d bytes: the maximum is %d", values, maxPlaceholderBytes)
+	case placeholderBytes > maxPlaceholderBytes:
+		return refuse(CodeTooLarge, "the prompt's placeholders total %d bytes: the maximum is %d", placeholderBytes, maxPlaceholderBytes)
 	case strings.ContainsRune(r.Key, 0):
 		return refuse(CodeBadRequest, "a prompt key must not contain NUL")
 	case len(r.Actions) != 0 && len(r.Actions) != 2:
@@ -162,12 +163,12 @@ func valuesOf(placeholders []state.Placeholder) []state.Value {
 
 // findInput returns the run's input with the given key, from the execution's workspace or the
 // nearest workspace that it inherits from.
-func (d *decision) findInput(by *state.Execution, key string, find func(run, workspace, key string) *state.Input) *state.Input {
+func (d *decision) findInput(caller *state.Execution, key string, find func(run, workspace, key string) *state.Input) *state.Input {
 	if key == "" {
 		return nil
 	}
-	for w := range d.Lineage(by.Workspace) {
-		if in := find(by.Run, w.ID, key); in != nil {
+	for w := range d.Lineage(caller.Workspace) {
+		if in := find(caller.Run, w.ID, key); in != nil {
 			return in
 		}
 	}
@@ -175,7 +176,7 @@ func (d *decision) findInput(by *state.Execution, key string, find func(run, wor
 }
 
 // matches reports whether in asks the same question as r. The title, actions and initial answer may
-// differ; the first ones are kept.
+// differ; the original input's values are kept.
 func (r *SubmitInput) matches(in *state.Input, placeholders []state.Placeholder) bool {
 	return in.Template == r.Template && in.Schema == r.Schema && in.Requires.Text() == r.Requires.Text() &&
 		equalPlaceholders(in.Placeholders, placeholders)
@@ -239,27 +240,27 @@ func (d *decision) respond(requestID, input string, response *state.Response) (A
 }
 
 func alreadyResponded(in *state.Input) *Error {
-	how := map[state.ResponseType]string{state.ResponseValue: "was already answered", state.ResponseDismissed: "was already dismissed",
+	outcome := map[state.ResponseType]string{state.ResponseValue: "was already answered", state.ResponseDismissed: "was already dismissed",
 		state.ResponseCancelled: "was already cancelled"}[in.Response.Type]
-	return refuse(CodeAlreadyResponded, "input %s %s", in.ID(), how)
+	return refuse(CodeAlreadyResponded, "input %s %s", in.ID(), outcome)
 }
 
 // endInput records the input's only response.
 func (d *decision) endInput(in *state.Input, response *state.Response) {
-	done := *in
+	updated := *in
 	response.CreatedAt = d.now
-	done.Response = response
-	d.Put(&done)
+	updated.Response = response
+	d.Put(&updated)
 	d.events = append(d.events, Event{Kind: EventResponded, Input: in.ID()})
 	d.wakeInput(in.ID())
 }
 
 // cancelInput cancels an input. It returns false if handle is not an input ID.
-func (d *decision) cancelInput(by *state.Execution, handle string) bool {
+func (d *decision) cancelInput(caller *state.Execution, handle string) bool {
 	if _, ok := state.ParseInputID(handle); !ok {
 		return false
 	}
-	if in := VisibleInput(&d.View, by.Workspace, handle); in != nil && in.Response == nil {
+	if in := VisibleInput(&d.View, caller.Workspace, handle); in != nil && in.Response == nil {
 		d.endInput(in, &state.Response{Type: state.ResponseCancelled})
 	}
 	return true
@@ -279,13 +280,13 @@ func VisibleInput(v *state.View, workspace, input string) *state.Input {
 	return in
 }
 
-// Awaited reports whether an execution has waited for the input through select, and it or one of
-// its later attempts is unfinished.
+// Awaited reports whether an execution has waited for the input through select, and that execution
+// or one of its later attempts is unfinished.
 func Awaited(v *state.View, id state.InputID) bool {
 	seen := map[state.ExecutionID]bool{} // attempts form chains; visit each once
 	for d := range v.InputWaits(id) {
-		by, _ := state.ParseExecutionID(d.Execution)
-		for e := v.Execution(by); e != nil && !seen[e.ID()]; {
+		waiter, _ := state.ParseExecutionID(d.Execution)
+		for e := v.Execution(waiter); e != nil && !seen[e.ID()]; {
 			if seen[e.ID()] = true; e.Result == nil {
 				return true
 			}

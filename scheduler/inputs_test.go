@@ -52,8 +52,8 @@ func TestInputsAreNumberedAndDeduplicated(t *testing.T) {
 	}
 }
 
-// A durable run that asked under the first storage format, in which questions had a different key,
-// does not ask again.
+// A durable run that asked a question under the first storage format, in which questions had a
+// different key, does not ask it again.
 func TestQuestionIsFoundByFormerKey(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
@@ -231,30 +231,30 @@ func TestInputsCanBePassedWithinProject(t *testing.T) {
 	r := newRig(t)
 	root := r.running()
 	in := r.ok(question("S1", root, 1, "")).InputID
-	with := func(id string) []state.Value {
+	refArgs := func(id string) []state.Value {
 		return []state.Value{{Data: []byte(`{"type":"ref","index":0}`), References: []state.Reference{{Kind: "input", ID: id}}}}
 	}
-	given := call("S1", root, 2)
-	given.Arguments = with(in)
-	child := r.ok(given).ExecutionID
-	given.Number, given.Arguments = 3, with("Rnone/i1")
-	r.refused(CodeNotFound, given)
-	value := with(in)[0]
+	request := call("S1", root, 2)
+	request.Arguments = refArgs(in)
+	child := r.ok(request).ExecutionID
+	request.Number, request.Arguments = 3, refArgs("Rnone/i1")
+	r.refused(CodeNotFound, request)
+	value := refArgs(in)[0]
 	r.ok(&ReportResult{Session: "S1", Execution: child, Result: state.Result{Type: state.ResultValue, Value: &value}})
 
 	r.ok(&OpenSession{Session: "S9", Project: "other", Workspace: "w", Node: "node-S9", NodeName: "S9", Boot: "1", Slots: 8})
 	otherWorkspace := r.store.View().WorkspaceByName("other", "w").ID
 	r.ready("S9", otherWorkspace)
 	otherRoot := r.ok(submitRun(otherWorkspace, r.now)).ExecutionID
-	given = call("S9", otherRoot, 1)
-	given.Arguments = with(in)
-	r.refused(CodeNotFound, given)
+	request = call("S9", otherRoot, 1)
+	request.Arguments = refArgs(in)
+	r.refused(CodeNotFound, request)
 	r.ok(&CancelHandles{Session: "S9", Execution: otherRoot, Handles: []string{in}})
 	r.ok(&AddDependency{Session: "S9", Execution: otherRoot, On: []string{in}})
 	if r.input(in).Response != nil || Awaited(r.store.View(), r.input(in).ID()) {
 		t.Error("another project can access the input")
 	}
-	value = with(in)[0]
+	value = refArgs(in)[0]
 	r.refused(CodeNotFound, &ReportResult{Session: "S9", Execution: otherRoot, Result: state.Result{Type: state.ResultValue, Value: &value}})
 }
 
@@ -342,8 +342,8 @@ func TestAwaitedIsLinear(t *testing.T) { // not parallel: it counts allocations
 	}
 }
 
-// unshared returns the n-th identical question with reuse_answer=False.
-func unshared(execution string, number int64, ordinal int) *SubmitInput {
+// unsharedQuestion returns the n-th identical question with reuse_answer=False.
+func unsharedQuestion(execution string, number int64, ordinal int) *SubmitInput {
 	q := question("S1", execution, number, "k")
 	q.Ordinal = ordinal
 	return q
@@ -353,10 +353,10 @@ func TestUnsharedQuestionsBelongToTheirStepAndRecurrence(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
-	child := r.recurring(root, 1, 0)
+	child := r.recurringCall(root, 1, 0)
 	r.step()
 	seen := map[string]bool{}
-	fresh := func(q *SubmitInput) string {
+	submitNew := func(q *SubmitInput) string {
 		t.Helper()
 		id := r.ok(q).InputID
 		if seen[id] {
@@ -365,24 +365,24 @@ func TestUnsharedQuestionsBelongToTheirStepAndRecurrence(t *testing.T) {
 		seen[id] = true
 		return id
 	}
-	fresh(question("S1", root, 2, "k"))
-	fresh(unshared(root, 3, 1))
-	asked := []string{fresh(unshared(child, 1, 1)), fresh(unshared(child, 2, 2))}
+	submitNew(question("S1", root, 2, "k"))
+	submitNew(unsharedQuestion(root, 3, 1))
+	asked := []string{submitNew(unsharedQuestion(child, 1, 1)), submitNew(unsharedQuestion(child, 2, 2))}
 	r.ok(&DismissInput{RequestID: ulidAt(start), Input: asked[0]})
 	r.ok(&CancelHandles{Session: "S1", Execution: child, Handles: asked[1:]})
 
 	r.ok(suspend("S1", child))
 	r.step()
 	for i, want := range []state.ResponseType{state.ResponseDismissed, state.ResponseCancelled} {
-		if got := r.ok(unshared(next(child, 1), int64(i+1), i+1)).InputID; got != asked[i] || r.input(got).Response.Type != want {
+		if got := r.ok(unsharedQuestion(next(child, 1), int64(i+1), i+1)).InputID; got != asked[i] || r.input(got).Response.Type != want {
 			t.Errorf("after a suspension, question %d finds %s, want %s (%s)", i+1, got, asked[i], want)
 		}
 	}
-	fresh(unshared(next(child, 1), 3, 3))
+	submitNew(unsharedQuestion(next(child, 1), 3, 3))
 
 	r.ok(valueOf("S1", next(child, 1), "null"))
 	r.step()
-	fresh(unshared(next(child, 2), 1, 1))
+	submitNew(unsharedQuestion(next(child, 2), 1, 1))
 }
 
 func TestOnlyFirstExecutionWarnsAboutReusedAnswer(t *testing.T) {
@@ -400,5 +400,5 @@ func TestOnlyFirstExecutionWarnsAboutReusedAnswer(t *testing.T) {
 	if !r.ok(&SubmitInput{Session: "S1", Execution: next(root, 1), Number: 2, Reused: input}).Repeated {
 		t.Error("the next attempt warns again")
 	}
-	r.schema(state.Baseline)
+	r.wantSchema(state.Baseline)
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// harmless lists unreleased fields, as "request Field", that older leaders may ignore, with what
-// happens when they do.
+// harmless lists the unreleased fields, as "request Field", that older leaders may ignore, and the
+// consequence when they do.
 var harmless = map[string]string{
 	"submit_input Reused": "the request is refused, and every attempt warns about the reused answer",
 	"submit_step Item":    "they refuse a failed item by its Type, and make an ordinary call of a retried one",
@@ -36,7 +36,7 @@ func TestNewFieldsAreIntroduced(t *testing.T) {
 	}
 	known := strings.Split(string(text), "\n")
 	for _, k := range kinds {
-		for _, f := range reflect.VisibleFields(reflect.TypeOf(k.empty()).Elem()) {
+		for _, f := range reflect.VisibleFields(reflect.TypeOf(k.newRequest()).Elem()) {
 			name := k.name + " " + f.Name
 			introduced := func(f state.Format) bool {
 				return f.Schema > state.Released && f.Request == k.name && (f.Field == "" || k.name+" "+f.Field == name)

@@ -77,7 +77,7 @@ func (r *AddIssuer) check() error {
 			return invalid("grants", "a grant must have 1 to %d workspace patterns", maxPatterns)
 		}
 		for _, p := range g.Workspaces {
-			if _, claimed := claimOf(p); !claimed && !validPattern(p) {
+			if _, isClaim := claimOf(p); !isClaim && !validPattern(p) {
 				return invalid("grants", "%q is not a valid workspace pattern: use NAME for one workspace, PREFIX/* for all under a prefix, * for all, or {CLAIM} for the workspaces listed in a claim", p)
 			}
 		}
@@ -145,8 +145,8 @@ func PrincipalFromClaims(i *state.Issuer, user, name string, claims func(string)
 		}
 		matched := false
 		for _, pattern := range g.Workspaces {
-			claim, claimed := claimOf(pattern)
-			if !claimed {
+			claim, isClaim := claimOf(pattern)
+			if !isClaim {
 				p.Workspaces, matched = append(p.Workspaces, pattern), true
 				continue
 			}

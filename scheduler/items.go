@@ -18,14 +18,14 @@ const TypeItem state.TargetType = "item"
 
 // ItemCall marks a call for a map item that was previously part of a batch.
 type ItemCall struct {
-	// Batch is the execution that the caller got for the batch.
+	// Batch is the ID of the execution that was returned to the caller for the batch.
 	Batch string
 	// Index is the item's position in the map, from 0.
 	Index int
 	// Failure is how the item ended in the batch. It is nil for a retry, which always runs.
 	Failure *state.Result `codec:",omitempty"`
-	// Unrecorded requests that no step be created while the failure still applies. The answer then
-	// names the batch.
+	// Unrecorded requests that no step be created while the failure still applies. The response
+	// then identifies the batch instead.
 	Unrecorded bool `codec:",omitempty"`
 }
 
@@ -54,9 +54,9 @@ func (d *decision) itemOf(parent *state.Execution, r *SubmitStep) (*SubmitStep, 
 	return &task, &batchItem{r.Item, lastAttempt(&d.View, batch)}, nil
 }
 
-// key returns the memo key of the step that a failed item gets, or "" if its batch has none. It
-// does not depend on the arguments or on the count of equal calls, so the caller's other calls
-// keep their keys whether or not the item has a step.
+// key returns the memo key of the step created for a failed item, or "" if its batch has no memo
+// key. The key does not depend on the arguments or on the count of equal calls, so the caller's
+// other calls keep their keys whether or not the item has a step.
 func (i *batchItem) key() string {
 	if i == nil || i.batch.MemoKey == "" {
 		return ""
@@ -64,7 +64,7 @@ func (i *batchItem) key() string {
 	return argumentsKey(fmt.Sprintf("item %d", i.Index), i.batch.MemoKey, Params{}, nil)
 }
 
-// failed reports whether the call reports a final failure, rather than asking for a retry.
+// failed reports whether the call reports a final failure, rather than requesting a retry.
 func (i *batchItem) failed() bool { return i != nil && i.Failure != nil }
 
 // row returns Step.Item for the call.
@@ -90,16 +90,16 @@ func (d *decision) formerKey(parent *state.Execution, r *SubmitStep, item *batch
 	run, settings := d.Run(parent.Run), timeoutSetting.ReplaceAll(r.Arguments[1].Data, nil)
 	for e := range earlierAttempts(&d.View, parent) {
 		if e.Code == parent.Code && e.Files == parent.Files {
-			continue // so a mere resume searches nothing
+			continue // this way, a plain resume requires no search
 		}
 		for s := range d.Children(e.ID()) {
 			if s.Items != r.Items || s.Target != r.Target || len(s.Arguments) != 2 || !bytes.Equal(timeoutSetting.ReplaceAll(s.Arguments[1].Data, nil), settings) {
 				continue
 			}
-			before := *r
-			before.Arguments = []state.Value{r.Arguments[0], s.Arguments[1]}
-			former := strings.Replace(key, d.memoKey(run, parent, r), d.memoKey(run, parent, &before), 1)
-			if former, _ = d.resolveAlias(run, parent, &before, former); former == s.MemoKey && former != key {
+			formerCall := *r
+			formerCall.Arguments = []state.Value{r.Arguments[0], s.Arguments[1]}
+			former := strings.Replace(key, d.memoKey(run, parent, r), d.memoKey(run, parent, &formerCall), 1)
+			if former, _ = d.resolveAlias(run, parent, &formerCall, former); former == s.MemoKey && former != key {
 				return former
 			}
 		}
@@ -107,19 +107,19 @@ func (d *decision) formerKey(parent *state.Execution, r *SubmitStep, item *batch
 	return ""
 }
 
-// failureApplies reports whether an item's failure is the result for its caller. It is not if the
-// caller was retried, rerun or repaired after the batch had ended, or has called suspend(): then
-// the item is rerun, like any step that has failed.
+// failureApplies reports whether an item's failure is still the result for its caller. It returns
+// false if the caller was retried, rerun or repaired after the batch ended, or has called
+// suspend(). In those cases the item is rerun, like any failed step.
 func (d *decision) failureApplies(i *batchItem, parent *state.Execution) bool {
 	if !i.failed() {
 		return false
 	}
 	since := parent
-	for before := predecessorOf(&d.View, since); before != nil; before = predecessorOf(&d.View, since) {
-		if since.ReplaysFrom == 0 && !(before.Result.Lost() && d.Step(since.ID().StepID()).Durable) {
+	for prev := predecessorOf(&d.View, since); prev != nil; prev = predecessorOf(&d.View, since) {
+		if since.ReplaysFrom == 0 && !(prev.Result.Lost() && d.Step(since.ID().StepID()).Durable) {
 			break
 		}
-		since = before
+		since = prev
 	}
 	if since.KeepsFailures && i.Unrecorded {
 		return true // the history has only the failures of steps
@@ -128,8 +128,8 @@ func (d *decision) failureApplies(i *batchItem, parent *state.Execution) bool {
 	return caller.Attempt >= since.Attempt || i.batch.CompletedAt > since.CreatedAt
 }
 
-// recordFailure ends the first attempt of an item's step with the failure that it had in its
-// batch. Nothing runs. The attempt names the node and the code of the batch.
+// recordFailure ends the first attempt of an item's step with the failure that the item had in its
+// batch. Nothing is executed. The attempt records the batch's node and code.
 func (d *decision) recordFailure(i *batchItem, e *state.Execution) {
 	result := state.Result{Type: i.Failure.Type, Reason: i.Failure.Reason}
 	if i.Failure.Error != nil {
@@ -141,9 +141,10 @@ func (d *decision) recordFailure(i *batchItem, e *state.Execution) {
 	d.end(e, &result, nil, 0)
 }
 
-// excludeFromBatches makes the next attempts of a caller that does not reuse its batches call a
-// repaired item individually, because only such a call finds the repaired step. The indexes are in
-// a checkpoint, which pyexec/sdk/coflux/_parallel/_failed_items.py reads.
+// excludeFromBatches ensures that later attempts of the caller call a repaired item individually,
+// because only an individual call finds the repaired step. This applies to callers that do not
+// reuse their batches. The indexes are stored in a checkpoint, which
+// pyexec/sdk/coflux/_parallel/_failed_items.py reads.
 func (d *decision) excludeFromBatches(s *state.Step) {
 	if s.Item == nil || !wasRepaired(s) {
 		return

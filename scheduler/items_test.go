@@ -27,8 +27,9 @@ func itemCall(parent string, number int64, batch string, index int) *SubmitStep 
 	return c
 }
 
-// runs submits a call, and returns its execution and whether that was assigned to a node.
-func (r *rig) runs(c *SubmitStep) (string, bool) {
+// submitAndCheckAssigned submits a call, and returns its execution and whether it was assigned to a
+// node.
+func (r *rig) submitAndCheckAssigned(c *SubmitStep) (string, bool) {
 	r.Helper()
 	id := r.ok(c).ExecutionID
 	return id, r.execution(id).Session != ""
@@ -36,7 +37,7 @@ func (r *rig) runs(c *SubmitStep) (string, bool) {
 
 func (r *rig) rerunAfterFailure(root string) string {
 	r.Helper()
-	r.fails(root)
+	r.failAll(root)
 	q := r.repair(root, "")
 	return r.ok(&RerunStep{RequestID: q.RequestID, Workspace: q.Workspace, Step: q.Step}).ExecutionID
 }
@@ -48,27 +49,27 @@ func TestFailedItemRunsAgainOnlyAfterRerun(t *testing.T) {
 	batch := r.finishedBatch(root, 1)
 	withRetries := itemCall(root, 2, batch, 0)
 	withRetries.Retries = &state.Retries{}
-	first, ran := r.runs(withRetries)
+	first, ran := r.submitAndCheckAssigned(withRetries)
 	if e := r.execution(first); ran || e.Result.Type != state.ResultError || e.Result.Retry != 0 || e.Node == "" {
 		t.Fatalf("the item's step has %+v", e)
 	}
 	r.ok(vanished("S1", root))
 	root = next(root, 1)
 	for index := range 2 { // one failure is known, and one is new
-		if _, ran := r.runs(itemCall(root, int64(index+1), batch, index)); ran {
+		if _, ran := r.submitAndCheckAssigned(itemCall(root, int64(index+1), batch, index)); ran {
 			t.Errorf("item %d ran again after a crash", index)
 		}
 	}
 	root = r.rerunAfterFailure(root)
 	var steps []string
 	for index := range 3 { // the items are equal, and the last one has no step yet
-		id, ran := r.runs(itemCall(root, int64(index+1), batch, index))
+		id, ran := r.submitAndCheckAssigned(itemCall(root, int64(index+1), batch, index))
 		if steps = append(steps, id); !ran || r.execution(id).Result != nil {
 			t.Fatalf("item %d did not run again after a rerun", index)
 		}
 		r.ok(valueOf("S1", id, "1"))
 	}
-	if own := r.called(root, 4, "7", 0); own == steps[0] {
+	if own := r.durableCall(root, 4, "7", 0); own == steps[0] {
 		t.Error("the workflow's own call was matched with an item")
 	}
 	root = r.rerunAfterFailure(root)
@@ -90,7 +91,7 @@ func TestItemFailingAfterRerunStartedIsNotRerun(t *testing.T) {
 	root = r.rerunAfterFailure(root)
 	r.now++
 	r.ok(valueOf("S1", batch, "{}"))
-	if _, ran := r.runs(itemCall(root, 1, batch, 0)); ran {
+	if _, ran := r.submitAndCheckAssigned(itemCall(root, 1, batch, 0)); ran {
 		t.Error("the item ran twice")
 	}
 }
@@ -106,7 +107,7 @@ func TestUnrecordedItemHasStepOnlyIfItRuns(t *testing.T) {
 		t.Errorf("the call returned %s", got)
 	}
 	c.Parent = r.rerunAfterFailure(root)
-	if id, ran := r.runs(c); id == batch || !ran {
+	if id, ran := r.submitAndCheckAssigned(c); id == batch || !ran {
 		t.Errorf("after a rerun, the call returned %s", id)
 	}
 }
@@ -117,7 +118,7 @@ func TestBadItemCallsAreRefused(t *testing.T) {
 	root := r.durable()
 	batch := r.finishedBatch(root, 1)
 	for _, corrupt := range []func(*SubmitStep){
-		func(c *SubmitStep) { c.Item = nil }, // as an older node reads the request
+		func(c *SubmitStep) { c.Item = nil }, // as an older node would decode the request
 		func(c *SubmitStep) { c.Item.Batch = root },
 		func(c *SubmitStep) { c.Item.Batch = "nonsense" },
 		func(c *SubmitStep) { c.Item.Failure = nil },
@@ -136,7 +137,7 @@ func TestRepairedItemIsFound(t *testing.T) {
 		root := r.durable(func(q *SubmitRun) { q.Durable = durable })
 		batch := r.finishedBatch(root, 1)
 		item := r.ok(itemCall(root, 2, batch, 1)).ExecutionID
-		r.fails(root)
+		r.failAll(root)
 		q := r.repair(item, "70")
 		if !durable {
 			r.refused(CodeWouldRepeat, q)

@@ -8,24 +8,24 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// maxLanes is the maximum number of an owner's jobs that compete in one class and priority. Younger
+// maxLanes is the maximum number of an owner's jobs that compete in one class and priority. Newer
 // jobs wait for older ones to empty their lanes, which keeps the cost of placement independent of
 // the backlog.
 const maxLanes = 32
 
 // openClass is a class whose executions are being placed.
 type openClass struct {
-	fit []*candidate
+	eligible []*candidate
 	// accepts reports whether an execution is considered at all. If it is nil, all are.
 	accepts func(*state.Execution) bool
 	// done is set when no more of the class can be placed in this batch.
 	done bool
 	// moved is the number of executions that were moved behind a limit.
 	moved int
-	// skipped is the number of executions left in the queue for lack of memory, and short holds
-	// their kinds.
-	skipped int
-	short   []demandKind
+	// skipped is the number of executions left in the queue for lack of memory, and lacksMemory
+	// holds their demand kinds.
+	skipped     int
+	lacksMemory []demandKind
 }
 
 // lane is the unplaced part of a lane of the queue.
@@ -35,7 +35,7 @@ type lane struct {
 	// rank is a lower bound, because ranks only get worse during a batch.
 	rank rank
 	// unopened is shared by the lanes of an owner in the class. It points to the head of the first
-	// one that does not compete yet, or to nil.
+	// lane that does not compete yet, or to nil.
 	unopened **state.Execution
 }
 
@@ -130,8 +130,8 @@ func (q *fairQueue) firstOf(level *level) *lane {
 	return nil
 }
 
-// advance moves past the head of the lane that first returned. It reports whether the lane has
-// another execution.
+// advance moves past the head of l, which must be the lane returned by first. It reports whether
+// the lane has another execution.
 func (q *fairQueue) advance(l *lane) (backlog bool) {
 	next := q.firstAccepted(l.class, q.view.NextInLane(l.head))
 	if next == nil {
@@ -144,5 +144,5 @@ func (q *fairQueue) advance(l *lane) (backlog bool) {
 	return true
 }
 
-// drop removes the lane that first returned.
+// drop removes l, which must be the lane returned by first.
 func (q *fairQueue) drop(l *lane) { heap.Pop(q.level(l.head.Priority)) }

@@ -5,8 +5,8 @@ import "github.com/coflux-mesh/coflux/consensus/state"
 // Default leases, in milliseconds, unless overridden by a setting. A lease is how long an execution
 // may be out of contact before it is killed and abandoned.
 const (
-	// ShortLease is the initial lease of every execution. An execution keeps it if its loss is
-	// followed by another attempt.
+	// ShortLease is the initial lease of every execution. An execution keeps this lease if losing
+	// the execution would lead to another attempt.
 	ShortLease = 10_000
 	// LongLease is the lease of other executions once they have run for a while.
 	LongLease = 60 * 60 * 1000
@@ -24,8 +24,8 @@ func LeaseOf(s *state.Session, e *state.Execution) int64 {
 }
 
 // ExtendLease grants a running execution the lease that it is entitled to and returns it in the
-// answer. The agent may rely on the lease only after receiving the answer, because the leader must
-// never wait for less time than the agent.
+// response. The agent may rely on the lease only after receiving the response, because the leader
+// must never wait for less time than the agent.
 type ExtendLease struct {
 	Session, Execution string
 }
@@ -45,8 +45,9 @@ func (r *ExtendLease) decide(d *decision) (Answer, error) {
 	return Answer{Lease: old.Lease}, nil
 }
 
-// entitledLease returns the lease that an execution should have: the one its task requests, or else
-// a short one if its loss is followed by another attempt, so that the next attempt starts soon.
+// entitledLease returns the lease that an execution should have: the lease that its task requests,
+// or else a short lease if losing the execution would lead to another attempt, so that the next
+// attempt starts soon.
 func (d *decision) entitledLease(e *state.Execution) int64 {
 	if requested := d.Step(e.ID().StepID()).Lease; requested > 0 {
 		return requested
@@ -138,7 +139,7 @@ type LoseNode struct {
 }
 
 func (r *LoseNode) decide(d *decision) (Answer, error) {
-	var silent []*state.Session
+	var unreachable []*state.Session
 	for s := range d.Sessions() {
 		switch {
 		case s.Node != r.Node && s.NodeName != r.Node || s.State == state.SessionLost:
@@ -147,13 +148,13 @@ func (r *LoseNode) decide(d *decision) (Answer, error) {
 			e.Hint = "stop it, or wait until 'coflux nodes' shows it as out of contact"
 			return Answer{}, e
 		default:
-			silent = append(silent, s)
+			unreachable = append(unreachable, s)
 		}
 	}
-	if len(silent) == 0 {
+	if len(unreachable) == 0 {
 		return Answer{}, refuse(CodeNotFound, "there is no node %s that is out of contact and was running anything", r.Node)
 	}
-	for _, s := range silent {
+	for _, s := range unreachable {
 		d.loseSession(s, "node "+s.NodeName+" was declared lost")
 	}
 	return Answer{}, nil

@@ -6,9 +6,9 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// leased starts a run on S1 whose root calls a task there, with the request modified by change. It
-// returns the call's execution.
-func (r *rig) leased(change func(*SubmitStep)) string {
+// startLeasedCall starts a run on S1 whose root calls a task there, with the request modified by
+// change. It returns the call's execution.
+func (r *rig) startLeasedCall(change func(*SubmitStep)) string {
 	r.Helper()
 	root := r.running()
 	c := call("S1", root, 1)
@@ -33,7 +33,7 @@ func TestExtendLease(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r := newRig(t)
-			id := r.leased(c.change)
+			id := r.startLeasedCall(c.change)
 			if e := r.execution(id); e.Lease != 0 {
 				t.Errorf("the initial lease is %d", e.Lease)
 			}
@@ -54,7 +54,7 @@ func TestExtendLease(t *testing.T) {
 func TestSuccessorsWaitForALease(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	id := r.leased(func(*SubmitStep) {})
+	id := r.startLeasedCall(func(*SubmitStep) {})
 	r.ok(&ExtendLease{Session: "S1", Execution: id})
 	w, root := r.execution(id).Workspace, r.store.View().Step(r.execution(id).ID().StepID()).Parent
 	short := r.ok(call("S1", root, 2)).ExecutionID
@@ -84,7 +84,7 @@ func TestSuccessorsWaitForALease(t *testing.T) {
 func TestEndLease(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	id := r.leased(func(s *SubmitStep) { s.Retries = &state.Retries{} })
+	id := r.startLeasedCall(func(s *SubmitStep) { s.Retries = &state.Retries{} })
 	parsed, _ := state.ParseExecutionID(id)
 	delete(r.soft.Sessions, "S1")
 	r.session("S2", 8)
@@ -110,7 +110,7 @@ func TestEndLease(t *testing.T) {
 func TestLoseNode(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	id := r.leased(func(*SubmitStep) {})
+	id := r.startLeasedCall(func(*SubmitStep) {})
 	r.ok(&ExtendLease{Session: "S1", Execution: id})
 	r.refused(CodeNotFound, &LoseNode{Node: "S9"})
 	r.refused(CodeInContact, &LoseNode{Node: "S1"})
@@ -132,20 +132,20 @@ func TestLoseNode(t *testing.T) {
 func TestUnreachableExecutionsAreNotCacheHits(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	cached := func(s *SubmitStep) { s.Cache = &state.Cache{All: true} }
-	id := r.leased(cached)
+	withCache := func(s *SubmitStep) { s.Cache = &state.Cache{All: true} }
+	id := r.startLeasedCall(withCache)
 	root, _ := state.ParseExecutionID(id)
 	root.Step = 1
-	ask := func(number int64) *state.Execution {
+	submitCall := func(number int64) *state.Execution {
 		c := call("S1", root.String(), number)
-		cached(c)
+		withCache(c)
 		return r.execution(r.ok(c).ExecutionID)
 	}
-	if e := ask(2); e.Result == nil || e.Result.Link != id {
+	if e := submitCall(2); e.Result == nil || e.Result.Link != id {
 		t.Errorf("no hit while the node is reachable: %+v", e.Result)
 	}
 	r.ok(&NoteContact{Session: "S1", Silent: ShortLease})
-	if e := ask(3); e.Result != nil {
+	if e := submitCall(3); e.Result != nil {
 		t.Errorf("a hit while the node is unreachable: %+v", e.Result)
 	}
 }
@@ -164,7 +164,7 @@ func TestLossReasonSuggestsOptions(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r := newRig(t)
-			id := r.leased(c.change)
+			id := r.startLeasedCall(c.change)
 			r.ok(&EndLease{Session: "S1", Execution: id, Reason: "node c died"})
 			if got := r.execution(id).Result.Reason; got != c.want {
 				t.Errorf("the reason is %q, want %q", got, c.want)

@@ -20,7 +20,7 @@ type Limits struct {
 	targets map[state.Class][]state.DeclaredLimit
 	// resources holds the names of the resources that a target needs on some node.
 	resources map[state.Class]map[string]bool
-	// reserved counts as used in Full.
+	// reserved holds the reservations, which Full counts as usage.
 	reserved reservations
 	// declared holds the limits of all targets, by workspace.
 	declared map[string][]state.DeclaredLimit
@@ -63,7 +63,7 @@ func NewLimits(v *state.View, now int64) *Limits {
 				l.declare(t.Class(s.Workspace), t.Limits)
 			}
 			for name := range t.Needs {
-				l.need(t.Class(s.Workspace), name)
+				l.addResourceNeed(t.Class(s.Workspace), name)
 			}
 		}
 	}
@@ -90,7 +90,7 @@ func (l *Limits) declare(c state.Class, limits []state.DeclaredLimit) {
 	}
 }
 
-func (l *Limits) need(c state.Class, resource string) {
+func (l *Limits) addResourceNeed(c state.Class, resource string) {
 	if l.resources == nil {
 		l.resources = map[state.Class]map[string]bool{}
 	}
@@ -113,7 +113,7 @@ func (l *Limits) take(workspace string, names []string) {
 // matching template, or else the lowest that any target declares.
 func (l *Limits) Bound(workspace, name string) *Bound {
 	key := limitKey{workspace, name}
-	if _, known := l.bounds[key]; !known {
+	if _, cached := l.bounds[key]; !cached {
 		l.bounds[key] = l.find(workspace, name)
 	}
 	return l.bounds[key]
@@ -131,8 +131,8 @@ func (l *Limits) find(workspace, name string) *Bound {
 			set.lower(ConfiguredConcurrency(s), s.Rate)
 		}
 	}
-	if own := l.view.Limit(workspace, name); own != nil {
-		set = (&Bound{ConfiguredConcurrency(own), own.Rate}).or(set)
+	if exact := l.view.Limit(workspace, name); exact != nil {
+		set = (&Bound{ConfiguredConcurrency(exact), exact.Rate}).or(set)
 	}
 	return set.or(declared)
 }
@@ -179,7 +179,7 @@ func (l *Limits) Full(workspace, name string) bool {
 		at = nextAllowedStart(l.startsOf(workspace, name), &state.Rate{Count: bound.Rate.Count - n, Period: bound.Rate.Period}, l.now)
 	}
 	if at > 0 {
-		l.opensAt(at)
+		l.recordOpenTime(at)
 	}
 	return at > 0
 }
@@ -229,15 +229,15 @@ func (l *Limits) firstFull(workspace string, names []string) string {
 	return ""
 }
 
-// braces matches a placeholder for an argument value in a limit name.
-var braces = regexp.MustCompile(`\{[^{}]*\}`)
+// placeholderPattern matches a placeholder for an argument value in a limit name.
+var placeholderPattern = regexp.MustCompile(`\{[^{}]*\}`)
 
 // Covers reports whether name equals template or matches it with its placeholders filled in.
 func Covers(template, name string) bool {
 	if template == name {
 		return true
 	}
-	parts := braces.Split(template, -1)
+	parts := placeholderPattern.Split(template, -1)
 	rest, ok := strings.CutPrefix(name, parts[0])
 	if !ok || len(parts) == 1 {
 		return false
@@ -254,7 +254,7 @@ func Covers(template, name string) bool {
 // nameFor substitutes argument values into a limit name.
 func nameFor(d state.DeclaredLimit, arguments []state.Value) string {
 	n := 0
-	name := braces.ReplaceAllStringFunc(d.Name, func(string) string {
+	name := placeholderPattern.ReplaceAllStringFunc(d.Name, func(string) string {
 		if n++; n > len(d.Params) {
 			return ""
 		}
@@ -333,8 +333,8 @@ func (r *SetLimit) Check() error {
 }
 
 func (r *SetLimit) decide(d *decision) (Answer, error) {
-	if known, err := d.previousAnswer(r.RequestID); known != "" || err != nil {
-		return Answer{WorkspaceID: known}, err
+	if previous, err := d.previousAnswer(r.RequestID); previous != "" || err != nil {
+		return Answer{WorkspaceID: previous}, err
 	}
 	if _, err := d.workspace(r.Workspace); err != nil {
 		return Answer{}, err

@@ -26,14 +26,14 @@ func (r *rig) declare(session string, slots int, limits ...state.DeclaredLimit) 
 		Targets: []state.DeclaredTarget{{Module: "m", Name: "task", Type: state.TypeTask, Limits: limits}}})
 }
 
-func number(n int) []state.Value { return []state.Value{{Data: fmt.Append(nil, n)}} }
+func intArgs(n int) []state.Value { return []state.Value{{Data: fmt.Append(nil, n)}} }
 
 // calls calls the task from root once per argument, and returns the execution IDs.
 func (r *rig) calls(root string, from int64, arguments ...int) (ids []string) {
 	r.Helper()
 	for i, a := range arguments {
 		c := call("S1", root, from+int64(i))
-		c.Arguments = number(a)
+		c.Arguments = intArgs(a)
 		ids = append(ids, r.ok(c).ExecutionID)
 	}
 	return ids
@@ -78,7 +78,7 @@ func TestLimits(t *testing.T) {
 	}
 }
 
-// An execution holds its limits until its process is gone, not until its result is known.
+// An execution holds its limits until its process has exited, not just until its result is known.
 func TestLimitIsHeldUntilProcessExits(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
@@ -182,7 +182,7 @@ func TestBacklogBehindLimitBlocksNothing(t *testing.T) {
 	var batch []Request
 	for n := range 2000 {
 		c := call("S1", root, int64(n+1))
-		c.Arguments = number(7)
+		c.Arguments = intArgs(7)
 		batch = append(batch, c)
 	}
 	for chunk := range slices.Chunk(batch, 250) {
@@ -197,13 +197,13 @@ func TestBacklogBehindLimitBlocksNothing(t *testing.T) {
 		t.Error("another customer waits")
 	}
 	v := r.store.View()
-	behind := 0
+	blocked := 0
 	for e := range v.Unfinished(r.execution(root).Workspace) {
 		if e.BlockedBy == "customer:7" {
-			behind++
+			blocked++
 		}
 	}
-	if behind != 1999 {
-		t.Errorf("%d are waiting behind the limit, want all but the running call", behind)
+	if blocked != 1999 {
+		t.Errorf("%d are waiting behind the limit, want all but the running call", blocked)
 	}
 }

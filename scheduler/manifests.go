@@ -30,8 +30,8 @@ type ModuleManifest struct {
 	Workflows []WorkflowDefinition
 }
 
-// WorkflowDefinition describes one workflow. Definition is the JSON object that the interface
-// shows, and Options are the options it contains.
+// WorkflowDefinition describes one workflow. Definition is the JSON object that the UI shows, and
+// Options are the options it contains.
 type WorkflowDefinition struct {
 	Name       string
 	Definition []byte
@@ -47,8 +47,8 @@ type WorkflowDefinition struct {
 func (r *RegisterManifests) session() *string { return &r.Session }
 
 func (r *RegisterManifests) decide(d *decision) (Answer, error) {
-	if known, err := d.previousAnswer(r.RequestID); known != "" || err != nil {
-		return Answer{WorkspaceID: known}, err
+	if previous, err := d.previousAnswer(r.RequestID); previous != "" || err != nil {
+		return Answer{WorkspaceID: previous}, err
 	}
 	workspace, node := r.Workspace, r.Worker
 	if r.Session != "" {

@@ -45,13 +45,13 @@ func TestRegisterManifests(t *testing.T) {
 	if r.entry > 200 {
 		t.Errorf("re-registering unchanged workflows writes %d bytes", r.entry)
 	}
-	at := r.store.View().Workflow(w, "m", "a").RegisteredAt
+	registeredAt := r.store.View().Workflow(w, "m", "a").RegisteredAt
 	r.now += 10
 	register(module("m", "a 1", "c 2"))
 	maps.DeleteFunc(all, func(name, _ string) bool { return name == "m/b" })
 	all["m/c"] = "2"
 	wantRegistered(all)
-	if got := r.store.View().Workflow(w, "m", "a").RegisteredAt; got != at {
+	if got := r.store.View().Workflow(w, "m", "a").RegisteredAt; got != registeredAt {
 		t.Error("an unchanged workflow was registered again")
 	}
 	r.ok(&ArchiveModule{Workspace: w, Module: "m"})
@@ -74,11 +74,11 @@ func TestRegisteringAddsMissingFields(t *testing.T) {
 	w := r.newWorkspace("p", "w", "")
 	m := module("m", "a 1")
 	r.ok(&RegisterManifests{Workspace: w, Modules: []ModuleManifest{m}})
-	at := r.store.View().Workflow(w, "m", "a").RegisteredAt
+	registeredAt := r.store.View().Workflow(w, "m", "a").RegisteredAt
 	r.now += 10
 	m.Workflows[0].Options, m.Workflows[0].Watch = state.Options{Durable: true, WaitFor: []int{}}, &state.AlertSettings{Deadline: 5}
 	r.ok(&RegisterManifests{Workspace: w, Modules: []ModuleManifest{m}})
-	if got := r.store.View().Workflow(w, "m", "a"); !got.Options.Durable || got.Watch == nil || got.RegisteredAt != at {
+	if got := r.store.View().Workflow(w, "m", "a"); !got.Options.Durable || got.Watch == nil || got.RegisteredAt != registeredAt {
 		t.Errorf("registered workflow: %+v", got)
 	}
 	r.ok(&RegisterManifests{Workspace: w, Modules: []ModuleManifest{m}})

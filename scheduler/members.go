@@ -50,7 +50,7 @@ func (r *SeeMember) decide(d *decision) (Answer, error) {
 }
 
 // RetireMember records that an operator has requested the removal of a node. The node gets no new
-// work, and leaves once the mesh can do without it. Repeating the request is safe, and may add Off
+// work, and leaves once the mesh no longer needs it. Repeating the request is safe, and may add Off
 // or Destroyed.
 type RetireMember struct {
 	ID string

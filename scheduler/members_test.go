@@ -13,9 +13,9 @@ func TestSchedulePinnedToNodeID(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	open := func(id string) {
-		answer := r.ok(&OpenSession{Session: id, Project: "p", Workspace: "w", Node: "node-" + id, NodeName: "db.1", Boot: "1", Slots: 8,
+		resp := r.ok(&OpenSession{Session: id, Project: "p", Workspace: "w", Node: "node-" + id, NodeName: "db.1", Boot: "1", Slots: 8,
 			Targets: []state.DeclaredTarget{{Module: "m", Name: "flow", Type: state.TypeWorkflow}}})
-		r.ready(id, answer.WorkspaceID)
+		r.ready(id, resp.WorkspaceID)
 		r.ok(&SeeMember{ID: "node-" + id, Name: "db.1", Schema: 2})
 	}
 	open("A")
@@ -30,7 +30,7 @@ func TestSchedulePinnedToNodeID(t *testing.T) {
 	}
 	r.ok(&PutSchedule{Workspace: workspace, Name: "nightly", Create: true, Plan: state.Plan{Module: "m", Target: "flow", Every: 1000, Requires: state.Tags{"node": {"x", "node-A"}}}})
 	r.ok(&SeeMember{ID: "old", Name: "old", Schema: 1})
-	if r.store.View().Schema() != nodesByID.Schema {
+	if r.store.View().Schema() != nodeIDFormat.Schema {
 		t.Error("a node of an older version can still join, and would start nothing on the pinned node")
 	}
 	r.step(&LoseSession{Session: "A"})

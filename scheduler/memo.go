@@ -31,10 +31,10 @@ func (d *decision) memoKey(run *state.Run, parent *state.Execution, r *SubmitSte
 // value, and waiting for it must not block the caller forever. It returns nil if there is none. If
 // the key identifies one of the caller's own calls (durableKey), the execution was created by an
 // earlier attempt of the caller.
-func (d *decision) findMemoized(by *state.Execution, key string, own bool, arguments []state.Value) (newest *state.Execution) {
-	for w := range d.Lineage(by.Workspace) {
-		for e := range d.Memoized(by.Run, w.ID, key) {
-			if d.canReuse(e, by, own) && (!own || d.readsSameStreams(e, arguments)) {
+func (d *decision) findMemoized(caller *state.Execution, key string, ownCall bool, arguments []state.Value) (newest *state.Execution) {
+	for w := range d.Lineage(caller.Workspace) {
+		for e := range d.Memoized(caller.Run, w.ID, key) {
+			if d.canReuse(e, caller, ownCall) && (!ownCall || d.readsSameStreams(e, arguments)) {
 				if newest == nil || e.CreatedAt > newest.CreatedAt {
 					newest = e
 				}
@@ -45,35 +45,35 @@ func (d *decision) findMemoized(by *state.Execution, key string, own bool, argum
 	return newest
 }
 
-// canReuse reports whether e may answer a call made by the execution by: its outcome is pending or
-// a value, it is not being cancelled, and it does not wait for the caller. For the caller's own call
-// (own), the loss of a call that must not be repeated is reused too. The caller's own earlier calls
-// do not wait for it, so that search is skipped for them.
-func (d *decision) canReuse(e, by *state.Execution, own bool) bool {
+// canReuse reports whether e may be reused for a call made by caller: its outcome is pending or a
+// value, it is not being cancelled, and it does not wait for the caller. If ownCall is set, the
+// call is one of the caller's own, and a lost call that must not be repeated is reused too. The
+// caller's own earlier calls do not wait for the caller, so that check is skipped for them.
+func (d *decision) canReuse(e, caller *state.Execution, ownCall bool) bool {
 	last := Last(&d.View, e.ID())
 	switch {
-	case own && d.mustRewriteStream(e, last, by):
+	case ownCall && d.mustRewriteStream(e, last, caller):
 		return false
-	case own && last.Once && last.Result != nil && last.Result.Lost():
+	case ownCall && last.Once && last.Result != nil && last.Result.Lost():
 		return true
-	case !own && HasTruncatedStream(&d.View, last):
+	case !ownCall && HasTruncatedStream(&d.View, last):
 		return false
 	case last.Result != nil && last.Result.Type != state.ResultValue:
 		return false
-	case last.Result == nil && (d.isBeingCancelled(last) || !own && d.waitsFor(last, by)):
+	case last.Result == nil && (d.isBeingCancelled(last) || !ownCall && d.waitsFor(last, caller)):
 		return false
 	}
 	return true
 }
 
-// hit answers a call with an existing execution and records the hit, so that a duplicate request
-// gets the same answer.
-func (d *decision) hit(parent *state.Execution, r *SubmitStep, found *state.Execution) Answer {
+// recordHit resolves a call to an existing execution and records the hit, so that a duplicate
+// request gets the same response.
+func (d *decision) recordHit(parent *state.Execution, r *SubmitStep, found *state.Execution) Answer {
 	d.Put(&state.Hit{Parent: parent.ID().String(), Request: r.Number, Execution: found.ID().String(), Group: r.Group})
 	return foundAnswer(found.ID().String(), r)
 }
 
-// foundAnswer returns an answer that names an existing execution of the called target.
+// foundAnswer returns an Answer that identifies an existing execution of the called target.
 func foundAnswer(execution string, r *SubmitStep) Answer {
 	id, _ := state.ParseExecutionID(execution)
 	return Answer{RunID: id.Run, StepID: id.StepID().String(), ExecutionID: execution, Module: r.Module, Target: r.Target}

@@ -6,8 +6,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// memoised returns a call with the given string arguments, memoised on all of them.
-func memoised(session, parent string, number int64, arguments ...string) *SubmitStep {
+// memoizedCall returns a call with the given string arguments, memoized on all of them.
+func memoizedCall(session, parent string, number int64, arguments ...string) *SubmitStep {
 	c := call(session, parent, number)
 	c.Arguments, c.Memo = valuesFromStrings(arguments...), &Memo{Params: Params{All: true}}
 	return c
@@ -24,17 +24,17 @@ func TestEqualCallReusesExecution(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
-	first := r.ok(memoised("S1", root, 1, `"a"`))
+	first := r.ok(memoizedCall("S1", root, 1, `"a"`))
 	steps := func() int { return r.store.View().Run(first.RunID).Steps }
-	same := r.ok(memoised("S1", root, 2, `"a"`)) // while it is unfinished
+	same := r.ok(memoizedCall("S1", root, 2, `"a"`)) // while it is unfinished
 	if same != first || steps() != 2 {
 		t.Errorf("got %+v, want %+v", same, first)
 	}
 	r.ok(valueOf("S1", first.ExecutionID, "1"))
-	if same := r.ok(memoised("S1", root, 3, `"a"`)); same != first || steps() != 2 {
+	if same := r.ok(memoizedCall("S1", root, 3, `"a"`)); same != first || steps() != 2 {
 		t.Errorf("after it returned a value: got %+v, want %+v", same, first)
 	}
-	if other := r.ok(memoised("S1", root, 4, `"b"`)); other == first {
+	if other := r.ok(memoizedCall("S1", root, 4, `"b"`)); other == first {
 		t.Error("a call with different arguments got the same execution")
 	}
 	plain := call("S1", root, 5)
@@ -60,21 +60,21 @@ func TestDuplicateHitGetsSameAnswer(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
-	first := r.ok(memoised("S1", root, 1, `1`))
-	r.ok(memoised("S1", root, 2, `1`))
+	first := r.ok(memoizedCall("S1", root, 1, `1`))
+	r.ok(memoizedCall("S1", root, 2, `1`))
 	r.ok(&ReportResult{Session: "S1", Execution: first.ExecutionID, Result: state.Result{Type: state.ResultError, Error: &state.Error{Type: "E"}}})
-	if again := r.ok(memoised("S1", root, 2, `1`)); again != first {
+	if again := r.ok(memoizedCall("S1", root, 2, `1`)); again != first {
 		t.Errorf("the duplicate request returned %+v, want %+v", again, first)
 	}
-	if fresh := r.ok(memoised("S1", root, 3, `1`)); fresh == first {
+	if fresh := r.ok(memoizedCall("S1", root, 3, `1`)); fresh == first {
 		t.Error("a new call got a failed execution")
 	}
 	r.ok(valueOf("S1", root, "1"))
-	r.step(memoised("S1", root, 2, `1`))
-	if reply := r.step(memoised("S1", root, 2, `1`))[0]; reply.Answer != first {
+	r.step(memoizedCall("S1", root, 2, `1`))
+	if reply := r.step(memoizedCall("S1", root, 2, `1`))[0]; reply.Answer != first {
 		t.Errorf("after the caller ended, the duplicate request returned %+v %v", reply.Answer, reply.Err)
 	}
-	r.refused(CodeFenced, memoised("S9", root, 2, `1`))
+	r.refused(CodeFenced, memoizedCall("S9", root, 2, `1`))
 }
 
 // Executions that ended without a value are skipped; the newest of the others is found.
@@ -99,16 +99,16 @@ func TestWhichExecutionIsFound(t *testing.T) {
 			t.Parallel()
 			r := newRig(t)
 			root := r.running()
-			first := r.ok(memoised("S1", root, 1, `1`))
+			first := r.ok(memoizedCall("S1", root, 1, `1`))
 			end(r, first.ExecutionID)
-			second := r.ok(memoised("S1", root, 2, `1`))
+			second := r.ok(memoizedCall("S1", root, 2, `1`))
 			if got, want := second == first, name == "open" || name == "value"; got != want {
 				t.Errorf("found %v, want %v", got, want)
 			}
 			// A rerun of the step is the newest execution.
 			r.now++
 			again := r.ok(&RerunStep{RequestID: ulidAt(r.now), Workspace: r.execution(root).Workspace, Step: first.StepID})
-			if third := r.ok(memoised("S1", root, 3, `1`)); third.ExecutionID != again.ExecutionID {
+			if third := r.ok(memoizedCall("S1", root, 3, `1`)); third.ExecutionID != again.ExecutionID {
 				t.Errorf("found %s, want the rerun %s", third.ExecutionID, again.ExecutionID)
 			}
 		})
@@ -119,13 +119,13 @@ func TestCallerRerunFindsCallsOfFirstAttempt(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
-	child := r.ok(memoised("S1", root, 1, `1`))
+	child := r.ok(memoizedCall("S1", root, 1, `1`))
 	r.ok(valueOf("S1", child.ExecutionID, "1"))
 	r.ok(valueOf("S1", root, "1"))
 	step, _ := state.ParseExecutionID(root)
 	again := r.ok(&RerunStep{RequestID: ulidAt(r.now), Workspace: r.execution(root).Workspace, Step: step.StepID().String()})
 	r.step()
-	if found := r.ok(memoised("S1", again.ExecutionID, 1, `1`)); found != child {
+	if found := r.ok(memoizedCall("S1", again.ExecutionID, 1, `1`)); found != child {
 		t.Errorf("found %+v, want %+v", found, child)
 	}
 }
@@ -134,7 +134,7 @@ func TestDerivedWorkspaceFindsCallsOfBase(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
-	child := r.ok(memoised("S1", root, 1, `1`))
+	child := r.ok(memoizedCall("S1", root, 1, `1`))
 	r.ok(valueOf("S1", child.ExecutionID, "1"))
 	r.ok(valueOf("S1", root, "1"))
 	derived := r.newWorkspace("p", "derived", r.execution(root).Workspace)
@@ -142,7 +142,7 @@ func TestDerivedWorkspaceFindsCallsOfBase(t *testing.T) {
 	r.ready("S2", derived)
 	step, _ := state.ParseExecutionID(root)
 	again := r.ok(&RerunStep{RequestID: ulidAt(r.now), Workspace: derived, Step: step.StepID().String()})
-	if found := r.ok(memoised("S2", again.ExecutionID, 1, `1`)); found != child {
+	if found := r.ok(memoizedCall("S2", again.ExecutionID, 1, `1`)); found != child {
 		t.Errorf("found %+v, want %+v", found, child)
 	}
 }
@@ -153,9 +153,9 @@ func TestCancelledExecutionIsNotMemoHit(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
-	one, two := r.ok(call("S1", root, 1)).ExecutionID, r.ok(call("S1", root, 2)).ExecutionID
-	shared := r.ok(memoised("S1", one, 1, `1`))
-	replies := r.step(&Cancel{Workspace: r.execution(root).Workspace, Execution: one}, memoised("S1", two, 1, `1`))
+	callerA, callerB := r.ok(call("S1", root, 1)).ExecutionID, r.ok(call("S1", root, 2)).ExecutionID
+	shared := r.ok(memoizedCall("S1", callerA, 1, `1`))
+	replies := r.step(&Cancel{Workspace: r.execution(root).Workspace, Execution: callerA}, memoizedCall("S1", callerB, 1, `1`))
 	if replies[0].Err != nil || replies[1].Err != nil || replies[1].Answer.ExecutionID == shared.ExecutionID {
 		t.Errorf("%v; %v %+v", replies[0].Err, replies[1].Err, replies[1].Answer)
 	}
@@ -169,17 +169,17 @@ func TestCancellationFollowsTheFirstCaller(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
-	one, two := r.ok(call("S1", root, 1)).ExecutionID, r.ok(call("S1", root, 2)).ExecutionID
-	shared := r.ok(memoised("S1", one, 1, `1`))
-	if found := r.ok(memoised("S1", two, 1, `1`)); found != shared {
+	callerA, callerB := r.ok(call("S1", root, 1)).ExecutionID, r.ok(call("S1", root, 2)).ExecutionID
+	shared := r.ok(memoizedCall("S1", callerA, 1, `1`))
+	if found := r.ok(memoizedCall("S1", callerB, 1, `1`)); found != shared {
 		t.Fatalf("found %+v", found)
 	}
-	r.ok(&Cancel{Workspace: r.execution(root).Workspace, Execution: two})
+	r.ok(&Cancel{Workspace: r.execution(root).Workspace, Execution: callerB})
 	r.drain()
 	if got := r.result(shared.ExecutionID); got != "none" {
 		t.Errorf("%s after its second caller was cancelled", got)
 	}
-	r.ok(&Cancel{Workspace: r.execution(root).Workspace, Execution: one})
+	r.ok(&Cancel{Workspace: r.execution(root).Workspace, Execution: callerA})
 	r.drain()
 	if got := r.result(shared.ExecutionID); got != "cancelled" {
 		t.Errorf("%s after its caller was cancelled", got)
@@ -190,10 +190,10 @@ func TestRunMemoAndCallMemo(t *testing.T) {
 	t.Parallel()
 	all, off, first := &Memo{Params: Params{All: true}}, &Memo{Off: true}, &Memo{Params: Params{Indexes: []int{0}}}
 	for name, c := range map[string]struct {
-		run        bool
-		one, other *Memo
-		arguments  []string
-		found      bool
+		run                   bool
+		firstMemo, secondMemo *Memo
+		arguments             []string
+		found                 bool
 	}{
 		"neither":                       {false, nil, nil, []string{"1", "2"}, false},
 		"run memo":                      {true, nil, nil, []string{"1", "2"}, true},
@@ -221,10 +221,10 @@ func TestRunMemoAndCallMemo(t *testing.T) {
 			if got := r.execution(root).MemoKey != ""; got != c.run {
 				t.Errorf("the root has a key: %v", got)
 			}
-			one, other := call("S1", root, 1), call("S1", root, 2)
-			one.Memo, one.Arguments = c.one, valuesFromStrings("1", "2")
-			other.Memo, other.Arguments = c.other, valuesFromStrings(c.arguments...)
-			if got := r.ok(one) == r.ok(other); got != c.found {
+			firstCall, secondCall := call("S1", root, 1), call("S1", root, 2)
+			firstCall.Memo, firstCall.Arguments = c.firstMemo, valuesFromStrings("1", "2")
+			secondCall.Memo, secondCall.Arguments = c.secondMemo, valuesFromStrings(c.arguments...)
+			if got := r.ok(firstCall) == r.ok(secondCall); got != c.found {
 				t.Errorf("found %v, want %v", got, c.found)
 			}
 		})
@@ -236,11 +236,11 @@ func TestMemoStaysWithinItsRunAndTarget(t *testing.T) {
 	r := newRig(t)
 	root := r.running()
 	other := r.ok(submitRun(r.execution(root).Workspace, r.now)).ExecutionID
-	first := r.ok(memoised("S1", root, 1, `1`))
-	if found := r.ok(memoised("S1", other, 1, `1`)); found.RunID == first.RunID {
+	first := r.ok(memoizedCall("S1", root, 1, `1`))
+	if found := r.ok(memoizedCall("S1", other, 1, `1`)); found.RunID == first.RunID {
 		t.Error("found in another run")
 	}
-	task := memoised("S1", root, 2, `1`)
+	task := memoizedCall("S1", root, 2, `1`)
 	task.Target = "task2"
 	if found := r.ok(task); found == first {
 		t.Error("found for another target")
@@ -262,7 +262,7 @@ func TestArgumentsKey(t *testing.T) {
 		return []state.Value{{Data: []byte(`{"type":"ref","index":0}`), References: []state.Reference{
 			{Kind: "fragment", Format: format, BlobKey: key, Size: 3, Metadata: []byte(metadata)}}}}
 	}
-	exactly := func(key, blob string) []state.Value {
+	exactValue := func(key, blob string) []state.Value {
 		return []state.Value{{Data: []byte("1"), Key: key, References: fragment(state.FormatExact, blob, "{}")[0].References}}
 	}
 	keys := map[string]string{}
@@ -289,9 +289,9 @@ func TestArgumentsKey(t *testing.T) {
 		"other bytes":        argumentsKey("n", "", Params{All: true}, fragment("bytes", "cd", "{}")),
 		"other metadata":     argumentsKey("n", "", Params{All: true}, fragment("bytes", "ab", `{"a":1}`)),
 		"key of aaa":         argumentsKey("n", "", Params{All: true}, []state.Value{{Data: []byte("a"), Key: blob.BlobKey}}),
-		"exact":              argumentsKey("n", "", Params{All: true}, exactly("12", "ab")),
-		"exact, other bytes": argumentsKey("n", "", Params{All: true}, exactly("12", "cd")),
-		"exact, other key":   argumentsKey("n", "", Params{All: true}, exactly("34", "ab")),
+		"exact":              argumentsKey("n", "", Params{All: true}, exactValue("12", "ab")),
+		"exact, other bytes": argumentsKey("n", "", Params{All: true}, exactValue("12", "cd")),
+		"exact, other key":   argumentsKey("n", "", Params{All: true}, exactValue("34", "ab")),
 		"R:1:2":              argumentsKey("n", "", Params{All: true}, []state.Value{handle("R:1:2")}),
 	} {
 		keys[name] = key
@@ -316,13 +316,13 @@ func TestArgumentsKey(t *testing.T) {
 func TestMemoHitCostIsConstant(t *testing.T) { // not parallel: it counts allocations
 	r := newRig(t)
 	root := r.running()
-	r.ok(memoised("S1", root, 1, `1`))
+	r.ok(memoizedCall("S1", root, 1, `1`))
 	var sizes []int
 	number := int64(1)
 	cost := func() float64 {
 		return testing.AllocsPerRun(20, func() {
 			number++
-			r.ok(memoised("S1", root, number, `1`))
+			r.ok(memoizedCall("S1", root, number, `1`))
 			sizes = append(sizes, r.entry)
 		})
 	}
@@ -331,7 +331,7 @@ func TestMemoHitCostIsConstant(t *testing.T) { // not parallel: it counts alloca
 		var batch []Request
 		for range 200 {
 			number++
-			batch = append(batch, memoised("S1", root, number, `1`))
+			batch = append(batch, memoizedCall("S1", root, number, `1`))
 		}
 		r.step(batch...)
 	}

@@ -57,8 +57,9 @@ func ExpectedMemory(target state.Served) int64 {
 	return 0
 }
 
-// expectedMemoryAfter returns the memory estimate for the attempt after e, apart from the estimate
-// for its target. If e was OOM-killed, all that is known is that it needs more than it had.
+// expectedMemoryAfter returns the memory estimate for the attempt after e, independent of the
+// estimate for its target. If e was OOM-killed, all that is known is that it needs more memory than
+// it had.
 func (d *decision) expectedMemoryAfter(e *state.Execution) int64 {
 	target := d.Served(e.Workspace, e.Module, e.Target)
 	if e.Used != nil && e.Used.OOMKilled && e.AssignedAt >= resetAt(target) {
@@ -83,10 +84,10 @@ func (y *Why) memoryWaitReason(e *state.Execution) (reason string, holds func(*s
 	if len(eligible) == 0 || slices.ContainsFunc(eligible, func(s *state.Session) bool { return y.hasRoom(s, e) }) {
 		return "", nil
 	}
-	bytes, expected := m.on(needsOf(eligible[0])[e.Class().Untagged()])
-	large := slices.DeleteFunc(slices.Clone(eligible), func(s *state.Session) bool { return allocatableMemory(s) < bytes })
+	bytes, estimated := m.bytesFor(needsOf(eligible[0])[e.Class().Untagged()])
+	largeEnough := slices.DeleteFunc(slices.Clone(eligible), func(s *state.Session) bool { return allocatableMemory(s) < bytes })
 	switch {
-	case !expected:
+	case !estimated:
 		reason = "it needs " + state.SizeText(bytes) + " of memory"
 	case bytes == e.ExpectedMemory:
 		reason = "an earlier attempt ran out of memory, so it is expected to need " + state.SizeText(bytes)
@@ -94,29 +95,29 @@ func (y *Why) memoryWaitReason(e *state.Execution) (reason string, holds func(*s
 		reason = "calls of this " + string(e.Type) + " have needed " + state.SizeText(bytes) + " of memory before"
 	}
 	switch {
-	case len(large) == 0:
-		large = []*state.Session{slices.MaxFunc(eligible, func(a, b *state.Session) int { return cmp.Compare(allocatableMemory(a), allocatableMemory(b)) })}
+	case len(largeEnough) == 0:
+		largeEnough = []*state.Session{slices.MaxFunc(eligible, func(a, b *state.Session) int { return cmp.Compare(allocatableMemory(a), allocatableMemory(b)) })}
 		reason += ", and no node has that much available, so it will run alone"
-	case len(large) == 1 && len(eligible) > 1:
-		reason += ", and only " + large[0].NodeName + " has that much"
+	case len(largeEnough) == 1 && len(eligible) > 1:
+		reason += ", and only " + largeEnough[0].NodeName + " has that much"
 	}
 	remedy := fmt.Sprintf(". After %d seconds in the queue, it starts if that memory is really free", measuredAfter/1000)
-	if expected {
+	if estimated {
 		remedy += fmt.Sprintf(". If it needs less now, run 'coflux costs forget %s/%s'", e.Module, e.Target)
 	}
 	var parts []string
-	for _, s := range large[:min(3, len(large))] {
+	for _, s := range largeEnough[:min(3, len(largeEnough))] {
 		held := y.capacity.memory(s.ID)
 		if other := y.capacity.reservedAgainst(s, m); other != nil && held+bytes <= allocatableMemory(s) {
 			return fmt.Sprintf("%s, and %s is reserving its memory for %s, which has been waiting a long time", reason, s.NodeName, other.ID().StepID()), nil
 		}
 		parts = append(parts, fmt.Sprintf("%s of the %s available to tasks on %s", state.SizeText(held), state.SizeText(allocatableMemory(s)), s.NodeName))
 	}
-	if more := len(large) - len(parts); more > 0 {
-		parts = append(parts, fmt.Sprintf("too much on %d more", more))
+	if omitted := len(largeEnough) - len(parts); omitted > 0 {
+		parts = append(parts, fmt.Sprintf("too much on %d more", omitted))
 	}
 	return reason + ". Other executions are expected to use " + strings.Join(parts, ", ") + sameNodeSuffix(e.Requires) + remedy, func(h *state.Hold) bool {
-		return h.Memory() > 0 && slices.ContainsFunc(large, func(s *state.Session) bool { return s.ID == h.Session })
+		return h.Memory() > 0 && slices.ContainsFunc(largeEnough, func(s *state.Session) bool { return s.ID == h.Session })
 	}
 }
 

@@ -10,8 +10,8 @@ import (
 // use. Both placement and Why use it (RULES.md 10).
 
 const (
-	// overdueAfter is how long, in milliseconds, other executions may take the memory that an
-	// execution is waiting for.
+	// overdueAfter is how long, in milliseconds, other executions may keep taking the memory that
+	// an execution is waiting for.
 	overdueAfter = 10 * 60 * 1000
 	// longRunningAfter is the age, in milliseconds, from which an execution is not expected to end
 	// soon.
@@ -45,9 +45,9 @@ func demandOf(v *state.View, e *state.Execution, target state.Served, now int64)
 	return m
 }
 
-// on returns the bytes that the execution would take on a session where its target has the given
-// requirements, and whether that is only an estimate.
-func (m demand) on(needs state.Amounts) (bytes int64, expected bool) {
+// bytesFor returns the bytes that the execution would use on a session where its target has the
+// given requirements, and whether that is only an estimate.
+func (m demand) bytesFor(needs state.Amounts) (bytes int64, estimated bool) {
 	if n := needs[state.ResourceMemory]; n > 0 {
 		return n / state.One, false
 	}
@@ -79,11 +79,11 @@ func newCapacity(v *state.View, now int64) *capacity {
 // fits reports whether a session has enough memory for an execution in addition to its current
 // executions.
 func (r *capacity) fits(s *state.Session, needs state.Amounts, m demand) bool {
-	bytes, expected := m.on(needs)
-	if bytes == 0 || !expected && r.Expected(s.ID) == 0 || allocatableMemory(s) == 0 {
+	bytes, estimated := m.bytesFor(needs)
+	if bytes == 0 || !estimated && r.Expected(s.ID) == 0 || allocatableMemory(s) == 0 {
 		return true
 	}
-	return r.memory(s.ID)+bytes <= allocatableMemory(s) && (!expected || r.reservedAgainst(s, m) == nil)
+	return r.memory(s.ID)+bytes <= allocatableMemory(s) && (!estimated || r.reservedAgainst(s, m) == nil)
 }
 
 // memoryForecast describes a session's memory from the perspective of an execution that does not
@@ -102,44 +102,44 @@ type memoryForecast struct {
 
 // forecasts returns the forecasts of the sessions that could run an execution. A session is omitted
 // if executions that depend on the queue hold another resource that the execution needs.
-func (r *capacity) forecasts(m demand) (all []memoryForecast) {
+func (r *capacity) forecasts(m demand) (result []memoryForecast) {
 	for _, s := range eligibleSessions(r.view, m.Execution) {
 		needs, stuck := needsOf(s)[m.Class().Untagged()], Allocations{}
-		o := memoryForecast{session: s, eventual: allocatableMemory(s)}
-		o.required, _ = m.on(needs)
+		forecast := memoryForecast{session: s, eventual: allocatableMemory(s)}
+		forecast.required, _ = m.bytesFor(needs)
 		for _, h := range r.holds(s.ID) {
 			id, _ := state.ParseExecutionID(h.Execution)
 			switch e := r.view.Execution(id); {
 			case e == nil || !r.waitsForQueue(e):
-				if o.working += h.Memory(); e != nil && r.now-e.AssignedAt >= longRunningAfter {
-					o.longRunning += h.Memory()
+				if forecast.working += h.Memory(); e != nil && r.now-e.AssignedAt >= longRunningAfter {
+					forecast.longRunning += h.Memory()
 				}
 			case m.awaited:
-				o.eventual -= h.Memory()
+				forecast.eventual -= h.Memory()
 				stuck.take(h)
 			default:
-				o.crowded = o.crowded || h.Memory() > allocatableMemory(s)/10
+				forecast.crowded = forecast.crowded || h.Memory() > allocatableMemory(s)/10
 			}
 		}
 		if _, ok := stuck.findGrant(s, needs); ok {
-			all = append(all, o)
+			result = append(result, forecast)
 		}
 	}
-	return all
+	return result
 }
 
 // lastResort returns the session on which an execution starts although no session has room for it,
 // or nil if it must wait.
 //
-// An execution waits as long as some session will eventually have room. If none will, it goes to a
-// session that comes closest, once the other executions working there use less than a tenth of the
-// memory. shared reports that waiting executions hold memory on that session.
+// An execution waits as long as some session will eventually have room. If none will, it is placed
+// on a session with the most memory available to it, once the other executions working there use
+// less than 10% of the memory. shared reports that waiting executions hold memory on that session.
 func (r *capacity) lastResort(m demand) (s *state.Session, shared bool) {
-	all := r.forecasts(m)
-	if slices.ContainsFunc(all, func(o memoryForecast) bool { return o.required <= o.eventual }) {
+	forecasts := r.forecasts(m)
+	if slices.ContainsFunc(forecasts, func(o memoryForecast) bool { return o.required <= o.eventual }) {
 		return nil, false
 	}
-	for _, o := range closest(all) {
+	for _, o := range withMostMemory(forecasts) {
 		if !o.crowded && o.working <= allocatableMemory(o.session)/10 {
 			return o.session, o.eventual < allocatableMemory(o.session)
 		}
@@ -147,18 +147,18 @@ func (r *capacity) lastResort(m demand) (s *state.Session, shared bool) {
 	return nil, false
 }
 
-// closest returns the forecasts with the most memory, allowing for small differences in what
+// withMostMemory returns the forecasts with the most memory, allowing for small differences in what
 // identical machines report.
-func closest(all []memoryForecast) []memoryForecast {
-	return slices.DeleteFunc(slices.Clone(all), func(o memoryForecast) bool {
-		return slices.ContainsFunc(all, func(other memoryForecast) bool { return other.eventual > o.eventual+allocatableMemory(o.session)/20 })
+func withMostMemory(forecasts []memoryForecast) []memoryForecast {
+	return slices.DeleteFunc(slices.Clone(forecasts), func(o memoryForecast) bool {
+		return slices.ContainsFunc(forecasts, func(other memoryForecast) bool { return other.eventual > o.eventual+allocatableMemory(o.session)/20 })
 	})
 }
 
 // reservedAgainst returns the overdue execution, other than m, for which a session's memory is
 // reserved, or nil. Memory is reserved only while the session has working executions that are not
-// long-running and whose end will let the overdue one start. A reservation therefore delays nothing
-// for more than longRunningAfter.
+// long-running and whose completion will let the overdue execution start. A reservation therefore
+// delays nothing for more than longRunningAfter.
 func (r *capacity) reservedAgainst(s *state.Session, m demand) *state.Execution {
 	if len(r.holds(s.ID)) == 0 {
 		return nil
@@ -203,16 +203,16 @@ func (r *capacity) findOverdue() {
 // reserveFor reserves one session for an overdue execution, unless it is waiting for something
 // other than memory.
 func (r *capacity) reserveFor(m demand) {
-	all := r.forecasts(m)
-	if slices.ContainsFunc(all, func(o memoryForecast) bool { return r.memory(o.session.ID)+o.required <= allocatableMemory(o.session) }) {
+	forecasts := r.forecasts(m)
+	if slices.ContainsFunc(forecasts, func(o memoryForecast) bool { return r.memory(o.session.ID)+o.required <= allocatableMemory(o.session) }) {
 		return
 	}
-	if slices.ContainsFunc(all, func(o memoryForecast) bool { return o.required <= o.eventual }) {
-		all = slices.DeleteFunc(all, func(o memoryForecast) bool { return o.required > o.eventual-o.longRunning })
+	if slices.ContainsFunc(forecasts, func(o memoryForecast) bool { return o.required <= o.eventual }) {
+		forecasts = slices.DeleteFunc(forecasts, func(o memoryForecast) bool { return o.required > o.eventual-o.longRunning })
 	} else {
-		all = slices.DeleteFunc(closest(all), func(o memoryForecast) bool { return o.longRunning > allocatableMemory(o.session)/10 })
+		forecasts = slices.DeleteFunc(withMostMemory(forecasts), func(o memoryForecast) bool { return o.longRunning > allocatableMemory(o.session)/10 })
 	}
-	for _, o := range all {
+	for _, o := range forecasts {
 		if !o.crowded && o.working > o.longRunning && r.reserved[o.session.ID] == nil {
 			r.reserved[o.session.ID] = m.Execution
 			return
@@ -226,8 +226,8 @@ func (r *capacity) reserveFor(m demand) {
 // either.
 func (r *capacity) waitsForQueue(first *state.Execution) (waits bool) {
 	name := first.ID().String()
-	if known, ok := r.waits[name]; ok {
-		return known
+	if cached, ok := r.waits[name]; ok {
+		return cached
 	}
 	defer func() { r.waits[name] = waits }()
 	v, visited := r.view, 0
@@ -252,7 +252,7 @@ func (r *capacity) waitsForQueue(first *state.Execution) (waits bool) {
 				return true
 			}
 		}
-		for call := range v.Hits(e.ID()) { // calls answered by an earlier execution
+		for call := range v.Hits(e.ID()) { // calls resolved to an earlier execution
 			if id, ok := state.ParseExecutionID(call.Execution); ok && follow(id) {
 				return true
 			}
@@ -274,8 +274,8 @@ func (r *capacity) waitsForQueue(first *state.Execution) (waits bool) {
 
 // eligibleSessions returns the sessions that could run an execution if they were idle.
 func eligibleSessions(v *state.View, e *state.Execution) (eligible []*state.Session) {
-	if last := lastSession(v, e); last != nil {
-		return []*state.Session{last}
+	if draining := drainingSessionFor(v, e); draining != nil {
+		return []*state.Session{draining}
 	}
 	class, required := e.Class(), state.ParseRequires(e.Requires)
 	for s := range v.SessionsByWorkspace(e.Workspace) {

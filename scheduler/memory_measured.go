@@ -75,7 +75,7 @@ func (p *placer) fitsMeasured(c *candidate, m demand) bool {
 		p.remeasure = p.remeasure || starting
 		alone = alone && (e == nil || use.Waiting || e.Module != m.Module || e.Target != m.Target)
 	}
-	bytes, expected := m.on(c.needsOf(m.Execution))
+	bytes, expected := m.bytesFor(c.needsOf(m.Execution))
 	if target := p.view.Served(m.Workspace, m.Module, m.Target); expected && alone && len(target.Peaks) > 0 {
 		bytes = max(slices.Min(target.Peaks), bytes/2, ownEstimate(m.Execution, target))
 	}

@@ -19,7 +19,7 @@ func (r *rig) measure(report map[string]MemoryUse) {
 func TestWaitingExecutionHoldsItsMeasuredMemory(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	r.machine("S1", 8, nil)
+	r.openMachine("S1", 8, nil)
 	_, next := r.withMemoryHistory(5 * gib)
 	first, second := next(), next()
 	for _, c := range []struct {
@@ -33,8 +33,8 @@ func TestWaitingExecutionHoldsItsMeasuredMemory(t *testing.T) {
 		{MemoryUse{Bytes: 0}, 5 * gib, true},
 	} {
 		r.measure(map[string]MemoryUse{first: c.use})
-		if holds, started := r.store.View().Hold(r.execution(first)).Memory(), r.where(second) == "S1"; holds != c.holds || started != c.started {
-			t.Errorf("after %+v: it holds %d, and the next call: %s", c.use, holds, r.where(second))
+		if holds, started := r.store.View().Hold(r.execution(first)).Memory(), r.placementOf(second) == "S1"; holds != c.holds || started != c.started {
+			t.Errorf("after %+v: it holds %d, and the next call: %s", c.use, holds, r.placementOf(second))
 		}
 	}
 }
@@ -43,7 +43,7 @@ func TestWaitingExecutionHoldsItsMeasuredMemory(t *testing.T) {
 func TestMeasuredMemoryAdmitsDelayedCalls(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	r.machine("S1", 8, nil)
+	r.openMachine("S1", 8, nil)
 	_, next := r.withMemoryHistory(5 * gib)
 	ids := []string{next(), next(), next()}
 	started := func(want int, when string) {
@@ -54,8 +54,8 @@ func TestMeasuredMemoryAdmitsDelayedCalls(t *testing.T) {
 	}
 	r.measure(map[string]MemoryUse{ids[0]: {Bytes: gib}})
 	started(1, "at first")
-	if why := r.where(ids[1]); r.last.Again == 0 || !strings.Contains(why, "After 30 seconds") || !strings.Contains(why, "'coflux costs forget m/task'") {
-		t.Errorf("checks again at %d, and says: %s", r.last.Again, why)
+	if why := r.placementOf(ids[1]); r.last.RecheckAt == 0 || !strings.Contains(why, "After 30 seconds") || !strings.Contains(why, "'coflux costs forget m/task'") {
+		t.Errorf("checks again at %d, and says: %s", r.last.RecheckAt, why)
 	}
 	r.now += measuredAfter
 	r.measure(nil)
@@ -82,13 +82,13 @@ func TestOneCallMayCorrectTheEstimate(t *testing.T) {
 		"less than half is free":         {gib, 5 * gib, 0},
 	} {
 		r := newRig(t)
-		r.machine("S1", 8, nil)
+		r.openMachine("S1", 8, nil)
 		for range 2 {
-			root, _ := r.caller()
+			root, _ := r.startCaller()
 			r.finishUsing(root, 2*gib)
 		}
-		service, _ := r.caller()
-		root, next := r.caller()
+		service, _ := r.startCaller()
+		root, next := r.startCaller()
 		r.finishUsing(next(), 7*gib)
 		r.finishUsing(next(), c.lowest)
 		ids := []string{next(), next()}
@@ -121,7 +121,7 @@ func TestEstimateIsReset(t *testing.T) {
 		"by new files": func(r *rig) { r.declareFiles("S1", "v2") },
 	} {
 		r := newRig(t)
-		r.machine("S1", 8, nil)
+		r.openMachine("S1", 8, nil)
 		r.declareFiles("S1", "v1")
 		_, next := r.withMemoryHistory(3 * gib)
 		killed := next(func(c *SubmitStep) { c.Retries = &state.Retries{} })
@@ -133,7 +133,7 @@ func TestEstimateIsReset(t *testing.T) {
 		}
 		r.now++
 		if reset(r); len(r.assignedIndexes(ids)) != 4 {
-			t.Errorf("after a reset %s: %s; %s", name, r.where(ids[2]), r.where(ids[3]))
+			t.Errorf("after a reset %s: %s; %s", name, r.placementOf(ids[2]), r.placementOf(ids[3]))
 		}
 	}
 	r := newRig(t)
@@ -143,14 +143,14 @@ func TestEstimateIsReset(t *testing.T) {
 func TestOnlyNewCodeAffectsTheEstimate(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	r.machine("S1", 8, nil)
+	r.openMachine("S1", 8, nil)
 	r.declareFiles("S1", "v1")
-	_, next := r.caller()
+	_, next := r.startCaller()
 	old := next()
 	r.declareFiles("S1", "v2")
 	r.finishUsing(old, 7*gib)
 	r.finishUsing(next(), gib)
-	r.machine("S2", 8, nil)
+	r.openMachine("S2", 8, nil)
 	r.declareFiles("S2", "v2")
 	if peaks := r.store.View().Served(r.workspace(), "m", "task").Peaks; !slices.Equal(peaks, []int64{gib}) {
 		t.Errorf("peaks: %v", peaks)

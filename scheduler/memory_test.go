@@ -9,8 +9,8 @@ import (
 
 const gib = 1 << 30
 
-// machine opens a session that has size GiB of memory and serves a workflow and a task.
-func (r *rig) machine(session string, size int64, needs state.Amounts) {
+// openMachine opens a session that has size GiB of memory and serves a workflow and a task.
+func (r *rig) openMachine(session string, size int64, needs state.Amounts) {
 	r.Helper()
 	w := r.workspace()
 	r.ok(&OpenSession{Session: session, Project: "p", Workspace: "w", Node: "node-" + session, NodeName: session, Boot: "1", Slots: 99,
@@ -34,8 +34,8 @@ func (r *rig) oomKill(id string, memory int64) {
 		Result: state.Result{Type: state.ResultError, Error: &state.Error{Type: "internal", Message: "killed", Vanished: true}}})
 }
 
-// caller starts a run, and returns its root and a function that makes the root's next call.
-func (r *rig) caller() (root string, next func(...func(*SubmitStep)) string) {
+// startCaller starts a run, and returns its root and a function that makes the root's next call.
+func (r *rig) startCaller() (root string, next func(...func(*SubmitStep)) string) {
 	root = r.ok(submitRun(r.workspace(), r.now)).ExecutionID
 	number := int64(0)
 	return root, func(changes ...func(*SubmitStep)) string {
@@ -58,33 +58,33 @@ func TestExpectedMemory(t *testing.T) {
 	}
 	for name, c := range map[string]struct {
 		needs   state.Amounts
-		before  []int64
+		history []int64
 		started int    // how many of five calls start
-		why     string // why the others wait
+		reason  string // why the others wait
 	}{
 		"no history":                       {started: 5},
-		"one sample is not enough":         {before: repeat(1, 3*gib), started: 5},
-		"calls that fit start immediately": {before: repeat(2, gib), started: 5},
-		"two fit":                          {before: []int64{3 * gib, gib}, started: 2, why: "calls of this task have needed 3 GiB of memory before. Other executions are expected to use 6 GiB of the 7.2 GiB available to tasks on S1"},
-		"a tenth stays free":               {before: repeat(2, 4*gib), started: 1},
-		"too large runs alone":             {before: repeat(2, 11*gib), started: 1, why: "no node has that much available, so it will run alone"},
-		"one outlier among many":           {before: repeat(9, gib, 7*gib), started: 5},
-		"old peaks are forgotten":          {before: append(repeat(5, 7*gib), repeat(19, 1<<20)...), started: 5},
-		"declared memory takes precedence": {needs: state.Amounts{state.ResourceMemory: 2 * gib * state.One}, before: repeat(2, 7*gib), started: 4, why: "it needs memory=2G"},
+		"one sample is not enough":         {history: repeat(1, 3*gib), started: 5},
+		"calls that fit start immediately": {history: repeat(2, gib), started: 5},
+		"two fit":                          {history: []int64{3 * gib, gib}, started: 2, reason: "calls of this task have needed 3 GiB of memory before. Other executions are expected to use 6 GiB of the 7.2 GiB available to tasks on S1"},
+		"a tenth stays free":               {history: repeat(2, 4*gib), started: 1},
+		"too large runs alone":             {history: repeat(2, 11*gib), started: 1, reason: "no node has that much available, so it will run alone"},
+		"one outlier among many":           {history: repeat(9, gib, 7*gib), started: 5},
+		"old peaks are forgotten":          {history: append(repeat(5, 7*gib), repeat(19, 1<<20)...), started: 5},
+		"declared memory takes precedence": {needs: state.Amounts{state.ResourceMemory: 2 * gib * state.One}, history: repeat(2, 7*gib), started: 4, reason: "it needs memory=2G"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r := newRig(t)
-			r.machine("S1", 8, c.needs)
-			_, next := r.caller()
-			for _, peak := range c.before {
+			r.openMachine("S1", 8, c.needs)
+			_, next := r.startCaller()
+			for _, peak := range c.history {
 				r.finishUsing(next(), peak)
 			}
 			ids := []string{next(), next(), next(), next(), next()}
 			if got := r.assignedIndexes(ids); len(got) != c.started {
 				t.Fatalf("%d have started, want %d", len(got), c.started)
 			}
-			if got := r.where(ids[4]); !strings.Contains(got, c.why) {
+			if got := r.placementOf(ids[4]); !strings.Contains(got, c.reason) {
 				t.Errorf("the last call: %s", got)
 			}
 			for _, id := range ids { // each starts once the earlier ones have finished
@@ -97,8 +97,8 @@ func TestExpectedMemory(t *testing.T) {
 func TestSmallTasksLeaveNoTrace(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	r.machine("S1", 8, nil)
-	_, next := r.caller()
+	r.openMachine("S1", 8, nil)
+	_, next := r.startCaller()
 	for range 3 {
 		r.finishUsing(next(), state.NotableMemory-1)
 	}
@@ -113,25 +113,25 @@ func TestSmallTasksLeaveNoTrace(t *testing.T) {
 func TestCallerDoesNotBlockItsCalls(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	r.machine("S1", 8, nil)
+	r.openMachine("S1", 8, nil)
 	for range 2 {
-		root, next := r.caller()
+		root, next := r.startCaller()
 		r.finishUsing(next(), 5*gib)
 		r.finishUsing(root, 5*gib)
 	}
-	root, next := r.caller()
+	root, next := r.startCaller()
 	first, second := next(), next()
-	other, _ := r.caller()
-	if got := r.assignedIndexes([]string{first, second, other}); len(got) != 1 || r.where(first) != "S1" {
+	other, _ := r.startCaller()
+	if got := r.assignedIndexes([]string{first, second, other}); len(got) != 1 || r.placementOf(first) != "S1" {
 		t.Fatalf("started: %v", got)
 	}
 	r.finishUsing(first, 5*gib)
 	r.finishUsing(second, 5*gib)
-	if got := r.where(other); !strings.Contains(got, "have needed 5 GiB") {
+	if got := r.placementOf(other); !strings.Contains(got, "have needed 5 GiB") {
 		t.Errorf("the next run: %s", got)
 	}
 	r.finishUsing(root, 5*gib)
-	if got := r.where(other); got != "S1" {
+	if got := r.placementOf(other); got != "S1" {
 		t.Errorf("the next run, after the first: %s", got)
 	}
 }
@@ -139,11 +139,11 @@ func TestCallerDoesNotBlockItsCalls(t *testing.T) {
 func TestOOMIsRetriedWithMoreMemory(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	r.machine("alpha", 4, nil)
-	_, next := r.caller()
-	two := 2
-	retried, plain := next(func(c *SubmitStep) { c.Retries = &state.Retries{Limit: &two} }), next()
-	r.machine("beta", 16, nil)
+	r.openMachine("alpha", 4, nil)
+	_, next := r.startCaller()
+	retryLimit := 2
+	retried, plain := next(func(c *SubmitStep) { c.Retries = &state.Retries{Limit: &retryLimit} }), next()
+	r.openMachine("beta", 16, nil)
 	r.oomKill(plain, 3*gib)
 	want := "killed. It was using 3 GiB of the 4 GiB on alpha when the node ran out of memory. beta has 16 GiB. With retries=, it would have been retried with more memory."
 	if got := r.execution(plain).Result.Error.Message; got != want {
@@ -154,16 +154,16 @@ func TestOOMIsRetriedWithMoreMemory(t *testing.T) {
 	others := []string{next(onBeta), next(onBeta), next(onBeta)}
 	r.oomKill(retried, 3*gib)
 	again := state.RunOf(retried) + ":2:2"
-	if got := r.where(again); !strings.Contains(got, "an earlier attempt ran out of memory, so it is expected to need 6 GiB, and only beta has that") {
+	if got := r.placementOf(again); !strings.Contains(got, "an earlier attempt ran out of memory, so it is expected to need 6 GiB, and only beta has that") {
 		t.Errorf("the next attempt: %s", got)
 	}
 	r.now++
-	if got := r.where(next()); got != "alpha" && got != "beta" {
+	if got := r.placementOf(next()); got != "alpha" && got != "beta" {
 		t.Errorf("a call behind it: %s", got)
 	}
 	r.finishUsing(others[0], gib)
 	r.finishUsing(others[1], gib)
-	if got := r.where(again); got != "beta" {
+	if got := r.placementOf(again); got != "beta" {
 		t.Errorf("once memory is free: %s", got)
 	}
 }
@@ -172,8 +172,8 @@ func TestOOMIsRetriedWithMoreMemory(t *testing.T) {
 func TestUsageAfterTheResult(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	r.machine("S1", 8, nil)
-	_, next := r.caller()
+	r.openMachine("S1", 8, nil)
+	_, next := r.startCaller()
 	id := next()
 	r.ok(&Cancel{Workspace: r.workspace(), Execution: id})
 	r.drain()
@@ -188,22 +188,22 @@ func TestUsageAfterTheResult(t *testing.T) {
 
 // withMemoryHistory records that the task uses the given number of bytes, and returns a caller.
 func (r *rig) withMemoryHistory(memory int64) (root string, next func(...func(*SubmitStep)) string) {
-	root, next = r.caller()
+	root, next = r.startCaller()
 	r.finishUsing(next(), memory)
 	r.finishUsing(next(), memory)
 	return root, next
 }
 
-// Tasks that have requested a result that is available or on its way finish on their own, so other
-// tasks wait for them.
+// Tasks that have requested a result that is available or being computed will finish on their own,
+// so other tasks wait for them.
 func TestWhichTasksCountAsWaiting(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	r.machine("S1", 8, nil)
+	r.openMachine("S1", 8, nil)
 	_, next := r.withMemoryHistory(3 * gib)
-	done, _ := r.caller()
+	done, _ := r.startCaller()
 	r.finishUsing(done, 0)
-	running, _ := r.caller()
+	running, _ := r.startCaller()
 	ids := []string{next(), next(), next()}
 	r.ok(&AddDependency{Session: "S1", Execution: ids[0], On: []string{done}})
 	r.ok(&AddDependency{Session: "S1", Execution: ids[1], On: []string{running}})
@@ -212,7 +212,7 @@ func TestWhichTasksCountAsWaiting(t *testing.T) {
 	}
 	r.ok(&AddDependency{Session: "S1", Execution: ids[0], On: ids[2:]})
 	r.ok(&AddDependency{Session: "S1", Execution: ids[1], On: ids[2:]})
-	if got := r.where(ids[2]); got != "S1" {
+	if got := r.placementOf(ids[2]); got != "S1" {
 		t.Errorf("when both wait for the third: %s", got)
 	}
 }
@@ -220,10 +220,10 @@ func TestWhichTasksCountAsWaiting(t *testing.T) {
 func TestMemoryIsReservedForOverdueCalls(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	r.machine("S1", 8, nil)
+	r.openMachine("S1", 8, nil)
 	_, next := r.withMemoryHistory(2 * gib)
-	two := 2
-	large, first := next(func(c *SubmitStep) { c.Retries = &state.Retries{Limit: &two} }), next()
+	retryLimit := 2
+	large, first := next(func(c *SubmitStep) { c.Retries = &state.Retries{Limit: &retryLimit} }), next()
 	r.oomKill(large, 3*gib)
 	large = large[:len(large)-1] + "2"
 	r.now++
@@ -231,17 +231,17 @@ func TestMemoryIsReservedForOverdueCalls(t *testing.T) {
 	r.finishUsing(first, gib)
 	r.now += overdueAfter
 	third := next()
-	if got := r.where(third); !strings.Contains(got, "S1 is reserving its memory for "+large[:len(large)-2]) || r.last.Again == 0 {
+	if got := r.placementOf(third); !strings.Contains(got, "S1 is reserving its memory for "+large[:len(large)-2]) || r.last.RecheckAt == 0 {
 		t.Errorf("while another call is overdue: %s", got)
 	}
 	r.now += longRunningAfter
-	if r.step(); r.where(third) != "S1" {
-		t.Errorf("when the blocking call is long-running: %s", r.where(third))
+	if r.step(); r.placementOf(third) != "S1" {
+		t.Errorf("when the blocking call is long-running: %s", r.placementOf(third))
 	}
 	r.finishUsing(second, gib)
 	fourth := next()
 	r.finishUsing(third, gib)
-	if a, b := r.where(large), r.where(fourth); a != "S1" || b == "S1" {
+	if a, b := r.placementOf(large), r.placementOf(fourth); a != "S1" || b == "S1" {
 		t.Errorf("the overdue call: %s; the call after it: %s", a, b)
 	}
 }
@@ -259,11 +259,11 @@ func TestExpectedMemoryWithGPU(t *testing.T) {
 	}
 	r.workspace()
 	open("alpha", 64)
-	_, next := r.caller()
+	_, next := r.startCaller()
 	open("beta", 8)
 	for range 3 {
 		id := next()
-		if got := r.where(id); got != "beta" {
+		if got := r.placementOf(id); got != "beta" {
 			t.Fatal(got)
 		}
 		r.finishUsing(id, 8*gib-1)
@@ -271,11 +271,11 @@ func TestExpectedMemoryWithGPU(t *testing.T) {
 }
 
 // An attempt that may exceed the free memory, because its caller waits for it, must still wait
-// until the previous attempt's process is gone.
+// until the previous attempt's process has exited.
 func TestOvercommitWaitsForThePreviousAttempt(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	r.machine("S1", 8, nil)
+	r.openMachine("S1", 8, nil)
 	r.ok(&UpdateSession{Session: "S1", Targets: append(r.store.View().Session("S1").Targets, state.DeclaredTarget{Module: "m", Name: "inner", Type: state.TypeTask})})
 	r.soft.Sessions["S1"].Serves[state.Class{Workspace: r.workspace(), Module: "m", Target: "inner", Type: state.TypeTask}] = true
 	_, next := r.withMemoryHistory(5 * gib)
@@ -297,18 +297,18 @@ func TestOvercommitWaitsForThePreviousAttempt(t *testing.T) {
 	}
 	alive = false
 	r.step()
-	if got := r.where(second); got != "S1" {
+	if got := r.placementOf(second); got != "S1" {
 		t.Errorf("the second attempt did not start after the first was gone: %s", got)
 	}
 }
 
-// Callers do not pile up: an awaited call starts before the next caller, whether or not it fits
-// alongside.
+// Callers do not pile up: an awaited call starts before the next caller, whether or not it fits in
+// memory next to its own caller.
 func TestCallsComeBeforeMoreCallers(t *testing.T) {
 	t.Parallel()
 	for _, size := range []int64{2 * gib, 4 * gib} {
 		r := newRig(t)
-		r.machine("S1", 8, nil)
+		r.openMachine("S1", 8, nil)
 		r.ok(&UpdateSession{Session: "S1", Targets: append(r.store.View().Session("S1").Targets, state.DeclaredTarget{Module: "m", Name: "inner", Type: state.TypeTask})})
 		r.soft.Sessions["S1"].Serves[state.Class{Workspace: r.workspace(), Module: "m", Target: "inner", Type: state.TypeTask}] = true
 		_, next := r.withMemoryHistory(5 * gib)
@@ -321,8 +321,8 @@ func TestCallsComeBeforeMoreCallers(t *testing.T) {
 		inner(nested)
 		id := r.ok(nested).ExecutionID
 		r.drain()
-		if got := r.assignedIndexes(callers); len(got) != 1 || r.where(id) != "S1" {
-			t.Errorf("calls of %d GiB: started callers %v, and the call: %s", size/gib, got, r.where(id))
+		if got := r.assignedIndexes(callers); len(got) != 1 || r.placementOf(id) != "S1" {
+			t.Errorf("calls of %d GiB: started callers %v, and the call: %s", size/gib, got, r.placementOf(id))
 		}
 	}
 }

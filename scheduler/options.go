@@ -30,10 +30,10 @@ func (d *decision) options(workspace, module, target string, request state.Optio
 // Given returns the names of the options among the fields of a request, for SubmitRun and
 // SubmitStep. Clients spell the names in camel case, Python in snake case.
 func Given(fields iter.Seq[string]) (options []string) {
-	known := reflect.TypeFor[state.Options]()
+	optionsType := reflect.TypeFor[state.Options]()
 	for name := range fields {
 		plain := strings.ReplaceAll(name, "_", "")
-		if f, ok := known.FieldByNameFunc(func(field string) bool { return strings.EqualFold(field, plain) }); ok {
+		if f, ok := optionsType.FieldByNameFunc(func(field string) bool { return strings.EqualFold(field, plain) }); ok {
 			options = append(options, f.Name)
 		}
 	}

@@ -18,11 +18,11 @@ func Last(v *state.View, id state.ExecutionID) *state.Execution {
 			return e
 		}
 		next, _ := state.ParseExecutionID(e.Result.Link)
-		to := v.Execution(next)
-		if to == nil && e.Result.Value != nil {
+		target := v.Execution(next)
+		if target == nil && e.Result.Value != nil {
 			return withLinkedValue(e)
 		}
-		e = to
+		e = target
 	}
 	return nil
 }
@@ -30,9 +30,9 @@ func Last(v *state.View, id state.ExecutionID) *state.Execution {
 // withLinkedValue returns a copy of e whose result is the value of the packed execution that it
 // links to.
 func withLinkedValue(e *state.Execution) *state.Execution {
-	own := *e
-	own.Result = &state.Result{Type: state.ResultValue, Value: e.Result.Value}
-	return &own
+	resolved := *e
+	resolved.Result = &state.Result{Type: state.ResultValue, Value: e.Result.Value}
+	return &resolved
 }
 
 // Outcome returns the final result that a waiter of the execution sees, or nil if there is none

@@ -88,7 +88,7 @@ func (r *PackRuns) decide(d *decision) (Answer, error) {
 	for _, run := range packed {
 		d.eraseRun(run.ID)
 		for i := range run.Kept {
-			d.keep(&run.Kept[i])
+			d.keepValue(&run.Kept[i])
 		}
 		ids = append(ids, run.ID)
 	}
@@ -108,36 +108,36 @@ func (r *PackRuns) decide(d *decision) (Answer, error) {
 // packable returns the runs of the request that can be packed: those that are unchanged since they
 // were written and that nothing else needs.
 func (r *PackRuns) packable(d *decision) (out []PackedRun) {
-	together := map[string]bool{}
+	batchRuns := map[string]bool{}
 	for _, run := range r.Runs {
 		row := d.Run(run.ID)
 		if row == nil || row.Workspace != r.Workspace || d.Packed(run.ID) != nil {
 			continue
 		}
 		if _, digest, err := state.EncodeRun(&d.View, run.ID); err == nil && digest == run.Digest {
-			together[run.ID] = true
+			batchRuns[run.ID] = true
 		}
 	}
 	for changed := true; changed; {
 		changed = false
-		for run := range together {
-			if !Packable(&d.View, run, r.Before, together) {
-				delete(together, run)
+		for run := range batchRuns {
+			if !Packable(&d.View, run, r.Before, batchRuns) {
+				delete(batchRuns, run)
 				changed = true
 			}
 		}
 	}
 	for _, run := range r.Runs {
-		if together[run.ID] {
+		if batchRuns[run.ID] {
 			out = append(out, run)
 		}
 	}
 	return out
 }
 
-// Packable reports whether a run can leave the tables along with the runs in together. All of it
-// must have finished permanently by the log time before, and nothing that stays may share its
-// outcome or wait for it.
+// Packable reports whether a run can be removed from the tables along with the runs in together.
+// The whole run must have finished permanently by the log time given in before, and nothing that
+// remains in the tables may share its outcome or wait for it.
 func Packable(v *state.View, run string, before int64, together map[string]bool) bool {
 	for s := range v.Sweeps() {
 		if state.RunOf(s.Subject) == run {
@@ -205,9 +205,9 @@ func (d *decision) sweepErase(s *state.Sweep, limit int) (used int, done bool) {
 	return len(rows), len(rows) < limit
 }
 
-// keep makes a value available under its cache key, unless a value that was created and completed
-// later exists. It replaces values that were created and completed earlier.
-func (d *decision) keep(k *KeptValue) {
+// keepValue makes a value available under its cache key, unless a value that was created and
+// completed later exists. It replaces values that were created and completed earlier.
+func (d *decision) keepValue(k *KeptValue) {
 	var older []*state.CachedValue
 	for old := range d.CachedValues(k.Workspace, k.Key) {
 		switch {
@@ -223,11 +223,12 @@ func (d *decision) keep(k *KeptValue) {
 	d.Put(&state.CachedValue{Workspace: k.Workspace, Key: k.Key, Execution: k.Execution, CreatedAt: k.CreatedAt, CompletedAt: k.CompletedAt, Value: k.Value})
 }
 
-// kept returns the newest kept value of a packed execution that a first attempt can use, or nil.
-func (d *decision) kept(e *state.Execution, key string, age *int64) (newest *state.CachedValue) {
+// findKeptValue returns the newest kept value of a packed execution that a first attempt can use,
+// or nil.
+func (d *decision) findKeptValue(e *state.Execution, key string, maxAge *int64) (newest *state.CachedValue) {
 	for w := range d.Lineage(e.Workspace) {
 		for k := range d.CachedValues(w.ID, key) {
-			if age != nil && (*age == 0 || d.now-k.CompletedAt > *age) || d.unreadable(k) {
+			if maxAge != nil && (*maxAge == 0 || d.now-k.CompletedAt > *maxAge) || d.unreadable(k) {
 				continue
 			}
 			if newest == nil || k.CreatedAt > newest.CreatedAt {
@@ -263,13 +264,13 @@ func (r *ForgetRuns) decide(d *decision) (Answer, error) {
 	if old == nil {
 		return Answer{}, nil // a duplicate
 	}
-	gone := map[string]bool{}
+	toRemove := map[string]bool{}
 	for _, run := range r.Runs {
-		gone[run] = old.Has(run)
+		toRemove[run] = old.Has(run)
 	}
 	var remaining, removed []string
 	for run := range old.List() {
-		if gone[run] {
+		if toRemove[run] {
 			removed = append(removed, run)
 		} else {
 			remaining = append(remaining, run)
@@ -293,8 +294,8 @@ type MergePacks struct {
 // MergedPack describes one source pack of a merge.
 type MergedPack struct {
 	Pack string
-	// Runs are the runs copied into the new pack. Those that have since left the source pack are
-	// not read from the new one either.
+	// Runs are the runs copied into the new pack. Runs that have since been removed from the source
+	// pack are not read from the new pack either.
 	Runs []string
 }
 
@@ -309,13 +310,13 @@ func (r *MergePacks) decide(d *decision) (Answer, error) {
 		if old == nil || pack.Workspace != "" && old.Workspace != pack.Workspace {
 			return Answer{}, refuse(CodeBadRequest, "pack %s is not available to merge", from.Pack)
 		}
-		has := map[string]bool{} // a run may have moved to another of the packs, as a different version
+		copied := map[string]bool{} // a run may have moved to another of the packs, as a different version
 		for _, run := range from.Runs {
-			has[run] = true
+			copied[run] = true
 		}
 		pack.Workspace = old.Workspace
 		for run := range old.List() {
-			if !has[run] {
+			if !copied[run] {
 				return Answer{}, refuse(CodeBadRequest, "run %s of pack %s is missing from the new pack", run, from.Pack)
 			}
 			runs = append(runs, run)

@@ -39,8 +39,8 @@ func (r *rig) packRequest(pack string, runs ...string) *PackRuns {
 	return q
 }
 
-// finished creates a finished run with one child.
-func (r *rig) finished() (run string) {
+// finishedRun creates a finished run with one child.
+func (r *rig) finishedRun() (run string) {
 	r.Helper()
 	root := r.ok(submitRun(r.workspace(), r.now)).ExecutionID
 	child := r.ok(call("S1", root, 1)).ExecutionID
@@ -49,14 +49,14 @@ func (r *rig) finished() (run string) {
 	return state.RunOf(root)
 }
 
-func (r *rig) packed(run string) string {
+func (r *rig) packOf(run string) string {
 	if p := r.store.View().Packed(run); p != nil {
 		return p.ID
 	}
 	return ""
 }
 
-func rowsOf(v *state.View, run string) (n int) {
+func countRows(v *state.View, run string) (n int) {
 	for range v.RunRows(run) {
 		n++
 	}
@@ -68,13 +68,13 @@ func TestPackUnpackRoundTrip(t *testing.T) {
 	r := newRig(t)
 	r.workspace()
 	r.session("S1", 8)
-	run, other := r.finished(), r.finished()
+	run, other := r.finishedRun(), r.finishedRun()
 	rows := r.rowsToPack(run, other)
 	r.ok(r.packRequest("P1", run))
 	r.ok(r.packRequest("P1", other))
 	v := r.store.View()
-	if v.Run(run) != nil || rowsOf(v, run)+rowsOf(v, other) != 0 || r.packed(run) != "P1" || r.packed(other) != "P1" || r.packed("Rnone") != "" {
-		t.Errorf("%d rows remain, packed in %q", rowsOf(v, run), r.packed(run))
+	if v.Run(run) != nil || countRows(v, run)+countRows(v, other) != 0 || r.packOf(run) != "P1" || r.packOf(other) != "P1" || r.packOf("Rnone") != "" {
+		t.Errorf("%d rows remain, packed in %q", countRows(v, run), r.packOf(run))
 	}
 	r.refused(CodePacked, &RerunStep{RequestID: ulidAt(r.now), Workspace: r.workspace(), Step: run + ":2"})
 	r.refused(CodePacked, &Cancel{Workspace: r.workspace(), Execution: run + ":1:1"})
@@ -82,7 +82,7 @@ func TestPackUnpackRoundTrip(t *testing.T) {
 	unpack := &UnpackRuns{Runs: []UnpackedRun{{Run: run, Pack: "P1", Rows: rows[run], Digest: state.RowsDigest(rows[run])}}}
 	r.ok(unpack)
 	r.ok(unpack) // a duplicate request
-	if diff := cmp.Diff(rows[run], r.rowsToPack(run)[run], encoded); diff != "" || r.packed(run) != "" || r.packed(other) != "P1" {
+	if diff := cmp.Diff(rows[run], r.rowsToPack(run)[run], encodedRows); diff != "" || r.packOf(run) != "" || r.packOf(other) != "P1" {
 		t.Errorf("the run changed after unpacking: %s", diff)
 	}
 	if again := r.ok(&RerunStep{RequestID: ulidAt(r.now), Workspace: r.workspace(), Step: run + ":2"}); again.ExecutionID != run+":2:2" {
@@ -102,7 +102,7 @@ func TestNeededRunsAreNotPacked(t *testing.T) {
 	child := r.execution(spawned).Result.Link
 	r.ok(valueOf("S1", child, "1"))
 	r.ok(r.packRequest("P1", state.RunOf(root), state.RunOf(child)))
-	if r.packed(state.RunOf(root)) != "" || r.packed(state.RunOf(child)) != "" {
+	if r.packOf(state.RunOf(root)) != "" || r.packOf(state.RunOf(child)) != "" {
 		t.Error("an unfinished run was packed, or the run that holds its outcome")
 	}
 	r.ok(valueOf("S1", root, "2"))
@@ -112,19 +112,19 @@ func TestNeededRunsAreNotPacked(t *testing.T) {
 	changed := r.packRequest("P1", state.RunOf(root))
 	changed.Runs[0].Digest++
 	r.ok(changed)
-	if r.packed(state.RunOf(root)) != "" {
+	if r.packOf(state.RunOf(root)) != "" {
 		t.Error("a run was packed too early, or in an outdated state")
 	}
 	rows := r.rowsToPack(state.RunOf(root), state.RunOf(child))
 	r.ok(r.packRequest("P1", state.RunOf(child), state.RunOf(root)))
-	if r.packed(state.RunOf(root)) != "P1" || r.packed(state.RunOf(child)) != "P1" {
+	if r.packOf(state.RunOf(root)) != "P1" || r.packOf(state.RunOf(child)) != "P1" {
 		t.Error("two runs that only need each other were not packed")
 	}
-	one := func(run string) UnpackedRun {
+	unpacked := func(run string) UnpackedRun {
 		return UnpackedRun{Run: run, Pack: "P1", Rows: rows[run], Digest: state.RowsDigest(rows[run])}
 	}
-	r.refused(CodePacked, &UnpackRuns{Runs: []UnpackedRun{one(state.RunOf(root))}}) // its link would dangle
-	r.ok(&UnpackRuns{Runs: []UnpackedRun{one(state.RunOf(root)), one(state.RunOf(child))}})
+	r.refused(CodePacked, &UnpackRuns{Runs: []UnpackedRun{unpacked(state.RunOf(root))}}) // its link would dangle
+	r.ok(&UnpackRuns{Runs: []UnpackedRun{unpacked(state.RunOf(root)), unpacked(state.RunOf(child))}})
 	if r.store.View().Pack("P1") != nil {
 		t.Error("an empty pack remains")
 	}
@@ -143,14 +143,14 @@ func TestLargeRunIsErasedIncrementally(t *testing.T) {
 	run := state.RunOf(root)
 	rows := r.rowsToPack(run)[run]
 	r.ok(r.packRequest("P1", run))
-	if left := rowsOf(r.store.View(), run); left == 0 || r.store.View().Run(run) != nil || !r.last.More {
-		t.Fatalf("%d of %d rows are left", left, len(rows))
+	if remaining := countRows(r.store.View(), run); remaining == 0 || r.store.View().Run(run) != nil || !r.last.More {
+		t.Fatalf("%d of %d rows are left", remaining, len(rows))
 	}
 	all := UnpackedRun{Run: run, Pack: "P1", Rows: rows, Digest: state.RowsDigest(rows)}
 	r.refused(CodeBusy, &UnpackRuns{Runs: []UnpackedRun{all}})
 	r.drain()
-	if left := rowsOf(r.store.View(), run); left != 0 {
-		t.Fatalf("%d rows are left", left)
+	if remaining := countRows(r.store.View(), run); remaining != 0 {
+		t.Fatalf("%d rows are left", remaining)
 	}
 	part := all
 	part.Rows, part.More = rows[:100], true
@@ -160,13 +160,13 @@ func TestLargeRunIsErasedIncrementally(t *testing.T) {
 	r.refused(CodeBusy, &UnpackRuns{Runs: []UnpackedRun{rest}})
 	r.ok(&EraseLeftovers{}) // a new leader takes over
 	r.drain()
-	if left := rowsOf(r.store.View(), run); left != 0 {
-		t.Fatalf("%d rows of a packed run are left", left)
+	if remaining := countRows(r.store.View(), run); remaining != 0 {
+		t.Fatalf("%d rows of a packed run are left", remaining)
 	}
 	r.ok(&UnpackRuns{Runs: []UnpackedRun{part}})
 	rest.Rows = rows[100:]
 	r.ok(&UnpackRuns{Runs: []UnpackedRun{rest}})
-	if diff := cmp.Diff(rows, r.rowsToPack(run)[run], encoded); diff != "" || r.store.View().Sweep(eraseSweepID(run)) != nil {
+	if diff := cmp.Diff(rows, r.rowsToPack(run)[run], encodedRows); diff != "" || r.store.View().Sweep(eraseSweepID(run)) != nil {
 		t.Errorf("the run changed after unpacking: %s", diff)
 	}
 }
@@ -236,7 +236,7 @@ func TestOnlyUsableValuesAreKept(t *testing.T) {
 	keep := func(name string, created, completed int64) {
 		scratch := r.store.Scratch()
 		if err := (&batch{scratch: scratch, Input: Input{Now: r.now}}).try(func(d *decision) error {
-			d.keep(&KeptValue{Workspace: w, Key: "k", Execution: name, CreatedAt: created, CompletedAt: completed})
+			d.keepValue(&KeptValue{Workspace: w, Key: "k", Execution: name, CreatedAt: created, CompletedAt: completed})
 			return nil
 		}); err != nil {
 			t.Fatal(err)
@@ -280,7 +280,7 @@ func TestForgottenRunsAndMergedPacks(t *testing.T) {
 	r.session("S1", 8)
 	var runs []string
 	for range 4 {
-		runs = append(runs, r.finished())
+		runs = append(runs, r.finishedRun())
 	}
 	r.ok(r.packRequest("P1", runs[0], runs[1]))
 	r.ok(r.packRequest("P2", runs[2], runs[3]))
@@ -298,8 +298,8 @@ func TestForgottenRunsAndMergedPacks(t *testing.T) {
 	r.ok(merge)
 	got := slices.Sorted(r.store.View().Pack("P3").List())
 	want := slices.Sorted(slices.Values(runs[1:]))
-	if diff := cmp.Diff(want, got); diff != "" || r.packed(runs[0]) != "P3" || r.packed(runs[3]) != "P3" {
-		t.Errorf("%s; %s", diff, r.packed(runs[0]))
+	if diff := cmp.Diff(want, got); diff != "" || r.packOf(runs[0]) != "P3" || r.packOf(runs[3]) != "P3" {
+		t.Errorf("%s; %s", diff, r.packOf(runs[0]))
 	}
 	r.ok(&ForgetRuns{Pack: "P3", Runs: runs})
 	if p := r.store.View().Pack("P3"); p.BlobKey != "" || len(p.RemovedRuns()) != 4 || p.Count() != 0 {
@@ -318,10 +318,10 @@ func TestDuplicateSubmissionFindsPackedRun(t *testing.T) {
 	r.ok(r.packRequest("P1", state.RunOf(root)))
 	r.refused(CodePacked, q)
 	r.ok(&ForgetRuns{Pack: "P1", Runs: []string{state.RunOf(root)}})
-	if answer := r.ok(q); answer.RunID != state.RunOf(root) {
-		t.Errorf("a removed run was resubmitted as %s", answer.RunID)
+	if resp := r.ok(q); resp.RunID != state.RunOf(root) {
+		t.Errorf("a removed run was resubmitted as %s", resp.RunID)
 	}
 }
 
-// encoded compares encoded rows.
-var encoded = cmpopts.IgnoreUnexported(state.Effect{})
+// encodedRows is a cmp option for comparing encoded rows.
+var encodedRows = cmpopts.IgnoreUnexported(state.Effect{})

@@ -9,21 +9,21 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// place assigns queued executions to agents. They go by priority, and within a priority by fair
-// share. Each goes to the least loaded agent that serves it. The cost is proportional to the number
-// of competing lanes and of placed executions, regardless of the backlog.
+// place assigns queued executions to agents. They are ordered by priority, and within a priority by
+// fair share. Each goes to the least loaded agent that serves it. The cost is proportional to the
+// number of competing lanes and of placed executions, regardless of the backlog.
 func (b *batch) place() {
 	p := newPlacer(b.scratch.View(), b.Soft, b.Now)
 	defer func() {
 		if p.limits == nil {
 			return
 		}
-		b.out.Again = p.limits.reopens
-		if p.capacity != nil && len(p.capacity.reserved)+len(p.limits.reserved.targets) > 0 && (b.out.Again == 0 || b.out.Again > b.Now+reservationRecheckInterval) {
-			b.out.Again = b.Now + reservationRecheckInterval
+		b.out.RecheckAt = p.limits.reopens
+		if p.capacity != nil && len(p.capacity.reserved)+len(p.limits.reserved.targets) > 0 && (b.out.RecheckAt == 0 || b.out.RecheckAt > b.Now+reservationRecheckInterval) {
+			b.out.RecheckAt = b.Now + reservationRecheckInterval
 		}
-		if p.remeasure && (b.out.Again == 0 || b.out.Again > b.Now+remeasureInterval) {
-			b.out.Again = b.Now + remeasureInterval
+		if p.remeasure && (b.out.RecheckAt == 0 || b.out.RecheckAt > b.Now+remeasureInterval) {
+			b.out.RecheckAt = b.Now + remeasureInterval
 		}
 	}()
 	for _, change := range p.gates {
@@ -74,8 +74,8 @@ func (d *decision) assign(m move) error {
 	recordFiles(&assigned, s)
 	d.Put(&assigned)
 	tally := &state.Tally{Session: s.ID, Executions: 1}
-	if before := d.Tally(s.ID); before != nil {
-		tally.Executions += before.Executions
+	if prev := d.Tally(s.ID); prev != nil {
+		tally.Executions += prev.Executions
 	}
 	d.Put(tally) // written once for all of the batch's assignments to the session
 	served := d.Served(e.Workspace, e.Module, e.Target)
@@ -88,7 +88,7 @@ func (d *decision) assign(m move) error {
 		d.Put(starts)
 	}
 	if m.served != nil {
-		d.Put(m.served) // the other names come first now
+		d.Put(m.served) // moves this gate behind those of the other limit names
 	}
 	d.emit(EventAssigned, s.ID, e.ID())
 	return nil
@@ -131,7 +131,7 @@ type placer struct {
 	capacity   *capacity // nil until something needs a resource or is expected to use much memory
 	queue      fairQueue
 	free       int        // the number of candidates with a free slot
-	unplaced   []unplaced // the first of each kind
+	unplaced   []unplaced // the first unplaced execution of each demand kind
 	more       bool       // work remains for the next batch
 	// gates holds the pending changes to the gates that were checked. gated reports that more gates
 	// may open once something has been placed.
@@ -181,11 +181,11 @@ func newPlacer(v *state.View, soft Soft, now int64) *placer {
 		p.queue.shares = newShares(v, now, p.limits, soft.working(v))
 	}
 	for c, ok := p.classFrom(""); ok; {
-		fit, past := p.fitting(c)
-		if len(fit) > 0 && (!p.limits.closed(c) || p.limits.needsSeveral(c)) {
-			p.add(c, fit)
+		eligible, after := p.fitting(c)
+		if len(eligible) > 0 && (!p.limits.closed(c) || p.limits.needsSeveral(c)) {
+			p.add(c, eligible)
 		}
-		c, ok = p.classFrom(past)
+		c, ok = p.classFrom(after)
 	}
 	p.openGates()
 	return p
@@ -225,10 +225,11 @@ func (p *placer) classFrom(from string) (state.Class, bool) {
 }
 
 // fitting returns the free agents that may run a class, and the queue position after the class. If
-// there are no such agents, the position is after all classes that fail for the same reason, so
-// that any number of requirement sets with a tag that no agent has cost one seek. For a class with
-// limits, busy agents are included, so that it can reserve its permits while it waits for a slot.
-func (p *placer) fitting(c state.Class) (fit []*candidate, after string) {
+// there are no such agents, the position is after all classes that fail for the same reason, so a
+// single seek skips any number of requirement sets with a tag that no agent has. For a class with
+// limits, busy agents are included, so that the class can reserve its permits while it waits for a
+// slot.
+func (p *placer) fitting(c state.Class) (eligible []*candidate, after string) {
 	var serving []*candidate
 	limited := len(p.limits.targets[c.Untagged()]) > 0
 	for _, a := range p.candidates[c.Workspace] {
@@ -255,13 +256,13 @@ func (p *placer) fitting(c state.Class) (fit []*candidate, after string) {
 	}
 	for _, a := range serving {
 		if fits(a.session, required) {
-			fit = append(fit, a)
+			eligible = append(eligible, a)
 		}
 	}
-	if slices.ContainsFunc(fit, (*candidate).isDraining) && NoSession(p.view, c) == "" {
-		fit = slices.DeleteFunc(fit, (*candidate).isDraining)
+	if slices.ContainsFunc(eligible, (*candidate).isDraining) && NoSession(p.view, c) == "" {
+		eligible = slices.DeleteFunc(eligible, (*candidate).isDraining)
 	}
-	return fit, c.Next()
+	return eligible, c.Next()
 }
 
 // abandonClass abandons queued executions that only their caller's node may run. That node is gone,
@@ -288,20 +289,20 @@ func (p *placer) next() (m move, ok bool) {
 		wants := demandOf(p.view, e, p.queue.target(e).Served, p.now)
 		var a *candidate
 		closed := p.limits.closed(e.Class())
-		short := !closed && slices.Contains(class.short, wants.demandKind)
-		if !closed && !short {
-			if a, short = p.choose(class.fit, wants, false); short {
-				class.short, p.unplaced = append(class.short, wants.demandKind), append(p.unplaced, unplaced{wants, class.fit})
+		noMemory := !closed && slices.Contains(class.lacksMemory, wants.demandKind)
+		if !closed && !noMemory {
+			if a, noMemory = p.choose(class.eligible, wants, false); noMemory {
+				class.lacksMemory, p.unplaced = append(class.lacksMemory, wants.demandKind), append(p.unplaced, unplaced{wants, class.eligible})
 			}
 		}
 		switch {
 		case class.moved == maxBehind:
 			class.done, p.more = true, true
-		case short: // it may be followed by one that needs less memory, or that others wait for
+		case noMemory: // a later execution may need less memory, or have others waiting for it
 			class.skipped++
 			class.done = class.skipped > maxBehind
 			p.queue.advance(l)
-		case a == nil: // the cap on roots holds back no calls
+		case a == nil: // the limit on roots does not block calls
 			p.reserve(l)
 			class.done = closed || e.Tier != state.TierRoot
 			p.queue.drop(l)
@@ -309,7 +310,7 @@ func (p *placer) next() (m move, ok bool) {
 			p.queue.advance(l)
 		default:
 			m = p.moveOf(wants, a)
-			// Moving on to another gate would give up the place at this one.
+			// Moving to another gate would forfeit the execution's place at its current gate.
 			stays := m.gate != nil && e.BlockedBy != "" && p.reserve(l)
 			p.queue.takeTurn(e)
 			if m.backlog = p.queue.advance(l); m.gate != nil {
@@ -331,7 +332,7 @@ func (p *placer) nextOvercommitted() (m move, ok bool) {
 		return cmp.Or(cmp.Compare(waitingSince(b.Execution), waitingSince(a.Execution)), cmp.Compare(b.Step, a.Step))
 	})
 	for _, u := range p.unplaced {
-		if a, _ := p.choose(u.fit, u.demand, true); a != nil && !p.limits.closed(u.Class()) && p.earlierAttemptsGone(u.Execution) {
+		if a, _ := p.choose(u.eligible, u.demand, true); a != nil && !p.limits.closed(u.Class()) && p.earlierAttemptsGone(u.Execution) {
 			p.unplaced, p.more = nil, true // others may be next, on other nodes
 			p.queue.takeTurn(u.Execution)
 			return p.moveOf(u.demand, a), true
@@ -343,20 +344,20 @@ func (p *placer) nextOvercommitted() (m move, ok bool) {
 // unplaced is an execution for which no agent had enough memory.
 type unplaced struct {
 	demand
-	fit []*candidate
+	eligible []*candidate
 }
 
 // moveOf returns the move that assigns an execution to an agent, or queues it behind a gate if one
 // of its limits is full.
-func (p *placer) moveOf(wants demand, a *candidate) move {
-	e := wants.Execution
+func (p *placer) moveOf(memDemand demand, a *candidate) move {
+	e := memDemand.Execution
 	m := move{execution: e, to: a, names: p.limits.NamesFor(e)}
 	var granted grant
 	if p.capacity != nil {
 		granted, _ = p.capacity.findGrant(a.session, a.needsOf(e))
 	}
-	if bytes, expected := wants.on(a.needsOf(e)); expected {
-		granted.expects = bytes
+	if bytes, estimated := memDemand.bytesFor(a.needsOf(e)); estimated {
+		granted.expectedMemory = bytes
 	}
 	m.hold = granted.hold(e, a.session.ID, m.names)
 	if name := p.limits.firstFull(e.Workspace, m.names); name != "" {
@@ -377,13 +378,13 @@ func (p *placer) earlierAttemptsGone(e *state.Execution) bool {
 	if e.Attempt == 1 {
 		return true
 	}
-	for before := range earlierAttempts(p.view, e) {
-		if before.Session == "" {
+	for earlier := range earlierAttempts(p.view, e) {
+		if earlier.Session == "" {
 			continue // it never ran
 		}
 		// Checking the latest attempt that ran suffices: it was placed only after those before it
 		// were gone.
-		return processesGone(p.view, p.soft, before)
+		return processesGone(p.view, p.soft, earlier)
 	}
 	return true
 }
@@ -405,24 +406,24 @@ func processesGone(v *state.View, soft Soft, e *state.Execution) bool {
 // the one where the previous attempt failed. Ties are spread by rendezvous hashing. If there is no
 // such agent, noMemory reports whether memory is the reason. If overcommit is set, choose may
 // return an agent whose memory is held by waiting executions.
-func (p *placer) choose(among []*candidate, wants demand, overcommit bool) (best *candidate, noMemory bool) {
-	if wants.expected > 0 && p.capacity == nil {
+func (p *placer) choose(candidates []*candidate, memDemand demand, overcommit bool) (best *candidate, noMemory bool) {
+	if memDemand.expected > 0 && p.capacity == nil {
 		p.capacity = newCapacity(p.view, p.now)
 	}
-	e, avoid := wants.Execution, ""
-	for before := range earlierAttempts(p.view, e) {
-		if before.Result != nil && before.Result.Type.Failed() {
-			avoid = before.Node
+	e, avoid := memDemand.Execution, ""
+	for earlier := range earlierAttempts(p.view, e) {
+		if earlier.Result != nil && earlier.Result.Type.Failed() {
+			avoid = earlier.Node
 		}
 		break
 	}
-	var short []*candidate // candidates that lack memory
-	for _, c := range p.filterByVisibility(among, e) {
+	var withoutMemory []*candidate // candidates that lack memory
+	for _, c := range p.filterByVisibility(candidates, e) {
 		if !c.canTake(e) || best != nil && !c.preferredTo(best, e, avoid) {
 			continue
 		}
 		if c.isDraining() {
-			if last := lastSession(p.view, e); last == nil || last.ID != c.session.ID {
+			if draining := drainingSessionFor(p.view, e); draining == nil || draining.ID != c.session.ID {
 				continue
 			}
 		}
@@ -432,35 +433,35 @@ func (p *placer) choose(among []*candidate, wants demand, overcommit bool) (best
 		}
 		switch _, ok := p.capacity.findGrant(c.session, c.needsOf(e)); {
 		case p.limits.reserved.blocks(p.capacity.Allocations, c.session, c.needsOf(e)):
-		case ok && (p.capacity.fits(c.session, c.needsOf(e), wants) || p.fitsMeasured(c, wants)):
+		case ok && (p.capacity.fits(c.session, c.needsOf(e), memDemand) || p.fitsMeasured(c, memDemand)):
 			best = c
 		case ok:
-			short = append(short, c)
+			withoutMemory = append(withoutMemory, c)
 		}
 	}
-	if best != nil || len(short) == 0 {
+	if best != nil || len(withoutMemory) == 0 {
 		return best, false
 	}
-	last, shared := p.capacity.lastResort(wants)
+	fallback, shared := p.capacity.lastResort(memDemand)
 	if shared && !overcommit {
 		return nil, true
 	}
-	if i := slices.IndexFunc(short, func(c *candidate) bool { return last != nil && c.session.ID == last.ID }); i >= 0 {
-		return short[i], false
+	if i := slices.IndexFunc(withoutMemory, func(c *candidate) bool { return fallback != nil && c.session.ID == fallback.ID }); i >= 0 {
+		return withoutMemory[i], false
 	}
 	return nil, true
 }
 
 func (c *candidate) preferredTo(other *candidate, e *state.Execution, avoid string) bool {
-	if same := c.hasFiles(e); same != other.hasFiles(e) {
-		return same
+	if hasFiles := c.hasFiles(e); hasFiles != other.hasFiles(e) {
+		return hasFiles
 	}
-	if mine, theirs := c.session.Node == avoid, other.session.Node == avoid; mine != theirs {
-		return theirs
+	if avoided, otherAvoided := c.session.Node == avoid, other.session.Node == avoid; avoided != otherAvoided {
+		return otherAvoided
 	}
-	mine, theirs := c.soft.Running*other.session.Slots, other.soft.Running*c.session.Slots
-	if mine != theirs {
-		return mine < theirs
+	load, otherLoad := c.soft.Running*other.session.Slots, other.soft.Running*c.session.Slots
+	if load != otherLoad {
+		return load < otherLoad
 	}
 	return rendezvous(e, c.session.ID) > rendezvous(e, other.session.ID)
 }
@@ -476,7 +477,7 @@ func (p *placer) recordMove(m move) {
 	p.limits.take(m.execution.Workspace, m.names)
 	if p.capacity != nil {
 		p.capacity.take(m.hold)
-		p.capacity.reserved = nil // the overdue one may have started
+		p.capacity.reserved = nil // the overdue execution may have started
 		clear(p.capacity.waits)
 	}
 	for _, s := range m.starts {

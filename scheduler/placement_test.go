@@ -298,12 +298,12 @@ func TestPriorities(t *testing.T) {
 			t.Parallel()
 			r := newRig(t)
 			w := r.workspace()
-			at := map[string]int{}
+			indexByRun := map[string]int{}
 			for i, run := range c.runs {
 				r.now = start + run.at
 				q := submitRun(w, r.now)
 				q.Target, q.Priority = run.target, &run.priority
-				at[r.ok(q).RunID] = i
+				indexByRun[r.ok(q).RunID] = i
 			}
 			r.now = start + 20*minute
 			r.session("S1", 1)
@@ -316,7 +316,7 @@ func TestPriorities(t *testing.T) {
 				r.now += minute
 				r.step()
 				for _, e := range r.last.Events {
-					order += fmt.Sprint(at[e.Execution.Run])
+					order += fmt.Sprint(indexByRun[e.Execution.Run])
 				}
 			}
 			if order != c.want {
@@ -325,12 +325,12 @@ func TestPriorities(t *testing.T) {
 		})
 	}
 	r := newRig(t)
-	q, ten := submitRun(r.workspace(), r.now), 10
-	q.Priority = &ten
+	q, tooHigh := submitRun(r.workspace(), r.now), 10
+	q.Priority = &tooHigh
 	r.refused(CodeBadRequest, q)
 }
 
-// A new run yields to the calls of runs that have nothing working, but not forever, and not if its
+// A new run yields to the calls of runs that have nothing running, but not forever, and not if its
 // priority is higher.
 func TestManyCallsDoNotStarveNewRun(t *testing.T) {
 	t.Parallel()
@@ -349,13 +349,13 @@ func TestManyCallsDoNotStarveNewRun(t *testing.T) {
 		small := r.ok(q).ExecutionID
 		soft.Running = 7
 		r.soft.Sessions["S1"] = soft
-		before := 0
-		for ; r.execution(small).Queued(); before++ {
+		steps := 0
+		for ; r.execution(small).Queued(); steps++ {
 			r.step()
 			r.now += 10_000
 		}
-		if before-1 < want || before-1 > want+2 {
-			t.Errorf("a run of priority %d started after %d calls, want about %d", priority, before-1, want)
+		if steps-1 < want || steps-1 > want+2 {
+			t.Errorf("a run of priority %d started after %d calls, want about %d", priority, steps-1, want)
 		}
 	}
 }
@@ -365,31 +365,31 @@ func TestManyCallsDoNotStarveNewRun(t *testing.T) {
 func TestPriorityInheritance(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	w, eight, one := r.workspace(), 8, 1
+	w, workflowPriority, lowPriority := r.workspace(), 8, 1
 	r.session("S1", 9)
 	r.ok(&RegisterManifests{Workspace: w, Modules: []ModuleManifest{
-		{Module: "m", Workflows: []WorkflowDefinition{{Name: "flow", Definition: []byte(`{}`), Options: state.Options{Priority: &eight}}}}}})
-	want := func(what, id string, priority int) {
+		{Module: "m", Workflows: []WorkflowDefinition{{Name: "flow", Definition: []byte(`{}`), Options: state.Options{Priority: &workflowPriority}}}}}})
+	wantPriority := func(desc, id string, priority int) {
 		t.Helper()
 		if got := r.execution(id).Priority + state.NormalPriority; got != priority {
-			t.Errorf("%s has priority %d, want %d", what, got, priority)
+			t.Errorf("%s has priority %d, want %d", desc, got, priority)
 		}
 	}
-	want("the workflow's own run", r.ok(submitRun(w, r.now)).ExecutionID, 8)
+	wantPriority("the workflow's own run", r.ok(submitRun(w, r.now)).ExecutionID, 8)
 	q := submitRun(w, r.now)
-	q.Priority = &one
+	q.Priority = &lowPriority
 	low := r.ok(q).ExecutionID
-	want("a run with an explicit priority", low, 1)
-	want("its step", r.ok(call("S1", low, 1)).ExecutionID, 1)
+	wantPriority("a run with an explicit priority", low, 1)
+	wantPriority("its step", r.ok(call("S1", low, 1)).ExecutionID, 1)
 	c := call("S1", low, 2)
 	c.Target, c.Type = "flow", state.TypeWorkflow
-	want("the workflow that it calls", r.execution(r.ok(c).ExecutionID).Result.Link, 1)
-	for _, p := range []*int{nil, &one} {
+	wantPriority("the workflow that it calls", r.execution(r.ok(c).ExecutionID).Result.Link, 1)
+	for _, p := range []*int{nil, &lowPriority} {
 		r.now++
 		name := fmt.Sprint("s", p != nil)
 		r.ok(&PutSchedule{RequestID: ulidAt(r.now), Workspace: w, Name: name, Create: true, Plan: state.Plan{Module: "m", Target: "flow", Cron: "@daily", Priority: p}})
 		r.now++
 		run := r.ok(&RunSchedule{RequestID: ulidAt(r.now), Workspace: w, Name: name}).RunID
-		want("a scheduled run", run+":1:1", map[bool]int{true: 8, false: 1}[p == nil])
+		wantPriority("a scheduled run", run+":1:1", map[bool]int{true: 8, false: 1}[p == nil])
 	}
 }

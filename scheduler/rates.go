@@ -87,20 +87,21 @@ func nextAllowedStart(s *state.Starts, r *state.Rate, now int64) int64 {
 	if s == nil || r == nil {
 		return 0
 	}
-	left := r.Count
+	remaining := r.Count
 	for _, c := range slices.Backward(s.Counts) {
 		if c.At <= now-r.Period {
 			break
 		}
-		if left -= c.N; left <= 0 {
+		if remaining -= c.N; remaining <= 0 {
 			return c.At + r.Period
 		}
 	}
 	return 0
 }
 
-// bucketsPerPeriod keeps the row of a rate limit small regardless of the rate. Starts within one
-// hundredth of the period count as if they had all happened at the time of the last.
+// bucketsPerPeriod keeps the row of a rate limit small regardless of the rate. All starts in a
+// bucket, which spans one hundredth of the period, are counted at the time of the bucket's last
+// start.
 const bucketsPerPeriod = 100
 
 // withStart returns a copy of s with one more start, and without the starts older than the rate's
@@ -109,8 +110,8 @@ func withStart(s *state.Starts, r *state.Rate, now int64) *state.Starts {
 	next := *s
 	next.Counts = slices.DeleteFunc(slices.Clone(s.Counts), func(c state.StartCount) bool { return c.At <= now-r.Period })
 	next.Until = now + r.Period
-	part, last := max(r.Period/bucketsPerPeriod, 1), len(next.Counts)-1
-	if last >= 0 && next.Counts[last].At/part == now/part {
+	bucketWidth, last := max(r.Period/bucketsPerPeriod, 1), len(next.Counts)-1
+	if last >= 0 && next.Counts[last].At/bucketWidth == now/bucketWidth {
 		next.Counts[last] = state.StartCount{At: now, N: next.Counts[last].N + 1}
 	} else {
 		next.Counts = append(next.Counts, state.StartCount{At: now, N: 1})
@@ -130,7 +131,7 @@ func (l *Limits) start(workspace string, names []string) (rows []*state.Starts) 
 
 func (l *Limits) startsOf(workspace, name string) *state.Starts {
 	key := limitKey{workspace, name}
-	if _, known := l.starts[key]; !known {
+	if _, cached := l.starts[key]; !cached {
 		l.starts[key] = l.view.Starts(workspace, name)
 	}
 	return l.starts[key]
@@ -166,8 +167,8 @@ func (l *Limits) waiting(workspace, name string) (n int) {
 		if c.Workspace != workspace || !slices.ContainsFunc(declared, func(d state.DeclaredLimit) bool { return Covers(d.Name, name) }) {
 			continue
 		}
-		for _, behind := range []string{"", name} {
-			for class := range l.view.ClassesBlockedBy(c, behind) {
+		for _, blockedBy := range []string{"", name} {
+			for class := range l.view.ClassesBlockedBy(c, blockedBy) {
 				for e := range l.view.Queue(class) {
 					if n == maxCounted {
 						return n
@@ -186,7 +187,7 @@ func (l *Limits) waiting(workspace, name string) (n int) {
 // the last one will if nothing else delays them.
 func (y *Why) describeStarts(workspace, name string) string {
 	key := limitKey{workspace, name}
-	if text, known := y.started[key]; known {
+	if text, cached := y.started[key]; cached {
 		return text
 	}
 	l := y.limits

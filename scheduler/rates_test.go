@@ -8,7 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-func rated(name string, count int, period int64) state.DeclaredLimit {
+func rateLimit(name string, count int, period int64) state.DeclaredLimit {
 	return state.DeclaredLimit{Name: name, Rate: &state.Rate{Count: count, Period: period}}
 }
 
@@ -63,7 +63,7 @@ func TestRateLimitSlidingWindow(t *testing.T) {
 
 func TestRates(t *testing.T) {
 	t.Parallel()
-	customer := rated("customer:{id}", 1, 60_000)
+	customer := rateLimit("customer:{id}", 1, 60_000)
 	customer.Params = []state.LimitParam{{Index: 0}}
 	for name, c := range map[string]struct {
 		limits    []state.DeclaredLimit
@@ -71,11 +71,11 @@ func TestRates(t *testing.T) {
 		want      []int // immediately
 		later     []int // after a minute
 	}{
-		"per target":          {[]state.DeclaredLimit{rated("api", 2, 60_000)}, []int{1, 2, 3, 4, 5}, []int{0, 1}, []int{0, 1, 2, 3}},
+		"per target":          {[]state.DeclaredLimit{rateLimit("api", 2, 60_000)}, []int{1, 2, 3, 4, 5}, []int{0, 1}, []int{0, 1, 2, 3}},
 		"per argument":        {[]state.DeclaredLimit{customer}, []int{1, 1, 2, 1, 3}, []int{0, 2, 4}, []int{0, 1, 2, 4}},
-		"the lowest":          {[]state.DeclaredLimit{rated("api", 2, 60_000), rated("api", 60, 3_600_000)}, []int{1, 2, 3}, []int{0, 1, 2}, []int{0, 1, 2}},
-		"with a number":       {[]state.DeclaredLimit{rated("api", 2, 60_000), {Name: "api", Max: 1}}, []int{1, 2, 3}, []int{0}, []int{0}},
-		"for a longer period": {[]state.DeclaredLimit{rated("api", 1, 120_000)}, []int{1, 2}, []int{0}, []int{0}},
+		"the lowest":          {[]state.DeclaredLimit{rateLimit("api", 2, 60_000), rateLimit("api", 60, 3_600_000)}, []int{1, 2, 3}, []int{0, 1, 2}, []int{0, 1, 2}},
+		"with a number":       {[]state.DeclaredLimit{rateLimit("api", 2, 60_000), {Name: "api", Max: 1}}, []int{1, 2, 3}, []int{0}, []int{0}},
+		"for a longer period": {[]state.DeclaredLimit{rateLimit("api", 1, 120_000)}, []int{1, 2}, []int{0}, []int{0}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -90,8 +90,8 @@ func TestRates(t *testing.T) {
 				return
 			}
 			r.drain()
-			if r.last.Again <= startedAt {
-				t.Fatalf("the leader's next wakeup is at %d, now is %d", r.last.Again, r.now)
+			if r.last.RecheckAt <= startedAt {
+				t.Fatalf("the leader's next wakeup is at %d, now is %d", r.last.RecheckAt, r.now)
 			}
 			r.now = startedAt + 59_000
 			r.step()
@@ -112,7 +112,7 @@ func TestRates(t *testing.T) {
 func TestSetRate(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.limited(99, rated("api", 1, 3_600_000), state.DeclaredLimit{Name: "api", Max: 4})
+	root := r.limited(99, rateLimit("api", 1, 3_600_000), state.DeclaredLimit{Name: "api", Max: 4})
 	w := r.execution(root).Workspace
 	ids := r.calls(root, 1, 1, 2, 3, 4, 5, 6, 7, 8, 9)
 	for _, c := range []struct {
@@ -140,19 +140,19 @@ func TestSetRate(t *testing.T) {
 func TestOldStartsAreDeleted(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	r.calls(r.limited(9, rated("api", 5, 1000)), 1, 1, 2)
-	left := func() (n int) {
+	r.calls(r.limited(9, rateLimit("api", 5, 1000)), 1, 1, 2)
+	countRows := func() (n int) {
 		for range r.store.View().StartsByExpiry() {
 			n++
 		}
 		return n
 	}
-	if left() != 1 {
-		t.Errorf("%d rows, want one", left())
+	if countRows() != 1 {
+		t.Errorf("%d rows, want one", countRows())
 	}
 	r.now += 1001
 	r.step()
-	if left() != 0 {
-		t.Error(fmt.Sprint(left(), " rows are left after the period"))
+	if countRows() != 0 {
+		t.Error(fmt.Sprint(countRows(), " rows are left after the period"))
 	}
 }

@@ -20,9 +20,9 @@ const (
 	ReadersTasks
 )
 
-// ReadersOf traces the streams that an execution writes, from the results that refer to them to its
-// callers, and from there to the arguments of further calls. A value that cannot be inspected, such
-// as one in a blob, is assumed to refer to them.
+// ReadersOf traces the streams that an execution writes: from the results that refer to them, to
+// the callers that receive those results, and on to the arguments of further calls. A value that
+// cannot be inspected, such as one in a blob, is assumed to refer to the streams.
 func ReadersOf(v *state.View, writer *state.Execution) Readers {
 	h := holders{view: v, writer: writer, results: map[string]bool{}, seen: map[state.ExecutionID]bool{}}
 	for s := range v.StreamsOf(writer.ID().StepID()) {
@@ -50,10 +50,10 @@ type holders struct {
 	view     *state.View
 	writer   *state.Execution
 	names    [][]byte        // stream names
-	results  map[string]bool // executions whose results refer to them
+	results  map[string]bool // executions whose results refer to the streams
 	queue    []*state.Execution
 	seen     map[state.ExecutionID]bool
-	returned bool // to a client
+	returned bool // whether a stream was returned to a client
 }
 
 // follow traces where an execution has passed the streams. It reports whether the execution may
@@ -64,20 +64,20 @@ func (h *holders) follow(e *state.Execution) (reads bool) {
 		h.returned = true // its link target has been removed
 		return false
 	}
-	if own := last.ID() == h.writer.ID(); !own && (last.Result == nil || writesStreams(h.view, last)) {
+	if isWriter := last.ID() == h.writer.ID(); !isWriter && (last.Result == nil || writesStreams(h.view, last)) {
 		return true
 	}
 	steps := []state.StepID{e.ID().StepID()}
 	if last.ID().StepID() != steps[0] {
 		steps = append(steps, last.ID().StepID())
 	}
-	named := last.Result != nil && h.mayRefer(last.Result.Value)
+	referenced := last.Result != nil && h.mayRefer(last.Result.Value)
 	for _, step := range steps {
 		for range h.view.StreamsOf(step) {
-			named = named || step != h.writer.ID().StepID() // an item may be a stream
+			referenced = referenced || step != h.writer.ID().StepID() // an item may be a stream
 		}
 	}
-	if named {
+	if referenced {
 		h.recordReceivers(last)
 	}
 	for _, step := range steps {

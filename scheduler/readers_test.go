@@ -11,8 +11,8 @@ func TestReadersOf(t *testing.T) {
 	t.Parallel()
 	const other = `{"type":"stream","id":"Rother:2_0"}`
 	for name, test := range map[string]struct {
-		then func(r *rig, root, handle string)
-		want Readers
+		action func(r *rig, root, handle string)
+		want   Readers
 	}{
 		"the caller is running":               {func(*rig, string, string) {}, ReadersTasks},
 		"the run has returned something else": {func(r *rig, root, _ string) { r.ok(valueOf("S1", root, other)) }, ReadersNone},
@@ -52,7 +52,7 @@ func TestReadersOf(t *testing.T) {
 			task := r.ok(call("S1", root, 1)).ExecutionID
 			handle := `{"type":"stream","id":"` + r.openStreams("S1", task, 0)[0] + `"}`
 			r.ok(valueOf("S1", task, handle))
-			test.then(r, root, handle)
+			test.action(r, root, handle)
 			if got := ReadersOf(r.store.View(), r.execution(task)); got != test.want {
 				t.Errorf("got %d, want %d", got, test.want)
 			}
@@ -65,7 +65,7 @@ func TestReadersOutsideCalledWorkflow(t *testing.T) {
 	t.Parallel()
 	for result, want := range map[string]Readers{"1": ReadersNone, "": ReadersTasks} {
 		r := newRig(t)
-		root := r.root(r.ok(workflowCall(r.running(), 1)).ExecutionID)
+		root := r.spawnedRoot(r.ok(workflowCall(r.running(), 1)).ExecutionID)
 		r.step()
 		task := r.ok(call("S1", root, 1)).ExecutionID
 		handle := `{"type":"stream","id":"` + r.openStreams("S1", task, 0)[0] + `"}`

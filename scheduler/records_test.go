@@ -67,18 +67,18 @@ func TestMemberIsAway(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	r.ok(&SeeMember{ID: "N1", Name: "a"})
-	away := func() int64 { return r.store.View().Member("N1").AwaySince }
+	awaySince := func() int64 { return r.store.View().Member("N1").AwaySince }
 	r.now++
 	r.ok(&SeeMember{ID: "N1", Name: "a", Away: true})
 	first := r.now
 	r.now++
 	r.ok(&SeeMember{ID: "N1", Name: "a", Away: true})
-	if away() != first {
-		t.Errorf("away since %d, want %d", away(), first)
+	if awaySince() != first {
+		t.Errorf("away since %d, want %d", awaySince(), first)
 	}
 	r.ok(&SeeMember{ID: "N1", Name: "a"})
-	if away() != 0 {
-		t.Errorf("the member is back, but still marked away since %d", away())
+	if awaySince() != 0 {
+		t.Errorf("the member is back, but still marked away since %d", awaySince())
 	}
 }
 
@@ -90,7 +90,7 @@ func TestRetireMember(t *testing.T) {
 	r.ok(&SeeMember{ID: "N1", Name: "a"})
 	r.workspace()
 	r.ok(&OpenSession{Session: "S9", Project: "p", Workspace: "w", Node: "N1", NodeName: "a", Boot: "b", Slots: 1})
-	state9 := func() state.SessionState {
+	sessionState := func() state.SessionState {
 		if s := r.store.View().Session("S9"); s != nil {
 			return s.State
 		}
@@ -98,16 +98,16 @@ func TestRetireMember(t *testing.T) {
 	}
 	r.ok(&RetireMember{ID: "N1"})
 	first := r.now
-	if m := r.store.View().Member("N1"); m.LeavingAt != first || m.Removed || m.Destroyed || state9() != state.SessionOpen {
-		t.Errorf("member is %+v, its session is in state %d", m, state9())
+	if m := r.store.View().Member("N1"); m.LeavingAt != first || m.Removed || m.Destroyed || sessionState() != state.SessionOpen {
+		t.Errorf("member is %+v, its session is in state %d", m, sessionState())
 	}
 	r.now++
 	r.ok(&RetireMember{ID: "N1", Destroyed: true})
-	if m := r.store.View().Member("N1"); m.LeavingAt != first || !m.Destroyed || state9() != state.SessionLost {
-		t.Errorf("member is %+v, its session is in state %d", m, state9())
+	if m := r.store.View().Member("N1"); m.LeavingAt != first || !m.Destroyed || sessionState() != state.SessionLost {
+		t.Errorf("member is %+v, its session is in state %d", m, sessionState())
 	}
 	r.ok(&RemoveMember{ID: "N1"})
-	r.ok(&RetireMember{ID: "N1"}) // the response to the removal was lost
+	r.ok(&RetireMember{ID: "N1"}) // a retry after the response to the removal was lost
 }
 
 // A removal can be undone until the node has left, even while the leader is about to release it.

@@ -6,8 +6,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// recurring makes a recurrent call with a delay, and returns its first execution.
-func (r *rig) recurring(parent string, number, delay int64) string {
+// recurringCall makes a recurrent call with a delay, and returns its first execution.
+func (r *rig) recurringCall(parent string, number, delay int64) string {
 	r.Helper()
 	c := call("S1", parent, number)
 	c.Recurrent, c.Delay = true, delay
@@ -18,7 +18,7 @@ func TestNullIsFollowedByAnotherAttemptAfterTheDelay(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
-	first := r.recurring(root, 1, 50)
+	first := r.recurringCall(root, 1, 50)
 	if e := r.execution(first); e.Due || e.ExecuteAfter != r.now+50 {
 		t.Errorf("the first attempt is not delayed: %+v", e)
 	}
@@ -61,7 +61,7 @@ func TestRecurrenceEndsWhenRunFails(t *testing.T) {
 	} {
 		r := newRig(t)
 		root := r.running()
-		id := r.recurring(root, 1, 0)
+		id := r.recurringCall(root, 1, 0)
 		r.ok(&ReportResult{Session: "S1", Execution: root, Result: c.root})
 		r.ok(valueOf("S1", id, "null"))
 		if got := r.execution(id).Result.Type.String(); got != c.want {
@@ -95,7 +95,7 @@ func TestResultsThatEndRecurrence(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r := newRig(t)
-			id := r.recurring(r.running(), 1, 0)
+			id := r.recurringCall(r.running(), 1, 0)
 			r.ok(&ReportResult{Session: "S1", Execution: id, Result: c.result})
 			if got := r.outcome(id); got != c.want {
 				t.Errorf("the outcome is %s, want %s", got, c.want)
@@ -116,20 +116,20 @@ func TestResultsThatEndRecurrence(t *testing.T) {
 func TestCancellingEndsARecurrence(t *testing.T) {
 	t.Parallel()
 	for _, delay := range []int64{0, 1_000} {
-		for _, named := range []int{0, 1, 2} {
+		for _, cancelIndex := range []int{0, 1, 2} {
 			r := newRig(t)
 			root := r.running()
-			id := r.recurring(root, 1, delay)
+			id := r.recurringCall(root, 1, delay)
 			for range 2 {
 				r.now += delay
 				r.step()
 				r.ok(valueOf("S1", id, "null"))
 				id = next(id, 1)
 			}
-			r.ok(&Cancel{Workspace: r.execution(root).Workspace, Execution: next(id, named-2)})
+			r.ok(&Cancel{Workspace: r.execution(root).Workspace, Execution: next(id, cancelIndex-2)})
 			r.drain()
 			if got := r.outcome(next(id, -2)); got != "cancelled" {
-				t.Errorf("delay %d, cancelled by attempt %d: %s", delay, named+1, got)
+				t.Errorf("delay %d, cancelled by attempt %d: %s", delay, cancelIndex+1, got)
 			}
 			r.ok(valueOf("S1", root, "1"))
 			r.now += 10_000
@@ -146,7 +146,7 @@ func TestRecurrenceRetries(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	c := call("S1", r.running(), 1)
-	c.Recurrent, c.Retries = true, limited(1)
+	c.Recurrent, c.Retries = true, limitedRetries(1)
 	id := r.ok(c).ExecutionID
 	first := id
 	for range 3 {
@@ -167,7 +167,7 @@ func TestRecurrenceRetries(t *testing.T) {
 	}
 }
 
-// A whole run may recur, and so does a manual rerun.
+// A whole run may recur, and so may a manual rerun.
 func TestRecurrentRoot(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)

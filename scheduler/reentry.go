@@ -7,8 +7,8 @@ import (
 )
 
 // reenter repeats a failed call of a durable run as another attempt of its step, if that step has
-// made calls of its own. A new step, or a new run for a child workflow, would repeat those that
-// succeeded. It returns nil if the call needs a new step.
+// made calls of its own. A new step, or a new run for a child workflow, would repeat the nested
+// calls that succeeded. It returns nil if the call needs a new step.
 func (d *decision) reenter(parent *state.Execution, r *SubmitStep, number int, requires state.Tags) (*state.Execution, error) {
 	call := d.LatestAttempt(state.StepID{Run: parent.Run, Number: number})
 	if call == nil || r.Replay.Call == "" || call.Workspace != parent.Workspace || d.isBeingCancelled(call) {
@@ -82,8 +82,8 @@ func (d *decision) hasCalled(e *state.Execution) bool {
 	return false
 }
 
-// compensated reports whether a step made further calls after the last failure that it saw, and all
-// of those succeeded: it has cleaned up and then raised.
+// compensated reports whether a step made further calls after the last failure that it observed,
+// and all of those calls succeeded. That suggests that it cleaned up and then raised.
 func compensated(v *state.View, e *state.Execution) bool {
 	r := replayFor(v, e)
 	r.add(e)

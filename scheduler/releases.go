@@ -30,15 +30,15 @@ func (d *decision) isNewestVersion(workspace string, m ModuleManifest, node stri
 	if len(r.Versions) > 0 {
 		latest = r.Versions[len(r.Versions)-1]
 	}
-	at := slices.IndexFunc(r.Nodes, func(n state.NodeRelease) bool { return n.Node == node })
-	changes := at < 0 || r.Nodes[at].Version != version
-	introduces := version != latest && (node == "" || !slices.Contains(r.Versions, version) || at >= 0 && r.Nodes[at].Version == latest)
+	index := slices.IndexFunc(r.Nodes, func(n state.NodeRelease) bool { return n.Node == node })
+	versionChanged := index < 0 || r.Nodes[index].Version != version
+	introduces := version != latest && (node == "" || !slices.Contains(r.Versions, version) || index >= 0 && r.Nodes[index].Version == latest)
 	if introduces {
 		others := slices.DeleteFunc(slices.Clone(r.Versions), func(v string) bool { return v == version })
 		r.Versions = append(others, version)
 		r.Versions = r.Versions[max(0, len(r.Versions)-maxVersions):]
 	}
-	if node != "" && changes {
+	if node != "" && versionChanged {
 		others := slices.DeleteFunc(slices.Clone(r.Nodes), func(n state.NodeRelease) bool { return n.Node == node })
 		r.Nodes = append(others, state.NodeRelease{Node: node, Version: version})
 		if len(r.Nodes) > maxNodes { // a worker gets a new ID at each start, so evict workers before nodes
@@ -46,7 +46,7 @@ func (d *decision) isNewestVersion(workspace string, m ModuleManifest, node stri
 			r.Nodes = slices.Delete(r.Nodes, max(0, worker), max(0, worker)+1)
 		}
 	}
-	if introduces || node != "" && changes {
+	if introduces || node != "" && versionChanged {
 		d.Put(r)
 	}
 	return introduces || version == latest
@@ -65,8 +65,8 @@ func versionOf(m ModuleManifest) string {
 // declares. If paused is set, new schedules start out paused.
 func (d *decision) declareSchedules(workspace string, m ModuleManifest, paused bool) error {
 	for old := range d.DeclaredSchedules(workspace, m.Module) {
-		has := func(w WorkflowDefinition) bool { return w.Name == old.Plan.Target && w.Schedule != nil }
-		if !old.Removed && !slices.ContainsFunc(m.Workflows, has) {
+		declares := func(w WorkflowDefinition) bool { return w.Name == old.Plan.Target && w.Schedule != nil }
+		if !old.Removed && !slices.ContainsFunc(m.Workflows, declares) {
 			s := *old
 			s.Removed = true
 			d.Put(&s)

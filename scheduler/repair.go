@@ -28,7 +28,7 @@ const (
 // If neither Arguments nor Result is set, the fix is in the code: the caller of the failed step is
 // rerun with the current version and makes the call again.
 type RepairStep struct {
-	// RequestID is a ULID. A duplicate request with the same ID gets the same answer.
+	// RequestID is a ULID. A duplicate request with the same ID gets the same response.
 	RequestID       string
 	Workspace, Step string
 	// Arguments replace some of the step's arguments, for this attempt and all later ones.
@@ -46,11 +46,11 @@ type RepairStep struct {
 
 func (r *RepairStep) manual() bool { return len(r.Arguments) > 0 || r.Result != nil }
 
-// decide answers with the new attempt and the outermost run that continues, or "" if no workflow
+// decide returns the new attempt and the outermost run that continues. The run is "" if no workflow
 // was rerun.
 func (r *RepairStep) decide(d *decision) (Answer, error) {
-	if known, err := d.recordedAnswer(r.RequestID); known != "" || err != nil {
-		execution, run, _ := strings.Cut(known, " ")
+	if recorded, err := d.recordedAnswer(r.RequestID); recorded != "" || err != nil {
+		execution, run, _ := strings.Cut(recorded, " ")
 		return Answer{ExecutionID: execution, RunID: run}, err
 	}
 	chain, err := r.chain(d)
@@ -61,7 +61,7 @@ func (r *RepairStep) decide(d *decision) (Answer, error) {
 		return Answer{}, err
 	}
 	var answer Answer
-	var below *state.Execution
+	var callee *state.Execution
 	for i, old := range chain {
 		step := *d.Step(old.ID().StepID())
 		if step.MemoKey == "" && step.Parent != "" && (r.manual() || i < len(chain)-1) {
@@ -80,14 +80,14 @@ func (r *RepairStep) decide(d *decision) (Answer, error) {
 		case i == 0 && r.Result != nil:
 			e.CacheKey, e.DeferKey, e.Wait = "", "", state.WaitNone // not computed by the code, so other runs must not reuse it
 			d.end(e, &state.Result{Type: state.ResultValue, Value: r.Result}, nil, 0)
-		case below != nil && below.Run != e.Run:
+		case callee != nil && callee.Run != e.Run:
 			e.Wait = state.WaitNone
-			d.end(e, &state.Result{Type: state.ResultSpawned, Link: below.ID().String()}, nil, 0)
+			d.end(e, &state.Result{Type: state.ResultSpawned, Link: callee.ID().String()}, nil, 0)
 		default:
 			d.queue(e, 0)
 		}
 		d.supersede(old, e)
-		if below = e; i == 0 {
+		if callee = e; i == 0 {
 			answer.ExecutionID = e.ID().String()
 		}
 		if e.Step == 1 {
@@ -198,8 +198,8 @@ func (r *RepairStep) repeated(d *decision, chain []*state.Execution) map[string]
 			}
 		}
 		if e.Result == nil && e.Session == "" { // waiting for a retry; it has made no calls itself
-			if before := predecessorOf(&d.View, e); before != nil {
-				e = before
+			if prev := predecessorOf(&d.View, e); prev != nil {
+				e = prev
 			}
 		}
 		for s := range d.Children(e.ID()) {
@@ -281,8 +281,8 @@ func (d *decision) newManualAttempt(s *state.Step, latest *state.Execution) *sta
 	return e
 }
 
-// supersede ends an unfinished attempt. Unlike after a cancellation, its callers keep waiting, now
-// for the next attempt.
+// supersede ends an unfinished attempt. In contrast to a cancellation, its callers keep waiting,
+// and receive the outcome of the next attempt.
 func (d *decision) supersede(old, next *state.Execution) {
 	if old = d.Execution(old.ID()); old.Result != nil {
 		d.cancelStreams(old, "the step was repaired")
@@ -331,8 +331,8 @@ func (d *decision) repairedFor(parent *state.Execution, r *SubmitStep, arguments
 }
 
 // failedRepair returns an execution with the memo key that was repaired for this attempt of its
-// caller and failed before the caller requested it. The caller gets that failure, as it would have
-// if it had been faster. A new call would run the task a second time, with the former arguments.
+// caller and failed before the caller requested it. The caller gets that failure, just as if it had
+// made the request earlier. A new call would run the task a second time, with the former arguments.
 func (d *decision) failedRepair(parent *state.Execution, key string) *state.Execution {
 	if parent.Attempt == 1 {
 		return nil
@@ -352,15 +352,15 @@ func (d *decision) failedRepair(parent *state.Execution, key string) *state.Exec
 	return nil
 }
 
-// repairedSince reports whether a user requested the attempt, or one that it follows from, at or
+// repairedSince reports whether a user requested the attempt, or one of its predecessors, at or
 // after since.
 func (d *decision) repairedSince(e *state.Execution, since int64) bool {
 	for e != nil && e.Attempt > 1 && e.CreatedAt >= since {
-		before := predecessorOf(&d.View, e)
-		if before == nil || e.Repair != nil {
+		prev := predecessorOf(&d.View, e)
+		if prev == nil || e.Repair != nil {
 			return true
 		}
-		e = before
+		e = prev
 	}
 	return false
 }

@@ -7,8 +7,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// repair returns a request to repair an execution's step. The request provides result, unless that
-// is "".
+// repair returns a request to repair an execution's step. If result is not empty, the request
+// provides it as the step's result.
 func (r *rig) repair(execution, result string) *RepairStep {
 	r.now++
 	e := r.execution(execution)
@@ -19,8 +19,8 @@ func (r *rig) repair(execution, result string) *RepairStep {
 	return q
 }
 
-// fails ends executions with an error, innermost first.
-func (r *rig) fails(executions ...string) {
+// failAll ends executions with an error, innermost first.
+func (r *rig) failAll(executions ...string) {
 	for _, e := range executions {
 		r.ok(failed("S1", e, state.ResultError))
 	}
@@ -37,42 +37,42 @@ func TestDurableRunResumesWithProvidedResult(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.durable()
-	good, middle := r.called(root, 1, "1", 0), r.called(root, 2, "2", 0)
-	bad := r.called(middle, 1, "3", 0)
+	good, middle := r.durableCall(root, 1, "1", 0), r.durableCall(root, 2, "2", 0)
+	bad := r.durableCall(middle, 1, "3", 0)
 	r.ok(valueOf("S1", good, "10"))
-	r.fails(bad, middle, root)
+	r.failAll(bad, middle, root)
 	q := r.repair(bad, "30")
 	q.Note = "by phone"
 	token := r.ok(&CreateToken{Hash: strings.Repeat("a", 64), Role: RoleSubmit, Workspaces: []string{AllWorkspaces}}).TokenID
-	r.refused(CodeForbidden, &Asked{Principal{Token: token}, q})
+	r.refused(CodeForbidden, &Authenticated{Principal{Token: token}, q})
 	token = r.ok(&CreateToken{Hash: strings.Repeat("b", 64), Role: RoleOperate, Workspaces: []string{AllWorkspaces}}).TokenID
-	answer := r.ok(&Asked{Principal{Token: token}, q})
-	if e := r.execution(answer.ExecutionID); answer.RunID != e.Run || e.CreatedBy != token || !e.Repair.ResultProvided || e.Repair.Note != "by phone" || e.Session != "" {
-		t.Errorf("%+v: %+v", answer, e)
+	resp := r.ok(&Authenticated{Principal{Token: token}, q})
+	if e := r.execution(resp.ExecutionID); resp.RunID != e.Run || e.CreatedBy != token || !e.Repair.ResultProvided || e.Repair.Note != "by phone" || e.Session != "" {
+		t.Errorf("%+v: %+v", resp, e)
 	}
-	if again := r.ok(q); again != answer {
+	if again := r.ok(q); again != resp {
 		t.Errorf("a duplicate request returned %+v", again)
 	}
 	root, middle = next(root, 1), next(middle, 1)
-	if got := r.called(root, 1, "1", 0) + " " + r.called(root, 2, "2", 0); got != good+" "+middle {
-		t.Errorf("the workflow found %s", got)
+	if got := r.durableCall(root, 1, "1", 0) + " " + r.durableCall(root, 2, "2", 0); got != good+" "+middle {
+		t.Errorf("the workflow's calls resolved to %s", got)
 	}
-	r.wantValue(r.called(middle, 1, "3", 0), "30")
+	r.wantValue(r.durableCall(middle, 1, "3", 0), "30")
 }
 
-func TestOrdinaryRunFindsRepairedStepOnce(t *testing.T) {
+func TestNonDurableRunReusesRepairedStepOnce(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
-	good, bad := r.called(root, 1, "1", 0), r.called(root, 2, "2", 0)
+	good, bad := r.durableCall(root, 1, "1", 0), r.durableCall(root, 2, "2", 0)
 	r.ok(valueOf("S1", good, "10"))
-	r.fails(bad, root)
+	r.failAll(bad, root)
 	q := r.repair(bad, "")
 	q.Arguments = []state.Argument{{Index: 0, Value: state.Value{Data: []byte("7")}}}
 	r.refused(CodeWouldRepeat, q)
 	q.Repeat, q.Check = true, true
 	if r.ok(q); r.store.View().LatestAttempt(r.execution(bad).ID().StepID()).Attempt != 1 {
-		t.Fatal("a check changed the state")
+		t.Fatal("a dry run changed the state")
 	}
 	q.Check = false
 	e := r.execution(r.ok(q).ExecutionID)
@@ -80,10 +80,10 @@ func TestOrdinaryRunFindsRepairedStepOnce(t *testing.T) {
 		t.Errorf("%+v of %+v", e, s)
 	}
 	root = next(root, 1)
-	if got := r.called(root, 1, "1", 0); got == good {
-		t.Error("a step that is not memoized was found")
+	if got := r.durableCall(root, 1, "1", 0); got == good {
+		t.Error("a step that is not memoized was reused")
 	}
-	if first, second := r.called(root, 2, "2", 0), r.called(root, 3, "2", 0); first != e.ID().String() || second == first {
+	if first, second := r.durableCall(root, 2, "2", 0), r.durableCall(root, 3, "2", 0); first != e.ID().String() || second == first {
 		t.Errorf("two equal calls returned %s and %s", first, second)
 	}
 }
@@ -92,12 +92,12 @@ func TestWaitingCallerGetsRepairedOutcome(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
-	stuck := r.called(root, 1, "1", 0)
-	nested := r.called(stuck, 1, "2", 0)
-	if answer := r.ok(r.repair(stuck, "5")); answer.RunID != "" {
-		t.Errorf("the workflow was rerun: %+v", answer)
+	stuck := r.durableCall(root, 1, "1", 0)
+	nested := r.durableCall(stuck, 1, "2", 0)
+	if resp := r.ok(r.repair(stuck, "5")); resp.RunID != "" {
+		t.Errorf("the workflow was rerun: %+v", resp)
 	}
-	r.ok(valueOf("S1", stuck, "6")) // its process was too late
+	r.ok(valueOf("S1", stuck, "6")) // its process reports too late
 	r.drain()
 	if r.wantValue(stuck, "5"); r.execution(root).Result != nil || r.execution(nested).Result.Type != state.ResultCancelled {
 		t.Errorf("the workflow has %+v, and the step's call has %+v", r.execution(root).Result, r.execution(nested).Result)
@@ -112,11 +112,11 @@ func TestRepairResumesCallingRun(t *testing.T) {
 	c.Target, c.Type = "flow", state.TypeWorkflow
 	calling := r.ok(c).ExecutionID
 	inner := r.execution(calling).Result.Link
-	bad := r.called(inner, 1, "1", 0)
+	bad := r.durableCall(inner, 1, "1", 0)
 	r.refused(CodeBadRequest, r.repair(calling, "1"))
-	r.fails(bad, inner, outer)
-	if answer := r.ok(r.repair(bad, "")); answer.ExecutionID != next(inner, 1) || answer.RunID != state.RunOf(outer) {
-		t.Fatalf("%+v", answer)
+	r.failAll(bad, inner, outer)
+	if resp := r.ok(r.repair(bad, "")); resp.ExecutionID != next(inner, 1) || resp.RunID != state.RunOf(outer) {
+		t.Fatalf("%+v", resp)
 	}
 	c.Parent = next(outer, 1)
 	calling = r.ok(c).ExecutionID
@@ -131,14 +131,14 @@ func TestStepOnlyRepairIsNotCached(t *testing.T) {
 	c := call("S1", root, 1)
 	c.Cache = &state.Cache{All: true}
 	bad := r.ok(c).ExecutionID
-	r.fails(bad, root)
+	r.failAll(bad, root)
 	q := r.repair(bad, "")
 	q.Arguments = []state.Argument{{Index: 1}}
 	r.refused(CodeBadRequest, q)
 	q = r.repair(bad, "1")
 	q.Alone = true
-	if answer := r.ok(q); answer.RunID != "" {
-		t.Errorf("the workflow was rerun: %+v", answer)
+	if resp := r.ok(q); resp.RunID != "" {
+		t.Errorf("the workflow was rerun: %+v", resp)
 	}
 	r.now++
 	c.Parent = r.ok(submitRun(q.Workspace, r.now)).ExecutionID
@@ -153,28 +153,28 @@ func TestCallerSeesRepairThatAlreadyFailed(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t)
 			root := start(r)
-			middle := r.called(root, 1, "1", 0)
-			bad := r.called(middle, 1, "2", 0)
-			r.fails(bad, middle, root)
-			for _, index := range []int{1, 0} { // one too many, which the next repair drops
+			middle := r.durableCall(root, 1, "1", 0)
+			bad := r.durableCall(middle, 1, "2", 0)
+			r.failAll(bad, middle, root)
+			for _, index := range []int{1, 0} { // the first repair adds an extra argument, which the second one drops
 				q := r.repair(bad, "")
 				q.Arguments = []state.Argument{{Index: index, Value: state.Value{Data: []byte("7")}}}
 				bad, middle, root = r.ok(q).ExecutionID, next(middle, 1), next(root, 1)
 				if s := r.store.View().Step(r.execution(bad).ID().StepID()); len(s.Arguments) != index+1 {
 					t.Errorf("the step has %d arguments", len(s.Arguments))
 				}
-				r.fails(bad)
-				if got := r.called(middle, 1, "2", 0); got != bad {
+				r.failAll(bad)
+				if got := r.durableCall(middle, 1, "2", 0); got != bad {
 					t.Fatalf("the task got %s, want %s", got, bad)
 				}
-				r.fails(middle)
-				if got := r.called(root, 1, "1", 0); got != middle {
+				r.failAll(middle)
+				if got := r.durableCall(root, 1, "1", 0); got != middle {
 					t.Fatalf("the workflow got %s, want %s", got, middle)
 				}
-				r.fails(root)
+				r.failAll(root)
 			}
 			e := r.execution(r.ok(r.repair(bad, "")).ExecutionID) // the code was fixed
-			if got := r.execution(r.called(e.ID().String(), 1, "2", 0)); got.Attempt != 1 || got.Result != nil || e.Repair == nil {
+			if got := r.execution(r.durableCall(e.ID().String(), 1, "2", 0)); got.Attempt != 1 || got.Result != nil || e.Repair == nil {
 				t.Errorf("%+v got %+v", e, got)
 			}
 		})

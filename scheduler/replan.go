@@ -37,7 +37,7 @@ func (f *firing) replan() error {
 		if at > after && table.Local(at) == f.Local {
 			due = at
 		}
-	case table.Next(due-1) != due: // no longer a due time; a later one follows once it is skipped
+	case table.Next(due-1) != due: // no longer a due time; once it is skipped, the schedule advances to a later one
 		if at := table.Next(after); at != 0 && at < due && !slices.ContainsFunc(f.Past, func(o state.Outcome) bool { return o.At >= at }) {
 			due = at
 		}

@@ -9,7 +9,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// CodeNewCall refuses a call with OnlyRecorded that no earlier attempt has made.
+// CodeNewCall is the error code for a call with OnlyRecorded that no earlier attempt has made.
 const CodeNewCall = "new_call"
 
 // Replay is the information that an agent attaches to a call of a durable run, from the caller's
@@ -17,21 +17,21 @@ const CodeNewCall = "new_call"
 type Replay struct {
 	// Call is the state.Observation.Call of the call.
 	Call string `codec:"c,omitempty"`
-	// Answer is the execution that the history has for the call, "" if it has none.
+	// Answer is the execution that the history records for the call, or "" if there is none.
 	Answer string `codec:"a,omitempty"`
 	// OnlyRecorded refuses the call with CodeNewCall if it would be new.
 	OnlyRecorded bool `codec:"o,omitempty"`
 }
 
-// markReplay marks next as an attempt that sees what e has seen, failures included.
+// markReplay marks next as an attempt that replays what e observed, including failures.
 func markReplay(e, next *state.Execution) {
 	next.ReplaysFrom = cmp.Or(e.ReplaysFrom, e.Attempt)
 }
 
-// replayed returns the execution that answers a call although a memo would not: the one that the
-// history names, or an earlier equal call of the caller (own) that failed. It returns nil if there
-// is none.
-func (d *decision) replayed(parent *state.Execution, r *SubmitStep, key string, own bool, requires state.Tags) *state.Execution {
+// findReplayed returns the execution that a call resolves to even though memoization would not
+// reuse it: either the execution recorded in the history or, if ownCall is set, an earlier equal
+// call by the same caller that failed. It returns nil if there is none.
+func (d *decision) findReplayed(parent *state.Execution, r *SubmitStep, key string, ownCall bool, requires state.Tags) *state.Execution {
 	if id, ok := state.ParseExecutionID(r.Replay.Answer); ok && id.Run == parent.Run {
 		// A call with same_node=True is made again on another node, because its files remain on the
 		// old one.
@@ -39,14 +39,14 @@ func (d *decision) replayed(parent *state.Execution, r *SubmitStep, key string, 
 			return d.Execution(id)
 		}
 	}
-	if !own || parent.ReplaysFrom == 0 {
+	if !ownCall || parent.ReplaysFrom == 0 {
 		return nil
 	}
 	for e := range d.calledWith(parent, key) {
 		if outcome := Outcome(&d.View, e.ID()); outcome == nil || outcome.Type == state.ResultValue {
 			continue
 		}
-		if first := firstAttempt(&d.View, e); d.answeredSince(first, parent) && !wasRerun(&d.View, first.ID().String(), d.now) {
+		if first := firstAttempt(&d.View, e); d.usedByReplayedAttempt(first, parent) && !wasRerun(&d.View, first.ID().String(), d.now) {
 			return first
 		}
 	}
@@ -69,8 +69,9 @@ func (d *decision) calledWith(parent *state.Execution, key string) iter.Seq[*sta
 	}
 }
 
-// answeredSince reports whether e answered a call of one of the attempts that parent replays.
-func (d *decision) answeredSince(e, parent *state.Execution) bool {
+// usedByReplayedAttempt reports whether e was returned for a call made by one of the attempts that
+// parent replays.
+func (d *decision) usedByReplayedAttempt(e, parent *state.Execution) bool {
 	replayed := func(execution string) bool {
 		id, _ := state.ParseExecutionID(execution)
 		return id.StepID() == parent.ID().StepID() && id.Attempt >= parent.ReplaysFrom
@@ -86,9 +87,9 @@ func (d *decision) answeredSince(e, parent *state.Execution) bool {
 	return false
 }
 
-// replaced returns the number of an earlier step for the same call, which is about to be made
+// replacedStep returns the number of an earlier step for the same call, which is about to be made
 // again, or 0 if the call is new.
-func (d *decision) replaced(parent *state.Execution, key string) (step int) {
+func (d *decision) replacedStep(parent *state.Execution, key string) (step int) {
 	if parent.Attempt > 1 && key != "" {
 		for e := range d.calledWith(parent, key) {
 			step = max(step, e.Step)
@@ -97,14 +98,15 @@ func (d *decision) replaced(parent *state.Execution, key string) (step int) {
 	return step
 }
 
-// callBatches is the base of the batch numbers that recordCall writes. Agents count from 1.
-const callBatches = 1 << 40
+// callBatchBase is the base of the batch numbers that recordCall writes. Agents number their
+// batches from 1.
+const callBatchBase = 1 << 40
 
 // recordCall adds a call with a memo option to the history, in the entry that makes the call. Its
 // memo key alone would not lead a replay to the same step.
 func (d *decision) recordCall(parent *state.Execution, r *SubmitStep, answer Answer) Answer {
 	if r.Memo != nil && r.Replay.Call != "" && r.Replay.Answer != answer.ExecutionID && d.allow(historyFormat) == nil {
-		d.Put(&state.Observations{Run: parent.Run, Step: parent.Step, Attempt: parent.Attempt, Number: callBatches + r.Number,
+		d.Put(&state.Observations{Run: parent.Run, Step: parent.Step, Attempt: parent.Attempt, Number: callBatchBase + r.Number,
 			List: []state.Observation{{Kind: state.ObservedCall, Key: answer.ExecutionID, Call: r.Replay.Call, Request: r.Number}}})
 	}
 	return answer
@@ -144,14 +146,14 @@ func (d *decision) record(e *state.Execution, o *Observed) {
 	}
 }
 
-// ReadCalls asks for a recorded call that an attempt has not made. It changes nothing.
+// ReadCalls requests a recorded call that an attempt has not made. It changes nothing.
 type ReadCalls struct {
 	Session, Execution string
 	// Step is the number of the recorded call.
 	Step int
 }
 
-// Calls answers ReadCalls.
+// Calls is the response to ReadCalls.
 type Calls struct {
 	Before Call `codec:"b"`
 	// Instead is the first new call of a later attempt, of the same target if possible, or nil.

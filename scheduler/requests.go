@@ -21,9 +21,9 @@ type Request interface {
 
 // kinds lists all request types.
 var kinds = []struct {
-	kind  Kind
-	name  string
-	empty func() Request
+	kind       Kind
+	name       string
+	newRequest func() Request
 }{
 	{1, "submit_run", func() Request { return &SubmitRun{} }},                  // runs.go
 	{2, "submit_step", func() Request { return &SubmitStep{} }},                // steps.go
@@ -116,7 +116,7 @@ var kinds = []struct {
 func Name(r Request) string {
 	r = unwrapRequest(r)
 	for _, k := range kinds {
-		if sameType(k.empty(), r) {
+		if sameType(k.newRequest(), r) {
 			return k.name
 		}
 	}
@@ -131,7 +131,7 @@ func Lazy(r Request) bool {
 	case *RegisterGroup, *AddDependency, *ExtendLease, *EndLease:
 		return true
 	case *SaveCheckpoints:
-		return len(r.Writes) > 0 || r.Observed != nil // an empty request asks whether earlier ones are stored
+		return len(r.Writes) > 0 || r.Observed != nil // an empty request checks whether earlier ones are stored
 	}
 	return false
 }
@@ -178,7 +178,7 @@ type Answer struct {
 	Replaces int `codec:"rp,omitempty"`
 	// New reports that no earlier attempt of the caller has made the call, in a durable run.
 	New bool `codec:"nw,omitempty"`
-	// Calls is the answer to ReadCalls.
+	// Calls is the response to ReadCalls.
 	Calls *Calls `codec:"cl,omitempty"`
 }
 
@@ -228,8 +228,8 @@ const (
 	// CodeDeployedMeanwhile means that the current version of a deployment is not the one that the
 	// deployer has seen.
 	CodeDeployedMeanwhile = "deployed_meanwhile"
-	// CodeOverloaded and CodeUnavailable mean that the leader cannot answer now. The request may be
-	// retried.
+	// CodeOverloaded and CodeUnavailable mean that the leader cannot handle the request now. The
+	// request may be retried.
 	CodeOverloaded  = "overloaded"
 	CodeUnavailable = "unavailable"
 	// CodeModuleServed means that the module is served by another deployment, or directly by a
@@ -266,11 +266,11 @@ var wireEncoders = state.NewEncoders(wire)
 // EncodeRequest encodes a request for another node.
 func EncodeRequest(r Request) ([]byte, error) {
 	var by *Principal
-	if a, ok := r.(*Asked); ok {
+	if a, ok := r.(*Authenticated); ok {
 		by, r = &a.By, a.Request
 	}
 	for _, k := range kinds {
-		if !sameType(k.empty(), r) {
+		if !sameType(k.newRequest(), r) {
 			continue
 		}
 		e := envelope{Kind: k.kind, By: by}
@@ -300,12 +300,12 @@ func DecodeRequest(data []byte) (Request, error) {
 		if k.kind != e.Kind {
 			continue
 		}
-		r := k.empty()
+		r := k.newRequest()
 		if err := codec.NewDecoderBytes(e.Body, wire).Decode(r); err != nil {
 			return nil, fmt.Errorf("decode request %s: %w", k.name, err)
 		}
 		if e.By != nil {
-			r = &Asked{*e.By, r}
+			r = &Authenticated{*e.By, r}
 		}
 		return r, nil
 	}

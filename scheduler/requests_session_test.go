@@ -5,12 +5,12 @@ import (
 	"testing"
 )
 
-// Agents make every request that has a session, except the one that opens it, which a relay never
+// Every request that has a session comes from an agent, except OpenSession, which a relay never
 // forwards as a request.
 func TestSessionOf(t *testing.T) {
 	t.Parallel()
 	for _, k := range kinds {
-		r := k.empty()
+		r := k.newRequest()
 		field := reflect.ValueOf(r).Elem().FieldByName("Session")
 		if field.IsValid() {
 			field.SetString("S1")

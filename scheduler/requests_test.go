@@ -151,7 +151,7 @@ func TestEveryRequestKindRoundTrips(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if diff := cmp.Diff(r, decoded, encoded); diff != "" {
+		if diff := cmp.Diff(r, decoded, encodedRows); diff != "" {
 			t.Errorf("%s: %s", Name(r), diff)
 		}
 		seen[Name(r)] = true
@@ -197,7 +197,7 @@ func TestGoldenRequests(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if diff := cmp.Diff(samples()[i], r, encoded); diff != "" {
+		if diff := cmp.Diff(samples()[i], r, encodedRows); diff != "" {
 			t.Error(diff)
 		}
 	}
@@ -213,7 +213,7 @@ func TestDecodeRequestRefusesUnknownInput(t *testing.T) {
 			t.Errorf("%s: decoded as %+v", name, r)
 		}
 	}
-	if _, err := EncodeRequest(&broken{}); err == nil {
+	if _, err := EncodeRequest(&brokenRequest{}); err == nil {
 		t.Error("a request outside the table was encoded")
 	}
 }
@@ -239,7 +239,7 @@ func FuzzDecodeRequest(f *testing.F) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if diff := cmp.Diff(r, decoded, encoded); diff != "" {
+		if diff := cmp.Diff(r, decoded, encodedRows); diff != "" {
 			t.Error(diff)
 		}
 		// Any request is either decided or refused; none may trigger a bug.

@@ -8,8 +8,8 @@ import (
 
 // RerunStep creates a new attempt of a step, regardless of the outcome of earlier ones. It may run
 // in the workspace of the step's caller (of the run, for a root step) or in one that inherits from
-// it. Unfinished attempts in the same workspace are cancelled first, with their descendants. Handles
-// held by callers keep their existing outcome.
+// it. Unfinished attempts in the same workspace are cancelled first, with their descendants.
+// Handles held by callers keep their existing outcome.
 type RerunStep struct {
 	// RequestID is a ULID. A duplicate request with the same ID returns the same attempt.
 	RequestID       string
@@ -26,8 +26,8 @@ func (r *RerunStep) decide(d *decision) (Answer, error) {
 	if !ok {
 		return Answer{}, &Error{Code: CodeBadRequest, Message: strconv.Quote(r.Step) + " is not a valid step ID", Details: map[string]string{"stepId": "invalid"}}
 	}
-	if known, err := d.recordedAnswer(r.RequestID); known != "" || err != nil {
-		return Answer{RunID: id.Run, StepID: r.Step, ExecutionID: known}, err
+	if recorded, err := d.recordedAnswer(r.RequestID); recorded != "" || err != nil {
+		return Answer{RunID: id.Run, StepID: r.Step, ExecutionID: recorded}, err
 	}
 	if err := d.requireUnpacked(r.Workspace, id.Run); err != nil {
 		return Answer{}, err
@@ -36,14 +36,14 @@ func (r *RerunStep) decide(d *decision) (Answer, error) {
 	if run == nil || step == nil || latest == nil {
 		return Answer{}, refuse(CodeNotFound, "step %s does not exist in this workspace", r.Step)
 	}
-	home, parent := run.Workspace, parentOf(&d.View, id)
+	baseWorkspace, parent := run.Workspace, parentOf(&d.View, id)
 	if parent != nil {
-		home = parent.Workspace
+		baseWorkspace = parent.Workspace
 	}
-	if w := d.Workspace(r.Workspace); w == nil || !w.Live() || !d.Inherits(w.ID, home) {
+	if w := d.Workspace(r.Workspace); w == nil || !w.Live() || !d.Inherits(w.ID, baseWorkspace) {
 		return Answer{}, refuse(CodeNotFound, "step %s does not exist in this workspace", r.Step)
 	}
-	if parent != nil && home == r.Workspace && d.isBeingCancelled(parent) {
+	if parent != nil && baseWorkspace == r.Workspace && d.isBeingCancelled(parent) {
 		// Whether the sweep would cancel the new attempt depends on how far it has progressed.
 		return Answer{}, refuse(CodeCancelled, "step %s is being cancelled through an ancestor: rerun it once the cancellation has finished", r.Step)
 	}
@@ -64,8 +64,8 @@ func (r *RerunStep) decide(d *decision) (Answer, error) {
 	} else if err := d.reactivateCode(e); err != nil {
 		return Answer{}, err
 	}
-	for before := range earlierAttempts(&d.View, e) { // with its current result
-		e.Failures = failuresAfter(before)
+	for earlier := range earlierAttempts(&d.View, e) { // with its current result
+		e.Failures = failuresAfter(earlier)
 		break
 	}
 	d.queue(e, 0) // a rerun starts immediately

@@ -6,10 +6,10 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// An execution that needs several things at once would starve if others took each as soon as it was
-// free. When it is next in line but cannot start, what it needs is therefore kept from the
-// executions that rank behind it. A reservation is not stored: each batch derives it again
-// (RULES.md 13).
+// An execution that needs several limits or resources at once would starve if other executions took
+// each one as soon as it was free. So when it is next in line but cannot start, the capacity that
+// it needs is withheld from the executions that rank behind it. Reservations are not stored: each
+// batch recomputes them (RULES.md 13).
 
 // These durations are in milliseconds.
 const (
@@ -41,7 +41,8 @@ func (r *capacity) planReservation(limits *Limits, e *state.Execution, usable fu
 		return nil
 	}
 	for _, name := range names {
-		// A token that is taken earlier than this is available again in time.
+		// If the execution is ready more than a period from now, a token taken now is replenished
+		// in time.
 		if rate := limits.Bound(e.Workspace, name).Rate; rate != nil && ready-r.now < rate.Period {
 			plan.tokens = append(plan.tokens, name)
 		}
@@ -65,38 +66,38 @@ func (r *capacity) mayNotRelease(h *state.Hold) bool {
 
 // willHavePermit reports whether a concurrency limit will have room if nothing else starts.
 func (r *capacity) willHavePermit(limits *Limits, workspace, name string) bool {
-	left := limits.Bound(workspace, name).Most
-	if limits.running[limitKey{workspace, name}] < left {
+	remaining := limits.Bound(workspace, name).Most
+	if limits.running[limitKey{workspace, name}] < remaining {
 		return true
 	}
 	for h := range r.view.Holds() {
 		if h.Workspace == workspace && slices.Contains(h.Limits(), name) && r.mayNotRelease(h) {
-			left--
+			remaining--
 		}
 	}
-	return left > 0
+	return remaining > 0
 }
 
-// closestSession returns the usable session that lacks the smallest part of the resources that e
-// needs, among those that will have them if nothing else starts. A reserved session only gets
-// closer, so the choice is stable.
+// closestSession returns the usable session with the smallest relative shortfall of the resources
+// that e needs, among the sessions that will have them if nothing else starts. The shortfall of a
+// reserved session only shrinks, so the choice is stable.
 func (r *capacity) closestSession(e *state.Execution, usable func(*state.Session) bool) (closest *state.Session) {
-	var least float64
+	var minShortfall float64
 	for _, s := range eligibleSessions(r.view, e) {
-		needs, kept, lacks := needsOf(s)[e.Class().Untagged()], Allocations{}, 0.0
+		needs, retained, shortfall := needsOf(s)[e.Class().Untagged()], Allocations{}, 0.0
 		for name, n := range needs {
-			lacks = max(lacks, float64(r.Used(s.ID, name)+n-s.Resources[name])/float64(max(n, 1)))
+			shortfall = max(shortfall, float64(r.Used(s.ID, name)+n-s.Resources[name])/float64(max(n, 1)))
 		}
-		if closest != nil && lacks >= least || !usable(s) {
+		if closest != nil && shortfall >= minShortfall || !usable(s) {
 			continue
 		}
 		for _, h := range r.holds(s.ID) {
 			if len(h.Uses) > 0 && r.mayNotRelease(h) {
-				kept.take(h)
+				retained.take(h)
 			}
 		}
-		if _, ok := kept.findGrant(s, needs); ok {
-			closest, least = s, lacks
+		if _, ok := retained.findGrant(s, needs); ok {
+			closest, minShortfall = s, shortfall
 		}
 	}
 	return closest
@@ -151,8 +152,8 @@ func (l *Limits) needsSeveral(c state.Class) bool {
 	return len(l.targets[c.Untagged()])+len(l.resources[c.Untagged()]) > 1
 }
 
-// reserve keeps what the head of a lane needs from the lanes that rank behind it. It reports whether
-// it made a reservation.
+// reserve withholds the capacity that the head of a lane needs from the lanes that rank behind it.
+// It reports whether it made a reservation.
 func (p *placer) reserve(l *lane) bool {
 	e := l.head
 	if !p.limits.mayReserve(e) || !p.earlierAttemptsGone(e) {
@@ -161,9 +162,9 @@ func (p *placer) reserve(l *lane) bool {
 	if p.capacity == nil {
 		p.capacity = newCapacity(p.view, p.now)
 	}
-	fit := p.filterByVisibility(l.class.fit, e)
+	eligible := p.filterByVisibility(l.class.eligible, e)
 	plan := p.capacity.planReservation(p.limits, e, func(s *state.Session) bool {
-		return slices.ContainsFunc(fit, func(c *candidate) bool { return c.session.ID == s.ID && p.willHaveSlot(c, e) })
+		return slices.ContainsFunc(eligible, func(c *candidate) bool { return c.session.ID == s.ID && p.willHaveSlot(c, e) })
 	})
 	if plan != nil {
 		p.limits.reserved.add(plan)

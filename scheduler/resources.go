@@ -19,26 +19,26 @@ type Allocations map[string]*inUse // by session
 
 // inUse is the resources held by the executions of a session.
 type inUse struct {
-	amounts state.Amounts
-	gpus    map[int]int64 // in thousandths, by GPU index
-	expects int64         // bytes of memory
-	holds   []*state.Hold
+	amounts        state.Amounts
+	gpus           map[int]int64 // in thousandths, by GPU index
+	expectedMemory int64         // bytes of memory
+	holds          []*state.Hold
 }
 
 // grant is the resources that an execution is allocated on its node.
 type grant struct {
-	uses    state.Amounts
-	gpus    []int
-	expects int64 // bytes of memory
+	uses           state.Amounts
+	gpus           []int
+	expectedMemory int64 // bytes of memory
 }
 
 // hold returns the row that records the grant and the named limits for an execution, or nil if it
 // holds nothing.
 func (g grant) hold(e *state.Execution, session string, names []string) *state.Hold {
-	if len(names)+len(g.uses) == 0 && g.expects == 0 {
+	if len(names)+len(g.uses) == 0 && g.expectedMemory == 0 {
 		return nil
 	}
-	return &state.Hold{Workspace: e.Workspace, Execution: e.ID().String(), Session: session, Names: strings.Join(names, "\n"), Uses: g.uses, GPUs: g.gpus, ExpectedMemory: g.expects}
+	return &state.Hold{Workspace: e.Workspace, Execution: e.ID().String(), Session: session, Names: strings.Join(names, "\n"), Uses: g.uses, GPUs: g.gpus, ExpectedMemory: g.expectedMemory}
 }
 
 // NewAllocations returns the resources that are in use in v.
@@ -65,14 +65,14 @@ func (s Allocations) take(h *state.Hold) {
 	for _, gpu := range h.GPUs {
 		used.gpus[gpu] += min(h.Uses[state.ResourceGPU], state.One)
 	}
-	used.expects, used.holds = used.expects+h.ExpectedMemory, append(used.holds, h)
+	used.expectedMemory, used.holds = used.expectedMemory+h.ExpectedMemory, append(used.holds, h)
 }
 
 // Expected returns the number of bytes of memory that the executions of a session are expected to
 // use, beyond what their targets declare.
 func (s Allocations) Expected(session string) int64 {
 	if used := s[session]; used != nil {
-		return used.expects
+		return used.expectedMemory
 	}
 	return 0
 }
@@ -121,10 +121,10 @@ func (s Allocations) gpus(session *state.Session, n int64) (picked []int) {
 	if held := s[session.ID]; held != nil {
 		used = held.gpus
 	}
-	all := int(session.Resources[state.ResourceGPU] / state.One)
+	total := int(session.Resources[state.ResourceGPU] / state.One)
 	if n < state.One {
 		best := -1
-		for gpu := range all {
+		for gpu := range total {
 			if used[gpu]+n <= state.One && (best < 0 || used[gpu] > used[best]) {
 				best = gpu
 			}
@@ -134,7 +134,7 @@ func (s Allocations) gpus(session *state.Session, n int64) (picked []int) {
 		}
 		return []int{best}
 	}
-	for gpu := 0; gpu < all && int64(len(picked))*state.One < n; gpu++ {
+	for gpu := 0; gpu < total && int64(len(picked))*state.One < n; gpu++ {
 		if used[gpu] == 0 {
 			picked = append(picked, gpu)
 		}
@@ -172,9 +172,9 @@ func missingResources(s *state.Session, c state.Class) (names []string) {
 	return names
 }
 
-// tooSmall returns a message that none of the sessions has enough resources for a class, or "" if
-// one has. what names the target.
-func tooSmall(sessions []*state.Session, c state.Class, what string) string {
+// tooSmall returns a message saying that none of the sessions has enough resources for a class, or
+// "" if one does. target names the class's target.
+func tooSmall(sessions []*state.Session, c state.Class, target string) string {
 	needed, unknown := "", []string{}
 	var parts []string
 	for _, s := range sessions {
@@ -189,20 +189,20 @@ func tooSmall(sessions []*state.Session, c state.Class, what string) string {
 		parts = append(parts, s.NodeName+" has "+cmp.Or(formatAmounts(s.Resources, names), "none"))
 	}
 	const maxListed = 3
-	if more := len(parts) - maxListed; more > 0 {
-		parts = append(parts[:maxListed], fmt.Sprintf("%d more have too little", more))
+	if excess := len(parts) - maxListed; excess > 0 {
+		parts = append(parts[:maxListed], fmt.Sprintf("%d more have too little", excess))
 	}
-	text := fmt.Sprintf("no node that serves %s has %s, which it needs: %s", what, needed, strings.Join(parts, ", "))
+	text := fmt.Sprintf("no node that serves %s has %s, which it needs: %s", target, needed, strings.Join(parts, ", "))
 	if len(unknown) > 0 { // the name may be misspelled
-		all := map[string]bool{}
+		available := map[string]bool{}
 		for _, s := range sessions {
 			for name, n := range s.Resources {
-				all[name] = all[name] || n > 0
+				available[name] = available[name] || n > 0
 			}
 		}
-		maps.DeleteFunc(all, func(_ string, some bool) bool { return !some })
-		if len(all) > 0 {
-			text += "; available: " + strings.Join(slices.Sorted(maps.Keys(all)), ", ")
+		maps.DeleteFunc(available, func(_ string, present bool) bool { return !present })
+		if len(available) > 0 {
+			text += "; available: " + strings.Join(slices.Sorted(maps.Keys(available)), ", ")
 		}
 	}
 	return text

@@ -7,8 +7,9 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// offering opens a session that offers resources and whose task needs the amounts in needs.
-func (r *rig) offering(session string, resources, needs state.Amounts) {
+// openWithResources opens a session that offers resources and whose task needs the amounts in
+// needs.
+func (r *rig) openWithResources(session string, resources, needs state.Amounts) {
 	r.Helper()
 	w := r.workspace()
 	r.ok(&OpenSession{Session: session, Project: "p", Workspace: "w", Node: "node-" + session, NodeName: session, Boot: "1", Slots: 99, Resources: resources,
@@ -50,7 +51,7 @@ func TestResources(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r := newRig(t)
-			r.offering("S1", amounts(t, c.offers...), c.needs)
+			r.openWithResources("S1", amounts(t, c.offers...), c.needs)
 			root := r.ok(submitRun(r.workspace(), r.now)).ExecutionID
 			var got [][]int
 			ids := r.calls(root, 1, 1, 2, 3, 4, 5)
@@ -78,7 +79,7 @@ func TestResources(t *testing.T) {
 func TestResourcesAreReleased(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	r.offering("S1", amounts(t, "gpu=1"), state.Amounts{"gpu": state.One})
+	r.openWithResources("S1", amounts(t, "gpu=1"), state.Amounts{"gpu": state.One})
 	root := r.ok(submitRun(r.workspace(), r.now)).ExecutionID
 	ids := r.calls(root, 1, 1, 2)
 	r.ok(valueOf("S1", ids[0], "1"))
@@ -95,7 +96,7 @@ func TestResourcesAreReleased(t *testing.T) {
 	if len(r.assignedIndexes(more)) != 0 {
 		t.Error("a third call started on one GPU")
 	}
-	r.offering("S2", amounts(t, "gpu=1"), state.Amounts{"gpu": state.One})
+	r.openWithResources("S2", amounts(t, "gpu=1"), state.Amounts{"gpu": state.One})
 	r.step()
 	if e := r.execution(more[0]); e.Session != "S2" {
 		t.Errorf("the third call is assigned to %q", e.Session)

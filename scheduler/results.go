@@ -24,8 +24,8 @@ func (r *ReportResult) decide(d *decision) (Answer, error) {
 	}
 	e = d.withUsage(e, r.Used)
 	if err != nil {
-		// An ancestor was cancelled, and its sweep has not reached this execution yet. A result that
-		// arrives after the cancellation is ignored.
+		// An ancestor was cancelled, and its sweep has not reached this execution yet. A result
+		// that arrives after the cancellation is ignored.
 		d.finish(e, &state.Result{Type: state.ResultCancelled, Reason: "an ancestor was cancelled"})
 		return Answer{}, nil
 	}
@@ -76,42 +76,43 @@ func (d *decision) withUsage(e *state.Execution, used *state.Usage) *state.Execu
 func (d *decision) resumedFrom(e *state.Execution) *state.Execution {
 	durable := d.Step(e.ID().StepID()).Durable
 	for {
-		before := predecessorOf(&d.View, e)
-		if before == nil || before.Result.Type != state.ResultSuspended && !(durable && before.Result.Lost()) {
+		prev := predecessorOf(&d.View, e)
+		if prev == nil || prev.Result.Type != state.ResultSuspended && !(durable && prev.Result.Lost()) {
 			return e
 		}
-		e = before
+		e = prev
 	}
 }
 
 // finish records the only result of an execution and queues the next attempt, if any.
 func (d *decision) finish(e *state.Execution, result *state.Result) {
 	reported := result.Type
-	if result.Type == state.ResultAbandoned && result.Reason != "" && d.unprotected(e) {
+	if result.Type == state.ResultAbandoned && result.Reason != "" && d.lacksLossPolicy(e) {
 		result.Reason += "; with retries=, or durable=True on the workflow, it would have been retried"
 	}
-	if result.Lost() && d.Step(e.ID().StepID()).Durable && e.Step == 1 && streamed(&d.View, e) {
-		const why = "; the workflow is not resumed, because it has opened a stream. Open streams in tasks"
+	if result.Lost() && d.Step(e.ID().StepID()).Durable && e.Step == 1 && hasOpenedStream(&d.View, e) {
+		const hint = "; the workflow is not resumed, because it has opened a stream. Open streams in tasks"
 		if result.Error == nil {
-			result.Reason += why
+			result.Reason += hint
 		} else {
 			explained := *result.Error
-			explained.Message += why
+			explained.Message += hint
 			result.Error = &explained
 		}
 	}
-	next, delay := d.follow(e, result)
+	next, delay := d.createNextAttempt(e, result)
 	if next != nil && result.Type != state.ResultRecurred {
 		next.ExpectedMemory = d.expectedMemoryAfter(e)
 	}
 	d.end(e, result, next, delay)
-	if reported == state.ResultAbandoned && result.Type != reported && e.Session != "" { // it is an error now
+	if reported == state.ResultAbandoned && result.Type != reported && e.Session != "" { // the abandonment was turned into an error
 		d.emit(EventAbort, e.Session, e.ID())
 	}
 }
 
-// follow creates the attempt that follows a result. It returns nil if none does.
-func (d *decision) follow(e *state.Execution, result *state.Result) (next *state.Execution, delay int64) {
+// createNextAttempt creates the attempt that follows a result. It returns nil if no attempt
+// follows.
+func (d *decision) createNextAttempt(e *state.Execution, result *state.Result) (next *state.Execution, delay int64) {
 	if result.Lost() && !d.willRestart(e) {
 		return nil, 0
 	}

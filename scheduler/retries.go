@@ -34,8 +34,9 @@ func normalizeRetries(r *state.Retries) (*state.Retries, error) {
 }
 
 // retry creates the attempt that follows a failure, in the same log entry, and links the result to
-// it. It returns the attempt and its delay in milliseconds, or nil if none follows. A cancellation
-// is never retried; the callers have ensured that none covers the execution.
+// it. It returns the attempt and its delay in milliseconds, or nil if no attempt follows. A
+// cancellation is never retried; the callers have already checked that the execution is not being
+// cancelled.
 func (d *decision) retry(e *state.Execution, result *state.Result) (next *state.Execution, delay int64) {
 	step := d.Step(e.ID().StepID())
 	if !result.Type.Failed() || !retriesLeft(step, e) || d.archived(e.Workspace) {
@@ -66,15 +67,15 @@ func retriesLeft(s *state.Step, e *state.Execution) bool {
 // failures before the current one. If retries are unlimited, jitter, from 0 to 1, selects the
 // delay.
 func retryDelay(r *state.Retries, failures int, jitter float64) int64 {
-	part := jitter
+	fraction := jitter
 	if r.Limit != nil {
-		part = float64(failures) / float64(max(*r.Limit-1, 1))
+		fraction = float64(failures) / float64(max(*r.Limit-1, 1))
 	}
-	return r.BackoffMin + int64(math.Round(part*float64(r.BackoffMax-r.BackoffMin)))
+	return r.BackoffMin + int64(math.Round(fraction*float64(r.BackoffMax-r.BackoffMin)))
 }
 
-// failuresAfter returns the number of consecutive failures up to and including e, which has its
-// result.
+// failuresAfter returns the number of consecutive failures up to and including e, which must
+// already have its result.
 func failuresAfter(e *state.Execution) int {
 	if e.Result == nil || !e.Result.Type.Failed() {
 		return 0
@@ -83,11 +84,11 @@ func failuresAfter(e *state.Execution) int {
 }
 
 // earlierAttempts yields the attempts before e in its workspace, newest first. Attempts in other
-// workspaces neither count nor block it.
+// workspaces do not count and do not block e.
 func earlierAttempts(v *state.View, e *state.Execution) iter.Seq[*state.Execution] {
 	return func(yield func(*state.Execution) bool) {
-		for before := range v.AttemptsBefore(e.ID()) {
-			if before.Workspace == e.Workspace && !yield(before) {
+		for earlier := range v.AttemptsBefore(e.ID()) {
+			if earlier.Workspace == e.Workspace && !yield(earlier) {
 				return
 			}
 		}
@@ -109,17 +110,17 @@ func lastAttempt(v *state.View, e *state.Execution) *state.Execution {
 
 // firstAttempt returns the first attempt that e follows from, or e itself.
 func firstAttempt(v *state.View, e *state.Execution) *state.Execution {
-	for before := predecessorOf(v, e); before != nil; before = predecessorOf(v, e) {
-		e = before
+	for prev := predecessorOf(v, e); prev != nil; prev = predecessorOf(v, e) {
+		e = prev
 	}
 	return e
 }
 
 // predecessorOf returns the attempt that e follows, or nil if it follows none.
 func predecessorOf(v *state.View, e *state.Execution) *state.Execution {
-	for before := range v.AttemptsBefore(e.ID()) {
-		if before.Result != nil && before.Result.Retry == e.Attempt {
-			return before
+	for earlier := range v.AttemptsBefore(e.ID()) {
+		if earlier.Result != nil && earlier.Result.Retry == e.Attempt {
+			return earlier
 		}
 	}
 	return nil

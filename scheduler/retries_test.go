@@ -8,7 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-func limited(n int, backoff ...int64) *state.Retries {
+func limitedRetries(n int, backoff ...int64) *state.Retries {
 	r := &state.Retries{Limit: &n}
 	if len(backoff) == 2 {
 		r.BackoffMin, r.BackoffMax = backoff[0], backoff[1]
@@ -16,8 +16,8 @@ func limited(n int, backoff ...int64) *state.Retries {
 	return r
 }
 
-// retried makes a call with retries, and returns its first execution.
-func (r *rig) retried(parent string, number int64, retries *state.Retries) string {
+// callWithRetries makes a call with retries, and returns its first execution.
+func (r *rig) callWithRetries(parent string, number int64, retries *state.Retries) string {
 	r.Helper()
 	c := call("S1", parent, number)
 	c.Retries = retries
@@ -54,13 +54,13 @@ func TestRetryDelays(t *testing.T) {
 		random  float64
 		want    []int64
 	}{
-		{limited(5, 300_000, 600_000), 0, []int64{300_000, 375_000, 450_000, 525_000, 600_000}},
-		{limited(1, 500, 900), 1, []int64{500}},
-		{limited(2, 500, 900), 1, []int64{500, 900}},
-		{limited(3), 1, []int64{0, 0, 0}},
-		{limited(4, 1000, 2000), 0, []int64{1000, 1333, 1667, 2000}},
-		{limited(2, 500, 0), 0, []int64{500, 0}},
-		{limited(maxRetries, 0, maxBackoff), 0, []int64{0, 3154}},
+		{limitedRetries(5, 300_000, 600_000), 0, []int64{300_000, 375_000, 450_000, 525_000, 600_000}},
+		{limitedRetries(1, 500, 900), 1, []int64{500}},
+		{limitedRetries(2, 500, 900), 1, []int64{500, 900}},
+		{limitedRetries(3), 1, []int64{0, 0, 0}},
+		{limitedRetries(4, 1000, 2000), 0, []int64{1000, 1333, 1667, 2000}},
+		{limitedRetries(2, 500, 0), 0, []int64{500, 0}},
+		{limitedRetries(maxRetries, 0, maxBackoff), 0, []int64{0, 3154}},
 		{&state.Retries{BackoffMin: 100, BackoffMax: 201}, 0, []int64{100, 100}},
 		{&state.Retries{BackoffMin: 100, BackoffMax: 201}, 0.5, []int64{151, 151}},
 		{&state.Retries{BackoffMin: 100, BackoffMax: 201}, 0.999999, []int64{201}},
@@ -84,27 +84,27 @@ func TestWhichResultsAreRetried(t *testing.T) {
 		return q
 	}
 	for name, c := range map[string]struct {
-		report *ReportResult
-		again  bool
+		report  *ReportResult
+		retried bool
 	}{
 		"error": {failed("", "", state.ResultError), true}, "timeout": {failed("", "", state.ResultTimeout), true},
 		"abandoned": {failed("", "", state.ResultAbandoned), true}, "cancelled": {failed("", "", state.ResultCancelled), false},
 		"value": {valueOf("", "", "1"), false}, "retryable": {errorWith(&yes), true}, "not retryable": {errorWith(&no), false},
 	} {
 		r := newRig(t)
-		id := r.retried(r.running(), 1, limited(1))
+		id := r.callWithRetries(r.running(), 1, limitedRetries(1))
 		c.report.Session, c.report.Execution = "S1", id
 		c.report.Result.Retry = 7 // an agent may not set this
 		r.now += 10
 		r.ok(c.report)
 		want := 0
-		if c.again {
+		if c.retried {
 			want = 2
 		}
 		if e := r.execution(id); e.Result.Retry != want {
 			t.Errorf("%s: followed by attempt %d, want %d", name, e.Result.Retry, want)
 		}
-		if !c.again {
+		if !c.retried {
 			continue
 		}
 		e := r.execution(next(id, 1))
@@ -121,7 +121,7 @@ func TestWhichResultsAreRetried(t *testing.T) {
 func TestUnlimitedRetriesStayWithinBackoffBounds(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	id := r.retried(r.running(), 1, &state.Retries{BackoffMin: 100, BackoffMax: 300})
+	id := r.callWithRetries(r.running(), 1, &state.Retries{BackoffMin: 100, BackoffMax: 300})
 	seen := map[int64]bool{}
 	for range 50 {
 		r.ok(failed("S1", id, state.ResultError))
@@ -152,7 +152,7 @@ func TestRerunsAndRetries(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
-	id := r.retried(root, 1, limited(1))
+	id := r.callWithRetries(root, 1, limitedRetries(1))
 	step, _ := state.ParseStepID(id[:len(id)-2])
 	r.ok(failed("S1", id, state.ResultError))
 	r.ok(failed("S1", next(id, 1), state.ResultError))
@@ -183,7 +183,7 @@ func TestWorkOfLostSessionIsRetriedElsewhere(t *testing.T) {
 	w := r.workspace()
 	r.session("S1", 8)
 	submit := submitRun(w, r.now)
-	submit.Retries = limited(1)
+	submit.Retries = limitedRetries(1)
 	root := r.ok(submit).ExecutionID
 	r.session("S2", 8)
 	delete(r.soft.Sessions, "S1")
@@ -201,7 +201,7 @@ func TestRetryPrefersAnotherNode(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
-	id := r.retried(root, 1, limited(3))
+	id := r.callWithRetries(root, 1, limitedRetries(3))
 	r.session("S2", 1)
 	r.ok(failed("S1", id, state.ResultError))
 	if e := r.execution(next(id, 1)); e.Session != "S2" {
@@ -224,7 +224,7 @@ func TestCancellingAnyAttemptEndsTheCall(t *testing.T) {
 	for name, pick := range map[string]int{"by the first": 0, "by the last": 1} {
 		r := newRig(t)
 		root := r.running()
-		id := r.retried(root, 1, limited(1))
+		id := r.callWithRetries(root, 1, limitedRetries(1))
 		early := r.ok(call("S1", id, 1)).ExecutionID
 		r.ok(failed("S1", id, state.ResultError))
 		late := r.ok(call("S1", next(id, 1), 1)).ExecutionID
@@ -249,7 +249,7 @@ func TestCancellingAnyAttemptEndsTheCall(t *testing.T) {
 func TestTimeoutCancelsOnlyCallsOfThatAttempt(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	id := r.retried(r.running(), 1, limited(1))
+	id := r.callWithRetries(r.running(), 1, limitedRetries(1))
 	early := r.ok(call("S1", id, 1)).ExecutionID
 	r.ok(failed("S1", id, state.ResultTimeout))
 	late := r.ok(call("S1", next(id, 1), 1)).ExecutionID
@@ -262,7 +262,7 @@ func TestTimeoutCancelsOnlyCallsOfThatAttempt(t *testing.T) {
 func TestChain(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	id := r.retried(r.running(), 1, limited(1))
+	id := r.callWithRetries(r.running(), 1, limitedRetries(1))
 	r.ok(failed("S1", id, state.ResultError))
 	r.ok(failed("S1", next(id, 1), state.ResultError))
 	step, _ := state.ParseStepID(id[:len(id)-2])
@@ -286,7 +286,7 @@ func TestInvalidRetries(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
-	for i, bad := range []*state.Retries{limited(-1), limited(maxRetries + 1), {BackoffMin: -1}, {BackoffMax: maxBackoff + 1}} {
+	for i, bad := range []*state.Retries{limitedRetries(-1), limitedRetries(maxRetries + 1), {BackoffMin: -1}, {BackoffMax: maxBackoff + 1}} {
 		c := call("S1", root, int64(i+1))
 		c.Retries = bad
 		r.refused(CodeBadRequest, c)
@@ -294,7 +294,7 @@ func TestInvalidRetries(t *testing.T) {
 		s.Retries = bad
 		r.refused(CodeBadRequest, s)
 	}
-	id := r.retried(root, 9, limited(0, 1, 2))
+	id := r.callWithRetries(root, 9, limitedRetries(0, 1, 2))
 	if s := r.store.View().Step(r.execution(id).ID().StepID()); s.Retries != nil {
 		t.Errorf("zero retries are stored as %+v", s.Retries)
 	}

@@ -64,10 +64,10 @@ func (t rewinder) row(old state.Row) (state.Row, bool) {
 	next, changed := state.NotAfter(old, last)
 	switch row := next.(type) {
 	case *state.Execution:
-		before := old.(*state.Execution)
-		planned := before.Step == 1 && before.Attempt == 1 && t.Run(before.Run) != nil && t.Run(before.Run).ScheduledAt > 0
-		if before.CreatedAt > t.to && !planned && before.ExecuteAfter > t.to { // otherwise the time came from a correct clock
-			row.ExecuteAfter, changed = t.shift(before.ExecuteAfter), true
+		original := old.(*state.Execution)
+		scheduled := original.Step == 1 && original.Attempt == 1 && t.Run(original.Run) != nil && t.Run(original.Run).ScheduledAt > 0
+		if original.CreatedAt > t.to && !scheduled && original.ExecuteAfter > t.to { // otherwise the time came from a correct clock
+			row.ExecuteAfter, changed = t.shift(original.ExecuteAfter), true
 		}
 	case *state.Served:
 		changed = clamp(&row.At, t.to) || changed
@@ -134,7 +134,7 @@ func (t rewinder) schedule(s *state.Schedule) (changed bool) {
 	s.Due, s.Local = next, table.Local(next)
 	s.Waiting = slices.DeleteFunc(slices.Clone(s.Waiting), func(at int64) bool { return at > since })
 	for _, o := range t.started[s.Workspace+" "+s.Name] {
-		if !slices.ContainsFunc(s.Past, func(known state.Outcome) bool { return known.Run == o.Run }) {
+		if !slices.ContainsFunc(s.Past, func(existing state.Outcome) bool { return existing.Run == o.Run }) {
 			s.Past = append(s.Past, o)
 		}
 	}

@@ -35,13 +35,13 @@ func (r *rig) turnBack(by int64) (entries int) {
 	}
 }
 
-// The clock was two hours ahead for a while. Due times that were missed in those hours are still to
-// come. Runs that were started stay started.
+// The clock was two hours ahead for a while. Due times that were missed in those hours become due
+// again after the correction. Runs that were started are not started again.
 func TestDueTimesAfterClockCorrection(t *testing.T) {
 	t.Parallel()
 	const hour = 3_600_000
 	r := newRig(t)
-	r.tagged("S1", "", "")
+	r.openTagged("S1", "", "")
 	w := r.workspace()
 	r.now = time.Date(2026, 12, 24, 11, 30, 0, 0, time.UTC).UnixMilli()
 	for name, plan := range map[string]state.Plan{"daily": {Cron: "0 12 * * *", CatchUp: 1}, "hourly": {Cron: "0 * * * *", CatchUp: 4 * hour}, "often": {Every: 10 * 60_000},
@@ -90,16 +90,16 @@ func TestDueTimesAfterClockCorrection(t *testing.T) {
 func TestLagMustPersist(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
-		ahead, lasts time.Duration
-		want         bool
+		ahead, duration time.Duration
+		want            bool
 	}{
-		"two hours, for a long time": {2 * time.Hour, 2 * steadyLag, true},
+		"two hours, for a long time": {2 * time.Hour, 2 * minLagDuration, true},
 		"for a minute":               {2 * time.Hour, time.Minute, false},
 		"by half a minute":           {30 * time.Second, time.Hour, false},
 	} {
 		wall := time.UnixMilli(1_800_000_000_000)
 		clock := NewClock(wall.Add(c.ahead).UnixMilli(), wall)
-		for elapsed := time.Duration(0); elapsed < c.lasts; elapsed += 5 * time.Second {
+		for elapsed := time.Duration(0); elapsed < c.duration; elapsed += 5 * time.Second {
 			clock.Advance(5 * time.Second)
 			wall = wall.Add(5 * time.Second)
 			clock.Observe(wall, wall)
@@ -109,8 +109,8 @@ func TestLagMustPersist(t *testing.T) {
 			t.Errorf("%s: a lag of %v", name, lag)
 		}
 		clock.TurnBack(lag)
-		if off := time.UnixMilli(clock.Advance(0)).Sub(wall); c.want && off.Abs() > time.Second || clock.Lag() != 0 {
-			t.Errorf("%s: still off by %v", name, off)
+		if offset := time.UnixMilli(clock.Advance(0)).Sub(wall); c.want && offset.Abs() > time.Second || clock.Lag() != 0 {
+			t.Errorf("%s: still off by %v", name, offset)
 		}
 	}
 }
@@ -118,7 +118,7 @@ func TestLagMustPersist(t *testing.T) {
 // Alerts have already processed the runs that ended before the time was turned back.
 func TestAlertsAreSentOnceAfterClockCorrection(t *testing.T) {
 	t.Parallel()
-	r, w := alerting(t, PutAlert{On: []string{AlertFailed, AlertMissed}})
+	r, w := newAlertRig(t, PutAlert{On: []string{AlertFailed, AlertMissed}})
 	r.now += 2 * 3_600_000
 	fail := func() {
 		r.ok(&ReportResult{Session: "S1", Execution: r.ok(submitRun(w, r.now)).ExecutionID, Result: state.Result{Type: state.ResultError, Error: &state.Error{Type: "E"}}})
@@ -136,7 +136,7 @@ func TestRunsSubmittedWhileClockWasWrong(t *testing.T) {
 	t.Parallel()
 	const hour = 3_600_000
 	r := newRig(t)
-	r.tagged("S1", "", "")
+	r.openTagged("S1", "", "")
 	w, startedAt := r.workspace(), r.now
 	delayed := func(delay int64) string {
 		s := submitRun(w, r.now)
@@ -148,13 +148,13 @@ func TestRunsSubmittedWhileClockWasWrong(t *testing.T) {
 	during := delayed(hour)
 	planned := submitRun(w, r.now)
 	planned.At = startedAt + 5*hour
-	at := r.ok(planned).ExecutionID
+	plannedID := r.ok(planned).ExecutionID
 	r.ok(&ReportResult{Session: "S1", Execution: r.ok(submitRun(w, r.now)).ExecutionID, Result: state.Result{Type: state.ResultValue, Value: &state.Value{Data: []byte("1")}}})
 	r.turnBack(2 * hour)
 	for name, c := range map[string]struct {
 		id   string
 		want int64
-	}{"before": {before, startedAt + 3*hour}, "during": {during, startedAt + hour}, "planned": {at, startedAt + 5*hour}} {
+	}{"before": {before, startedAt + 3*hour}, "during": {during, startedAt + hour}, "planned": {plannedID, startedAt + 5*hour}} {
 		if e := r.execution(c.id); e.ExecuteAfter != c.want || e.CreatedAt > r.now {
 			t.Errorf("%s: starts after %v, want %v", name, time.Duration(e.ExecuteAfter-startedAt)*time.Millisecond, time.Duration(c.want-startedAt)*time.Millisecond)
 		}

@@ -88,8 +88,8 @@ func submitRun(workspace string, now int64) *SubmitRun {
 // of free slots.
 func (r *rig) session(id string, slots int) {
 	r.Helper()
-	answer := r.ok(&OpenSession{Session: id, Project: "p", Workspace: "w", Node: "node-" + id, NodeName: id, Boot: "1", Slots: slots})
-	r.ready(id, answer.WorkspaceID)
+	resp := r.ok(&OpenSession{Session: id, Project: "p", Workspace: "w", Node: "node-" + id, NodeName: id, Boot: "1", Slots: slots})
+	r.ready(id, resp.WorkspaceID)
 }
 
 func (r *rig) ready(id, workspace string) {

@@ -69,8 +69,8 @@ func CheckPriority(p *int) error {
 // maxAhead is how far in the future a run may be scheduled, in milliseconds.
 const maxAhead = 100 * 365 * 24 * 60 * 60 * 1000
 
-// start creates the run and queues its root. by is the schedule that starts it, or nil.
-func (r *SubmitRun) start(d *decision, by *state.Schedule) (string, error) {
+// start creates the run and queues its root. schedule is the schedule that starts the run, or nil.
+func (r *SubmitRun) start(d *decision, schedule *state.Schedule) (string, error) {
 	if _, err := d.workspace(r.Workspace); err != nil {
 		return "", err
 	}
@@ -91,8 +91,8 @@ func (r *SubmitRun) start(d *decision, by *state.Schedule) (string, error) {
 		Requires: o.Requires, Memo: o.Memo, Durable: o.Durable, CreatedBy: d.creator(),
 		ScheduledAt: r.At, ForAlert: r.ForAlert, Labels: r.Labels.With(nil),
 	}
-	if by != nil {
-		run.Schedule, run.Zone = by.Name, by.Plan.Zone
+	if schedule != nil {
+		run.Schedule, run.Zone = schedule.Name, schedule.Plan.Zone
 	}
 	if o.Priority != nil {
 		run.Priority = *o.Priority - state.NormalPriority
@@ -132,7 +132,7 @@ func (r *SubmitRun) recordRun(d *decision, run string) {
 	}
 }
 
-// recordedAnswer returns the previous answer to an external request, or "" if the request is new. A
+// recordedAnswer returns the stored response to an external request, or "" if the request is new. A
 // request older than the deduplication window is refused.
 func (d *decision) recordedAnswer(requestID string) (answer string, err error) {
 	id, perr := ulid.ParseStrict(requestID)
@@ -150,7 +150,7 @@ func (d *decision) recordedAnswer(requestID string) (answer string, err error) {
 	return "", nil
 }
 
-// recordAnswer stores the answer to a request until its ID would be refused as expired.
+// recordAnswer stores the response to a request until the request's ID would be refused as expired.
 func (d *decision) recordAnswer(requestID, answer string) {
 	id, _ := ulid.ParseStrict(requestID)
 	d.Put(&state.Request{Kind: state.RequestULID, ID: requestID, Answer: answer,
@@ -162,8 +162,8 @@ func rootAnswer(run, module, target string) Answer {
 	return Answer{RunID: run, StepID: step.String(), ExecutionID: step.String() + ":1", Module: module, Target: target}
 }
 
-// existingRunAnswer returns an answer that names the run created by an earlier request, regardless
-// of what this request asked for.
+// existingRunAnswer returns an Answer that identifies the run created by an earlier request,
+// regardless of this request's parameters.
 func (d *decision) existingRunAnswer(workspace, run string, err error) (Answer, error) {
 	if err != nil {
 		return Answer{}, err
@@ -196,9 +196,9 @@ func (d *decision) newAttempt(s *state.Step, workspace string, attempt int, tier
 
 // inheritJob makes a new attempt part of the job of the attempt that it follows, or of its caller.
 func (d *decision) inheritJob(e *state.Execution, parent string) {
-	for before := range d.AttemptsBefore(e.ID()) {
-		if before.Result == nil {
-			e.Job = before.Job
+	for earlier := range d.AttemptsBefore(e.ID()) {
+		if earlier.Result == nil {
+			e.Job = earlier.Job
 			return
 		}
 		break

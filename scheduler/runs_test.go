@@ -15,20 +15,20 @@ func TestSubmitRunCreatesRunStepAndExecution(t *testing.T) {
 	w := r.workspace()
 	request := submitRun(w, r.now)
 	request.Arguments = []state.Value{{Data: []byte(`"Joe"`)}}
-	answer := r.ok(request)
-	want := Answer{RunID: answer.RunID, StepID: answer.RunID + ":1", ExecutionID: answer.RunID + ":1:1", Module: "m", Target: "flow"}
-	if diff := cmp.Diff(want, answer); diff != "" {
+	resp := r.ok(request)
+	want := Answer{RunID: resp.RunID, StepID: resp.RunID + ":1", ExecutionID: resp.RunID + ":1:1", Module: "m", Target: "flow"}
+	if diff := cmp.Diff(want, resp); diff != "" {
 		t.Error(diff)
 	}
 	v := r.store.View()
-	if run := v.Run(answer.RunID); run.Steps != 1 || run.RequestID != request.RequestID || run.CreatedAt != r.now {
+	if run := v.Run(resp.RunID); run.Steps != 1 || run.RequestID != request.RequestID || run.CreatedAt != r.now {
 		t.Errorf("run is %+v", run)
 	}
-	step := v.Step(state.StepID{Run: answer.RunID, Number: 1})
+	step := v.Step(state.StepID{Run: resp.RunID, Number: 1})
 	if step.Parent != "" || step.Type != state.TypeWorkflow || string(step.Arguments[0].Data) != `"Joe"` {
 		t.Errorf("step is %+v", step)
 	}
-	if e := r.execution(answer.ExecutionID); !e.Queued() || e.Tier != state.TierRoot {
+	if e := r.execution(resp.ExecutionID); !e.Queued() || e.Tier != state.TierRoot {
 		t.Errorf("execution is %+v", e)
 	}
 }
@@ -150,7 +150,7 @@ func TestRequestExpiryIsSpreadOverBatches(t *testing.T) {
 		r.ok(submitRun(w, r.now))
 	}
 	r.now += RequestWindow
-	left := func() (n int) {
+	countRetained := func() (n int) {
 		for range r.store.View().ExpiredRequests() {
 			n++
 		}
@@ -158,7 +158,7 @@ func TestRequestExpiryIsSpreadOverBatches(t *testing.T) {
 	}
 	for _, want := range []int{70, 20, 0} {
 		r.step()
-		if n := left(); n != want {
+		if n := countRetained(); n != want {
 			t.Errorf("%d requests retained, want %d", n, want)
 		}
 	}

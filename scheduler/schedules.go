@@ -42,7 +42,7 @@ func (r *PutSchedule) decide(d *decision) (Answer, error) {
 		case r.Create && !scheduleName.MatchString(r.Name):
 			return "", &Error{Code: CodeBadRequest, Message: "a schedule's name must consist of at most 100 letters, digits, _, - and dots", Details: map[string]string{"name": "invalid"}}
 		case !r.Create && old == nil:
-			return "", noSchedule(r.Name)
+			return "", scheduleNotFound(r.Name)
 		case !r.Create && old.Declared:
 			return "", declaredInCodeError(old, "change it there")
 		case !r.Create:
@@ -66,7 +66,7 @@ func (r *PutSchedule) decide(d *decision) (Answer, error) {
 func (d *decision) plan(s, old *state.Schedule) error {
 	p := &s.Plan
 	if slices.ContainsFunc(p.Requires["node"], func(id string) bool { return d.Member(id) != nil }) {
-		if err := d.allow(nodesByID); err != nil {
+		if err := d.allow(nodeIDFormat); err != nil {
 			return err
 		}
 	}
@@ -130,11 +130,11 @@ func (d *decision) planTimes(s, old *state.Schedule) error {
 // onSchedule makes a decision about a schedule once per request ID. apply may return the run that
 // it started.
 func (d *decision) onSchedule(requestID, workspace, name string, apply func(*state.Schedule) (run string, err error)) (Answer, error) {
-	known, err := d.previousAnswer(requestID)
+	result, err := d.previousAnswer(requestID)
 	if err != nil {
 		return Answer{}, err
 	}
-	if known == "" {
+	if result == "" {
 		if _, err := d.workspace(workspace); err != nil {
 			return Answer{}, err
 		}
@@ -142,24 +142,24 @@ func (d *decision) onSchedule(requestID, workspace, name string, apply func(*sta
 		if s != nil && s.Removed {
 			s = nil
 		}
-		if known, err = apply(s); err != nil {
+		if result, err = apply(s); err != nil {
 			return Answer{}, err
 		}
-		if known == "" {
-			known = noRun
+		if result == "" {
+			result = noRun
 		}
-		d.storeAnswer(requestID, known)
+		d.storeAnswer(requestID, result)
 	}
-	if known == noRun {
+	if result == noRun {
 		return Answer{WorkspaceID: workspace}, nil
 	}
-	return d.existingRunAnswer(workspace, known, nil)
+	return d.existingRunAnswer(workspace, result, nil)
 }
 
-// noRun is the stored answer of a schedule request that started no run.
+// noRun is the stored response to a schedule request that started no run.
 const noRun = "-"
 
-func noSchedule(name string) *Error {
+func scheduleNotFound(name string) *Error {
 	return &Error{Code: CodeNotFound, Message: "there is no schedule " + name, Hint: "'coflux schedules list' shows the existing schedules"}
 }
 
@@ -176,7 +176,7 @@ type PauseSchedule struct {
 func (r *PauseSchedule) decide(d *decision) (Answer, error) {
 	return d.onSchedule(r.RequestID, r.Workspace, r.Name, func(old *state.Schedule) (string, error) {
 		if old == nil {
-			return "", noSchedule(r.Name)
+			return "", scheduleNotFound(r.Name)
 		}
 		if old.Paused == !r.Resume {
 			return "", nil
@@ -211,7 +211,7 @@ func (r *DeleteSchedule) decide(d *decision) (Answer, error) {
 	return d.onSchedule(r.RequestID, r.Workspace, r.Name, func(old *state.Schedule) (string, error) {
 		switch {
 		case old == nil:
-			return "", noSchedule(r.Name)
+			return "", scheduleNotFound(r.Name)
 		case old.Declared:
 			return "", declaredInCodeError(old, "delete it there")
 		}
@@ -229,7 +229,7 @@ type RunSchedule struct {
 func (r *RunSchedule) decide(d *decision) (Answer, error) {
 	return d.onSchedule(r.RequestID, r.Workspace, r.Name, func(old *state.Schedule) (string, error) {
 		if old == nil {
-			return "", noSchedule(r.Name)
+			return "", scheduleNotFound(r.Name)
 		}
 		f := d.firing(old)
 		run, err := "", error(nil)

@@ -14,7 +14,7 @@ type simSchedule struct {
 	*rig
 	workspace, name string
 	firstDue        int64 // its first due time
-	seen            state.Outcome
+	lastSeen        state.Outcome
 	outcomes        map[int64]string // by due time
 	runs            []string         // runs that were alive at the last check
 	held            map[string]bool  // executions whose processes are alive
@@ -68,15 +68,15 @@ func scheduleHistory(t *testing.T, rng *rand.Rand) {
 		observe()
 	}
 	for range 2000 {
-		waits := false
+		pending := false
 		for _, s := range all {
 			r.step(&PauseSchedule{Workspace: w, Name: s.name, Resume: true})
 			s.end(true)
 			observe()
 			row := r.store.View().Schedule(w, s.name)
-			waits = waits || len(row.Waiting) > 0 || row.Due+row.Delay() <= r.now
+			pending = pending || len(row.Waiting) > 0 || row.Due+row.Delay() <= r.now
 		}
-		if !waits {
+		if !pending {
 			break
 		}
 	}
@@ -85,14 +85,14 @@ func scheduleHistory(t *testing.T, rng *rand.Rand) {
 	}
 }
 
-// end ends the runs of the schedule. Their processes may be alive for a while longer.
-func (s *simSchedule) end(gone bool) {
+// end ends the runs of the schedule. Unless exited is set, their processes stay alive.
+func (s *simSchedule) end(exited bool) {
 	for _, run := range s.store.View().Schedule(s.workspace, s.name).Runs {
 		id := run + ":1:1"
 		if e := s.execution(id); e.Result == nil && e.Session != "" {
 			s.ok(valueOf("S1", id, "1"))
 		}
-		if gone {
+		if exited {
 			delete(s.held, id)
 		}
 	}
@@ -103,8 +103,8 @@ func (s *simSchedule) end(gone bool) {
 func (s *simSchedule) recordOutcomes() {
 	s.Helper()
 	row := s.store.View().Schedule(s.workspace, s.name)
-	from := slices.Index(row.Past, s.seen) + 1
-	if from == 0 && s.seen != (state.Outcome{}) {
+	from := slices.Index(row.Past, s.lastSeen) + 1
+	if from == 0 && s.lastSeen != (state.Outcome{}) {
 		s.Fatalf("%s: more new outcomes than the schedule retains: %+v", s.name, row.Past)
 	}
 	table, err := timetable(row.Plan, nil)
@@ -112,10 +112,10 @@ func (s *simSchedule) recordOutcomes() {
 		s.Fatal(err)
 	}
 	for _, o := range row.Past[from:] {
-		s.seen = o
+		s.lastSeen = o
 		for at := o.At; at == o.At || at < o.Before; at = table.Next(at) {
-			if was, again := s.outcomes[at]; again || table.Next(at-1) != at {
-				s.Fatalf("%s: %d has outcome %+v, previously %s", s.name, at, o, was)
+			if previous, duplicate := s.outcomes[at]; duplicate || table.Next(at-1) != at {
+				s.Fatalf("%s: %d has outcome %+v, previously %s", s.name, at, o, previous)
 			}
 			s.outcomes[at] = o.Run + o.Skipped
 		}

@@ -23,18 +23,18 @@ func newScheduleRig(t *testing.T, plan state.Plan) (*rig, string) {
 	return r, w
 }
 
-// at advances to a time of day, on this or a later day, and decides what is due.
-func (r *rig) at(clock string) {
+// advanceTo advances to a time of day, on this or a later day, and processes whatever is due.
+func (r *rig) advanceTo(clock string) {
 	r.Helper()
 	day, clock, found := strings.Cut(clock, " ")
 	if !found {
 		day, clock = "1", day
 	}
-	to, err := time.Parse("2006-1-2 15:04:05", "2026-1-"+day+" "+clock)
+	parsed, err := time.Parse("2006-1-2 15:04:05", "2026-1-"+day+" "+clock)
 	if err != nil {
 		r.Fatal(err)
 	}
-	r.now = to.UnixMilli()
+	r.now = parsed.UnixMilli()
 	r.drain()
 }
 
@@ -65,8 +65,8 @@ func (r *rig) past(workspace string) string {
 	return strings.Join(out, ", ")
 }
 
-// latest returns the root of the schedule's most recent run.
-func (r *rig) latest(workspace string) string {
+// latestRoot returns the root of the schedule's most recent run.
+func (r *rig) latestRoot(workspace string) string {
 	r.Helper()
 	runs := r.store.View().Schedule(workspace, "s").Runs
 	if len(runs) == 0 {
@@ -75,7 +75,7 @@ func (r *rig) latest(workspace string) string {
 	return runs[len(runs)-1] + ":1:1"
 }
 
-func (r *rig) want(workspace, past string) {
+func (r *rig) wantPast(workspace, past string) {
 	r.Helper()
 	if got := r.past(workspace); got != past {
 		r.Errorf("past outcomes are %q, want %q", got, past)
@@ -85,25 +85,25 @@ func (r *rig) want(workspace, past string) {
 func TestDueTimeStartsRun(t *testing.T) {
 	t.Parallel()
 	r, w := newScheduleRig(t, state.Plan{Cron: "*/10 * * * *"})
-	r.at("12:09:59")
-	r.want(w, "")
-	r.at("12:10:00")
-	r.want(w, "12:10 run")
-	r.ok(valueOf("S1", r.latest(w), "1"))
-	r.at("12:19:59")
-	r.want(w, "12:10 run")
-	r.at("12:20:05")
-	r.want(w, "12:10 run, 12:20 run")
+	r.advanceTo("12:09:59")
+	r.wantPast(w, "")
+	r.advanceTo("12:10:00")
+	r.wantPast(w, "12:10 run")
+	r.ok(valueOf("S1", r.latestRoot(w), "1"))
+	r.advanceTo("12:19:59")
+	r.wantPast(w, "12:10 run")
+	r.advanceTo("12:20:05")
+	r.wantPast(w, "12:10 run, 12:20 run")
 }
 
-// If runs always overlap, a missed run must not wait until none is running.
+// If overlap is allowed, a missed run must not wait until no other run is in progress.
 func TestMissedRunStartsIfOverlapIsAllowed(t *testing.T) {
 	t.Parallel()
 	r, w := newScheduleRig(t, state.Plan{Cron: "*/10 * * * *", Overlap: state.OverlapAllow, CatchUp: hour})
-	r.at("12:10:00")
-	r.at("12:25:00") // the mesh was down at 12:20, and the first run is still running
+	r.advanceTo("12:10:00")
+	r.advanceTo("12:25:00") // the mesh was down at 12:20, and the first run is still running
 	r.drain()
-	r.want(w, "12:10 run, 12:20 run")
+	r.wantPast(w, "12:10 run, 12:20 run")
 }
 
 func TestOverlap(t *testing.T) {
@@ -117,12 +117,12 @@ func TestOverlap(t *testing.T) {
 		t.Run(overlap, func(t *testing.T) {
 			t.Parallel()
 			r, w := newScheduleRig(t, state.Plan{Cron: "*/10 * * * *", Overlap: overlap})
-			r.at("12:10:00")
-			first := r.latest(w)
+			r.advanceTo("12:10:00")
+			first := r.latestRoot(w)
 			held := map[string]bool{first: true}
 			r.soft.Holds = func(_, execution string) bool { return held[execution] }
-			r.at("12:20:00")
-			r.want(w, want[0])
+			r.advanceTo("12:20:00")
+			r.wantPast(w, want[0])
 			if got := r.result(first); (got == "cancelled") != (overlap == state.OverlapCancel) {
 				t.Errorf("the first run is %s", got)
 			}
@@ -130,16 +130,16 @@ func TestOverlap(t *testing.T) {
 				r.ok(valueOf("S1", first, "1"))
 			}
 			r.drain()
-			r.want(w, want[0]) // its process is still alive
+			r.wantPast(w, want[0]) // its process is still alive
 			held[first] = false
 			r.drain()
 			if want[1] == "" {
 				want[1] = want[0]
 			}
-			r.want(w, want[1])
-			held[r.latest(w)] = r.latest(w) != first
-			r.at("12:30:00")
-			r.want(w, want[1]+", "+want[2])
+			r.wantPast(w, want[1])
+			held[r.latestRoot(w)] = r.latestRoot(w) != first
+			r.advanceTo("12:30:00")
+			r.wantPast(w, want[1]+", "+want[2])
 		})
 	}
 }
@@ -149,15 +149,15 @@ func TestOverlap(t *testing.T) {
 func TestScheduledRunAfterPowerOutage(t *testing.T) {
 	t.Parallel()
 	r, w := newScheduleRig(t, state.Plan{Cron: "*/10 * * * *"})
-	r.at("12:10:00")
-	r.ok(valueOf("S1", r.latest(w), "1"))
+	r.advanceTo("12:10:00")
+	r.ok(valueOf("S1", r.latestRoot(w), "1"))
 	silence := int64(0)
 	r.soft.Sessions, r.soft.Silence = map[string]SoftSession{}, func(string) int64 { return silence }
-	r.at("12:20:30")
-	r.want(w, "12:10 run, 12:20 waits")
+	r.advanceTo("12:20:30")
+	r.wantPast(w, "12:10 run, 12:20 waits")
 	silence = ShortLease
-	r.at("12:20:40")
-	r.want(w, "12:10 run, 12:20 run")
+	r.advanceTo("12:20:40")
+	r.wantPast(w, "12:10 run, 12:20 run")
 }
 
 func TestCatchUp(t *testing.T) {
@@ -178,8 +178,8 @@ func TestCatchUp(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			r, w := newScheduleRig(t, state.Plan{Cron: c.cron, CatchUp: c.catchUp})
-			r.at(c.until)
-			r.want(w, c.want)
+			r.advanceTo(c.until)
+			r.wantPast(w, c.want)
 		})
 	}
 }
@@ -189,9 +189,9 @@ func TestCatchUp(t *testing.T) {
 func TestCatchUpAllWithManyMissedRuns(t *testing.T) {
 	t.Parallel()
 	r, w := newScheduleRig(t, state.Plan{Cron: "*/5 * * * *", CatchUp: state.CatchUpAll})
-	r.at("2 12:00:00")
+	r.advanceTo("2 12:00:00")
 	for n := 1; n <= 24*12; n++ {
-		root := r.latest(w)
+		root := r.latestRoot(w)
 		id, _ := state.ParseExecutionID(root)
 		if at, want := r.store.View().Run(id.Run).ScheduledAt, r.now-24*hour+int64(n)*5*minute; at != want {
 			t.Fatalf("run %d is scheduled for %s", n, time.UnixMilli(at).UTC())
@@ -209,13 +209,13 @@ func TestPauseSchedule(t *testing.T) {
 	r, w := newScheduleRig(t, state.Plan{Cron: "0 * * * *", CatchUp: 6 * hour})
 	pause := &PauseSchedule{Workspace: w, Name: "s"}
 	r.ok(pause)
-	r.at("14:30:00")
-	r.want(w, "")
+	r.advanceTo("14:30:00")
+	r.wantPast(w, "")
 	r.ok(&PauseSchedule{Workspace: w, Name: "s", Resume: true})
 	r.drain()
-	r.want(w, "13:00-15:00 paused")
-	r.at("15:00:00")
-	r.want(w, "13:00-15:00 paused, 15:00 run")
+	r.wantPast(w, "13:00-15:00 paused")
+	r.advanceTo("15:00:00")
+	r.wantPast(w, "13:00-15:00 paused, 15:00 run")
 }
 
 // Nothing starts while the whole mesh is paused, or while the disks are full.
@@ -223,26 +223,26 @@ func TestNoScheduledRunsInAPausedMesh(t *testing.T) {
 	t.Parallel()
 	r, w := newScheduleRig(t, state.Plan{Cron: "0 * * * *", CatchUp: hour})
 	r.ok(&PutSetting{Name: state.SettingPaused, Value: 1})
-	r.at("13:00:00")
-	r.want(w, "")
+	r.advanceTo("13:00:00")
+	r.wantPast(w, "")
 	r.ok(&PutSetting{Name: state.SettingPaused, Value: 0})
 	r.drain()
-	r.want(w, "13:00 run")
+	r.wantPast(w, "13:00 run")
 }
 
 func TestChangingAScheduleFiresNoPastTime(t *testing.T) {
 	t.Parallel()
 	r, w := newScheduleRig(t, state.Plan{Cron: "0 18 * * *"})
-	r.at("14:30:00")
+	r.advanceTo("14:30:00")
 	r.ok(&PutSchedule{Workspace: w, Name: "s", Plan: state.Plan{Cron: "0 14 * * *"}, Given: []string{"Cron"}})
-	r.at("23:59:00")
-	r.want(w, "")
-	r.at("2 14:00:00")
-	r.want(w, "14:00 run")
+	r.advanceTo("23:59:00")
+	r.wantPast(w, "")
+	r.advanceTo("2 14:00:00")
+	r.wantPast(w, "14:00 run")
 	// Changing the overlap policy does not affect what is due.
 	r.now += 24 * hour
 	r.ok(&PutSchedule{Workspace: w, Name: "s", Plan: state.Plan{Overlap: "allow"}, Given: []string{"Overlap"}})
-	r.want(w, "14:00 run, 14:00 run")
+	r.wantPast(w, "14:00 run, 14:00 run")
 }
 
 func TestScheduleRequests(t *testing.T) {
@@ -262,7 +262,7 @@ func TestScheduleRequests(t *testing.T) {
 		r.refused(CodeNotFound, request)
 	}
 	r.ok(&DeleteSchedule{Workspace: w, Name: "s"})
-	r.at("2 18:00:00")
+	r.advanceTo("2 18:00:00")
 	if s := r.store.View().Schedule(w, "s"); s != nil {
 		t.Errorf("the schedule still exists: %+v", s)
 	}
@@ -274,18 +274,19 @@ func TestSubmitAt(t *testing.T) {
 	submit := submitRun(w, r.now)
 	submit.At = r.now + hour
 	root := r.ok(submit).ExecutionID
-	r.at("12:59:59")
+	r.advanceTo("12:59:59")
 	if e := r.execution(root); e.Session != "" {
 		t.Error("the run was started too early")
 	}
-	r.at("13:00:00")
+	r.advanceTo("13:00:00")
 	if e := r.execution(root); e.Session != "S1" {
 		t.Error("the run was not started")
 	}
 }
 
-// module registers a node's copy of module m: its version and the schedule of its workflow flow.
-func (r *rig) module(session, version, cron string) {
+// registerModule registers a node's copy of module m: its version and the schedule of its workflow
+// "flow".
+func (r *rig) registerModule(session, version, cron string) {
 	r.Helper()
 	flow := WorkflowDefinition{Name: "flow", Definition: []byte(fmt.Sprintf(`{"instruction":%q}`, version))}
 	if cron != "" {
@@ -312,23 +313,23 @@ func TestNewestVersionSetsSchedules(t *testing.T) {
 			t.Errorf("the schedule is %q, want %q", got, cron)
 		}
 	}
-	r.module("S1", "1", "0 2 * * *")
-	r.module("S2", "1", "0 2 * * *")
+	r.registerModule("S1", "1", "0 2 * * *")
+	r.registerModule("S2", "1", "0 2 * * *")
 	want("0 2 * * *")
-	r.module("S1", "2", "0 3 * * *")
+	r.registerModule("S1", "2", "0 3 * * *")
 	want("0 3 * * *")
-	r.module("S2", "1", "0 2 * * *") // it restarts with the old code
+	r.registerModule("S2", "1", "0 2 * * *") // it restarts with the old code
 	want("0 3 * * *")
-	r.module("S2", "2", "0 3 * * *")
+	r.registerModule("S2", "2", "0 3 * * *")
 	want("0 3 * * *")
-	r.module("S1", "1", "0 2 * * *") // rollback
+	r.registerModule("S1", "1", "0 2 * * *") // rollback
 	want("0 2 * * *")
-	r.module("S2", "2", "0 3 * * *")
+	r.registerModule("S2", "2", "0 3 * * *")
 	want("0 2 * * *")
 	r.ok(&PauseSchedule{Workspace: w, Name: "m/flow"})
-	r.module("S1", "3", "")
+	r.registerModule("S1", "3", "")
 	want("")
-	r.module("S1", "4", "0 4 * * *")
+	r.registerModule("S1", "4", "0 4 * * *")
 	want("0 4 * * *")
 	if s := r.store.View().Schedule(w, "m/flow"); !s.Paused {
 		t.Error("the restored schedule is no longer paused")
@@ -351,7 +352,7 @@ func TestRestartedWorkersDoNotRestoreOldSchedules(t *testing.T) {
 			t.Errorf("%q registered %q: the schedule is %q, want %q", worker, cron, got, want)
 		}
 	}
-	r.module("S1", "0", "0 1 * * *")
+	r.registerModule("S1", "0", "0 1 * * *")
 	register("worker-a", "0 2 * * *", "0 2 * * *")
 	register("worker-b", "0 3 * * *", "0 3 * * *")
 	register("worker-c", "0 2 * * *", "0 3 * * *") // it restarts with the old code
@@ -383,8 +384,8 @@ func TestDeclaredSchedulesStartPausedWhenUnsafe(t *testing.T) {
 	}
 }
 
-// A meaningless expression that an earlier version accepted pauses its schedule. Users see the
-// reason, and other schedules continue.
+// An invalid expression that an earlier version accepted pauses its schedule. Users see the reason,
+// and other schedules continue.
 func TestInvalidStoredExpressionPausesSchedule(t *testing.T) {
 	t.Parallel()
 	r, w := newScheduleRig(t, state.Plan{Cron: "*/10 * * * *"})
@@ -397,8 +398,8 @@ func TestInvalidStoredExpressionPausesSchedule(t *testing.T) {
 	if data, err := scratch.Entry(r.now).Encode(); err != nil || r.store.Apply(data) != nil {
 		t.Fatal(err)
 	}
-	r.at("12:10:00")
-	r.want(w, "12:10 run")
+	r.advanceTo("12:10:00")
+	r.wantPast(w, "12:10 run")
 	if s := r.store.View().Schedule(w, "old"); !s.Paused || !strings.Contains(s.Reason, "write 5,6,0,1,2,3") {
 		t.Errorf("the schedule is paused: %v, because %q", s.Paused, s.Reason)
 	}

@@ -14,9 +14,9 @@ const schemaAfter = 24 * 60 * 60 * 1000
 // Formats for new values of fields that older versions already have. New fields, requests and
 // tables are listed in state.Introduced.
 var (
-	aliveAlerts = state.Format{Schema: 2, Release: "0.1.0", What: "an alert on alive"}
-	backAlerts  = state.Format{Schema: 2, Release: "0.1.0", What: "reporting that a node is back"}
-	nodesByID   = state.Format{Schema: 2, Release: "0.1.0", What: "a schedule that targets a node ID"}
+	aliveAlertFormat        = state.Format{Schema: 2, Release: "0.1.0", What: "an alert on alive"}
+	nodeRecoveryAlertFormat = state.Format{Schema: 2, Release: "0.1.0", What: "reporting that a node is back"}
+	nodeIDFormat            = state.Format{Schema: 2, Release: "0.1.0", What: "a schedule that targets a node ID"}
 )
 
 // RaiseSchema raises the committed schema number to the one that every node has supported for long
@@ -52,7 +52,7 @@ func SchemaDue(v *state.View, now int64) int {
 }
 
 // outdatedNodes returns the names of the nodes and workers that do not support a schema number. A
-// node that is away counts with what it last reported, because it would encounter the new formats
+// node that is away is judged by what it last reported, because it would encounter the new formats
 // when it returns.
 func outdatedNodes(v *state.View, schema int) (names []string) {
 	for m := range v.Members() {
@@ -72,8 +72,8 @@ func outdatedNodes(v *state.View, schema int) (names []string) {
 	return names
 }
 
-// allow raises the committed schema number on the first use of a format, or refuses that use while
-// it would stop older nodes.
+// allow raises the committed schema number on the first use of a format, or refuses that use as
+// long as it would break older nodes.
 func (d *decision) allow(f state.Format) error {
 	if d.Schema() >= f.Schema {
 		return nil
@@ -89,8 +89,8 @@ func (d *decision) putSchema(to int) {
 	d.Put(&state.Setting{Name: state.SettingSchema, Value: int64(to), Release: d.formats.Release(to)})
 }
 
-func upgradeNeeded(what, release string, outdated []string) *Error {
-	err := refuse(CodeUpgradeNeeded, "%s requires version %s or newer on every node, but these run an older version: %s", what, release, strings.Join(outdated, ", "))
+func upgradeNeeded(feature, release string, outdated []string) *Error {
+	err := refuse(CodeUpgradeNeeded, "%s requires version %s or newer on every node, but these run an older version: %s", feature, release, strings.Join(outdated, ", "))
 	err.Hint = "upgrade them; a node that is permanently offline must be removed from the mesh"
 	return err
 }

@@ -23,7 +23,7 @@ func TestIntroducedRequestsExist(t *testing.T) {
 	for _, f := range slices.Concat(state.Introduced, futureFormats) {
 		found := f.Request == ""
 		for _, k := range kinds {
-			found = found || k.name == f.Request && (f.Field == "" || hasField(reflect.TypeOf(k.empty()).Elem(), f.Field))
+			found = found || k.name == f.Request && (f.Field == "" || hasField(reflect.TypeOf(k.newRequest()).Elem(), f.Field))
 		}
 		if !found {
 			t.Errorf("%s: there is no request %s with a field %q", f.What, f.Request, f.Field)
@@ -51,15 +51,15 @@ func newFutureFormatsRig(t *testing.T) *rig {
 	return r
 }
 
-func (r *rig) schema(want int) {
+func (r *rig) wantSchema(want int) {
 	r.Helper()
 	if got := r.store.View().Schema(); got != want {
 		r.Errorf("the schema number is %d, want %d", got, want)
 	}
 }
 
-// A new feature also waits for a node that is away, because that node would stop when it returns.
-// It does not wait for a removed node.
+// A new feature also waits for a node that is away, because that node would shut down when it
+// returned. It does not wait for a removed node.
 func TestNewFeatureWaitsForEveryNode(t *testing.T) {
 	t.Parallel()
 	r := newFutureFormatsRig(t)
@@ -72,32 +72,32 @@ func TestNewFeatureWaitsForEveryNode(t *testing.T) {
 	worker := &OpenSession{Session: "S", Project: "p", Workspace: "w", Node: WorkerPrefix + "1", NodeName: "w1", Boot: "1", Schema: 1}
 	r.ok(worker)
 	pause := &PauseWorkspace{RequestID: ulidAt(r.now), Workspace: w}
-	refused := func(who string) {
+	wantRefused := func(blockers string) {
 		t.Helper()
 		reply := r.step(pause)[0]
-		if reply.Err == nil || reply.Err.Code != CodeUpgradeNeeded || !strings.HasSuffix(reply.Err.Message, ": "+who) {
-			t.Errorf("got %v, want a refusal that names %s", reply.Err, who)
+		if reply.Err == nil || reply.Err.Code != CodeUpgradeNeeded || !strings.HasSuffix(reply.Err.Message, ": "+blockers) {
+			t.Errorf("got %v, want a refusal that names %s", reply.Err, blockers)
 		}
-		r.schema(1)
+		r.wantSchema(1)
 	}
-	refused("b (0.1.0), c, worker w1")
+	wantRefused("b (0.1.0), c, worker w1")
 	r.ok(&SeeMember{ID: "N2", Name: "b", Version: "0.3.0", Schema: 3})
-	refused("c, worker w1")
+	wantRefused("c, worker w1")
 	r.ok(&SeeMember{ID: "N3", Name: "c", Version: "0.2.0", Schema: 2})
-	refused("worker w1")
+	wantRefused("worker w1")
 	r.ok(&LoseSession{Session: "S"})
 	r.ok(pause)
-	r.schema(2)
+	r.wantSchema(2)
 	r.ok(&ResumeWorkspace{RequestID: ulidAt(r.now), Workspace: w})
 
 	tagged := submitRun(w, r.now)
 	tagged.Requires = state.Tags{"a": {"1"}}
 	r.refused(CodeUpgradeNeeded, tagged)
 	r.ok(submitRun(w, r.now)) // unaffected without tags
-	r.schema(2)
+	r.wantSchema(2)
 	r.ok(&SeeMember{ID: "N3", Name: "c", Version: "0.3.0", Schema: 3})
 	r.ok(tagged)
-	r.schema(3)
+	r.wantSchema(3)
 
 	worker.Session, worker.Node = "S2", WorkerPrefix+"2"
 	r.refused(CodeUpgradeNeeded, worker)
@@ -110,25 +110,25 @@ func TestNewFeatureWaitsForEveryNode(t *testing.T) {
 func TestSchemaIsRaisedAfterADay(t *testing.T) {
 	t.Parallel()
 	r := newFutureFormatsRig(t)
-	due := func(want int) {
+	wantDue := func(want int) {
 		t.Helper()
 		if got := SchemaDue(r.store.View(), r.now); got != want {
 			t.Errorf("schema %d is due, want %d", got, want)
 		}
 		r.ok(&RaiseSchema{})
-		r.schema(max(want, 1))
+		r.wantSchema(max(want, 1))
 	}
-	due(0)
+	wantDue(0)
 	r.ok(&SeeMember{ID: "N1", Name: "a", Schema: 3})
 	r.ok(&SeeMember{ID: "N2", Name: "b", Schema: 1})
 	r.now += 2 * schemaAfter
-	due(0)
+	wantDue(0)
 	r.ok(&SeeMember{ID: "N2", Name: "b", Schema: 2})
 	r.now += schemaAfter - 1
-	due(0)
-	r.ok(&SeeMember{ID: "N3", Name: "c", Schema: 2}) // a new node does not restart the day
+	wantDue(0)
+	r.ok(&SeeMember{ID: "N3", Name: "c", Schema: 2}) // a new node does not reset the one-day period
 	r.now++
-	due(2)
+	wantDue(2)
 	if got := r.store.View().SchemaRelease(); got != "0.2.0" {
 		t.Errorf("needs release %q", got)
 	}

@@ -52,8 +52,8 @@ func (r *DeleteSecret) decide(d *decision) (Answer, error) {
 // changeSecret applies a change once per request ID, so that a duplicate does not undo later
 // changes.
 func (d *decision) changeSecret(requestID, workspace, name string, apply func() error) (Answer, error) {
-	if known, err := d.previousAnswer(requestID); known != "" || err != nil {
-		return Answer{WorkspaceID: known}, err
+	if previous, err := d.previousAnswer(requestID); previous != "" || err != nil {
+		return Answer{WorkspaceID: previous}, err
 	}
 	if _, err := d.workspace(workspace); err != nil {
 		return Answer{}, err

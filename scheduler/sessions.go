@@ -16,8 +16,8 @@ const WorkerPrefix = "worker-"
 // killed any processes left by an earlier boot, so earlier sessions of the node are lost
 // immediately.
 //
-// Agents never send the ID of a session that is known to them as lost. Once its row has been swept,
-// the ID would count as new and displace a session of the same boot of the node.
+// An agent never sends the ID of a session that it knows to be lost. Once the session's row has
+// been swept, the ID would count as new and displace a session of the same boot of the node.
 type OpenSession struct {
 	// Session is the ID, chosen by the agent. It is fresh and unguessable at each start and after
 	// each loss.
@@ -67,7 +67,7 @@ func (r *OpenSession) decide(d *decision) (Answer, error) {
 	if max(r.Schema, state.Baseline) < d.Schema() {
 		return Answer{}, refuse(CodeUpgradeNeeded, "%s runs a version that is too old for this mesh: install version %s or newer there", r.NodeName, d.SchemaRelease())
 	}
-	w, err := r.served(d)
+	w, err := r.resolveWorkspace(d)
 	if err != nil {
 		return Answer{}, err
 	}
@@ -80,14 +80,14 @@ func (r *OpenSession) decide(d *decision) (Answer, error) {
 	return Answer{WorkspaceID: w.ID}, nil
 }
 
-// served returns the workspace that the session serves.
-func (r *OpenSession) served(d *decision) (*state.Workspace, error) {
-	before := d.Workspace(r.WorkspaceID)
-	if before == nil || before.Project != r.Project {
+// resolveWorkspace returns the workspace that the session serves.
+func (r *OpenSession) resolveWorkspace(d *decision) (*state.Workspace, error) {
+	previous := d.Workspace(r.WorkspaceID)
+	if previous == nil || previous.Project != r.Project {
 		return d.ensureWorkspace(r.Project, r.Workspace)
 	}
-	if before.Live() {
-		return before, nil
+	if previous.Live() {
+		return previous, nil
 	}
 	if w := d.WorkspaceByName(r.Project, r.Workspace); w != nil {
 		return w, nil

@@ -8,7 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-func open(session, node, boot string) *OpenSession {
+func openRequest(session, node, boot string) *OpenSession {
 	return &OpenSession{Session: session, Project: "p", Workspace: "w", Node: node, NodeName: node, Boot: boot, Slots: 2,
 		Targets: []state.DeclaredTarget{{Module: "m", Name: "task", Type: state.TypeTask}}}
 }
@@ -29,12 +29,12 @@ func (r *rig) sessionState(id string) string {
 func TestOpenSession(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	a := r.ok(open("S1", "N1", "1"))
+	a := r.ok(openRequest("S1", "N1", "1"))
 	if w := r.store.View().WorkspaceByName("p", "w"); w == nil || w.ID != a.WorkspaceID {
 		t.Errorf("workspace is %+v, the answer is %+v", w, a)
 	}
 	_, before := r.store.Digest()
-	if b := r.ok(open("S1", "N1", "1")); a != b {
+	if b := r.ok(openRequest("S1", "N1", "1")); a != b {
 		t.Errorf("the duplicate request returned %+v, want %+v", b, a)
 	}
 	if _, after := r.store.Digest(); after != before {
@@ -45,9 +45,9 @@ func TestOpenSession(t *testing.T) {
 	if !s.Serves(class) || s.Slots != 2 || s.OpenedAt != r.now {
 		t.Errorf("session is %+v", s)
 	}
-	r.refused(CodeBadRequest, open("", "N1", "1"))
-	r.refused(CodeBadRequest, open("S2", "", "1"))
-	bad := open("S2", "N2", "1")
+	r.refused(CodeBadRequest, openRequest("", "N1", "1"))
+	r.refused(CodeBadRequest, openRequest("S2", "", "1"))
+	bad := openRequest("S2", "N2", "1")
 	bad.Workspace = "/"
 	r.refused(CodeBadRequest, bad)
 }
@@ -59,12 +59,12 @@ func TestOpenSessionsOnSameNode(t *testing.T) {
 		code     string
 		want     map[string]string
 	}{
-		"a newer boot displaces the older":  {[]Request{open("S1", "N1", "1"), open("S2", "N1", "2")}, "", map[string]string{"S1": "gone", "S2": "open"}},
-		"a new session from the same boot":  {[]Request{open("S1", "N1", "1"), open("S2", "N1", "1")}, "", map[string]string{"S1": "gone", "S2": "open"}},
-		"another node is left alone":        {[]Request{open("S1", "N1", "1"), open("S2", "N2", "2")}, "", map[string]string{"S1": "open", "S2": "open"}},
-		"a late open from an older boot":    {[]Request{open("S2", "N1", "2"), open("S1", "N1", "1")}, CodeFenced, map[string]string{"S1": "gone", "S2": "open"}},
-		"a lost session does not come back": {[]Request{open("S1", "N1", "1"), &LoseSession{Session: "S1"}, open("S1", "N1", "1")}, CodeFenced, map[string]string{"S1": "gone"}},
-		"an older boot after the newer one": {[]Request{open("S2", "N1", "2"), &LoseSession{Session: "S2"}, open("S1", "N1", "1")}, CodeFenced, map[string]string{"S1": "gone", "S2": "gone"}},
+		"a newer boot displaces the older":  {[]Request{openRequest("S1", "N1", "1"), openRequest("S2", "N1", "2")}, "", map[string]string{"S1": "gone", "S2": "open"}},
+		"a new session from the same boot":  {[]Request{openRequest("S1", "N1", "1"), openRequest("S2", "N1", "1")}, "", map[string]string{"S1": "gone", "S2": "open"}},
+		"another node is left alone":        {[]Request{openRequest("S1", "N1", "1"), openRequest("S2", "N2", "2")}, "", map[string]string{"S1": "open", "S2": "open"}},
+		"a late open from an older boot":    {[]Request{openRequest("S2", "N1", "2"), openRequest("S1", "N1", "1")}, CodeFenced, map[string]string{"S1": "gone", "S2": "open"}},
+		"a lost session does not come back": {[]Request{openRequest("S1", "N1", "1"), &LoseSession{Session: "S1"}, openRequest("S1", "N1", "1")}, CodeFenced, map[string]string{"S1": "gone"}},
+		"an older boot after the newer one": {[]Request{openRequest("S2", "N1", "2"), &LoseSession{Session: "S2"}, openRequest("S1", "N1", "1")}, CodeFenced, map[string]string{"S1": "gone", "S2": "gone"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -92,7 +92,7 @@ func TestOpenSessionsOnSameNode(t *testing.T) {
 func TestUpdateSession(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	r.ok(open("S1", "N1", "1"))
+	r.ok(openRequest("S1", "N1", "1"))
 	r.ok(&UpdateSession{Session: "S1", Targets: []state.DeclaredTarget{{Module: "new", Name: "t"}}})
 	if s := r.store.View().Session("S1"); s.Targets[0].Module != "new" || s.State != state.SessionOpen {
 		t.Errorf("session is %+v", s)
@@ -157,7 +157,7 @@ func TestLostSessionIsFencedAndItsWorkAbandoned(t *testing.T) {
 func TestOnlyTheNamedSessionIsLost(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	r.ok(open("S1", "N1", "2"))
+	r.ok(openRequest("S1", "N1", "2"))
 	r.ok(&LoseSession{Session: "S9"})
 	if got := r.sessionState("S1"); got != "open" {
 		t.Errorf("session is %s", got)

@@ -7,8 +7,8 @@ import (
 )
 
 // onDue runs the checks that precede placement. It is called when an execution becomes due, and
-// again when what it waits for is final. A first attempt may be a cache hit, whether or not it is
-// waiting, and a workflow call becomes a separate run.
+// again when everything that it waits for is final. A first attempt may be a cache hit, whether or
+// not it is waiting, and a workflow call becomes a separate run.
 func (d *decision) onDue(id state.ExecutionID) {
 	e := d.Execution(id)
 	if id.Attempt == 1 && e.DueAndUnassigned() && e.CacheKey != "" {
@@ -40,8 +40,9 @@ func sizeOf(values []state.Value) (bytes int) {
 }
 
 // spawn starts a run for a workflow call, with the call's arguments, tags, retries, cache and
-// timeout. Delay and defer apply before the start and are already done, except for the interval of
-// a recurrent workflow. The caller waits for the run's root, so the root is placed before new runs.
+// timeout. Delay and defer apply before the start and have already been handled, except for the
+// interval of a recurrent workflow. The caller waits for the run's root, so the root is placed
+// before new runs.
 func (d *decision) spawn(e *state.Execution, call *state.Step) {
 	caller := d.Run(e.Run)
 	run := &state.Run{

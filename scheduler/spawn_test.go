@@ -15,8 +15,8 @@ func workflowCall(parent string, number int64) *SubmitStep {
 	return q
 }
 
-// root returns the root execution of the run that a workflow call spawned.
-func (r *rig) root(id string) string {
+// spawnedRoot returns the root execution of the run that a workflow call spawned.
+func (r *rig) spawnedRoot(id string) string {
 	r.Helper()
 	e := r.execution(id)
 	if e.Result == nil || e.Result.Type != state.ResultSpawned {
@@ -30,13 +30,13 @@ func TestWorkflowCallSpawnsRun(t *testing.T) {
 	r := newRig(t)
 	caller := r.running()
 	q := workflowCall(caller, 1)
-	q.Arguments, q.Timeout, q.Retries = []state.Value{{Data: []byte("7")}}, 500, limited(1)
+	q.Arguments, q.Timeout, q.Retries = []state.Value{{Data: []byte("7")}}, 500, limitedRetries(1)
 	q.Requires = state.Tags{"gpu": {}}
 	call := r.ok(q).ExecutionID
 	if again := r.ok(q).ExecutionID; again != call {
 		t.Errorf("a duplicate request created %s", again)
 	}
-	root := r.root(call)
+	root := r.spawnedRoot(call)
 	id, _ := state.ParseExecutionID(root)
 	v := r.store.View()
 	step, run := v.Step(id.StepID()), v.Run(id.Run)
@@ -71,7 +71,7 @@ func TestSpawnedRunHasTagsOfCall(t *testing.T) {
 	caller := r.ok(s).ExecutionID
 	q := workflowCall(caller, 1)
 	q.Requires = state.Tags{"b": {}}
-	id, _ := state.ParseExecutionID(r.root(r.ok(q).ExecutionID))
+	id, _ := state.ParseExecutionID(r.spawnedRoot(r.ok(q).ExecutionID))
 	if diff := cmp.Diff(state.Tags{"a": {"1"}}, r.store.View().Run(id.Run).Requires); diff != "" {
 		t.Error(diff)
 	}
@@ -92,7 +92,7 @@ func TestDelayDeferAndCacheApplyBeforeSpawn(t *testing.T) {
 	}
 	r.now += 100
 	r.drain()
-	root := r.root(second)
+	root := r.spawnedRoot(second)
 	third := workflowCall(caller, 3)
 	third.Cache = &state.Cache{}
 	if diff := cmp.Diff([]string{"cached " + root}, r.links(r.ok(third).ExecutionID)); diff != "" {
@@ -114,8 +114,8 @@ func TestCancellationReachesSpawnedRuns(t *testing.T) {
 		r := newRig(t)
 		caller := r.running()
 		call := r.ok(workflowCall(caller, 1)).ExecutionID
-		root := r.root(call)
-		inner := r.root(r.ok(workflowCall(root, 1)).ExecutionID)
+		root := r.spawnedRoot(call)
+		inner := r.spawnedRoot(r.ok(workflowCall(root, 1)).ExecutionID)
 		task := r.ok(r.callOf(inner)).ExecutionID
 		delayed := workflowCall(inner, 2)
 		delayed.Delay = 10
@@ -147,7 +147,7 @@ func TestCancelledCallSpawnsNoRun(t *testing.T) {
 		c.Delay = 100_000
 		r.ok(c)
 	}
-	root := r.root(r.ok(workflowCall(caller, maxSweep+200)).ExecutionID)
+	root := r.spawnedRoot(r.ok(workflowCall(caller, maxSweep+200)).ExecutionID)
 	delayed := workflowCall(root, 1)
 	delayed.Delay = 10
 	late := r.ok(delayed).ExecutionID
@@ -171,44 +171,44 @@ func TestRerunOfCallSpawnsNewRun(t *testing.T) {
 	r := newRig(t)
 	caller := r.running()
 	call := r.ok(workflowCall(caller, 1)).ExecutionID
-	root := r.root(call)
+	root := r.spawnedRoot(call)
 	id, _ := state.ParseExecutionID(call)
 	again := r.ok(r.rerun(id.StepID().String())).ExecutionID
 	if r.result(root) != "cancelled" {
 		t.Errorf("the run of the first attempt is %s", r.result(root))
 	}
-	if other := r.root(again); other == root || r.outcome(call) != "cancelled" || r.outcome(again) != "none" {
+	if other := r.spawnedRoot(again); other == root || r.outcome(call) != "cancelled" || r.outcome(again) != "none" {
 		t.Errorf("%s, then %s; outcomes %s and %s", root, other, r.outcome(call), r.outcome(again))
 	}
 }
 
-// A memoized call is followed to the execution that it links to. No call is given an execution that
-// waits for it.
+// A memoized call is followed to the execution that it links to. A call is never resolved to an
+// execution that is waiting for that call.
 func TestMemoizedCallsFollowLinks(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	caller := r.running()
-	memoised := func(parent string, number int64) string {
+	memoizedFlow := func(parent string, number int64) string {
 		q := workflowCall(parent, number)
 		q.Memo = &Memo{Params: Params{All: true}}
 		return r.ok(q).ExecutionID
 	}
-	first := memoised(caller, 1)
-	root := r.root(first)
-	if again := memoised(caller, 2); again != first {
+	first := memoizedFlow(caller, 1)
+	root := r.spawnedRoot(first)
+	if again := memoizedFlow(caller, 2); again != first {
 		t.Errorf("a call that has spawned a run is not found: %s", again)
 	}
 	r.ok(valueOf("S1", root, "1"))
-	if again := memoised(caller, 3); again != first {
+	if again := memoizedFlow(caller, 3); again != first {
 		t.Errorf("a call whose run returned a value is not found: %s", again)
 	}
 	id, _ := state.ParseExecutionID(first)
 	second := r.ok(r.rerun(id.StepID().String())).ExecutionID
-	if again := memoised(caller, 4); again != second {
+	if again := memoizedFlow(caller, 4); again != second {
 		t.Errorf("the newest is %s, but found %s", second, again)
 	}
-	r.ok(failed("S1", r.root(second), state.ResultError))
-	if again := memoised(caller, 5); again != first {
+	r.ok(failed("S1", r.spawnedRoot(second), state.ResultError))
+	if again := memoizedFlow(caller, 5); again != first {
 		t.Errorf("a failure is not skipped: %s", again)
 	}
 	task := func(parent string, number int64) string {
@@ -226,7 +226,7 @@ func TestMemoizedCallsFollowLinks(t *testing.T) {
 // timers.
 func TestLargestAcceptedCallSpawnsRun(t *testing.T) {
 	t.Parallel()
-	calls := func(size int) (r *rig, root string, reply Reply) {
+	submitSized := func(size int) (r *rig, root string, reply Reply) {
 		r = newRig(t)
 		root = r.running()
 		c := call("S1", root, 1)
@@ -234,7 +234,7 @@ func TestLargestAcceptedCallSpawnsRun(t *testing.T) {
 		return r, root, r.step(c)[0]
 	}
 	tooLarge := sort.Search(state.MaxEntry, func(size int) bool {
-		_, _, reply := calls(size)
+		_, _, reply := submitSized(size)
 		if reply.Err != nil && reply.Err.Code != CodeTooLarge {
 			t.Fatal(reply.Err)
 		}
@@ -243,7 +243,7 @@ func TestLargestAcceptedCallSpawnsRun(t *testing.T) {
 	if tooLarge == 0 || tooLarge == state.MaxEntry {
 		t.Fatal("the limit is not where it should be")
 	}
-	r, root, reply := calls(tooLarge - 1)
+	r, root, reply := submitSized(tooLarge - 1)
 	large := reply.Answer.ExecutionID
 	small := call("S1", root, 2)
 	small.Delay = 101

@@ -48,11 +48,11 @@ type Input struct {
 type Sizes struct {
 	Sweep      int   // instead of maxSweep
 	Erase      int   // instead of maxErase
-	AssetTouch int64 // instead of assetTouch
+	AssetTouch int64 // instead of assetTouchInterval
 }
 
 func (s Sizes) orDefault() Sizes {
-	return Sizes{cmp.Or(s.Sweep, maxSweep), cmp.Or(s.Erase, maxErase), cmp.Or(s.AssetTouch, assetTouch)}
+	return Sizes{cmp.Or(s.Sweep, maxSweep), cmp.Or(s.Erase, maxErase), cmp.Or(s.AssetTouch, assetTouchInterval)}
 }
 
 // Output is the result of a batch, besides the changed scratch.
@@ -64,9 +64,9 @@ type Output struct {
 	Events []Event
 	// More is set when sweeps, timers or placement have more work to do immediately.
 	More bool
-	// RecheckAt is the log time at which placement has more work if nothing happens earlier, or 0
-	// for never.
-	Again int64
+	// RecheckAt is the log time at which placement must run again if nothing triggers it earlier,
+	// or 0 for never.
+	RecheckAt int64
 }
 
 // EventKind is the type of an Event.
@@ -152,9 +152,9 @@ type batch struct {
 
 // request decides one request. full means that the batch has no room for it.
 func (b *batch) request(r Request) (reply Reply, full bool) {
-	uses := formatOf(b.scratch.Formats(), r)
+	format := formatOf(b.scratch.Formats(), r)
 	err := b.try(func(d *decision) error {
-		err := d.allow(uses)
+		err := d.allow(format)
 		if err == nil {
 			reply.Answer, err = r.decide(d)
 		}
@@ -175,12 +175,12 @@ func (b *batch) request(r Request) (reply Reply, full bool) {
 // is raised with it or the decision is refused.
 func (b *batch) try(decide func(*decision) error) error {
 	err := b.tryOnce(decide)
-	var notYet *state.SchemaNotCommittedError
-	if !errors.As(err, &notYet) {
+	var notCommitted *state.SchemaNotCommittedError
+	if !errors.As(err, &notCommitted) {
 		return err
 	}
 	return b.try(func(d *decision) error {
-		if err := d.allow(notYet.Format); err != nil {
+		if err := d.allow(notCommitted.Format); err != nil {
 			return err
 		}
 		return decide(d)
@@ -195,9 +195,9 @@ func (b *batch) tryOnce(decide func(*decision) error) error {
 		events = d.events
 		return err
 	})
-	var bug *state.Panic
-	if errors.As(err, &bug) && b.Log != nil {
-		b.Log("decision panicked", "error", bug, "stack", bug.Stack)
+	var panicErr *state.Panic
+	if errors.As(err, &panicErr) && b.Log != nil {
+		b.Log("decision panicked", "error", panicErr, "stack", panicErr.Stack)
 	}
 	if err == nil {
 		b.out.Events = append(b.out.Events, events...)
@@ -208,14 +208,14 @@ func (b *batch) tryOnce(decide func(*decision) error) error {
 // asError converts err to the refusal that the requester sees.
 func asError(err error) *Error {
 	var e *Error
-	var large *state.TooLarge
+	var tooLargeErr *state.TooLarge
 	switch {
 	case err == nil:
 		return nil
 	case errors.As(err, &e):
 		return e
-	case errors.As(err, &large):
-		return refuse(CodeTooLarge, "%s", large)
+	case errors.As(err, &tooLargeErr):
+		return refuse(CodeTooLarge, "%s", tooLargeErr)
 	default:
 		return refuse(CodeInternal, "the scheduler could not decide this request; this is a bug: %s", err)
 	}

@@ -59,7 +59,7 @@ func (r *SubmitStep) decide(d *decision) (Answer, error) {
 		return Answer{}, err
 	}
 	if s := d.StepByCause(parent.ID(), r.Number); s != nil {
-		return childAnswer(s), nil // a duplicate; checked after fencing so that a fenced execution gets no answer
+		return childAnswer(s), nil // a duplicate; checked after fencing so that a fenced execution gets no result
 	}
 	if h := d.Hit(parent.ID(), r.Number); h != nil {
 		return foundAnswer(h.Execution, r), nil
@@ -116,45 +116,45 @@ func (r *SubmitStep) decide(d *decision) (Answer, error) {
 	if !item.failed() {
 		key, alias = d.resolveAlias(&run, parent, r, key)
 	}
-	own := run.Durable && r.Memo == nil
-	if found := d.replayed(parent, r, key, own, requires); found != nil {
-		return d.hit(parent, r, found), nil
+	ownCall := run.Durable && r.Memo == nil
+	if found := d.findReplayed(parent, r, key, ownCall, requires); found != nil {
+		return d.recordHit(parent, r, found), nil
 	}
 	if key != "" {
 		found := d.failedRepair(parent, key)
 		if found == nil {
-			found = d.findMemoized(parent, key, own, arguments)
+			found = d.findMemoized(parent, key, ownCall, arguments)
 		}
-		if found == nil && own {
+		if found == nil && ownCall {
 			if former := d.formerKey(parent, r, item, key); former != "" {
-				found = d.findMemoized(parent, former, own, arguments)
+				found = d.findMemoized(parent, former, ownCall, arguments)
 			}
 		}
 		if found != nil {
-			if own {
-				found = firstAttempt(&d.View, found) // the original answer, so that handles passed on are equal again
+			if ownCall {
+				found = firstAttempt(&d.View, found) // the execution originally returned, so that handles passed on are equal again
 			}
-			return d.recordCall(parent, r, d.hit(parent, r, found)), nil
+			return d.recordCall(parent, r, d.recordHit(parent, r, found)), nil
 		}
 	} else if found := d.repairedFor(parent, r, arguments); found != nil {
-		return d.hit(parent, r, found), nil
+		return d.recordHit(parent, r, found), nil
 	}
 	applies := d.failureApplies(item, parent)
 	if applies && item.Unrecorded {
 		return foundAnswer(item.Batch, r), nil
 	}
-	replaces := d.replaced(parent, key)
+	replaces := d.replacedStep(parent, key)
 	repeats := key == "" && parent.ReplaysFrom != 1 // memo=False runs again after a retry or suspend()
 	if r.Replay.OnlyRecorded && replaces == 0 && !repeats && !r.SameNode && item == nil {
 		return Answer{}, refuse(CodeNewCall, "no earlier attempt has made this call")
 	}
-	if own && !applies {
+	if ownCall && !applies {
 		reentered, err := d.reenter(parent, r, replaces, requires)
 		if err != nil {
 			return Answer{}, err
 		}
 		if reentered != nil {
-			return d.hit(parent, r, reentered), nil
+			return d.recordHit(parent, r, reentered), nil
 		}
 	}
 	run.Steps++
@@ -168,7 +168,7 @@ func (r *SubmitStep) decide(d *decision) (Answer, error) {
 	}
 	d.Put(&run)
 	d.Put(step)
-	if key != "" && own {
+	if key != "" && ownCall {
 		d.inheritCheckpoints(step, parent.Workspace)
 	}
 	if first := d.newAttempt(step, parent.Workspace, 1, state.TierChild); applies {
@@ -265,18 +265,18 @@ func (r *AddDependency) decide(d *decision) (Answer, error) {
 	if err != nil {
 		return Answer{}, err
 	}
-	for _, on := range r.On {
-		if id, ok := state.ParseStreamID(on); ok {
-			if s := d.Stream(id); s != nil && d.Project(s.Workspace) == d.Project(e.Workspace) && !d.HasDependency(e.ID().String(), on) {
-				d.Put(&state.Dependency{Execution: e.ID().String(), On: on})
+	for _, dependency := range r.On {
+		if id, ok := state.ParseStreamID(dependency); ok {
+			if s := d.Stream(id); s != nil && d.Project(s.Workspace) == d.Project(e.Workspace) && !d.HasDependency(e.ID().String(), dependency) {
+				d.Put(&state.Dependency{Execution: e.ID().String(), On: dependency})
 			}
 			continue
 		}
-		if err := d.requireUnpacked(e.Workspace, state.RunOf(on)); err != nil {
+		if err := d.requireUnpacked(e.Workspace, state.RunOf(dependency)); err != nil {
 			return Answer{}, err
 		}
-		if !d.HasDependency(e.ID().String(), on) && (Visible(&d.View, e.Workspace, on) != nil || VisibleInput(&d.View, e.Workspace, on) != nil) {
-			d.Put(&state.Dependency{Execution: e.ID().String(), On: on})
+		if !d.HasDependency(e.ID().String(), dependency) && (Visible(&d.View, e.Workspace, dependency) != nil || VisibleInput(&d.View, e.Workspace, dependency) != nil) {
+			d.Put(&state.Dependency{Execution: e.ID().String(), On: dependency})
 		}
 	}
 	return Answer{}, nil

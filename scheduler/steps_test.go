@@ -14,22 +14,22 @@ func TestSubmitStepCreatesChild(t *testing.T) {
 	group := 3
 	request := call("S1", root, 1)
 	request.Group, request.Timeout = &group, 500
-	answer := r.ok(request)
+	resp := r.ok(request)
 	run := r.execution(root).Run
 	want := Answer{RunID: run, StepID: run + ":2", ExecutionID: run + ":2:1", Module: "m", Target: "task"}
-	if diff := cmp.Diff(want, answer); diff != "" {
+	if diff := cmp.Diff(want, resp); diff != "" {
 		t.Error(diff)
 	}
 	step := r.store.View().Step(state.StepID{Run: run, Number: 2})
 	if step.Parent != root || step.Request != 1 || *step.Group != 3 || step.Timeout != 500 {
 		t.Errorf("step is %+v", step)
 	}
-	e := r.execution(answer.ExecutionID)
+	e := r.execution(resp.ExecutionID)
 	if e.Tier != state.TierChild || e.Workspace != r.execution(root).Workspace {
 		t.Errorf("execution is %+v", e)
 	}
 	// One commit records the call and its placement.
-	if diff := cmp.Diff([]string{"assigned S1 " + answer.ExecutionID}, r.events()); diff != "" {
+	if diff := cmp.Diff([]string{"assigned S1 " + resp.ExecutionID}, r.events()); diff != "" {
 		t.Error(diff)
 	}
 }
@@ -64,17 +64,17 @@ func TestSubmitStepRefusals(t *testing.T) {
 	t.Parallel()
 	with := func(change func(*SubmitStep)) func(*SubmitStep) { return change }
 	for name, c := range map[string]struct {
-		before func(r *rig, root string)
+		setup  func(r *rig, root string)
 		change func(*SubmitStep)
 		code   string
 	}{
 		"unknown session":     {change: with(func(s *SubmitStep) { s.Session = "S9" }), code: CodeFenced},
-		"another session":     {before: func(r *rig, _ string) { r.session("S2", 1) }, change: with(func(s *SubmitStep) { s.Session = "S2" }), code: CodeFenced},
-		"lost session":        {before: func(r *rig, _ string) { r.step(&LoseSession{Session: "S1"}) }, code: CodeFenced},
+		"another session":     {setup: func(r *rig, _ string) { r.session("S2", 1) }, change: with(func(s *SubmitStep) { s.Session = "S2" }), code: CodeFenced},
+		"lost session":        {setup: func(r *rig, _ string) { r.step(&LoseSession{Session: "S1"}) }, code: CodeFenced},
 		"unknown parent":      {change: with(func(s *SubmitStep) { s.Parent = "Rnone:1:1" }), code: CodeFenced},
 		"nonsense parent":     {change: with(func(s *SubmitStep) { s.Parent = "nonsense" }), code: CodeBadRequest},
-		"finished parent":     {before: func(r *rig, root string) { r.ok(valueOf("S1", root, "1")) }, code: CodeFenced},
-		"cancelled parent":    {before: func(r *rig, root string) { r.ok(r.cancel(root)) }, code: CodeFenced},
+		"finished parent":     {setup: func(r *rig, root string) { r.ok(valueOf("S1", root, "1")) }, code: CodeFenced},
+		"cancelled parent":    {setup: func(r *rig, root string) { r.ok(r.cancel(root)) }, code: CodeFenced},
 		"delay too long":      {change: with(func(s *SubmitStep) { s.Delay = maxBackoff + 1 }), code: CodeBadRequest},
 		"timeout too long":    {change: with(func(s *SubmitStep) { s.Timeout = maxBackoff + 1 }), code: CodeBadRequest},
 		"unknown type":        {change: with(func(s *SubmitStep) { s.Type = "thing" }), code: CodeBadRequest},
@@ -86,8 +86,8 @@ func TestSubmitStepRefusals(t *testing.T) {
 			t.Parallel()
 			r := newRig(t)
 			root := r.running()
-			if c.before != nil {
-				c.before(r, root)
+			if c.setup != nil {
+				c.setup(r, root)
 			}
 			request := call("S1", root, 1)
 			if c.change != nil {
@@ -155,7 +155,7 @@ func TestChildEntrySizeDoesNotGrow(t *testing.T) {
 			t.Fatalf("%d of %d decided", len(r.last.Replies), len(batch)+1)
 		}
 	}
-	if grown := size[9_998] - size[10]; grown > 16 {
+	if growth := size[9_998] - size[10]; growth > 16 {
 		t.Errorf("child 10 takes %d bytes, child 9,998 takes %d", size[10], size[9_998])
 	}
 	t.Logf("bytes proposed for one call: child 10 %d, child 9,998 %d", size[10], size[9_998])

@@ -38,20 +38,20 @@ func (r *OpenStream) decide(d *decision) (Answer, error) {
 		return Answer{}, err
 	}
 	s := &state.Stream{Run: e.Run, Step: e.Step, Workspace: e.Workspace, Attempt: e.Attempt, Position: r.Position}
-	known, writes := false, 0
+	exists, opened := false, 0
 	for other := range d.StreamsOf(e.ID().StepID()) {
 		if other.Attempt == e.Attempt && other.Position == r.Position {
-			*s, known = *other, true
+			*s, exists = *other, true
 			break
 		}
 		if s.Index = max(s.Index, other.Index+1); other.Attempt == e.Attempt {
-			writes++
+			opened++
 		}
 	}
-	if !known && writes >= maxStreams {
+	if !exists && opened >= maxStreams {
 		return Answer{}, refuse(CodeTooLarge, "execution %s has opened %d streams, which is the maximum", e.ID(), maxStreams)
 	}
-	if !known || s.Paused {
+	if !exists || s.Paused {
 		s.Paused = false
 		d.Put(s)
 	}
@@ -124,9 +124,9 @@ func (d *decision) openStreams(e *state.Execution) (open []*state.Stream) {
 func (d *decision) transferStreams(e, next *state.Execution) {
 	for _, s := range slices.Collect(d.StreamsOf(e.ID().StepID())) {
 		if s.Attempt == e.Attempt {
-			own := *s
-			own.Attempt, own.Paused = next.Attempt, true
-			d.Put(&own)
+			transferred := *s
+			transferred.Attempt, transferred.Paused = next.Attempt, true
+			d.Put(&transferred)
 		}
 	}
 }
@@ -198,7 +198,7 @@ func (d *decision) settleStreams(e *state.Execution) {
 	case state.ResultRecurred:
 		reason = StreamRecurred
 	}
-	e.Once = e.Once || e.Result.Lost() && streamed(&d.View, e) // a durable workflow does not call it again either
+	e.Once = e.Once || e.Result.Lost() && hasOpenedStream(&d.View, e) // a durable workflow does not call it again either
 	d.endStreams(e, &state.Ending{Reason: reason})
 }
 
@@ -241,9 +241,9 @@ func HasTruncatedStream(v *state.View, e *state.Execution) bool {
 	return false
 }
 
-// streamed reports whether an execution has opened a stream. Its readers would never see the items
-// of another attempt, so no attempt follows its loss.
-func streamed(v *state.View, e *state.Execution) bool {
+// hasOpenedStream reports whether an execution has opened a stream. The stream's readers would
+// never see the items of another attempt, so such an execution is not restarted if it is lost.
+func hasOpenedStream(v *state.View, e *state.Execution) bool {
 	for s := range v.StreamsOf(e.ID().StepID()) {
 		if s.Attempt == e.Attempt {
 			return true

@@ -32,10 +32,10 @@ type streamHistory struct {
 	rng        *rand.Rand
 	step       state.StepID
 	sessions   int
-	past       []Request
+	sent       []Request
 	requestLog []string
 	seen       map[string]string // by stream: its contents at the last check
-	ended      []string          // streams that had ended by then
+	ended      []string          // streams that had ended by the last check
 }
 
 func (h *streamHistory) setUp() {
@@ -48,7 +48,7 @@ func (h *streamHistory) setUp() {
 
 func (h *streamHistory) sendRequest(r Request) {
 	reply := h.rig.step(r)[0]
-	h.past = append(h.past, r)
+	h.sent = append(h.sent, r)
 	h.requestLog = append(h.requestLog, fmt.Sprintf("%s %+v: %+v %v", Name(r), r, reply.Answer, reply.Err))
 	if reply.Err != nil && reply.Err.Code == CodeInternal {
 		h.Errorf("%v", reply.Err)
@@ -64,13 +64,13 @@ func (h *streamHistory) randomEvent() {
 		h.sendRequest(&OpenStream{Session: e.Session, Execution: id, Position: index})
 	case n < 60:
 		length := h.store.View().Length(state.StreamID{StepID: h.step, Index: index})
-		w := write(e.Session, id, index, max(length+1-int64(h.rng.IntN(4)), 0), int64(h.rng.IntN(4)), "")
+		w := writeItems(e.Session, id, index, max(length+1-int64(h.rng.IntN(4)), 0), int64(h.rng.IntN(4)), "")
 		if h.rng.IntN(8) == 0 {
 			w.Ending = &state.Ending{Reason: StreamComplete}
 		}
 		h.sendRequest(w)
-	case n < 70 && len(h.past) > 0:
-		h.sendRequest(h.past[h.rng.IntN(len(h.past))])
+	case n < 70 && len(h.sent) > 0:
+		h.sendRequest(h.sent[h.rng.IntN(len(h.sent))])
 	case n < 76:
 		h.sendRequest(valueOf(e.Session, id, "1"))
 	case n < 80:
@@ -97,26 +97,26 @@ func (h *streamHistory) check() {
 	v := h.store.View()
 	for s := range v.StreamsOf(h.step) {
 		id := s.ID().String()
-		now := strings.TrimSuffix(h.stream(id), " E")
-		items := strings.Fields(now)
+		current := strings.TrimSuffix(h.stream(id), " E")
+		items := strings.Fields(current)
 		for i, item := range items[:v.Length(s.ID())] {
 			if item != fmt.Sprint(i) {
-				h.Errorf("item %d of %s is %s: %s", i, id, item, now)
+				h.Errorf("item %d of %s is %s: %s", i, id, item, current)
 			}
 		}
-		switch before := h.seen[id]; {
-		case slices.Contains(h.ended, id) && now != before:
-			h.Errorf("%s ended as %q but is now %q", id, before, now)
-		case !strings.HasPrefix(now, before):
-			h.Errorf("%s had %q but now has %q", id, before, now)
+		switch previous := h.seen[id]; {
+		case slices.Contains(h.ended, id) && current != previous:
+			h.Errorf("%s ended as %q but is now %q", id, previous, current)
+		case !strings.HasPrefix(current, previous):
+			h.Errorf("%s had %q but now has %q", id, previous, current)
 		}
-		if h.seen[id] = now; s.Ending != nil {
+		if h.seen[id] = current; s.Ending != nil {
 			h.ended = append(h.ended, id)
 			continue
 		}
 		e := v.Execution(s.Writer())
-		writes := e.Result == nil || e.Result.Type == state.ResultValue && e.Lease > 0 && v.Session(e.Session) != nil
-		if !writes {
+		canWrite := e.Result == nil || e.Result.Type == state.ResultValue && e.Lease > 0 && v.Session(e.Session) != nil
+		if !canWrite {
 			h.Errorf("%s stays open forever: its writer is %+v with %+v", id, e, e.Result)
 		}
 	}

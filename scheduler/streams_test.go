@@ -9,9 +9,9 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// write returns a request that appends the items first, first+1, ... to a stream. Each item's value
-// is its number.
-func write(session, execution string, index int, first, items int64, reason string) *WriteStream {
+// writeItems returns a request that appends the items first, first+1, ... to a stream. Each item's
+// value is its number.
+func writeItems(session, execution string, index int, first, items int64, reason string) *WriteStream {
 	r := &WriteStream{Session: session, Execution: execution, Index: index, First: first}
 	for n := range items {
 		r.Items = append(r.Items, state.Value{Data: fmt.Append(nil, first+n)})
@@ -71,17 +71,17 @@ func TestStreamHasNoGapsOrDuplicates(t *testing.T) {
 	if want := []string{run + ":1_0", run + ":1_1", run + ":1_0"}; fmt.Sprint(ids) != fmt.Sprint(want) {
 		t.Fatalf("opened %v, want %v", ids, want)
 	}
-	r.ok(write("S1", root, 0, 0, 2, ""))
-	r.ok(write("S1", root, 0, 0, 2, "")) // the response was lost
-	r.ok(write("S1", root, 0, 1, 3, ""))
-	r.refused(CodeBadRequest, write("S1", root, 0, 5, 1, ""))
-	r.refused(CodeFenced, write("S1", root, 2, 0, 1, ""))
-	r.refused(CodeFenced, write("S2", root, 0, 4, 1, ""))
+	r.ok(writeItems("S1", root, 0, 0, 2, ""))
+	r.ok(writeItems("S1", root, 0, 0, 2, "")) // the response was lost
+	r.ok(writeItems("S1", root, 0, 1, 3, ""))
+	r.refused(CodeBadRequest, writeItems("S1", root, 0, 5, 1, ""))
+	r.refused(CodeFenced, writeItems("S1", root, 2, 0, 1, ""))
+	r.refused(CodeFenced, writeItems("S2", root, 0, 4, 1, ""))
 	r.wantStream(ids[0], "0 1 2 3")
-	r.ok(write("S1", root, 0, 4, 1, StreamComplete))
-	r.ok(write("S1", root, 0, 4, 1, StreamComplete))
-	r.ok(write("S1", root, 0, 3, 1, ""))
-	r.refused(CodeFenced, write("S1", root, 0, 5, 1, ""))
+	r.ok(writeItems("S1", root, 0, 4, 1, StreamComplete))
+	r.ok(writeItems("S1", root, 0, 4, 1, StreamComplete))
+	r.ok(writeItems("S1", root, 0, 3, 1, ""))
+	r.refused(CodeFenced, writeItems("S1", root, 0, 5, 1, ""))
 	r.wantStream(ids[0], "0 1 2 3 4 complete")
 	r.wantStream(ids[1], "")
 	if again := r.ok(&OpenStream{Session: "S1", Execution: root}); !again.Ended || again.Length != 5 {
@@ -104,7 +104,7 @@ func TestStreamHasNoGapsOrDuplicates(t *testing.T) {
 	}
 }
 
-// An execution may write after its result, until its process is gone or lost.
+// An execution may write after its result, until its process exits or is lost.
 func TestStreamsAfterTheResult(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]struct {
@@ -113,7 +113,7 @@ func TestStreamsAfterTheResult(t *testing.T) {
 	}{
 		"the process has exited":  {func(r *rig, e string) { r.ok(&EndLease{Session: "S1", Execution: e}) }, "0 1 abandoned"},
 		"the session is lost":     {func(r *rig, e string) { r.ok(&LoseSession{Session: "S1"}); r.drain() }, "0 1 abandoned"},
-		"it ends its stream":      {func(r *rig, e string) { r.ok(write("S1", e, 0, 2, 1, StreamComplete)) }, "0 1 2 complete"},
+		"it ends its stream":      {func(r *rig, e string) { r.ok(writeItems("S1", e, 0, 2, 1, StreamComplete)) }, "0 1 2 complete"},
 		"it is cancelled":         {func(r *rig, e string) { r.cancelWriter(e) }, "0 1 cancelled"},
 		"its caller is cancelled": {func(r *rig, e string) { r.cancelCaller(e) }, "0 1 cancelled"},
 		"its step is rerun":       {func(r *rig, e string) { r.rerunStepOf(e) }, "0 1 cancelled"},
@@ -125,16 +125,16 @@ func TestStreamsAfterTheResult(t *testing.T) {
 			r := newRig(t)
 			task := r.ok(call("S1", r.running(), 1)).ExecutionID
 			id := r.openStreams("S1", task, 0)[0]
-			r.ok(write("S1", task, 0, 0, 1, ""))
+			r.ok(writeItems("S1", task, 0, 0, 1, ""))
 			r.ok(valueOf("S1", task, `{"type":"stream"}`))
-			r.ok(write("S1", task, 0, 1, 1, ""))
+			r.ok(writeItems("S1", task, 0, 1, 1, ""))
 			test.end(r, task)
 			r.wantStream(id, test.want)
 			if r.result(task) != "value" {
 				t.Errorf("the result changed to %s", r.result(task))
 			}
 			if strings.Contains(test.want, "ed") {
-				r.refused(CodeFenced, write("S1", task, 0, 2, 1, ""))
+				r.refused(CodeFenced, writeItems("S1", task, 0, 2, 1, ""))
 				r.wantStream(id, test.want)
 			}
 		})
@@ -179,10 +179,10 @@ func TestStreamsEndWithTheirExecution(t *testing.T) {
 			r := newRig(t)
 			root := r.running()
 			ids := r.openStreams("S1", root, 0, 1)
-			r.ok(write("S1", root, 0, 0, 1, ""))
+			r.ok(writeItems("S1", root, 0, 0, 1, ""))
 			r.ok(&Suspend{Session: "S1", Execution: root})
 			r.wantStream(ids[0], "0")
-			r.refused(CodeFenced, write("S1", root, 0, 1, 1, ""))
+			r.refused(CodeFenced, writeItems("S1", root, 0, 1, 1, ""))
 			next := strings.TrimSuffix(root, ":1") + ":2"
 			r.step()
 			if r.execution(next).Session == "" {
@@ -193,7 +193,7 @@ func TestStreamsEndWithTheirExecution(t *testing.T) {
 				t.Errorf("the next attempt got %+v", resumed)
 			}
 			if result.Type == state.ResultValue {
-				r.ok(write("S1", next, 0, 1, 1, StreamComplete))
+				r.ok(writeItems("S1", next, 0, 1, 1, StreamComplete))
 			}
 			r.ok(&ReportResult{Session: "S1", Execution: next, Result: result})
 			r.wantStream(ids[0], want)
@@ -212,11 +212,11 @@ func TestSuspensionAfterTheResult(t *testing.T) {
 	r := newRig(t)
 	task := r.ok(call("S1", r.running(), 1)).ExecutionID
 	id := r.openStreams("S1", task, 0, 1)[0]
-	r.ok(write("S1", task, 1, 0, 1, StreamComplete))
+	r.ok(writeItems("S1", task, 1, 0, 1, StreamComplete))
 	r.ok(valueOf("S1", task, `{"type":"stream"}`))
 	attempt := func(n int) string { return strings.TrimSuffix(task, "1") + fmt.Sprint(n) }
 	for n := int64(1); n < 4; n++ {
-		r.ok(write("S1", attempt(int(n)), 0, n-1, 1, ""))
+		r.ok(writeItems("S1", attempt(int(n)), 0, n-1, 1, ""))
 		suspend := &Suspend{Session: "S1", Execution: attempt(int(n))}
 		r.ok(suspend)
 		r.ok(suspend)
@@ -263,19 +263,19 @@ func TestStreamLimitIsPerAttempt(t *testing.T) {
 // Readers would wait forever for the output of another attempt.
 func TestStreamWriterIsNotRetriedAfterLoss(t *testing.T) {
 	t.Parallel()
-	one := 1
+	retryLimit := 1
 	for _, streams := range []bool{false, true} {
 		r := newRig(t)
 		c := call("S1", r.running(), 1)
-		c.Options.Retries = &state.Retries{Limit: &one}
+		c.Options.Retries = &state.Retries{Limit: &retryLimit}
 		task := r.ok(c).ExecutionID
 		if streams {
 			r.openStreams("S1", task, 0)
 		}
 		r.ok(&LoseSession{Session: "S1"})
 		r.drain()
-		if again := r.execution(task).Result.Retry > 0; again == streams {
-			t.Errorf("with a stream %v: retried %v", streams, again)
+		if retried := r.execution(task).Result.Retry > 0; retried == streams {
+			t.Errorf("with a stream %v: retried %v", streams, retried)
 		}
 	}
 }
@@ -290,7 +290,7 @@ func TestBrokenStreamsAreNotCached(t *testing.T) {
 		r.openStreams("S1", first, 0)
 		r.ok(valueOf("S1", first, `{"type":"stream"}`))
 		if reason != "" {
-			r.ok(write("S1", first, 0, 0, 1, reason))
+			r.ok(writeItems("S1", first, 0, 0, 1, reason))
 		}
 		second := r.cached(root, 2, state.Cache{All: true}, "1")
 		if got := r.links(second)[0] != "none"; got != reused {
@@ -321,17 +321,18 @@ func TestDurableWorkflowKeepsStreams(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.durable()
-	task := r.called(root, 1, "1", 0)
+	task := r.durableCall(root, 1, "1", 0)
 	r.openStreams("S1", task, 0)
 	r.ok(failed("S1", task, state.ResultAbandoned))
 	r.ok(failed("S1", root, state.ResultAbandoned))
 	r.drain()
-	if got := r.called(next(root, 1), 1, "1", 0); got != task {
+	if got := r.durableCall(next(root, 1), 1, "1", 0); got != task {
 		t.Errorf("the workflow called the task again: %s", got)
 	}
 }
 
-// Merged chunks read as before, and a repeated or late merge changes nothing.
+// Reading merged chunks returns the same items as before, and a repeated or late merge changes
+// nothing.
 func TestChunksAreMerged(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
@@ -344,7 +345,7 @@ func TestChunksAreMerged(t *testing.T) {
 		return out[1:]
 	}
 	for n := range int64(5) {
-		r.ok(write("S1", root, 0, 2*n, 2, ""))
+		r.ok(writeItems("S1", root, 0, 2*n, 2, ""))
 	}
 	for _, step := range []struct {
 		first, next, size int64
@@ -363,7 +364,7 @@ func TestChunksAreMerged(t *testing.T) {
 			t.Errorf("after %d to %d the rows are %s, want %s", step.first, step.next, got, step.want)
 		}
 	}
-	r.ok(write("S1", root, 0, 10, 1, StreamComplete))
+	r.ok(writeItems("S1", root, 0, 10, 1, StreamComplete))
 	if n := r.store.View().Length(id); n != 11 {
 		t.Errorf("the stream has %d items", n)
 	}
@@ -375,14 +376,14 @@ func TestWaitingForAnItem(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]struct {
 		item    int64
-		then    func(r *rig, writer string)
+		action  func(r *rig, writer string)
 		resumes bool
 	}{
 		"the item is there":     {1, func(r *rig, w string) {}, true},
 		"the item is not there": {2, func(r *rig, w string) {}, false},
-		"the item arrives":      {2, func(r *rig, w string) { r.ok(write("S1", w, 0, 2, 1, "")) }, true},
-		"another item arrives":  {3, func(r *rig, w string) { r.ok(write("S1", w, 0, 2, 1, "")) }, false},
-		"the stream ends":       {9, func(r *rig, w string) { r.ok(write("S1", w, 0, 2, 0, StreamComplete)) }, true},
+		"the item arrives":      {2, func(r *rig, w string) { r.ok(writeItems("S1", w, 0, 2, 1, "")) }, true},
+		"another item arrives":  {3, func(r *rig, w string) { r.ok(writeItems("S1", w, 0, 2, 1, "")) }, false},
+		"the stream ends":       {9, func(r *rig, w string) { r.ok(writeItems("S1", w, 0, 2, 0, StreamComplete)) }, true},
 		"its writer is lost":    {9, func(r *rig, w string) { r.ok(&EndLease{Session: "S1", Execution: w}) }, true},
 		"its writer is paused":  {2, func(r *rig, w string) { r.ok(&Suspend{Session: "S1", Execution: w, Delay: 1000}) }, false},
 	} {
@@ -392,13 +393,13 @@ func TestWaitingForAnItem(t *testing.T) {
 			root := r.running()
 			writer, reader := r.ok(call("S1", root, 1)).ExecutionID, r.ok(call("S1", root, 2)).ExecutionID
 			id := r.openStreams("S1", writer, 0)[0]
-			r.ok(write("S1", writer, 0, 0, 2, ""))
+			r.ok(writeItems("S1", writer, 0, 0, 2, ""))
 			r.ok(valueOf("S1", writer, "1"))
 			r.ok(&Suspend{Session: "S1", Execution: reader, Stream: id, Item: test.item})
 			if got := AwaitedItem(r.store.View(), id); got >= 0 != (test.item >= 2) {
 				t.Errorf("item %d is awaited", got)
 			}
-			test.then(r, writer)
+			test.action(r, writer)
 			r.drain()
 			next := r.execution(strings.TrimSuffix(reader, "1") + "2")
 			if resumed := next.Session != ""; resumed != test.resumes {

@@ -100,14 +100,14 @@ func (d *decision) loopingCall(e *state.Execution, waits []*state.Wait) string {
 		if call == nil || call.Parent != e.ID().String() {
 			continue
 		}
-		times := 0
-		for before := range d.AttemptsBefore(e.ID()) {
-			if times == maxRepeatedCalls || !d.suspendedDuring(before, call) {
+		repeats := 0
+		for earlier := range d.AttemptsBefore(e.ID()) {
+			if repeats == maxRepeatedCalls || !d.suspendedDuring(earlier, call) {
 				break
 			}
-			times++
+			repeats++
 		}
-		if times == maxRepeatedCalls {
+		if repeats == maxRepeatedCalls {
 			return call.Module + "/" + call.Target
 		}
 	}
@@ -139,16 +139,16 @@ func (d *decision) awaitAny(e *state.Execution, handles []state.Reference) (wait
 	}
 	anyFinal := false
 	for _, h := range handles {
-		known := false
+		exists := false
 		switch h.Kind {
 		case state.KindExecution:
-			known = Visible(&d.View, e.Workspace, h.ID) != nil
+			exists = Visible(&d.View, e.Workspace, h.ID) != nil
 		case state.KindInput:
-			known = VisibleInput(&d.View, e.Workspace, h.ID) != nil
+			exists = VisibleInput(&d.View, e.Workspace, h.ID) != nil
 		default:
 			return nil, refuse(CodeBadRequest, "cannot wait for a handle of type %s", h.Kind)
 		}
-		if !known {
+		if !exists {
 			return nil, refuse(CodeNotFound, "%s %s does not exist", h.Kind, h.ID)
 		}
 		if !d.HasDependency(e.ID().String(), h.ID) {

@@ -49,9 +49,9 @@ func TestSuspensionIsFollowedByAnotherAttempt(t *testing.T) {
 func TestSuspensionLoopWithoutProgressIsRefused(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
-		change func(attempt int, call *SubmitStep)
-		early  bool // the call finishes before the suspension
-		ends   bool
+		change  func(attempt int, call *SubmitStep)
+		early   bool // the call finishes before the suspension
+		refused bool
 	}{
 		"new equal calls": {func(int, *SubmitStep) {}, false, true},
 		"memoised":        {func(_ int, call *SubmitStep) { call.Memo = &Memo{Params: Params{All: true}} }, false, false},
@@ -81,7 +81,7 @@ func TestSuspensionLoopWithoutProgressIsRefused(t *testing.T) {
 			request := call("S1", execution, 1)
 			c.change(maxRepeatedCalls, request)
 			last := suspend("S1", execution, r.ok(request).ExecutionID)
-			if c.ends {
+			if c.refused {
 				r.refused(CodeBadRequest, last)
 			} else {
 				r.ok(last)
@@ -132,7 +132,7 @@ func TestSuspensionsCountAsNeitherFailureNorSuccess(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
-	id := r.retried(root, 1, limited(2))
+	id := r.callWithRetries(root, 1, limitedRetries(2))
 	for round, want := range []int{1, 2} {
 		for range 3 {
 			r.ok(suspend("S1", id))
@@ -181,7 +181,7 @@ func TestCancellationFollowsSuspensions(t *testing.T) {
 			t.Errorf("%s is %s", id, got)
 		}
 	}
-	if n := len(waitsLeft(r)); n != 0 {
+	if n := len(remainingWaits(r)); n != 0 {
 		t.Errorf("%d waits are left", n)
 	}
 }
@@ -211,8 +211,8 @@ func TestSuspendedExecutionWaitsForAnyHandle(t *testing.T) {
 			t.Parallel()
 			r := newRig(t)
 			root := r.running()
-			one, two := r.ok(call("S1", root, 1)).ExecutionID, r.ok(call("S1", root, 2)).ExecutionID
-			r.ok(suspend("S1", root, one, two))
+			childA, childB := r.ok(call("S1", root, 1)).ExecutionID, r.ok(call("S1", root, 2)).ExecutionID
+			r.ok(suspend("S1", root, childA, childB))
 			again := next(root, 1)
 			if e := r.execution(again); e.Wait != state.WaitAny || e.Session != "" || e.Queued() {
 				t.Fatalf("not waiting: %+v", e)
@@ -220,20 +220,20 @@ func TestSuspendedExecutionWaitsForAnyHandle(t *testing.T) {
 			if got := WaitsFor(r.store.View(), r.execution(again)); len(got) != 2 {
 				t.Errorf("waiting for %v", got)
 			}
-			for _, id := range []string{one, two} {
+			for _, id := range []string{childA, childB} {
 				if !r.store.View().HasDependency(root, id) {
 					t.Errorf("the dependency on %s is not recorded", id)
 				}
 			}
-			end(r, two)
+			end(r, childB)
 			r.drain()
 			if e := r.execution(again); e.Wait != state.WaitNone || e.Session != "S1" {
 				t.Errorf("still waiting: %+v", e)
 			}
-			r.ok(valueOf("S1", one, "1"))
+			r.ok(valueOf("S1", childA, "1"))
 			r.drain()
-			if left := waitsLeft(r); len(left) != 0 {
-				t.Errorf("waits remain: %v", left)
+			if remaining := remainingWaits(r); len(remaining) != 0 {
+				t.Errorf("waits remain: %v", remaining)
 			}
 		})
 	}
@@ -243,10 +243,10 @@ func TestSuspensionOnFinishedHandleResumesImmediately(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
-	one, two := r.ok(call("S1", root, 1)).ExecutionID, r.ok(call("S1", root, 2)).ExecutionID
-	r.ok(valueOf("S1", one, "1"))
-	r.ok(suspend("S1", root, two, one))
-	if e := r.execution(next(root, 1)); e.Wait != state.WaitNone || e.Session == "" || len(waitsLeft(r)) != 0 {
+	childA, childB := r.ok(call("S1", root, 1)).ExecutionID, r.ok(call("S1", root, 2)).ExecutionID
+	r.ok(valueOf("S1", childA, "1"))
+	r.ok(suspend("S1", root, childB, childA))
+	if e := r.execution(next(root, 1)); e.Wait != state.WaitNone || e.Session == "" || len(remainingWaits(r)) != 0 {
 		t.Errorf("unexpectedly waiting: %+v", e)
 	}
 }
@@ -315,17 +315,17 @@ func TestResultWakesAnyNumberOfWaiters(t *testing.T) {
 	r := newRig(t)
 	root := r.running()
 	s := r.soft.Sessions["S1"]
-	one := r.ok(call("S1", root, 1)).ExecutionID
+	awaited := r.ok(call("S1", root, 1)).ExecutionID
 	const many = 1200
 	for i := range many {
 		c := call("S1", root, int64(2+i))
-		c.Arguments = []state.Value{{Data: []byte("1"), References: []state.Reference{{Kind: state.KindExecution, ID: one}}}}
+		c.Arguments = []state.Value{{Data: []byte("1"), References: []state.Reference{{Kind: state.KindExecution, ID: awaited}}}}
 		c.WaitFor = []int{0}
 		r.ok(c)
 	}
 	s.Running = 8 // nothing is placed meanwhile
 	r.soft.Sessions["S1"] = s
-	r.ok(valueOf("S1", one, "1"))
+	r.ok(valueOf("S1", awaited, "1"))
 	if r.entry > state.MaxEntry/2 || !r.last.More {
 		t.Errorf("an entry of %d bytes, more %v", r.entry, r.last.More)
 	}
@@ -337,17 +337,17 @@ func TestResultWakesAnyNumberOfWaiters(t *testing.T) {
 	}
 }
 
-// waitsLeft returns the remaining wait rows.
-func waitsLeft(r *rig) (left []string) {
+// remainingWaits returns the remaining wait rows.
+func remainingWaits(r *rig) (waits []string) {
 	v := r.store.View()
 	for run := range v.RunsByWorkspace(r.workspace(), 0, "") {
 		for e := range v.RunExecutions(run.ID, 0) {
 			for w := range v.Waits(e.ID()) {
-				left = append(left, w.Execution+" on "+w.On)
+				waits = append(waits, w.Execution+" on "+w.On)
 			}
 		}
 	}
-	return left
+	return waits
 }
 
 // A timeout also ends the calls that an execution made before it was suspended, or lost and
@@ -366,14 +366,14 @@ func TestTimeoutCancelsCallsMadeBeforeSuspension(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r := newRig(t)
-			root := r.durable(func(q *SubmitRun) { q.Retries = limited(2) })
+			root := r.durable(func(q *SubmitRun) { q.Retries = limitedRetries(2) })
 			child := r.ok(call("S1", root, 1)).ExecutionID
 			for range 2 {
 				r.ok(c.end(root))
 				r.drain()
 				root = next(root, 1)
 			}
-			last := r.called(root, 1, "9", 0)
+			last := r.durableCall(root, 1, "9", 0)
 			r.ok(failed("S1", root, state.ResultTimeout))
 			r.drain()
 			if got := r.result(last); got != "cancelled" {

@@ -10,7 +10,7 @@ import (
 // transactions, so that large rows cannot make a sweep exceed a log entry, and a sweep that hits a
 // bug does not block the others.
 func (b *batch) sweep() {
-	left, seen := b.Sizes.Sweep, map[string]bool{}
+	remaining, seen := b.Sizes.Sweep, map[string]bool{}
 	defer func() {
 		for s := range b.scratch.View().Sweeps() {
 			b.out.More = b.out.More || !seen[s.ID] // started by another sweep
@@ -23,17 +23,17 @@ func (b *batch) sweep() {
 		}
 		chunk := sweepChunk
 		for done := false; !done; {
-			if left <= 0 || b.scratch.Bytes() >= 2*state.BatchBytes {
+			if remaining <= 0 || b.scratch.Bytes() >= 2*state.BatchBytes {
 				b.out.More = true
 				return
 			}
 			used := 0
 			err := b.try(func(d *decision) error {
-				used, done = d.sweepSome(s.ID, min(left, chunk))
+				used, done = d.sweepSome(s.ID, min(remaining, chunk))
 				return nil
 			})
-			var large *state.TooLarge
-			if errors.As(err, &large) && chunk > 1 { // waiters may become runs, which carry their arguments
+			var tooLargeErr *state.TooLarge
+			if errors.As(err, &tooLargeErr) && chunk > 1 { // waiters may become runs, which carry their arguments
 				chunk /= 2
 				continue
 			}
@@ -44,7 +44,7 @@ func (b *batch) sweep() {
 			if err != nil {
 				break
 			}
-			left -= used
+			remaining -= used
 		}
 		// The session sweeps that it created come next.
 		b.out.More = b.out.More || s.Kind == state.SweepWorkspace
@@ -81,7 +81,7 @@ func (d *decision) sweepSome(id string, limit int) (used int, done bool) {
 func (d *decision) sweepCancel(s *state.Sweep, limit int) (used int, done bool) {
 	const scansPerRow = 20
 	subject, _ := state.ParseExecutionID(s.Subject)
-	all, seen := cancelTargets(nil).with(&d.View, s), map[state.StepID]bool{}
+	targets, seen := cancelTargets(nil).with(&d.View, s), map[state.StepID]bool{}
 	workspace := ""
 	if e := d.Execution(subject); e != nil {
 		workspace = e.Workspace
@@ -97,7 +97,7 @@ func (d *decision) sweepCancel(s *state.Sweep, limit int) (used int, done bool) 
 		}
 		scanned, step = scanned+1, e.Step
 		root := d.spawned(e)
-		if e.Result != nil && root == nil && !d.streaming(e) || e.Workspace != workspace || !covered(&d.View, e, all, seen) {
+		if e.Result != nil && root == nil && !d.streaming(e) || e.Workspace != workspace || !covered(&d.View, e, targets, seen) {
 			continue
 		}
 		reason := "its ancestor " + s.Subject + " was cancelled"

@@ -70,7 +70,7 @@ func NodeTag(name string) string {
 
 // NodesByID reports whether every node accepts a node ID as a value of the node tag, so that any of
 // them may be the leader.
-func NodesByID(v *state.View) bool { return len(outdatedNodes(v, nodesByID.Schema)) == 0 }
+func NodesByID(v *state.View) bool { return len(outdatedNodes(v, nodeIDFormat.Schema)) == 0 }
 
 var invalidTagChars = regexp.MustCompile(`[^A-Za-z0-9_-]`)
 
@@ -79,9 +79,9 @@ func withNode(provides state.Tags, name string) state.Tags {
 	if _, given := provides["node"]; given || name == "" {
 		return provides
 	}
-	all := state.Tags{"node": {NodeTag(name)}}
-	maps.Copy(all, provides)
-	return all
+	merged := state.Tags{"node": {NodeTag(name)}}
+	maps.Copy(merged, provides)
+	return merged
 }
 
 // effectiveTags returns the tags that a step's executions require. The step's tags override the

@@ -9,13 +9,13 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// tagged opens a session with tags, written in the user-facing syntax, and marks it ready.
-func (r *rig) tagged(id, provides, accepts string) {
+// openTagged opens a session with tags, written in the user-facing syntax, and marks it ready.
+func (r *rig) openTagged(id, provides, accepts string) {
 	r.Helper()
-	answer := r.ok(&OpenSession{Session: id, Project: "p", Workspace: "w", Node: "node-" + id, NodeName: id, Boot: "1", Slots: 8, Schema: state.Introduced.Supports(),
+	resp := r.ok(&OpenSession{Session: id, Project: "p", Workspace: "w", Node: "node-" + id, NodeName: id, Boot: "1", Slots: 8, Schema: state.Introduced.Supports(),
 		Targets:  []state.DeclaredTarget{{Module: "m", Name: "flow", Type: state.TypeWorkflow}, {Module: "m", Name: "task", Type: state.TypeTask}},
 		Provides: tagsOf(provides), Accepts: tagsOf(accepts)})
-	r.ready(id, answer.WorkspaceID)
+	r.ready(id, resp.WorkspaceID)
 }
 
 // tagsOf parses space-separated tags; "name:" is a name without values.
@@ -64,8 +64,8 @@ func TestTagMatching(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r := newRig(t)
-			r.tagged("S1", c.provides, c.accepts)
-			r.tagged("S2", "gpu:a gpu:b gpu:true region:eu", "")
+			r.openTagged("S1", c.provides, c.accepts)
+			r.openTagged("S2", "gpu:a gpu:b gpu:true region:eu", "")
 			submit := submitRun(r.store.View().WorkspaceByName("p", "w").ID, r.now)
 			submit.Requires = tagsOf(c.run)
 			soft := r.soft.Sessions["S1"]
@@ -96,20 +96,20 @@ func TestWhyNoSessionFits(t *testing.T) {
 		run   string
 		setup func(r *rig)
 	}{
-		"": {"gpu:a", func(r *rig) { r.tagged("S1", "gpu:a", ""); r.occupy("S1", 8, 8) }},
+		"": {"gpu:a", func(r *rig) { r.openTagged("S1", "gpu:a", ""); r.occupy("S1", 8, 8) }},
 		"no node serves " + flow + " in this workspace: deploy it, or start a node with --repo m. If a node has the module, 'coflux nodes' shows why it cannot be imported": {"", func(*rig) {}},
 		"no node serves " + flow + ", although its module is served: 'coflux nodes' shows which targets are refused, and the code may be older or newer": {"", func(r *rig) {
-			r.tagged("S1", "", "")
+			r.openTagged("S1", "", "")
 			r.ok(&UpdateSession{Session: "S1", Targets: []state.DeclaredTarget{{Module: "m", Name: "other", Type: state.TypeTask}}})
 		}},
-		"the only nodes that serve " + flow + " are being stopped":                       {"", func(r *rig) { r.tagged("S1", "", ""); r.drains("S1") }},
-		"no node that serves " + flow + " provides gpu:a; available: gpu:b":              {"gpu:a", func(r *rig) { r.tagged("S1", "gpu:b", "") }},
-		"no node that serves " + flow + " provides gpu:a or gpu:b; available: region:eu": {"gpu:a gpu:b region:eu", func(r *rig) { r.tagged("S1", "region:eu", "") }},
-		"no node that serves " + flow + " provides all of gpu:a and region:eu":           {"gpu:a region:eu", func(r *rig) { r.tagged("S1", "region:eu", ""); r.tagged("S2", "gpu:a", "") }},
+		"the only nodes that serve " + flow + " are being stopped":                       {"", func(r *rig) { r.openTagged("S1", "", ""); r.markDraining("S1") }},
+		"no node that serves " + flow + " provides gpu:a; available: gpu:b":              {"gpu:a", func(r *rig) { r.openTagged("S1", "gpu:b", "") }},
+		"no node that serves " + flow + " provides gpu:a or gpu:b; available: region:eu": {"gpu:a gpu:b region:eu", func(r *rig) { r.openTagged("S1", "region:eu", "") }},
+		"no node that serves " + flow + " provides all of gpu:a and region:eu":           {"gpu:a region:eu", func(r *rig) { r.openTagged("S1", "region:eu", ""); r.openTagged("S2", "gpu:a", "") }},
 		"the nodes that serve " + flow + " accept only work that requires their tags (--accepts), but this requires none": {"",
-			func(r *rig) { r.tagged("S1", "", "gpu:a") }},
+			func(r *rig) { r.openTagged("S1", "", "gpu:a") }},
 		"the nodes that serve " + flow + " and provide gpu:a accept only work that requires other tags too (--accepts)": {"gpu:a",
-			func(r *rig) { r.tagged("S1", "gpu:a", "region:eu") }},
+			func(r *rig) { r.openTagged("S1", "gpu:a", "region:eu") }},
 	} {
 		t.Run(want, func(t *testing.T) {
 			t.Parallel()
@@ -126,7 +126,7 @@ func TestWhyNoSessionFits(t *testing.T) {
 	}
 }
 
-func (r *rig) drains(id string) {
+func (r *rig) markDraining(id string) {
 	r.Helper()
 	r.ok(&UpdateSession{Session: id, Targets: r.store.View().Session(id).Targets, Draining: true})
 }
@@ -148,7 +148,7 @@ func TestInvalidTagsAreRefused(t *testing.T) {
 			t.Errorf("%s: accepted", name)
 			continue
 		}
-		submit, step, session := submitRun(r.execution(root).Workspace, r.now), call("S1", root, 1), open("S9", "N9", "1")
+		submit, step, session := submitRun(r.execution(root).Workspace, r.now), call("S1", root, 1), openRequest("S9", "N9", "1")
 		submit.Requires, step.Requires, session.Accepts = tags, tags, tags
 		for _, request := range []Request{submit, step, session} {
 			r.refused(CodeBadRequest, request)
@@ -181,8 +181,8 @@ func TestPlacementSkipsUnrunnableBacklog(t *testing.T) { // not parallel: it cou
 	step := func(backlog int) float64 {
 		r := newRig(t)
 		root := r.running()
-		r.tagged("S2", "gpu:a region:eu", "")
-		r.tagged("S3", "disk:ssd", "")
+		r.openTagged("S2", "gpu:a region:eu", "")
+		r.openTagged("S3", "disk:ssd", "")
 		ready := r.soft
 		r.soft = Soft{}
 		for n := 0; n < backlog; n += 100 {
@@ -216,14 +216,15 @@ func TestPlacementSkipsUnrunnableBacklog(t *testing.T) { // not parallel: it cou
 	}
 }
 
-// onBoth starts a durable run on S1, although S2 could run it too. Only S2 has the tag gpu.
-func (r *rig) onBoth() (root string) {
+// startWithTwoNodes starts a durable run on S1, although S2 could run it too. Only S2 has the tag
+// gpu.
+func (r *rig) startWithTwoNodes() (root string) {
 	r.Helper()
-	r.tagged("S1", "", "")
+	r.openTagged("S1", "", "")
 	request := submitRun(r.store.View().WorkspaceByName("p", "w").ID, r.now)
 	request.Durable = true
 	root = r.ok(request).ExecutionID
-	r.tagged("S2", "gpu:a", "")
+	r.openTagged("S2", "gpu:a", "")
 	return root
 }
 
@@ -246,7 +247,7 @@ func TestSameNode(t *testing.T) {
 		"the node has no slot":      {before: func(r *rig) { r.occupy("S1", 8, 1) }, want: "it will start when a slot is free on S1 (with same_node=True, only its caller's node is eligible)"},
 		"a slot becomes free":       {before: func(r *rig) { r.occupy("S1", 8, 1) }, after: func(r *rig) { r.occupy("S1", 7, 1) }, want: "S1"},
 		"the node lacks a tag":      {call: func(c *SubmitStep) { c.Requires = tagsOf("gpu:a") }, want: "provides gpu:a (with same_node=True"},
-		"the node is being stopped": {before: func(r *rig) { r.drains("S1") }, want: "S1"},
+		"the node is being stopped": {before: func(r *rig) { r.markDraining("S1") }, want: "S1"},
 		"the node was restarted":    {before: func(r *rig) { r.occupy("S1", 8, 1) }, after: func(r *rig) { r.restartNode("S1") }, want: "S1b"},
 		"the node is lost":          {before: func(r *rig) { r.occupy("S1", 8, 1) }, after: func(r *rig) { r.ok(&LoseSession{Session: "S1"}) }, want: "abandoned"},
 		"the node serves another workspace now": {before: func(r *rig) { r.occupy("S1", 8, 1) }, after: func(r *rig) {
@@ -257,7 +258,7 @@ func TestSameNode(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r := newRig(t)
-			root := r.onBoth()
+			root := r.startWithTwoNodes()
 			if c.before != nil {
 				c.before(r)
 			}
@@ -293,8 +294,8 @@ func (r *rig) restartNode(id string) {
 	r.Helper()
 	s := r.store.View().Session(id)
 	delete(r.soft.Sessions, id)
-	answer := r.ok(&OpenSession{Session: id + "b", Project: "p", Workspace: "w", Node: s.Node, NodeName: s.NodeName, Boot: s.Boot + "1", Slots: 8, Targets: s.Targets, Schema: state.Introduced.Supports()})
-	r.ready(id+"b", answer.WorkspaceID)
+	resp := r.ok(&OpenSession{Session: id + "b", Project: "p", Workspace: "w", Node: s.Node, NodeName: s.NodeName, Boot: s.Boot + "1", Slots: 8, Targets: s.Targets, Schema: state.Introduced.Supports()})
+	r.ready(id+"b", resp.WorkspaceID)
 }
 
 // A step that ran on a lost node runs again where the run resumes, because its files are gone.
@@ -302,7 +303,7 @@ func (r *rig) restartNode(id string) {
 func TestSameNodeInDurableRun(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
-		ends        func(r *rig, root string)
+		interrupt   func(r *rig, root string)
 		once, found bool
 	}{
 		"lost":                {func(r *rig, _ string) { r.ok(&LoseSession{Session: "S1"}) }, false, false},
@@ -310,12 +311,12 @@ func TestSameNodeInDurableRun(t *testing.T) {
 		"suspended":           {func(r *rig, root string) { r.occupy("S1", 8, 1); r.ok(suspend("S1", root)) }, false, true},
 	} {
 		r := newRig(t)
-		root := r.onBoth()
+		root := r.startWithTwoNodes()
 		request := sameNodeCall("S1", root, 1)
 		request.Once = c.once
 		first := r.ok(request).ExecutionID
 		r.ok(valueOf("S1", first, "1"))
-		c.ends(r, root)
+		c.interrupt(r, root)
 		r.drain()
 		if root = next(root, 1); r.execution(root).Session != "S2" {
 			t.Fatalf("%s: the run does not resume on S2: %+v", name, r.execution(root))

@@ -35,8 +35,8 @@ func (d *decision) startsNewWork(e *state.Execution) bool {
 	return e.RecurrenceStart == e.Attempt
 }
 
-// expireRequests deletes expired deduplication records, a few at a time because nothing waits for
-// it.
+// expireRequests deletes expired deduplication records. It deletes only a few at a time, because
+// the cleanup is not urgent.
 func (b *batch) expireRequests() {
 	const maxPerBatch = 50
 	_ = b.try(func(d *decision) error {

@@ -82,33 +82,33 @@ func TestClock(t *testing.T) {
 	t.Parallel()
 	const hour = int64(time.Hour / time.Millisecond)
 	for name, c := range map[string]struct {
-		last  int64         // log time of the latest entry
-		start int64         // the voters' time when the leader starts
-		jump  time.Duration // of the voters' clocks right after that
-		lasts time.Duration // how long they are wrong; 0 means forever
-		after time.Duration // when log time is checked
-		want  int64
-		off   int64 // tolerance
+		last      int64         // log time of the latest entry
+		start     int64         // the voters' time when the leader starts
+		jump      time.Duration // of the voters' clocks right after that
+		duration  time.Duration // how long they are wrong; 0 means forever
+		after     time.Duration // when log time is checked
+		want      int64
+		tolerance int64 // allowed deviation from want
 	}{
 		"in sync with the voters":                 {last: 1_000, start: 1_000, after: time.Minute, want: 61_000},
 		"off for a weekend: jumps immediately":    {last: 1_000, start: 60 * hour, want: 60 * hour},
-		"an hour ahead for 10 seconds":            {last: 1_000, start: 1_000, jump: time.Hour, lasts: 10 * time.Second, after: 5 * time.Minute, want: 301_000},
-		"an hour ahead for 55 seconds":            {last: 1_000, start: 1_000, jump: time.Hour, lasts: 55 * time.Second, after: 5 * time.Minute, want: 301_000},
+		"an hour ahead for 10 seconds":            {last: 1_000, start: 1_000, jump: time.Hour, duration: 10 * time.Second, after: 5 * time.Minute, want: 301_000},
+		"an hour ahead for 55 seconds":            {last: 1_000, start: 1_000, jump: time.Hour, duration: 55 * time.Second, after: 5 * time.Minute, want: 301_000},
 		"resumed after an hour: not yet":          {last: 1_000, start: 1_000, jump: time.Hour, after: 55 * time.Second, want: 56_000},
 		"resumed after an hour: has caught up":    {last: 1_000, start: 1_000, jump: time.Hour, after: 2 * time.Minute, want: hour + 121_000},
-		"an hour behind for 10 seconds":           {last: 1_000, start: 1_000, jump: -time.Hour, lasts: 10 * time.Second, after: 5 * time.Minute, want: 301_000, off: 1_000},
-		"an hour behind: a tenth slower":          {last: 1_000, start: 1_000, jump: -time.Hour, after: time.Hour, want: 1_000 + hour*9/10, off: 1_000},
+		"an hour behind for 10 seconds":           {last: 1_000, start: 1_000, jump: -time.Hour, duration: 10 * time.Second, after: 5 * time.Minute, want: 301_000, tolerance: 1_000},
+		"an hour behind: a tenth slower":          {last: 1_000, start: 1_000, jump: -time.Hour, after: time.Hour, want: 1_000 + hour*9/10, tolerance: 1_000},
 		"an hour behind: in sync after ten hours": {last: hour, start: hour, jump: -time.Hour, after: 12 * time.Hour, want: 12 * hour},
 	} {
 		wall := time.UnixMilli(c.start)
 		clock := NewClock(c.last, wall)
 		wall = wall.Add(c.jump)
-		got := runClock(clock, &wall, c.lasts)
-		if c.lasts > 0 {
+		got := runClock(clock, &wall, c.duration)
+		if c.duration > 0 {
 			wall = wall.Add(-c.jump)
 		}
-		got = max(got, runClock(clock, &wall, c.after-c.lasts))
-		if got < c.want-c.off || got > c.want+c.off {
+		got = max(got, runClock(clock, &wall, c.after-c.duration))
+		if got < c.want-c.tolerance || got > c.want+c.tolerance {
 			t.Errorf("%s: %d, want %d", name, got, c.want)
 		}
 	}

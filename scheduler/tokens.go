@@ -93,23 +93,23 @@ func (r *CreateToken) check(now int64) error {
 // checkEscalation refuses a token that would have more permissions or a longer lifetime than the
 // token that requests it.
 func (d *decision) checkEscalation(r *CreateToken) error {
-	by := d.by
-	if by == nil {
+	requester := d.by
+	if requester == nil {
 		return nil
 	}
-	for _, need := range permissionsOf(r.Role) {
-		if err := by.CheckRole(need); err != nil {
+	for _, permission := range permissionsOf(r.Role) {
+		if err := requester.CheckRole(permission); err != nil {
 			return err
 		}
 	}
 	for _, p := range r.Workspaces {
-		if !by.CanAccess(r.Project, p) {
-			return by.OutOfScope(p)
+		if !requester.CanAccess(r.Project, p) {
+			return requester.OutOfScope(p)
 		}
 	}
-	if t := d.Token(by.Token); t != nil && t.Issuer == "" && t.ExpiresAt != 0 && // a login expires so that the issuer is consulted again
+	if t := d.Token(requester.Token); t != nil && t.Issuer == "" && t.ExpiresAt != 0 && // a login expires so that the issuer is consulted again
 		(r.ExpiresAt == 0 || r.ExpiresAt > t.ExpiresAt) {
-		e := refuse(CodeForbidden, "%s will expire, and a token that it creates cannot outlive it", by)
+		e := refuse(CodeForbidden, "%s will expire, and a token that it creates cannot outlive it", requester)
 		e.Hint = "set an earlier expiry for the new token, or create it with a longer-lived token"
 		return e
 	}
@@ -126,9 +126,9 @@ func (r *RevokeToken) decide(d *decision) (Answer, error) {
 	if old == nil {
 		return Answer{}, refuse(CodeNotFound, "token %q does not exist", r.Token)
 	}
-	if by := d.by; by != nil {
-		if i := slices.IndexFunc(old.Workspaces, func(p string) bool { return !by.CanAccess(old.Project, p) }); i >= 0 {
-			return Answer{}, by.OutOfScope(old.Workspaces[i])
+	if requester := d.by; requester != nil {
+		if i := slices.IndexFunc(old.Workspaces, func(p string) bool { return !requester.CanAccess(old.Project, p) }); i >= 0 {
+			return Answer{}, requester.OutOfScope(old.Workspaces[i])
 		}
 	}
 	if old.RevokedAt == 0 {

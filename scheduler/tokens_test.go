@@ -30,10 +30,10 @@ func TestPatterns(t *testing.T) {
 	}
 }
 
-// token creates a token on behalf of a principal, nil for the mesh itself, and returns its holder.
+// token creates a token on behalf of a principal (nil for the mesh itself), and returns its holder.
 func (r *rig) token(by *Principal, role, project string, workspaces ...string) *Principal {
 	r.Helper()
-	id := r.ok(r.asked(by, r.newToken(role, project, workspaces...))).TokenID
+	id := r.ok(r.onBehalfOf(by, r.newToken(role, project, workspaces...))).TokenID
 	p := Holder(r.store.View().Token(id))
 	return &p
 }
@@ -42,23 +42,23 @@ func (r *rig) newToken(role, project string, workspaces ...string) *CreateToken 
 	return &CreateToken{Hash: fmt.Sprintf("%064x", r.ids.Uint64()), Role: role, Project: project, Workspaces: workspaces}
 }
 
-func (r *rig) asked(by *Principal, q Request) Request {
+func (r *rig) onBehalfOf(by *Principal, q Request) Request {
 	if by == nil {
 		return q
 	}
-	return &Asked{*by, q}
+	return &Authenticated{*by, q}
 }
 
-// A token's creator grants at most its own role, workspaces, project and lifetime.
+// A token's creator can grant at most its own role, workspaces, project and lifetime.
 func TestTokenCannotExceedCreatorPermissions(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.token(nil, RoleAdmin, "", "*")
 	team := r.token(root, RoleAdmin, "p", "team/*", "docs")
 	for _, tt := range []struct {
-		by      *Principal
-		request *CreateToken
-		refused string
+		by       *Principal
+		request  *CreateToken
+		wantCode string
 	}{
 		{root, r.newToken(RoleAdmin, "", "*"), ""},
 		{team, r.newToken(RoleAdmin, "p", "team/*"), ""},
@@ -71,22 +71,22 @@ func TestTokenCannotExceedCreatorPermissions(t *testing.T) {
 		{team, r.newToken(RoleRead, "q", "docs"), CodeForbidden},
 		{r.token(root, RoleOperate, "", "*"), r.newToken(RoleRead, "", "*"), CodeForbidden},
 	} {
-		if tt.refused == "" {
-			r.ok(&Asked{*tt.by, tt.request})
+		if tt.wantCode == "" {
+			r.ok(&Authenticated{*tt.by, tt.request})
 		} else {
-			r.refused(tt.refused, &Asked{*tt.by, tt.request})
+			r.refused(tt.wantCode, &Authenticated{*tt.by, tt.request})
 		}
 	}
 	short := r.newToken(RoleAdmin, "", "*")
 	short.ExpiresAt = r.now + 1000
 	id := r.ok(short).TokenID
 	by := Holder(r.store.View().Token(id))
-	r.refused(CodeForbidden, &Asked{by, r.newToken(RoleRead, "", "*")})
+	r.refused(CodeForbidden, &Authenticated{by, r.newToken(RoleRead, "", "*")})
 	later := r.newToken(RoleRead, "", "*")
 	later.ExpiresAt = short.ExpiresAt + 1
-	r.refused(CodeForbidden, &Asked{by, later})
+	r.refused(CodeForbidden, &Authenticated{by, later})
 	later.ExpiresAt--
-	r.ok(&Asked{by, later})
+	r.ok(&Authenticated{by, later})
 }
 
 func TestCreateToken(t *testing.T) {
@@ -121,27 +121,27 @@ func TestRevokedTokenIsRefused(t *testing.T) {
 	w := r.workspace()
 	root := r.token(nil, RoleAdmin, "", "*")
 	team := r.token(root, RoleAdmin, "p", "w")
-	submit := &Asked{*team, submitRun(w, r.now)}
+	submit := &Authenticated{*team, submitRun(w, r.now)}
 	r.ok(submit)
-	r.refused(CodeForbidden, &Asked{*team, &RevokeToken{Token: root.Token}})
-	r.ok(&Asked{*root, &RevokeToken{Token: team.Token}})
-	r.ok(&Asked{*root, &RevokeToken{Token: team.Token}})
-	r.refused(CodeNotFound, &Asked{*root, &RevokeToken{Token: "T"}})
+	r.refused(CodeForbidden, &Authenticated{*team, &RevokeToken{Token: root.Token}})
+	r.ok(&Authenticated{*root, &RevokeToken{Token: team.Token}})
+	r.ok(&Authenticated{*root, &RevokeToken{Token: team.Token}})
+	r.refused(CodeNotFound, &Authenticated{*root, &RevokeToken{Token: "T"}})
 	r.refused(CodeUnauthorized, submit)
 
 	forged := *root // permissions come from the state, not from the request
 	forged.Token = r.token(nil, RoleRead, "", "*").Token
-	r.refused(CodeForbidden, &Asked{forged, submitRun(w, r.now)})
+	r.refused(CodeForbidden, &Authenticated{forged, submitRun(w, r.now)})
 	forged.Token = "T"
-	r.refused(CodeUnauthorized, &Asked{forged, submitRun(w, r.now)})
+	r.refused(CodeUnauthorized, &Authenticated{forged, submitRun(w, r.now)})
 
 	shortLived := r.newToken(RoleSubmit, "", "*")
 	shortLived.ExpiresAt = r.now + 10
 	id := r.ok(shortLived).TokenID
 	holder := Holder(r.store.View().Token(id))
-	r.ok(&Asked{holder, submitRun(w, r.now)})
+	r.ok(&Authenticated{holder, submitRun(w, r.now)})
 	r.now += 10
-	r.refused(CodeUnauthorized, &Asked{holder, submitRun(w, r.now)})
+	r.refused(CodeUnauthorized, &Authenticated{holder, submitRun(w, r.now)})
 }
 
 // A request needs access to the workspace of the object itself, whichever workspace the request
@@ -176,8 +176,8 @@ func TestRequestsNeedTheirWorkspace(t *testing.T) {
 		"inner":   func(w string) Request { return &EraseLeftovers{} },
 	}
 	limited := r.token(nil, RoleAdmin, "p", "dev", "dev/*")
-	for name, make := range requests {
-		reply := r.step(&Asked{*limited, make(prod)})[0]
+	for name, newRequest := range requests {
+		reply := r.step(&Authenticated{*limited, newRequest(prod)})[0]
 		if reply.Err == nil || reply.Err.Code != CodeForbidden || !strings.Contains(reply.Err.Message, "dev, dev/* in project p") {
 			t.Errorf("%s in another workspace: %+v %v", name, reply.Answer, reply.Err)
 		}
@@ -185,16 +185,16 @@ func TestRequestsNeedTheirWorkspace(t *testing.T) {
 	for _, ref := range []state.Reference{{Kind: state.KindExecution, ID: run.ExecutionID}, {Kind: state.KindInput, ID: run.RunID + "/i1"}} {
 		leak := submitRun(dev, r.now)
 		leak.Arguments = []state.Value{{Data: []byte(`{"type":"ref","index":0}`), References: []state.Reference{ref}}}
-		r.refused(CodeForbidden, &Asked{*limited, leak}) // its tasks could read the result of a run in prod
+		r.refused(CodeForbidden, &Authenticated{*limited, leak}) // its tasks could read the result of a run in prod
 	}
-	r.refused(CodeForbidden, &Asked{*limited, requests["re-run"](dev)}) // it would show the arguments of a run in prod
+	r.refused(CodeForbidden, &Authenticated{*limited, requests["re-run"](dev)}) // it would show the arguments of a run in prod
 	all := r.token(nil, RoleAdmin, "", "*")
 	for _, name := range []string{"submit", "register", "pause", "resume", "re-run", "new base", "worker", "old worker", "history", "setting"} {
-		r.ok(&Asked{*all, requests[name](prod)})
+		r.ok(&Authenticated{*all, requests[name](prod)})
 	}
 	reader := r.token(nil, RoleRead, "", "*")
-	for name, make := range requests {
-		if reply := r.step(&Asked{*reader, make(prod)})[0]; reply.Err == nil || reply.Err.Code != CodeForbidden {
+	for name, newRequest := range requests {
+		if reply := r.step(&Authenticated{*reader, newRequest(prod)})[0]; reply.Err == nil || reply.Err.Code != CodeForbidden {
 			t.Errorf("a reader may %s: %+v", name, reply)
 		}
 	}
@@ -203,7 +203,7 @@ func TestRequestsNeedTheirWorkspace(t *testing.T) {
 func TestPrincipalSurvivesEncoding(t *testing.T) {
 	t.Parallel()
 	by := Principal{Token: "T", Name: "n", Role: RoleRead, Project: "p", Workspaces: []string{"a"}}
-	data, err := EncodeRequest(&Asked{by, &RevokeToken{Token: "T2"}})
+	data, err := EncodeRequest(&Authenticated{by, &RevokeToken{Token: "T2"}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -211,7 +211,7 @@ func TestPrincipalSurvivesEncoding(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	a, ok := r.(*Asked)
+	a, ok := r.(*Authenticated)
 	if !ok || fmt.Sprint(a.By) != fmt.Sprint(by) || Name(r) != "revoke_token" || a.Request.(*RevokeToken).Token != "T2" {
 		t.Errorf("decoded as %+v", r)
 	}

@@ -15,12 +15,13 @@ import (
 // (RULES.md 11).
 
 const (
-	// CodeOutdated refuses a poll that started with a different trigger state than the current one.
+	// CodeOutdated is the error code for a poll that started with a different trigger state than
+	// the current one.
 	CodeOutdated = "outdated"
 	// triggerEventChunk is how many events one transaction starts or removes.
 	triggerEventChunk = 50
 	// triggerEventBurst is the number of runs after which a trigger waits for the latest of them to
-	// start. A queued run takes many times the memory of an event, and cannot be paused with its
+	// start. A queued run uses many times more memory than an event, and cannot be paused with its
 	// trigger.
 	triggerEventBurst = 1000
 	// maxCopied is the approximate maximum size, in bytes, of a result that its followers copy.
@@ -113,8 +114,9 @@ func (r *NoteFound) updateState(d *decision, t *state.Trigger) (err error) {
 	return nil
 }
 
-// followRuns creates an event, in the triggers that follow workflows, for each run that an
-// execution has ended: its own, and those that waited for its result in the cache.
+// followRuns creates an event in the triggers that follow workflows, one for each run that the
+// execution has ended: the execution's own run, and the runs that were waiting for its cached
+// result.
 func (d *decision) followRuns(last *state.Execution) {
 	if last.Step != 1 || last.Result.Retry > 0 || !d.AnyFollowers() {
 		return
@@ -133,20 +135,20 @@ func (d *decision) followRuns(last *state.Execution) {
 				continue
 			}
 			t := *old
-			a := &state.TriggerEvent{Workspace: t.Workspace, Trigger: t.Name(), Number: t.Started + int64(t.Waiting), Description: e.Run}
+			event := &state.TriggerEvent{Workspace: t.Workspace, Trigger: t.Name(), Number: t.Started + int64(t.Waiting), Description: e.Run}
 			switch {
 			case t.Source.Failed:
-				a.Argument.Data, _ = json.Marshal(map[string]any{"type": "dict", "items": []string{"run", e.Run, "workflow", workflow, "error", describe(result)}})
+				event.Argument.Data, _ = json.Marshal(map[string]any{"type": "dict", "items": []string{"run", e.Run, "workflow", workflow, "error", describe(result)}})
 			case result.Value == nil || t.Source.Bare:
-				a.Argument.Data = []byte("null")
+				event.Argument.Data = []byte("null")
 			case len(result.Value.Data)+128*len(result.Value.References) > maxCopied:
-				a.ResultOf = last.ID().String()
+				event.ResultOf = last.ID().String()
 			default:
-				a.Argument = *result.Value
+				event.Argument = *result.Value
 			}
 			t.Waiting++
 			d.recordEventTime(&t)
-			d.Put(a)
+			d.Put(event)
 			d.Put(&t)
 		}
 	}
@@ -230,12 +232,12 @@ func (d *decision) startPending(t state.Trigger, limit int) error {
 
 // startTriggerEvent starts the run for an event. The run's labels record which trigger started it,
 // and for which file or after which run.
-func (d *decision) startTriggerEvent(t *state.Trigger, a *state.TriggerEvent) error {
+func (d *decision) startTriggerEvent(t *state.Trigger, event *state.TriggerEvent) error {
 	r := &SubmitRun{Workspace: t.Workspace, Module: t.Module, Target: t.Target, Labels: state.Labels{"trigger": t.Source.Kind}}
 	if !t.Source.Bare {
-		r.Arguments = []state.Value{a.Argument}
+		r.Arguments = []state.Value{event.Argument}
 	}
-	if id, ok := state.ParseExecutionID(a.ResultOf); ok && !t.Source.Bare {
+	if id, ok := state.ParseExecutionID(event.ResultOf); ok && !t.Source.Bare {
 		result := Outcome(&d.View, id)
 		if result == nil || result.Value == nil {
 			return refuse(CodeNotFound, "the large result of run %s has since been archived: start its follower manually, and clear the trigger's state with 'coflux triggers forget'", id.Run)
@@ -245,11 +247,11 @@ func (d *decision) startTriggerEvent(t *state.Trigger, a *state.TriggerEvent) er
 	cause := state.Labels{}
 	switch s := &t.Source; {
 	case s.Kind == state.SourceFinished:
-		cause["after"] = a.Description
+		cause["after"] = event.Description
 	case s.Kind == state.SourceFiles && s.Batch == 0:
-		cause["file"] = a.Description[strings.LastIndexByte(a.Description, '/')+1:]
+		cause["file"] = event.Description[strings.LastIndexByte(event.Description, '/')+1:]
 	}
-	if CheckLabels(cause) == nil && !strings.HasSuffix(a.Description, "…") {
+	if CheckLabels(cause) == nil && !strings.HasSuffix(event.Description, "…") {
 		r.Labels = r.Labels.With(cause)
 	}
 	if t.Source.Node != "" && !t.Source.Copy && !t.Source.Bare { // its paths are only valid on that node
@@ -266,6 +268,6 @@ func (d *decision) startTriggerEvent(t *state.Trigger, a *state.TriggerEvent) er
 	root := *d.Execution(state.ExecutionID{Run: run, Step: 1, Attempt: 1})
 	root.Order = t.Started
 	d.Put(&root)
-	t.Past = append(slices.Clone(t.Past[max(0, len(t.Past)+1-maxTriggered):]), state.Triggered{At: d.now, Run: run, Description: a.Description})
+	t.Past = append(slices.Clone(t.Past[max(0, len(t.Past)+1-maxTriggered):]), state.Triggered{At: d.now, Run: run, Description: event.Description})
 	return nil
 }

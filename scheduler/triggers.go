@@ -11,8 +11,8 @@ import (
 func (d *decision) checkTriggerCycles(workspace string, modules []ModuleManifest) error {
 	for _, m := range modules {
 		for t := range d.DeclaredTriggers(workspace, m.Module) {
-			if why := TriggerCycle(&d.View, t); why != "" {
-				return refuse(CodeBadRequest, "%s", why)
+			if cycle := TriggerCycle(&d.View, t); cycle != "" {
+				return refuse(CodeBadRequest, "%s", cycle)
 			}
 		}
 	}
@@ -42,12 +42,12 @@ func findTriggerCycle(v *state.View, t *state.Trigger, path []string, seen map[s
 		return nil
 	}
 	seen[t.Name()] = true
-	for _, before := range t.Source.What {
-		longer := append(slices.Clone(path), before)
-		if before == path[0] {
-			return longer
+	for _, upstream := range t.Source.What {
+		extended := append(slices.Clone(path), upstream)
+		if upstream == path[0] {
+			return extended
 		}
-		if found := findTriggerCycle(v, v.Trigger(t.Workspace, before), longer, seen); found != nil {
+		if found := findTriggerCycle(v, v.Trigger(t.Workspace, upstream), extended, seen); found != nil {
 			return found
 		}
 	}
@@ -135,9 +135,9 @@ func (r *NotePollError) decide(d *decision) (Answer, error) {
 }
 
 // PollCandidates returns the sessions that may poll a trigger: those whose own code declares the
-// same source and that have its tags. If there are none, why is the reason, and temporary reports
+// same source and that have its tags. If there are none, reason explains why, and temporary reports
 // that this is only because the sessions are drained or stopping.
-func PollCandidates(v *state.View, t *state.Trigger) (eligible []*state.Session, why string, temporary bool) {
+func PollCandidates(v *state.View, t *state.Trigger) (eligible []*state.Session, reason string, temporary bool) {
 	class := state.Class{Workspace: t.Workspace, Module: t.Module, Target: t.Target, Type: state.TypeWorkflow, Code: v.CodeFor(t.Workspace, t.Module)}
 	class.Requires = state.Tags(t.Source.Requires).Text()
 	required, digest := state.ParseRequires(class.Requires), t.Source.Digest()
@@ -162,10 +162,10 @@ func PollCandidates(v *state.View, t *state.Trigger) (eligible []*state.Session,
 	case len(draining) > 0:
 		return nil, "the only nodes that can poll " + drainingReason(draining), true
 	}
-	if why = NoSession(v, class); why == "" {
-		why = "the nodes that could poll do not have the latest code for module " + t.Module + ", or run an older version of coflux-node"
+	if reason = NoSession(v, class); reason == "" {
+		reason = "the nodes that could poll do not have the latest code for module " + t.Module + ", or run an older version of coflux-node"
 	}
-	return nil, why, false
+	return nil, reason, false
 }
 
 // failingTriggers finds the triggers that cannot poll, or whose runs cannot be started.

@@ -10,8 +10,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// CodeTriggerRenamed refuses a deployment with ConfirmRenames. The details map the new names of the
-// triggers to the old ones.
+// CodeTriggerRenamed is the error code for a deployment with ConfirmRenames whose triggers appear
+// to have been renamed. The details map the new names of the triggers to the old ones.
 const CodeTriggerRenamed = "trigger_renamed"
 
 // maxMoved is the maximum number of events that can move to a renamed trigger, because they move in
@@ -29,7 +29,8 @@ type registration struct {
 }
 
 // redeclaration holds the trigger rows that a registration changes. Nothing is written until all of
-// them are known, so that the view shows the triggers as they were (RULES.md 11).
+// them are known, so that the view still shows the triggers as they were before the registration
+// (RULES.md 11).
 type redeclaration struct {
 	*decision
 	registration
@@ -94,8 +95,10 @@ func (r *redeclaration) declared() (rows []*state.Trigger) {
 	return rows
 }
 
-// after returns a trigger as the registration leaves it.
-func (r *redeclaration) after(t *state.Trigger) *state.Trigger { return cmp.Or(r.rows[t.Name()], t) }
+// updatedTrigger returns a trigger as it will be after the registration.
+func (r *redeclaration) updatedTrigger(t *state.Trigger) *state.Trigger {
+	return cmp.Or(r.rows[t.Name()], t)
+}
 
 // followNames finds the renames that are certain: those of triggers with name=, and those that undo
 // an earlier rename, as a rollback does.
@@ -104,7 +107,7 @@ func (r *redeclaration) followNames() error {
 	for _, t := range r.declared() {
 		old, name := r.Trigger(r.workspace, t.Name()), t.Source.Name
 		if old != nil && old.Removed && (name == "" || name == old.Source.Name) {
-			if last := r.lastSuccessor(old); last != nil && r.after(last).Removed {
+			if last := r.lastSuccessor(old); last != nil && r.updatedTrigger(last).Removed {
 				r.from[t.Name()] = last
 			}
 		}
@@ -114,8 +117,9 @@ func (r *redeclaration) followNames() error {
 		conflict, holder := claimed[name], r.holder(r.workspace, name)
 		if holder != nil && holder.Name() != t.Name() {
 			r.from[t.Name()] = holder
-			// A node registers only the modules that it has now, so a renamed one is never removed.
-			if h := r.after(holder); !h.Removed && h.Source.Name == name && (r.node == "" || r.modules[h.Module]) {
+			// A node registers only the modules that it currently has, so a renamed module is never
+			// removed.
+			if h := r.updatedTrigger(holder); !h.Removed && h.Source.Name == name && (r.node == "" || r.modules[h.Module]) {
 				conflict = h.Name()
 			}
 		}
@@ -163,7 +167,8 @@ func (r *redeclaration) guessRenames() error {
 		stateless := len(t.State) == 0 && !t.Paused && t.Waiting == 0
 		return stateless || t.Successor != "" || slices.Contains(taken, t)
 	})
-	// Triggers that are removed now come first, and then those that have run most recently.
+	// Triggers that this registration removes come first, followed by those that have run most
+	// recently.
 	slices.SortStableFunc(others, func(a, b *state.Trigger) int { return cmp.Compare(latestRun(b), latestRun(a)) })
 	guesses := map[string]string{}
 	for _, current := range []bool{true, false} {
@@ -216,8 +221,8 @@ const (
 
 func (r *redeclaration) similarity(t, other *state.Trigger) int {
 	a, b := &t.Source, &other.Source
-	removedNow := !other.Removed && r.after(other).Removed
-	input := slices.ContainsFunc(a.What, func(what string) bool { return slices.Contains(b.What, what) })
+	removedNow := !other.Removed && r.updatedTrigger(other).Removed
+	input := slices.ContainsFunc(a.What, func(source string) bool { return slices.Contains(b.What, source) })
 	switch {
 	case a.Kind != b.Kind || a.Failed != b.Failed || a.Name != "" && b.Name != "":
 		return dissimilar
@@ -269,9 +274,9 @@ func (r *redeclaration) write() error {
 		moves = append(moves, h)
 	}
 	for _, h := range moves { // first, because two triggers may swap their names
-		left := *r.after(h.from)
-		h.release(r.decision, &left)
-		r.rows[left.Name()] = &left
+		source := *r.updatedTrigger(h.from)
+		h.release(r.decision, &source)
+		r.rows[source.Name()] = &source
 	}
 	for _, h := range moves {
 		h.complete(r.decision, r.rows[h.to])
@@ -286,19 +291,20 @@ func (r *redeclaration) write() error {
 	return nil
 }
 
-// handover moves the state of a trigger to another one.
+// handover moves the state of one trigger to another.
 type handover struct {
 	from *state.Trigger
 	to   string
-	// events are the trigger events of from, and stale are those that to had before.
+	// events are the source trigger's events, and stale are the events that the destination trigger
+	// had before the handover.
 	events, stale []*state.TriggerEvent
 }
 
 func (d *decision) prepareHandover(from, to *state.Trigger) (handover, error) {
 	h := handover{from: from, to: to.Name()}
 	for t, list := range map[*state.Trigger]*[]*state.TriggerEvent{from: &h.events, to: &h.stale} {
-		for a := range d.TriggerEvents(t) {
-			if *list = append(*list, a); len(*list) > maxMoved {
+		for event := range d.TriggerEvents(t) {
+			if *list = append(*list, event); len(*list) > maxMoved {
 				break
 			}
 		}
@@ -313,23 +319,23 @@ func (d *decision) prepareHandover(from, to *state.Trigger) (handover, error) {
 
 // release updates the row that the state is moved from. The row keeps a copy, so that a mistake
 // loses nothing.
-func (h handover) release(d *decision, left *state.Trigger) {
-	for _, a := range h.events {
-		d.Delete(a)
+func (h handover) release(d *decision, source *state.Trigger) {
+	for _, event := range h.events {
+		d.Delete(event)
 	}
 	for _, a := range h.stale {
 		if a := d.TriggerEvent(a); a != nil { // unless another handover has taken it
 			d.Delete(a)
 		}
 	}
-	invalidatePolls(left)
-	left.Waiting, left.HasOrphans = 0, false
+	invalidatePolls(source)
+	source.Waiting, source.HasOrphans = 0, false
 	switch {
-	case left.Removed:
-		left.Successor = h.to
-	case left.Source.Name == h.from.Source.Name:
-		left.Successor, left.Paused, left.PausedBy = h.to, true, ""
-		left.Reason = fmt.Sprintf("%s has taken over its name %q and its state", h.to, left.Source.Name)
+	case source.Removed:
+		source.Successor = h.to
+	case source.Source.Name == h.from.Source.Name:
+		source.Successor, source.Paused, source.PausedBy = h.to, true, ""
+		source.Reason = fmt.Sprintf("%s has taken over its name %q and its state", h.to, source.Source.Name)
 	}
 }
 
@@ -339,14 +345,15 @@ func (h handover) complete(d *decision, t *state.Trigger) {
 	t.ExpectingSince, t.ArrivedAt, t.Late = from.ExpectingSince, from.ArrivedAt, from.Late
 	t.Paused, t.PausedBy, t.Reason = from.Paused, from.PausedBy, from.Reason
 	t.Successor, t.Resembles, t.HasOrphans = "", "", false
-	for _, a := range h.events[:from.Waiting] { // the rest belong to uncommitted polls
-		moved := *a
+	for _, event := range h.events[:from.Waiting] { // the rest belong to uncommitted polls
+		moved := *event
 		moved.Trigger = t.Name()
 		d.Put(&moved)
 	}
 }
 
-// reclaimState moves the state of a name= back to a trigger that has lost it to another module.
+// reclaimState moves the state associated with a name= back to a trigger that lost it to another
+// module.
 func (d *decision) reclaimState(t *state.Trigger) error {
 	holder := d.holder(t.Workspace, t.Source.Name)
 	if t.Source.Name == "" || holder == nil {
@@ -357,9 +364,9 @@ func (d *decision) reclaimState(t *state.Trigger) error {
 	if err != nil {
 		return err
 	}
-	left := *holder
-	h.release(d, &left)
-	d.Put(&left)
+	source := *holder
+	h.release(d, &source)
+	d.Put(&source)
 	invalidatePolls(t)
 	h.complete(d, t)
 	return nil

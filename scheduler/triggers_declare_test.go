@@ -10,8 +10,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-func named(name string) state.Source {
-	s := drop
+func namedSource(name string) state.Source {
+	s := dropSource
 	s.Name = name
 	return s
 }
@@ -64,7 +64,8 @@ func (r *renameRig) commitPoll(name, id string, items ...string) {
 
 func (r *renameRig) get(name string) *state.Trigger { return r.store.View().Trigger(r.w, name) }
 
-// wantState compares the triggers that are not removed, as "name=state" with ",paused".
+// wantState checks the triggers that are not removed, each formatted as "name=state", followed by
+// ",paused" if it is paused.
 func (r *renameRig) wantState(want string) {
 	r.Helper()
 	var got []string
@@ -88,14 +89,14 @@ func (r *renameRig) wantState(want string) {
 func TestNamedTriggerKeepsState(t *testing.T) {
 	t.Parallel()
 	r := newRenameRig(t)
-	r.deploy(r.deployment(map[string]state.Source{"m/a": drop, "m/b": named("other")}))
+	r.deploy(r.deployment(map[string]state.Source{"m/a": dropSource, "m/b": namedSource("other")}))
 	r.commitPoll("m/a", "1")
 	r.commitPoll("m/b", "9")
-	r.deploy(r.deployment(map[string]state.Source{"m/a": named("drop"), "m/b": named("other")}))
+	r.deploy(r.deployment(map[string]state.Source{"m/a": namedSource("drop"), "m/b": namedSource("other")}))
 	r.ok(&PauseTrigger{Workspace: r.w, Name: "m/a"})
 	r.commitPoll("m/a", "2", "x", "y")
 
-	q := r.deployment(map[string]state.Source{"n/c": named("drop"), "m/b": named("other")})
+	q := r.deployment(map[string]state.Source{"n/c": namedSource("drop"), "m/b": namedSource("other")})
 	q.ConfirmRenames = true
 	r.deploy(q)
 	r.wantState("m/b=9 n/c=2,paused")
@@ -106,21 +107,21 @@ func TestNamedTriggerKeepsState(t *testing.T) {
 	}
 
 	r.commitPoll("n/c", "3")
-	r.deploy(r.deployment(map[string]state.Source{"m/a": named("drop"), "m/b": named("other")}))
+	r.deploy(r.deployment(map[string]state.Source{"m/a": namedSource("drop"), "m/b": namedSource("other")}))
 	r.wantState("m/a=3 m/b=9")
-	r.deploy(r.deployment(map[string]state.Source{"m/a": named("other"), "m/b": named("drop")}))
+	r.deploy(r.deployment(map[string]state.Source{"m/a": namedSource("other"), "m/b": namedSource("drop")}))
 	r.wantState("m/a=9 m/b=3")
-	r.refused(CodeBadRequest, r.deployment(map[string]state.Source{"m/a": named("other"), "m/b": named("drop"), "o/d": named("drop")}))
-	r.refused(CodeBadRequest, r.deployment(map[string]state.Source{"m/e": named("new"), "m/f": named("new")}))
+	r.refused(CodeBadRequest, r.deployment(map[string]state.Source{"m/a": namedSource("other"), "m/b": namedSource("drop"), "o/d": namedSource("drop")}))
+	r.refused(CodeBadRequest, r.deployment(map[string]state.Source{"m/e": namedSource("new"), "m/f": namedSource("new")}))
 }
 
 func TestRenameWithLongBacklogIsRefused(t *testing.T) {
 	t.Parallel()
 	r := newRenameRig(t)
-	r.deploy(r.deployment(map[string]state.Source{"m/a": named("drop")}))
+	r.deploy(r.deployment(map[string]state.Source{"m/a": namedSource("drop")}))
 	r.ok(&PauseTrigger{Workspace: r.w, Name: "m/a"})
 	r.commitPoll("m/a", "1", make([]string, maxMoved+1)...)
-	r.refused(CodeBadRequest, r.deployment(map[string]state.Source{"m/b": named("drop")}))
+	r.refused(CodeBadRequest, r.deployment(map[string]state.Source{"m/b": namedSource("drop")}))
 }
 
 // A node that restarts with a renamed module does not remove the old one.
@@ -128,7 +129,7 @@ func TestTriggerNameMovesBetweenNodeModules(t *testing.T) {
 	t.Parallel()
 	r := newRenameRig(t)
 	register := func(name string) {
-		r.ok(&RegisterManifests{Session: "S1", Modules: manifests(map[string]state.Source{name: named("drop")})})
+		r.ok(&RegisterManifests{Session: "S1", Modules: manifests(map[string]state.Source{name: namedSource("drop")})})
 	}
 	register("m/a")
 	r.commitPoll("m/a", "1")
@@ -159,7 +160,7 @@ func TestTriggerRenameDetection(t *testing.T) {
 		{triggers{"m/a": files("/x/*"), "m/b": files("/x/*")}, triggers{"n/b": files("/x/*"), "n/a": files("/x/*")}, map[string]string{"n/a": "m/a", "n/b": "m/b"}},
 		{triggers{"m/a": files("/x/*")}, triggers{"m/b": files("/y/*")}, nil},
 		{triggers{"m/a": files("/x/*")}, triggers{"m/a": files("/x/*"), "m/b": files("/x/*")}, nil},
-		{triggers{"m/a": named("one")}, triggers{"m/b": named("two")}, nil},
+		{triggers{"m/a": namedSource("one")}, triggers{"m/b": namedSource("two")}, nil},
 	} {
 		r := newRenameRig(t)
 		r.deploy(r.deployment(c.before))
@@ -181,30 +182,30 @@ func TestTriggerRenameDetection(t *testing.T) {
 func TestCarryingOverAndRollingBack(t *testing.T) {
 	t.Parallel()
 	r := newRenameRig(t)
-	r.deploy(r.deployment(map[string]state.Source{"m/a": drop}))
+	r.deploy(r.deployment(map[string]state.Source{"m/a": dropSource}))
 	r.commitPoll("m/a", "1")
 	r.ok(&PauseTrigger{Workspace: r.w, Name: "m/a"})
-	q := r.deployment(map[string]state.Source{"m/b": drop})
+	q := r.deployment(map[string]state.Source{"m/b": dropSource})
 	q.CarryOver = true
 	r.deploy(q)
 	r.wantState("m/b=1,paused")
 	r.commitPoll("m/b", "2")
-	r.deploy(r.deployment(map[string]state.Source{"m/a": drop}))
+	r.deploy(r.deployment(map[string]state.Source{"m/a": dropSource}))
 	r.wantState("m/a=2,paused")
 
-	r.deploy(r.deployment(map[string]state.Source{"m/c": drop}))
+	r.deploy(r.deployment(map[string]state.Source{"m/c": dropSource}))
 	if r.wantState("m/c="); r.get("m/c").Resembles != "m/a" {
 		t.Errorf("the trigger resembles %q", r.get("m/c").Resembles)
 	}
 
 	// The state comes from the trigger that is being removed, even when a rollback is undone.
 	r.commitPoll("m/c", "3")
-	q = r.deployment(map[string]state.Source{"m/d": named("drop")})
+	q = r.deployment(map[string]state.Source{"m/d": namedSource("drop")})
 	q.CarryOver = true
 	r.deploy(q)
 	r.wantState("m/d=3")
-	r.deploy(r.deployment(map[string]state.Source{"m/c": drop}))
+	r.deploy(r.deployment(map[string]state.Source{"m/c": dropSource}))
 	r.commitPoll("m/c", "4")
-	r.deploy(r.deployment(map[string]state.Source{"m/d": named("drop")}))
+	r.deploy(r.deployment(map[string]state.Source{"m/d": namedSource("drop")}))
 	r.wantState("m/d=4")
 }

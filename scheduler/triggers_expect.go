@@ -50,12 +50,12 @@ func (d *decision) recordEventTime(t *state.Trigger) {
 	}
 	late := false
 	if table, err := NewTimetable(&d.View, expectation(&t.Source)); err == nil { // ExpectedBy reports the error
-		today := func(at int64) bool {
+		isToday := func(at int64) bool {
 			return table.Text(at)[:len(time.DateOnly)] == table.Text(d.now)[:len(time.DateOnly)]
 		}
 		due := nextDeadline(table, t)
-		missed := due != 0 && due <= d.now && today(table.Latest(due, d.now))
-		late = (missed || t.Late && today(t.ArrivedAt)) && !today(table.Next(d.now))
+		missed := due != 0 && due <= d.now && isToday(table.Latest(due, d.now))
+		late = (missed || t.Late && isToday(t.ArrivedAt)) && !isToday(table.Next(d.now))
 	}
 	t.ArrivedAt, t.Late = d.now, late
 }
@@ -76,7 +76,7 @@ func ExpectedBy(v *state.View, t *state.Trigger, now int64) (deadline int64, pro
 	case deadline == 0:
 		return 0, "expect= cannot be checked: " + neverDue(plan)
 	case !table.Known(deadline):
-		return 0, "expect= cannot be checked: " + table.days.Ends
+		return 0, "expect= cannot be checked: " + table.days.EndMessage
 	case deadline > now:
 		return deadline, ""
 	}

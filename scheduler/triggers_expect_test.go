@@ -10,31 +10,31 @@ import (
 func TestExpect(t *testing.T) {
 	t.Parallel()
 	r := newRenameRig(t)
-	at := func(local string) {
-		when, err := time.Parse(time.RFC3339, "2026-01-"+local+":00+01:00")
+	setClock := func(local string) {
+		parsed, err := time.Parse(time.RFC3339, "2026-01-"+local+":00+01:00")
 		if err != nil {
 			t.Fatal(err)
 		}
-		r.now = when.UnixMilli()
+		r.now = parsed.UnixMilli()
 	}
 	check := func(local string, want ...string) {
 		t.Helper()
-		at(local)
+		setClock(local)
 		for i := range want {
 			want[i] = "1 trigger m/flow trigger m/flow: " + want[i]
 		}
 		r.wantNotifications(r.notifications(0), want...)
 	}
 	arrive := func(local string) {
-		at(local)
+		setClock(local)
 		r.commitPoll("m/flow", local, "file")
 	}
-	at("02T06:00") // a Friday; Tuesday the 6th is a holiday
+	setClock("02T06:00") // a Friday; Tuesday the 6th is a holiday
 	r.ok(&PutAlert{RequestID: ulidAt(r.now), Name: "a", To: []byte("x"), On: []string{AlertMissed}})
-	source := drop
+	source := dropSource
 	source.Expect, source.Zone, source.Calendar = "0 8 * * *", "Europe/Berlin", "bank"
 	r.deploy(r.deployment(map[string]state.Source{"m/flow": source}))
-	check("02T06:01", "expect= cannot be checked: "+noCalendar("bank").Message)
+	check("02T06:01", "expect= cannot be checked: "+calendarNotFound("bank").Message)
 	r.ok(&SetCalendar{Name: "bank", Country: new("de-by")})
 	r.refused(CodeBadRequest, &DeleteCalendar{Name: "bank"})
 

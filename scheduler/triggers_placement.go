@@ -21,27 +21,27 @@ const (
 // filterByVisibility returns the candidates that may run an execution. If a trigger has passed a
 // file to its run, these are the nodes that see the trigger's directory
 // (../node/DESIGN.md, "Triggers").
-func (p *placer) filterByVisibility(among []*candidate, e *state.Execution) []*candidate {
+func (p *placer) filterByVisibility(candidates []*candidate, e *state.Execution) []*candidate {
 	if p.soft.Visibility == nil {
-		return among
+		return candidates
 	}
 	run := p.view.Run(e.Run)
 	if run == nil || run.Labels["trigger"] != state.SourceFiles {
-		return among
+		return candidates
 	}
 	t := p.view.Trigger(e.Workspace, run.Module+"/"+run.Target)
 	if t == nil || t.Removed || !t.Source.OnAllNodes() || t.Source.Bare {
-		return among
+		return candidates
 	}
 	visibility := func(c *candidate) Visibility { return p.soft.Visibility(t, c.session.ID) }
-	// A workflow with a path waits for such a node. A later step may need tags that only the others
-	// have.
+	// A workflow that is passed a path waits for a node that sees the directory. A later step may
+	// need tags that only the other nodes have.
 	class := e.Class()
 	required := state.ParseRequires(class.Requires)
 	if first := e.Step == 1 && e.Attempt == 1 && !t.Source.Copy; !first && !slices.ContainsFunc(p.candidates[e.Workspace], func(c *candidate) bool {
 		return c.soft.Serves[class.Untagged()] && fits(c.session, required) && len(missingResources(c.session, class)) == 0 && visibility(c) != DirectoryMissing
 	}) {
-		return among
+		return candidates
 	}
-	return slices.DeleteFunc(slices.Clone(among), func(c *candidate) bool { return visibility(c) != DirectoryVisible })
+	return slices.DeleteFunc(slices.Clone(candidates), func(c *candidate) bool { return visibility(c) != DirectoryVisible })
 }

@@ -9,7 +9,7 @@ import (
 
 func TestTriggerRunsStartInEventOrder(t *testing.T) {
 	t.Parallel()
-	r := newTriggerRig(t, drop)
+	r := newTriggerRig(t, dropSource)
 	var items []string
 	for i := range 2 * triggerEventChunk {
 		items = append(items, fmt.Sprint(i))
@@ -29,13 +29,13 @@ func TestTriggerRunsStartInEventOrder(t *testing.T) {
 // The trigger's workflow may use File.origin, but does not have to.
 func TestCopyPrefersNodesThatSeeOriginal(t *testing.T) {
 	t.Parallel()
-	source := drop
+	source := dropSource
 	source.Copy = true
 	r := newTriggerRig(t, source)
 	r.ready("S1", r.w)
 	r.ready("S2", r.w)
-	sees := map[string]Visibility{"S1": DirectoryMissing, "S2": DirectoryVisible}
-	r.soft.Visibility = func(_ *state.Trigger, session string) Visibility { return sees[session] }
+	visibility := map[string]Visibility{"S1": DirectoryMissing, "S2": DirectoryVisible}
+	r.soft.Visibility = func(_ *state.Trigger, session string) Visibility { return visibility[session] }
 	r.ok(r.pollRequest("L1", 0, true, "a", "b"))
 	delete(r.soft.Sessions, "S2")
 	r.ok(r.pollRequest("L2", 0, true, "c"))
@@ -48,11 +48,11 @@ func TestCopyPrefersNodesThatSeeOriginal(t *testing.T) {
 
 func TestRunsAvoidNodesThatDoNotSeeTheirFiles(t *testing.T) {
 	t.Parallel()
-	r := newTriggerRig(t, drop)
+	r := newTriggerRig(t, dropSource)
 	r.ready("S1", r.w)
 	r.ready("S2", r.w)
-	sees := map[string]Visibility{"S1": DirectoryMissing}
-	r.soft.Visibility = func(_ *state.Trigger, session string) Visibility { return sees[session] }
+	visibility := map[string]Visibility{"S1": DirectoryMissing}
+	r.soft.Visibility = func(_ *state.Trigger, session string) Visibility { return visibility[session] }
 	wantOn := func(execution, session string) {
 		t.Helper()
 		if got := r.execution(execution).Session; got != session {
@@ -62,7 +62,7 @@ func TestRunsAvoidNodesThatDoNotSeeTheirFiles(t *testing.T) {
 	r.ok(r.pollRequest("L1", 0, true, "a", "b", "c", "d"))
 	root := r.trigger().Past[0].Run + ":1:1"
 	wantOn(root, "")
-	sees["S2"] = DirectoryVisible
+	visibility["S2"] = DirectoryVisible
 	r.drain()
 	for i, p := range r.trigger().Past {
 		wantOn(p.Run+":1:1", "S2")
@@ -70,7 +70,7 @@ func TestRunsAvoidNodesThatDoNotSeeTheirFiles(t *testing.T) {
 	}
 
 	// A task that only the other node can run does not wait forever.
-	only := call("S2", root, 9)
-	only.Requires = state.Tags{"node": {"S1"}}
-	wantOn(r.ok(only).ExecutionID, "S1")
+	pinned := call("S2", root, 9)
+	pinned.Requires = state.Tags{"node": {"S1"}}
+	wantOn(r.ok(pinned).ExecutionID, "S1")
 }

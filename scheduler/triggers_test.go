@@ -9,7 +9,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-var drop = state.Source{Kind: state.SourceFiles, What: []string{"/drop/*"}, Every: 1000}
+var dropSource = state.Source{Kind: state.SourceFiles, What: []string{"/drop/*"}, Every: 1000}
 
 // triggerRig has the sessions S1 and S2, which declare the trigger m/flow.
 type triggerRig struct {
@@ -61,20 +61,20 @@ func (r *triggerRig) started(module string) string {
 	return strings.Join(all, " ")
 }
 
-func (r *triggerRig) want(runs string) {
+func (r *triggerRig) wantRuns(runs string) {
 	r.Helper()
 	r.drain()
 	if got := r.started("m"); got != runs {
 		r.Errorf("runs for %q, want %q", got, runs)
 	}
-	if left := slices.Collect(r.store.View().TriggerEvents(r.trigger())); len(left) > 0 {
-		r.Errorf("%d trigger events remain", len(left))
+	if remaining := slices.Collect(r.store.View().TriggerEvents(r.trigger())); len(remaining) > 0 {
+		r.Errorf("%d trigger events remain", len(remaining))
 	}
 }
 
 func TestRunsAndTriggerStateCommitInOneEntry(t *testing.T) {
 	t.Parallel()
-	r := newTriggerRig(t, drop)
+	r := newTriggerRig(t, dropSource)
 	poll := r.pollRequest("L1", 0, true, "a", "b")
 	r.ok(poll)
 	if got := r.trigger(); r.started("m") != "a b" || len(got.State) != 1 || got.Started != 2 {
@@ -86,12 +86,12 @@ func TestRunsAndTriggerStateCommitInOneEntry(t *testing.T) {
 	r.ok(poll) // a duplicate request
 	r.ok(r.pollRequest("L2", 0, true, "c"))
 	r.refused(CodeOutdated, poll)
-	r.want("a b c")
+	r.wantRuns("a b c")
 }
 
 func TestPollCommitsAtomically(t *testing.T) {
 	t.Parallel()
-	r := newTriggerRig(t, drop)
+	r := newTriggerRig(t, dropSource)
 	first, rest := r.pollRequest("L1", 0, false, "a", "b", "c"), r.pollRequest("L1", 3, true, "d")
 	r.ok(first)
 	r.ok(first)
@@ -104,12 +104,12 @@ func TestPollCommitsAtomically(t *testing.T) {
 	r.refused(CodeOutdated, r.pollRequest("L2", 2, true, "gap"))
 	r.ok(r.pollRequest("L2", 1, true, "b"))
 	r.refused(CodeOutdated, late)
-	r.want("a b")
+	r.wantRuns("a b")
 }
 
 func TestManyTriggerEventsStartInOrderAndCanBeStopped(t *testing.T) {
 	t.Parallel()
-	r := newTriggerRig(t, drop)
+	r := newTriggerRig(t, dropSource)
 	const total = 3000
 	for from := 0; from < total; from += 500 {
 		var items []string
@@ -127,8 +127,8 @@ func TestManyTriggerEventsStartInOrderAndCanBeStopped(t *testing.T) {
 	r.ok(&PauseTrigger{Workspace: r.w, Name: "m/flow"})
 	before := r.trigger()
 	r.drain()
-	if now := r.trigger(); before.Started <= triggerEventBurst || now.Waiting != before.Waiting || int(now.Started)+now.Waiting != total {
-		t.Fatalf("%d were waiting at the pause, now %+v", before.Waiting, now)
+	if after := r.trigger(); before.Started <= triggerEventBurst || after.Waiting != before.Waiting || int(after.Started)+after.Waiting != total {
+		t.Fatalf("%d were waiting at the pause, now %+v", before.Waiting, after)
 	}
 	if want := fmt.Sprintf("%04d", before.Started-1); !strings.HasSuffix(r.started("m"), want) {
 		t.Errorf("the last run is not for %s", want)
@@ -136,7 +136,7 @@ func TestManyTriggerEventsStartInOrderAndCanBeStopped(t *testing.T) {
 	runs := r.started("m")
 	r.ok(&ForgetTrigger{Workspace: r.w, Name: "m/flow"})
 	r.ok(&PauseTrigger{Workspace: r.w, Name: "m/flow", Resume: true})
-	r.want(runs)
+	r.wantRuns(runs)
 	if r.trigger().State != nil {
 		t.Error("the trigger state was not cleared")
 	}
@@ -144,9 +144,9 @@ func TestManyTriggerEventsStartInOrderAndCanBeStopped(t *testing.T) {
 
 func TestNewCodeKeepsTriggerState(t *testing.T) {
 	t.Parallel()
-	r := newTriggerRig(t, drop)
+	r := newTriggerRig(t, dropSource)
 	r.ok(r.pollRequest("L1", 0, true, "a"))
-	old, other := r.pollRequest("L2", 0, true, "b"), drop
+	old, other := r.pollRequest("L2", 0, true, "b"), dropSource
 	other.Batch = 10
 	r.ok(r.registration("m", "flow", nil))
 	r.refused(CodeNotFound, &PauseTrigger{Workspace: r.w, Name: "m/flow"})
@@ -156,15 +156,15 @@ func TestNewCodeKeepsTriggerState(t *testing.T) {
 		t.Errorf("%+v", got)
 	}
 	// A client may register any definition, so no node polls a trigger that is not in its own code.
-	if candidates, why, _ := PollCandidates(r.store.View(), r.trigger()); len(candidates) > 0 || !strings.Contains(why, "do not have the latest code") {
-		t.Errorf("%d sessions may poll: %s", len(candidates), why)
+	if candidates, reason, _ := PollCandidates(r.store.View(), r.trigger()); len(candidates) > 0 || !strings.Contains(reason, "do not have the latest code") {
+		t.Errorf("%d sessions may poll: %s", len(candidates), reason)
 	}
 }
 
 func TestNodeLocalPathsPinRunsToNode(t *testing.T) {
 	t.Parallel()
 	for copied, want := range map[bool]string{false: "S2", true: ""} {
-		source := drop
+		source := dropSource
 		source.Node, source.Requires, source.Copy = "S2", map[string][]string{"node": {"S2"}}, copied
 		r := newTriggerRig(t, source)
 		if candidates, _, _ := PollCandidates(r.store.View(), r.trigger()); len(candidates) != 1 || candidates[0].ID != "S2" {
@@ -175,15 +175,15 @@ func TestNodeLocalPathsPinRunsToNode(t *testing.T) {
 			t.Errorf("copied %v: the run requires node %q", copied, got)
 		}
 		r.ok(&DrainNode{Node: "S2"})
-		if _, why, waits := PollCandidates(r.store.View(), r.trigger()); !waits {
-			t.Errorf("a drain counts as a failure: %s", why)
+		if _, reason, waits := PollCandidates(r.store.View(), r.trigger()); !waits {
+			t.Errorf("a drain counts as a failure: %s", reason)
 		}
 	}
 }
 
 func TestFollowingRuns(t *testing.T) {
 	t.Parallel()
-	r := newTriggerRig(t, drop)
+	r := newTriggerRig(t, dropSource)
 	r.ready("S1", r.w)
 	r.ok(r.registration("good", "next", &state.Source{Kind: state.SourceFinished, What: []string{"m/flow"}}))
 	r.ok(r.registration("bad", "next", &state.Source{Kind: state.SourceFinished, What: []string{"m/flow"}, Failed: true}))
@@ -208,8 +208,8 @@ func TestFollowingRuns(t *testing.T) {
 	r.ok(valueOf("S1", root, `"2"`))
 	submit(cached)
 
-	one := 1
-	root = submit(state.Options{Retries: &state.Retries{Limit: &one}})
+	retryLimit := 1
+	root = submit(state.Options{Retries: &state.Retries{Limit: &retryLimit}})
 	fail(root)
 	if got := r.started("bad"); got != "" {
 		t.Errorf("before the retry: %s", got)
@@ -229,7 +229,7 @@ func TestFollowingRuns(t *testing.T) {
 
 func TestPollErrorRaisesAlert(t *testing.T) {
 	t.Parallel()
-	r := newTriggerRig(t, drop)
+	r := newTriggerRig(t, dropSource)
 	r.ok(&PutAlert{Workspace: r.w, Name: "ops", On: []string{AlertMissed}, To: []byte("to")})
 	r.ok(&NotePollError{Workspace: r.w, Name: "m/flow", Trouble: "the folder is gone"})
 	for range 2 {
@@ -244,7 +244,7 @@ func TestPollErrorRaisesAlert(t *testing.T) {
 
 func TestUnfinishedPollsDoNotPileUp(t *testing.T) {
 	t.Parallel()
-	r := newTriggerRig(t, drop)
+	r := newTriggerRig(t, dropSource)
 	for _, id := range []string{"L1", "L2", "L3"} {
 		r.ok(r.pollRequest(id, 0, false, "a", "b"))
 	}
@@ -261,7 +261,7 @@ func TestUnfinishedPollsDoNotPileUp(t *testing.T) {
 
 func TestLargeResultStartsAllDownstreamRuns(t *testing.T) {
 	t.Parallel()
-	r := newTriggerRig(t, drop)
+	r := newTriggerRig(t, dropSource)
 	r.ready("S1", r.w)
 	for _, module := range []string{"a", "b", "c"} {
 		r.ok(r.registration(module, "next", &state.Source{Kind: state.SourceFinished, What: []string{"m/flow"}}))
@@ -279,21 +279,21 @@ func TestLargeResultStartsAllDownstreamRuns(t *testing.T) {
 // while it exists.
 func TestTriggerCycleFromNodeStartsNothing(t *testing.T) {
 	t.Parallel()
-	r := newTriggerRig(t, drop)
+	r := newTriggerRig(t, dropSource)
 	r.ready("S1", r.w)
 	r.ok(r.registration("a", "next", &state.Source{Kind: state.SourceFinished, What: []string{"m/flow"}}))
-	back := r.registration("m", "flow", &state.Source{Kind: state.SourceFinished, What: []string{"a/next"}})
-	back.Session = "S1"
-	r.ok(back)
+	backEdge := r.registration("m", "flow", &state.Source{Kind: state.SourceFinished, What: []string{"a/next"}})
+	backEdge.Session = "S1"
+	r.ok(backEdge)
 	r.ok(valueOf("S1", r.ok(submitRun(r.w, r.now)).ExecutionID, `"1"`))
-	if why := TriggerCycle(r.store.View(), r.trigger()); r.started("a") != "" || !strings.HasSuffix(why, "m/flow after a/next after m/flow") {
-		t.Errorf("runs for %q, because %q", r.started("a"), why)
+	if reason := TriggerCycle(r.store.View(), r.trigger()); r.started("a") != "" || !strings.HasSuffix(reason, "m/flow after a/next after m/flow") {
+		t.Errorf("runs for %q, because %q", r.started("a"), reason)
 	}
 }
 
 func TestManualResultFiresTriggerOnce(t *testing.T) {
 	t.Parallel()
-	r := newTriggerRig(t, drop)
+	r := newTriggerRig(t, dropSource)
 	r.ready("S1", r.w)
 	r.ok(r.registration("a", "next", &state.Source{Kind: state.SourceFinished, What: []string{"m/flow"}}))
 	r.ok(&RepairStep{RequestID: ulidAt(r.now), Workspace: r.w, Step: r.ok(submitRun(r.w, r.now)).StepID, Result: &state.Value{Data: []byte("1")}})

@@ -17,7 +17,7 @@ type RemoveDeployment struct {
 }
 
 func (r *RemoveDeployment) decide(d *decision) (Answer, error) {
-	if known, err := d.previousAnswer(r.RequestID); known != "" || err != nil {
+	if previous, err := d.previousAnswer(r.RequestID); previous != "" || err != nil {
 		return Answer{}, err
 	}
 	if _, err := d.workspace(r.Workspace); err != nil {
@@ -28,11 +28,11 @@ func (r *RemoveDeployment) decide(d *decision) (Answer, error) {
 		return Answer{}, &Error{Code: CodeNotFound, Message: "there is no deployment " + r.Name + " in this workspace", Hint: "'coflux deployments' lists them"}
 	}
 	if runs := d.runsUsing(old); len(runs) > 0 {
-		listed, more := min(len(runs), maxNamed), ""
+		listed, suffix := min(len(runs), maxNamed), ""
 		if len(runs) > listed {
-			more = " and " + strconv.Itoa(len(runs)-listed) + " more"
+			suffix = " and " + strconv.Itoa(len(runs)-listed) + " more"
 		}
-		return Answer{}, &Error{Code: CodeBadRequest, Message: "the deployment " + r.Name + " is required by unfinished runs: " + strings.Join(runs[:listed], ", ") + more,
+		return Answer{}, &Error{Code: CodeBadRequest, Message: "the deployment " + r.Name + " is required by unfinished runs: " + strings.Join(runs[:listed], ", ") + suffix,
 			Hint: "wait until they have finished, or cancel them, for example with 'coflux runs cancel " + runs[0] + "'"}
 	}
 	if err := d.undeploy(old); err != nil {
@@ -46,9 +46,9 @@ func (r *RemoveDeployment) decide(d *decision) (Answer, error) {
 const maxNamed = 5
 
 // runsUsing returns the runs with unfinished executions that use any version of a deployment.
-func (d *decision) runsUsing(by *state.Deployment) (runs []string) {
-	for e := range d.Unfinished(by.Workspace) {
-		if slices.ContainsFunc(by.Versions, func(v state.DeployedVersion) bool { return v.Code == e.Code }) {
+func (d *decision) runsUsing(deployment *state.Deployment) (runs []string) {
+	for e := range d.Unfinished(deployment.Workspace) {
+		if slices.ContainsFunc(deployment.Versions, func(v state.DeployedVersion) bool { return v.Code == e.Code }) {
 			runs = append(runs, e.Run)
 		}
 	}
@@ -75,12 +75,12 @@ func (d *decision) makeRoom(workspace string) error {
 		return nil
 	}
 	uses := d.CodeInUse(workspace)
-	scheduled := d.scheduled(workspace)
+	scheduled := d.scheduledModules(workspace)
 	var oldest *state.Deployment
-	for _, by := range all {
-		needed := slices.ContainsFunc(by.Versions, func(v state.DeployedVersion) bool { return uses[v.Code] > 0 }) || slices.ContainsFunc(by.Serves, func(m string) bool { return scheduled[m] })
-		if by.Script && !needed && (oldest == nil || by.Current().At < oldest.Current().At) {
-			oldest = by
+	for _, deployment := range all {
+		needed := slices.ContainsFunc(deployment.Versions, func(v state.DeployedVersion) bool { return uses[v.Code] > 0 }) || slices.ContainsFunc(deployment.Serves, func(m string) bool { return scheduled[m] })
+		if deployment.Script && !needed && (oldest == nil || deployment.Current().At < oldest.Current().At) {
+			oldest = deployment
 		}
 	}
 	if oldest == nil {
@@ -90,8 +90,8 @@ func (d *decision) makeRoom(workspace string) error {
 	return d.undeploy(oldest)
 }
 
-// scheduled returns the modules with a workflow that a schedule or a trigger starts.
-func (d *decision) scheduled(workspace string) map[string]bool {
+// scheduledModules returns the modules with a workflow that a schedule or a trigger starts.
+func (d *decision) scheduledModules(workspace string) map[string]bool {
 	modules := map[string]bool{}
 	for s := range d.Schedules(workspace) {
 		modules[s.Plan.Module] = modules[s.Plan.Module] || !s.Removed

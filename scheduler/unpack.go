@@ -31,8 +31,8 @@ func VisiblePack(v *state.View, workspace, run string) *state.Pack {
 	return p
 }
 
-// requireAwaitedUnpacked calls requireUnpacked for the references in the awaited arguments. Packed
-// runs that the resulting values refer to have already finished.
+// requireAwaitedUnpacked calls requireUnpacked for the references in the awaited arguments.
+// References in the resulting values need no check, because packed runs have already finished.
 func (d *decision) requireAwaitedUnpacked(workspace string, waitFor []int, arguments []state.Value) error {
 	for _, i := range waitFor {
 		if i < 0 || i >= len(arguments) {
@@ -122,9 +122,9 @@ func (d *decision) unpack(r *UnpackedRun) error {
 			remaining = append(remaining, id)
 		}
 	}
-	left := *pack
-	left.Runs = state.Lines(remaining...)
-	d.putPack(&left)
+	updated := *pack
+	updated.Runs = state.Lines(remaining...)
+	d.putPack(&updated)
 	return nil
 }
 
@@ -135,9 +135,9 @@ type EraseLeftovers struct{}
 func (r *EraseLeftovers) decide(d *decision) (Answer, error) {
 	for s := range d.Sweeps() {
 		if s.Held {
-			free := *s
-			free.Held = false
-			d.Put(&free)
+			released := *s
+			released.Held = false
+			d.Put(&released)
 		}
 	}
 	return Answer{}, nil

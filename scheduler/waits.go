@@ -25,7 +25,7 @@ func final(v *state.View, workspace string, ref state.Reference) (value *state.V
 }
 
 // maxWaits is the maximum number of wait rows that one decision creates for one execution. Further
-// references are waited for once those are final.
+// references are waited for once the first batch is final.
 const maxWaits = 1000
 
 // awaitArguments holds an attempt back until everything that its awaited arguments refer to is
@@ -228,14 +228,14 @@ const maxSearch = 1000
 // waitsFor reports whether the unfinished execution x may have to wait for e. If so, e must neither
 // wait for x nor share its outcome. When in doubt it returns true, which costs only an extra call.
 func (d *decision) waitsFor(x, e *state.Execution) bool {
-	waiting, all := waitingFor(&d.View, e)
-	return !all || waiting[x.ID()]
+	waiting, complete := waitingFor(&d.View, e)
+	return !complete || waiting[x.ID()]
 }
 
 // waitingFor returns the executions that may have to wait for e: e itself; those that called it,
-// were answered with it, or cannot start until it is final, up to the root; and those that share
-// its outcome, with their callers. all is false if there are too many.
-func waitingFor(v *state.View, e *state.Execution) (waiting map[state.ExecutionID]bool, all bool) {
+// had a call resolved to it, or cannot start until it is final, up to the root; and those that
+// share its outcome, with their callers. complete is false if there are too many.
+func waitingFor(v *state.View, e *state.Execution) (waiting map[state.ExecutionID]bool, complete bool) {
 	stack, waiting := []*state.Execution{e}, map[state.ExecutionID]bool{}
 	add := func(id string) *state.Execution {
 		parsed, ok := state.ParseExecutionID(id)
@@ -257,11 +257,11 @@ func waitingFor(v *state.View, e *state.Execution) (waiting map[state.ExecutionI
 		if waiting[w.ID()] = true; len(waiting) > maxSearch {
 			return waiting, false
 		}
-		for same := range v.Linked(w.ID()) { // together with the next check, visits its whole Chain once
-			stack = append(stack, same)
+		for linked := range v.Linked(w.ID()) { // together with the next check, visits its whole Chain once
+			stack = append(stack, linked)
 		}
-		if before := predecessorOf(v, w); before != nil {
-			stack = append(stack, before)
+		if prev := predecessorOf(v, w); prev != nil {
+			stack = append(stack, prev)
 		}
 		for h := range v.HitsOf(w.ID()) {
 			add(h.Parent)
@@ -271,9 +271,9 @@ func waitingFor(v *state.View, e *state.Execution) (waiting map[state.ExecutionI
 				stack = stack[:len(stack)-1] // a stale wait
 			}
 		}
-		if by := parentOf(v, w.ID().StepID()); by != nil {
+		if caller := parentOf(v, w.ID().StepID()); caller != nil {
 			// Later attempts may also reuse the calls of an earlier one.
-			stack = append(stack, by, lastAttempt(v, by), v.LatestAttempt(by.ID().StepID()))
+			stack = append(stack, caller, lastAttempt(v, caller), v.LatestAttempt(caller.ID().StepID()))
 		}
 	}
 	return waiting, true

@@ -17,8 +17,9 @@ func refs(ids ...string) state.Value {
 	return v
 }
 
-// waiting makes a call that waits for the arguments listed in waitFor, and returns its execution.
-func (r *rig) waiting(parent string, number int64, waitFor []int, arguments ...state.Value) string {
+// callWaitingFor makes a call that waits for the arguments listed in waitFor, and returns its
+// execution.
+func (r *rig) callWaitingFor(parent string, number int64, waitFor []int, arguments ...state.Value) string {
 	r.Helper()
 	c := call("S1", parent, number)
 	c.Arguments, c.WaitFor = arguments, waitFor
@@ -38,8 +39,8 @@ func TestCallWaitsForHandlesInArguments(t *testing.T) {
 	for n := range 4 {
 		ids = append(ids, r.ok(call("S1", root, int64(n+1))).ExecutionID)
 	}
-	id := r.waiting(root, 5, []int{2, 0, 9}, refs(ids[0]), refs(ids[3]), refs(ids[1], "Rnone:1:1", ids[2]))
-	pending := func(want ...string) {
+	id := r.callWaitingFor(root, 5, []int{2, 0, 9}, refs(ids[0]), refs(ids[3]), refs(ids[1], "Rnone:1:1", ids[2]))
+	wantPending := func(want ...string) {
 		t.Helper()
 		var got []string
 		for _, ref := range WaitsFor(r.store.View(), r.execution(id)) {
@@ -49,20 +50,20 @@ func TestCallWaitsForHandlesInArguments(t *testing.T) {
 			t.Errorf("awaited executions differ: %s", diff)
 		}
 		if e := r.execution(id); (e.Session != "") != (len(want) == 0) {
-			t.Errorf("%v waits; %+v", waitsLeft(r), e)
+			t.Errorf("%v waits; %+v", remainingWaits(r), e)
 		}
 	}
-	pending(ids[0], ids[1], ids[2])
+	wantPending(ids[0], ids[1], ids[2])
 	r.ok(valueOf("S1", ids[2], "1"))
-	pending(ids[0], ids[1])
+	wantPending(ids[0], ids[1])
 	r.ok(failed("S1", ids[1], state.ResultError)) // a failure also ends the wait
-	pending(ids[0])
+	wantPending(ids[0])
 	r.ok(suspend("S1", ids[0]))
-	pending(ids[0])
+	wantPending(ids[0])
 	r.ok(valueOf("S1", next(ids[0], 1), "1"))
-	pending()
-	if len(waitsLeft(r)) != 0 {
-		t.Errorf("waits remain: %v", waitsLeft(r))
+	wantPending()
+	if len(remainingWaits(r)) != 0 {
+		t.Errorf("waits remain: %v", remainingWaits(r))
 	}
 }
 
@@ -74,7 +75,7 @@ func TestCallWaitsForTransitiveReferences(t *testing.T) {
 	for n := range 6 {
 		ids = append(ids, r.ok(call("S1", root, int64(n+1))).ExecutionID)
 	}
-	id := r.waiting(root, 10, []int{0}, refs(ids[0], ids[5]))
+	id := r.callWaitingFor(root, 10, []int{0}, refs(ids[0], ids[5]))
 	for _, end := range []struct {
 		execution string
 		refs      []string
@@ -102,14 +103,14 @@ func TestCallWaitsForReferencesInFinalValues(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
-	first, second, open := r.ok(call("S1", root, 1)).ExecutionID, r.ok(call("S1", root, 2)).ExecutionID, r.ok(call("S1", root, 3)).ExecutionID
-	r.ok(valueRefs(second, open))
+	first, second, unfinished := r.ok(call("S1", root, 1)).ExecutionID, r.ok(call("S1", root, 2)).ExecutionID, r.ok(call("S1", root, 3)).ExecutionID
+	r.ok(valueRefs(second, unfinished))
 	r.ok(valueRefs(first, second))
-	id := r.waiting(root, 4, []int{0}, refs(first))
+	id := r.callWaitingFor(root, 4, []int{0}, refs(first))
 	if e := r.execution(id); e.Session != "" || e.Wait != state.WaitAll {
 		t.Fatalf("not waiting: %+v", e)
 	}
-	r.ok(valueOf("S1", open, "1"))
+	r.ok(valueOf("S1", unfinished, "1"))
 	if e := r.execution(id); e.Session == "" {
 		t.Errorf("still waiting: %+v", e)
 	}
@@ -120,14 +121,14 @@ func TestCallDoesNotWaitForItself(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
-	producer, open := r.ok(call("S1", root, 1)).ExecutionID, r.ok(call("S1", root, 2)).ExecutionID
-	id := r.waiting(root, 3, []int{0}, refs(producer))
-	second := r.waiting(root, 4, []int{0}, refs(id))
-	r.ok(valueRefs(producer, id, second, root, open))
+	producer, unfinished := r.ok(call("S1", root, 1)).ExecutionID, r.ok(call("S1", root, 2)).ExecutionID
+	id := r.callWaitingFor(root, 3, []int{0}, refs(producer))
+	second := r.callWaitingFor(root, 4, []int{0}, refs(id))
+	r.ok(valueRefs(producer, id, second, root, unfinished))
 	if e := r.execution(id); e.Session != "" || len(WaitsFor(r.store.View(), e)) != 1 {
 		t.Errorf("waiting for %v: %+v", WaitsFor(r.store.View(), e), e)
 	}
-	r.ok(valueOf("S1", open, "1"))
+	r.ok(valueOf("S1", unfinished, "1"))
 	if e := r.execution(id); e.Session == "" {
 		t.Errorf("waiting for %v, which in turn wait for this call", WaitsFor(r.store.View(), e))
 	}
@@ -137,22 +138,22 @@ func TestCallWithFinalHandlesDoesNotWait(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
-	one := r.ok(call("S1", root, 1)).ExecutionID
-	r.ok(valueOf("S1", one, "1"))
-	open := r.ok(call("S1", root, 2)).ExecutionID
+	done := r.ok(call("S1", root, 1)).ExecutionID
+	r.ok(valueOf("S1", done, "1"))
+	unfinished := r.ok(call("S1", root, 2)).ExecutionID
 	input := r.ok(&SubmitInput{Session: "S1", Execution: root, Number: 3, Template: "?"}).InputID
 	other := state.Value{References: []state.Reference{{Kind: state.KindInput, ID: input}, {Kind: "fragment", BlobKey: "ab"}}}
 	for n, c := range []struct {
 		waitFor   []int
 		arguments []state.Value
 	}{
-		{[]int{0}, []state.Value{refs(one)}},
-		{[]int{1}, []state.Value{refs(open), refs(one)}},
-		{nil, []state.Value{refs(open)}},
-		{[]int{7}, []state.Value{refs(open)}},
+		{[]int{0}, []state.Value{refs(done)}},
+		{[]int{1}, []state.Value{refs(unfinished), refs(done)}},
+		{nil, []state.Value{refs(unfinished)}},
+		{[]int{7}, []state.Value{refs(unfinished)}},
 		{[]int{0}, []state.Value{other}},
 	} {
-		if e := r.execution(r.waiting(root, int64(10+n), c.waitFor, c.arguments...)); e.Session == "" {
+		if e := r.execution(r.callWaitingFor(root, int64(10+n), c.waitFor, c.arguments...)); e.Session == "" {
 			t.Errorf("%d: unexpectedly waiting: %+v", n, e)
 		}
 	}
@@ -166,9 +167,9 @@ func TestWaitAndDelayBothApply(t *testing.T) {
 	for _, first := range []string{"the time", "the end"} {
 		r := newRig(t)
 		root := r.running()
-		one := r.ok(call("S1", root, 1)).ExecutionID
+		awaited := r.ok(call("S1", root, 1)).ExecutionID
 		c := call("S1", root, 2)
-		c.Arguments, c.WaitFor, c.Delay = []state.Value{refs(one)}, []int{0}, 100
+		c.Arguments, c.WaitFor, c.Delay = []state.Value{refs(awaited)}, []int{0}, 100
 		id := r.ok(c).ExecutionID
 		for n := range 2 {
 			if r.execution(id).Session != "" {
@@ -178,7 +179,7 @@ func TestWaitAndDelayBothApply(t *testing.T) {
 				r.now += 100
 				r.step()
 			} else {
-				r.ok(valueOf("S1", one, "1"))
+				r.ok(valueOf("S1", awaited, "1"))
 			}
 		}
 		if r.execution(id).Session == "" {
@@ -191,29 +192,29 @@ func TestCacheHitDoesNotWait(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
-	open := r.ok(call("S1", root, 1)).ExecutionID
+	unfinished := r.ok(call("S1", root, 1)).ExecutionID
 	cached := func(number int64, version string, waitFor ...int) *SubmitStep {
 		c := call("S1", root, number)
-		c.Arguments, c.WaitFor, c.Cache = []state.Value{refs(open)}, waitFor, &state.Cache{All: true, Version: version}
+		c.Arguments, c.WaitFor, c.Cache = []state.Value{refs(unfinished)}, waitFor, &state.Cache{All: true, Version: version}
 		return c
 	}
-	linked := func(id, to string) {
+	wantLinked := func(id, to string) {
 		t.Helper()
 		if e := r.execution(id); r.result(id) != "cached" || e.Result.Link != to {
 			t.Errorf("%s is not linked to %s: %+v", id, to, e)
 		}
 	}
-	one := r.ok(cached(2, "a")).ExecutionID
-	r.ok(valueOf("S1", one, "1"))
-	linked(r.ok(cached(3, "a", 0)).ExecutionID, one) // to an execution with a value
-	two := r.ok(cached(4, "b", 0)).ExecutionID
-	linked(r.ok(cached(5, "b", 0)).ExecutionID, two) // to one that is itself waiting
-	if got := r.result(two); got != "none" {
+	withValue := r.ok(cached(2, "a")).ExecutionID
+	r.ok(valueOf("S1", withValue, "1"))
+	wantLinked(r.ok(cached(3, "a", 0)).ExecutionID, withValue) // to an execution with a value
+	stillWaiting := r.ok(cached(4, "b", 0)).ExecutionID
+	wantLinked(r.ok(cached(5, "b", 0)).ExecutionID, stillWaiting) // to one that is itself waiting
+	if got := r.result(stillWaiting); got != "none" {
 		t.Errorf("without a cache source the result is %s", got)
 	}
 }
 
-// An execution must not be linked to one that waits for it.
+// An execution must not be linked to another execution that is waiting for it.
 func TestExecutionIsNotLinkedToItsWaiter(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
@@ -224,11 +225,11 @@ func TestExecutionIsNotLinkedToItsWaiter(t *testing.T) {
 	waiter := r.ok(c).ExecutionID
 	late := call("S1", producer, 1)
 	late.Delay, late.Cache = 50, &state.Cache{}
-	one := r.ok(late).ExecutionID
-	r.ok(valueRefs(producer, one))
+	delayed := r.ok(late).ExecutionID
+	r.ok(valueRefs(producer, delayed))
 	r.now += 50
 	r.step()
-	if e := r.execution(one); e.Session == "" || r.execution(waiter).Wait != state.WaitAll {
+	if e := r.execution(delayed); e.Session == "" || r.execution(waiter).Wait != state.WaitAll {
 		t.Errorf("the execution waits for its own waiter: %+v", e.Result)
 	}
 }
@@ -237,14 +238,14 @@ func TestWorkflowCallWaitsBeforeSpawningRun(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
-	open := r.ok(call("S1", root, 1)).ExecutionID
+	unfinished := r.ok(call("S1", root, 1)).ExecutionID
 	c := call("S1", root, 2)
-	c.Target, c.Type, c.Arguments, c.WaitFor = "flow", state.TypeWorkflow, []state.Value{refs(open)}, []int{0}
+	c.Target, c.Type, c.Arguments, c.WaitFor = "flow", state.TypeWorkflow, []state.Value{refs(unfinished)}, []int{0}
 	id := r.ok(c).ExecutionID
 	if got := r.result(id); got != "none" {
 		t.Fatalf("the result is %s", got)
 	}
-	r.ok(valueOf("S1", open, "1"))
+	r.ok(valueOf("S1", unfinished, "1"))
 	r.drain()
 	link := r.execution(id).Result
 	if link == nil || link.Type != state.ResultSpawned || r.execution(link.Link).Session == "" {
@@ -256,20 +257,20 @@ func TestLaterAttemptsWaitAgain(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
-	open := r.ok(call("S1", root, 1)).ExecutionID
-	id := r.waiting(root, 2, []int{0}, refs(open))
+	unfinished := r.ok(call("S1", root, 1)).ExecutionID
+	id := r.callWaitingFor(root, 2, []int{0}, refs(unfinished))
 	step, _ := state.ParseExecutionID(id)
 	again := r.ok(&RerunStep{RequestID: ulidAt(r.now), Workspace: r.execution(id).Workspace, Step: step.StepID().String()}).ExecutionID
 	if e := r.execution(again); r.result(id) != "cancelled" || e.Wait != state.WaitAll || e.Session != "" {
 		t.Errorf("%s; %+v", r.result(id), e)
 	}
-	r.ok(valueOf("S1", open, "1"))
+	r.ok(valueOf("S1", unfinished, "1"))
 	r.drain()
 	if e := r.execution(again); e.Session == "" {
 		t.Errorf("still waiting: %+v", e)
 	}
-	if len(waitsLeft(r)) != 0 {
-		t.Errorf("waits remain: %v", waitsLeft(r))
+	if len(remainingWaits(r)) != 0 {
+		t.Errorf("waits remain: %v", remainingWaits(r))
 	}
 }
 
@@ -283,12 +284,12 @@ func TestWaitsFollowLinks(t *testing.T) {
 	source := r.ok(other).ExecutionID
 	late := call("S1", root, 1)
 	late.Delay, late.Cache = 50, &state.Cache{}
-	one := r.ok(late).ExecutionID
-	id := r.waiting(root, 2, []int{0}, refs(one))
+	delayed := r.ok(late).ExecutionID
+	id := r.callWaitingFor(root, 2, []int{0}, refs(delayed))
 	r.now += 50
 	r.step()
-	if r.result(one) != "cached" || r.execution(id).Wait != state.WaitAll {
-		t.Fatalf("%s %+v", r.result(one), r.execution(id))
+	if r.result(delayed) != "cached" || r.execution(id).Wait != state.WaitAll {
+		t.Fatalf("%s %+v", r.result(delayed), r.execution(id))
 	}
 	r.ok(valueOf("S1", source, "1"))
 	r.drain()
@@ -301,17 +302,17 @@ func TestWaitsFollowLinks(t *testing.T) {
 func TestWaitEntrySizeIsConstant(t *testing.T) {
 	t.Parallel()
 	sizes := map[int]int{}
-	for _, many := range []int{2, 300} {
+	for _, count := range []int{2, 300} {
 		r := newRig(t)
 		root := r.running()
 		var ids []string
-		for n := range many {
+		for n := range count {
 			ids = append(ids, r.ok(call("S1", root, int64(n+1))).ExecutionID)
 		}
-		id := r.waiting(root, 9999, []int{0}, refs(ids...))
-		for _, one := range ids[:many-1] {
-			r.ok(valueOf("S1", one, "1"))
-			sizes[many] = max(sizes[many], r.entry)
+		id := r.callWaitingFor(root, 9999, []int{0}, refs(ids...))
+		for _, awaited := range ids[:count-1] {
+			r.ok(valueOf("S1", awaited, "1"))
+			sizes[count] = max(sizes[count], r.entry)
 		}
 		if e := r.execution(id); e.Wait != state.WaitAll || e.Session != "" {
 			t.Errorf("%+v", e)
@@ -331,19 +332,19 @@ func TestWaitForMoreHandlesThanAreRecorded(t *testing.T) {
 	for n := range maxWaits + 2 {
 		ids = append(ids, r.ok(call("S1", root, int64(n+1))).ExecutionID)
 	}
-	id := r.waiting(root, 9999, []int{0}, refs(ids...))
-	if n := len(waitsLeft(r)); n != maxWaits {
+	id := r.callWaitingFor(root, 9999, []int{0}, refs(ids...))
+	if n := len(remainingWaits(r)); n != maxWaits {
 		t.Errorf("%d rows are written", n)
 	}
-	for i, one := range ids {
+	for i, awaited := range ids {
 		if e := r.execution(id); e.Wait != state.WaitAll {
 			t.Fatalf("resumed before execution %d ended", i)
 		}
-		r.ok(valueOf("S1", one, "1"))
+		r.ok(valueOf("S1", awaited, "1"))
 	}
 	r.drain()
 	if e := r.execution(id); e.Session == "" {
-		t.Errorf("still waiting for %v", waitsLeft(r))
+		t.Errorf("still waiting for %v", remainingWaits(r))
 	}
 }
 
@@ -377,18 +378,18 @@ func TestWaiterSearchIsLinear(t *testing.T) { // not parallel: it counts allocat
 	r := newRig(t)
 	root := r.running()
 	suspended, costs := 0, map[int]float64{}
-	for _, many := range []int{50, 400} {
-		for ; suspended < many; suspended++ {
+	for _, count := range []int{50, 400} {
+		for ; suspended < count; suspended++ {
 			r.now++
 			r.ok(suspend("S1", root))
 			root = next(root, 1)
 		}
 		v := r.store.View()
 		e := r.execution(root)
-		if waiting, all := waitingFor(v, e); len(waiting) != many+1 || !all {
-			t.Fatalf("%d of %d attempts are found", len(waiting), many+1)
+		if waiting, all := waitingFor(v, e); len(waiting) != count+1 || !all {
+			t.Fatalf("%d of %d attempts are found", len(waiting), count+1)
 		}
-		costs[many] = testing.AllocsPerRun(1, func() { waitingFor(v, e) })
+		costs[count] = testing.AllocsPerRun(1, func() { waitingFor(v, e) })
 	}
 	if costs[400] > 16*costs[50] {
 		t.Errorf("with 50 and 400 attempts: %v allocations", costs)

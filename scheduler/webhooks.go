@@ -87,7 +87,7 @@ type ChangeWebhook struct {
 func (r *ChangeWebhook) decide(d *decision) (Answer, error) {
 	return d.changeWebhook(r.RequestID, r.Workspace, r.Name, func(old *state.Webhook) (*state.Webhook, error) {
 		if old == nil {
-			return nil, noWebhook(r.Name)
+			return nil, webhookNotFound(r.Name)
 		}
 		h := *old
 		if r.Terms != nil {
@@ -116,27 +116,27 @@ type RemoveWebhook struct {
 func (r *RemoveWebhook) decide(d *decision) (Answer, error) {
 	return d.changeWebhook(r.RequestID, r.Workspace, r.Name, func(old *state.Webhook) (*state.Webhook, error) {
 		if old == nil {
-			return nil, noWebhook(r.Name)
+			return nil, webhookNotFound(r.Name)
 		}
 		d.Delete(old)
 		return old, nil
 	})
 }
 
-func noWebhook(name string) error {
+func webhookNotFound(name string) error {
 	return refuse(CodeNotFound, "the workspace has no webhook %s", name)
 }
 
 // changeWebhook applies a change once per request ID. A duplicate request returns the current
 // webhook, if it still exists.
 func (d *decision) changeWebhook(requestID, workspace, name string, apply func(old *state.Webhook) (*state.Webhook, error)) (Answer, error) {
-	known, err := d.previousAnswer(requestID)
+	previousID, err := d.previousAnswer(requestID)
 	if err != nil {
 		return Answer{}, err
 	}
 	h := d.Webhook(workspace, name)
-	if known != "" {
-		if h == nil || h.ID != known {
+	if previousID != "" {
+		if h == nil || h.ID != previousID {
 			return Answer{}, nil
 		}
 		return Answer{Webhook: h.ID, Sealed: string(h.Sealed)}, nil
@@ -228,10 +228,10 @@ func CheckWebhookOpen(h *state.Webhook, now int64) error {
 	if h.PausedAt != 0 {
 		return &Error{Code: CodePaused, Message: pausedMessage, Hint: "send the request again after 'coflux webhooks resume'"}
 	}
-	if left := h.OpenedAt + rateWindow - now; left > 0 && h.Started >= h.Terms.PerMinute {
+	if remaining := h.OpenedAt + rateWindow - now; remaining > 0 && h.Started >= h.Terms.PerMinute {
 		e := refuse(CodeRateLimited, rateLimitMessage+", which is %d per minute", h.Terms.PerMinute)
 		e.Hint = "send the request again later, or raise the limit with 'coflux webhooks update --per-minute'"
-		e.Details = map[string]string{"retryAfter": strconv.FormatInt((left+999)/1000, 10)}
+		e.Details = map[string]string{"retryAfter": strconv.FormatInt((remaining+999)/1000, 10)}
 		return e
 	}
 	return nil

@@ -9,7 +9,7 @@ import (
 )
 
 // Why explains what executions are waiting for and what would unblock them. It is valid for a
-// single state, which any node has, and caches its answers for executions that can run on the same
+// single state, which any node has, and caches its results for executions that can run on the same
 // sessions.
 type Why struct {
 	view      *state.View
@@ -17,8 +17,8 @@ type Why struct {
 	capacity  *capacity
 	classes   map[state.Class]string
 	started   map[limitKey]string          // start times of executions waiting for a rate limit
-	contended map[contentionKey]string     // resource contention, for executions that classes does not block
-	lines     map[string]*line             // by workspace
+	contended map[contentionKey]string     // resource contention, for executions that have no reason in classes
+	queues    map[string]*rankedQueue      // by workspace
 	orders    map[state.ExecutionID]string // by the head of a lane
 }
 
@@ -31,7 +31,7 @@ type contentionKey struct {
 // NewWhy returns a Why for the state v.
 func NewWhy(v *state.View) *Why {
 	return &Why{view: v, classes: map[state.Class]string{}, started: map[limitKey]string{}, contended: map[contentionKey]string{},
-		lines: map[string]*line{}, orders: map[state.ExecutionID]string{}}
+		queues: map[string]*rankedQueue{}, orders: map[state.ExecutionID]string{}}
 }
 
 // Queued returns the reason why a queued execution cannot start, even with free slots, or "" if it
@@ -41,7 +41,7 @@ func (y *Why) Queued(e *state.Execution) string {
 		return reason
 	}
 	c := contentionKey{e.Class(), y.demand(e).demandKind}
-	if _, known := y.contended[c]; !known {
+	if _, cached := y.contended[c]; !cached {
 		y.contended[c], _ = y.resourcesInUse(e)
 	}
 	if y.contended[c] == "" {
@@ -64,7 +64,7 @@ func (y *Why) queued(e *state.Execution) (reason, name string) {
 }
 
 // fullReason returns the reason why the named limit prevents executions from starting. held is the
-// name if a running execution must end first.
+// limit's name if a running execution must end first.
 func (y *Why) fullReason(workspace, name string) (reason, held string) {
 	b := y.limits.Bound(workspace, name)
 	switch {
@@ -84,14 +84,14 @@ func (y *Why) fullReason(workspace, name string) (reason, held string) {
 // runsDuringDrain reports whether a node accepts an execution even though it is stopping.
 func (y *Why) runsDuringDrain(e *state.Execution) bool {
 	w := y.view.Workspace(e.Workspace)
-	return w != nil && w.State == state.WorkspaceActive && !y.view.Paused() && lastSession(y.view, e) != nil
+	return w != nil && w.State == state.WorkspaceActive && !y.view.Paused() && drainingSessionFor(y.view, e) != nil
 }
 
 // open reports whether a session may accept an execution, given enough capacity.
 func (y *Why) open(s *state.Session, e *state.Execution) bool {
 	if s.State == state.SessionDraining {
-		last := lastSession(y.view, e)
-		return last != nil && last.ID == s.ID
+		draining := drainingSessionFor(y.view, e)
+		return draining != nil && draining.ID == s.ID
 	}
 	return s.State == state.SessionOpen
 }
@@ -99,7 +99,7 @@ func (y *Why) open(s *state.Session, e *state.Execution) bool {
 // classReasonOf is a cached classReason.
 func (y *Why) classReasonOf(c state.Class) string {
 	c.Behind = ""
-	if _, known := y.classes[c]; !known {
+	if _, cached := y.classes[c]; !cached {
 		y.classes[c] = y.classReason(c)
 	}
 	return y.classes[c]
@@ -160,7 +160,7 @@ const maxCauses = 20
 // Causes returns the root causes of an execution's wait. It follows calls, arguments, retries and
 // called runs. It returns nothing for finished work.
 func (y *Why) Causes(id state.ExecutionID, now int64) (causes []Cause) {
-	seen, at := map[state.ExecutionID]bool{}, map[string]int{}
+	seen, indexByReason := map[state.ExecutionID]bool{}, map[string]int{}
 	queue := []string{id.String()}
 	for len(queue) > 0 && len(causes) < maxCauses && len(seen) < maxSearch {
 		id, _ := state.ParseExecutionID(queue[0])
@@ -174,23 +174,23 @@ func (y *Why) Causes(id state.ExecutionID, now int64) (causes []Cause) {
 			causes = append(causes, y.writes(e)...)
 			continue
 		}
-		on, questions := y.waitsFor(e)
+		awaitedIDs, questions := y.waitsFor(e)
 		var found []Cause
 		for _, q := range questions {
 			found = append(found, Cause{Kind: CauseQuestion, Execution: e, Reason: fmt.Sprintf("is waiting for an answer: respond with 'coflux inputs respond %s ANSWER'", q)})
 		}
-		if len(on)+len(questions) == 0 {
+		if len(awaitedIDs)+len(questions) == 0 {
 			found = []Cause{y.cause(e, now)}
 		}
 		for _, c := range found {
-			if i, known := at[c.Reason]; known {
+			if i, exists := indexByReason[c.Reason]; exists {
 				causes[i].Others++
 				continue
 			}
-			at[c.Reason] = len(causes)
+			indexByReason[c.Reason] = len(causes)
 			causes = append(causes, c)
 		}
-		queue = append(queue, on...)
+		queue = append(queue, awaitedIDs...)
 		for _, s := range y.reads(e) {
 			queue = append(queue, s.Writer().String())
 		}
@@ -200,11 +200,11 @@ func (y *Why) Causes(id state.ExecutionID, now int64) (causes []Cause) {
 
 // waitsFor returns the unfinished executions and unanswered questions that an execution waits for,
 // before it starts or while it runs.
-func (y *Why) waitsFor(e *state.Execution) (on, questions []string) {
+func (y *Why) waitsFor(e *state.Execution) (awaitedIDs, questions []string) {
 	add := func(id string) {
 		if parsed, ok := state.ParseExecutionID(id); ok {
 			if Outcome(y.view, parsed) == nil {
-				on = append(on, id)
+				awaitedIDs = append(awaitedIDs, id)
 			}
 		} else if in := VisibleInput(y.view, e.Workspace, id); in != nil && in.Response == nil {
 			questions = append(questions, id)
@@ -218,17 +218,17 @@ func (y *Why) waitsFor(e *state.Execution) (on, questions []string) {
 			add(d.On)
 		}
 	}
-	if e.Session != "" && len(on) > 0 { // it waits for its calls one at a time
+	if e.Session != "" && len(awaitedIDs) > 0 { // it waits for its calls one at a time
 		for call := range y.view.Children(e.ID()) {
-			if first := (state.ExecutionID{Run: call.Run, Step: call.Number, Attempt: 1}).String(); !slices.Contains(on, first) {
+			if first := (state.ExecutionID{Run: call.Run, Step: call.Number, Attempt: 1}).String(); !slices.Contains(awaitedIDs, first) {
 				add(first)
 			}
-			if len(on) > maxSearch {
+			if len(awaitedIDs) > maxSearch {
 				break
 			}
 		}
 	}
-	return on, questions
+	return awaitedIDs, questions
 }
 
 // cause returns what blocks an execution that waits for no other execution.
@@ -292,19 +292,19 @@ func (y *Why) holders(e *state.Execution, name string, holds func(*state.Hold) b
 func (y *Why) waitsForName(id state.ExecutionID, name string) bool {
 	seen, queue := map[string]bool{}, []string{id.String()}
 	for len(queue) > 0 && len(seen) < maxSearch {
-		at := queue[0]
+		current := queue[0]
 		queue = queue[1:]
-		parsed, _ := state.ParseExecutionID(at)
+		parsed, _ := state.ParseExecutionID(current)
 		e := Last(y.view, parsed)
-		if e == nil || seen[at] {
+		if e == nil || seen[current] {
 			continue
 		}
-		seen[at] = true
+		seen[current] = true
 		if e.Session == "" && e.Result == nil && slices.Contains(y.limits.NamesFor(e), name) {
 			return true
 		}
-		on, _ := y.waitsFor(e)
-		queue = append(queue, on...)
+		awaitedIDs, _ := y.waitsFor(e)
+		queue = append(queue, awaitedIDs...)
 	}
 	return false
 }
@@ -312,7 +312,7 @@ func (y *Why) waitsForName(id state.ExecutionID, name string) bool {
 // blocked reports whether a started execution is waiting for another one.
 func (y *Why) blocked(id state.ExecutionID) bool {
 	for d := range y.view.Dependencies(id) {
-		if on, ok := state.ParseExecutionID(d.On); ok && Outcome(y.view, on) == nil {
+		if dependency, ok := state.ParseExecutionID(d.On); ok && Outcome(y.view, dependency) == nil {
 			return true
 		}
 	}
@@ -320,8 +320,8 @@ func (y *Why) blocked(id state.ExecutionID) bool {
 }
 
 // running returns the executions on the given sessions that are not waiting for others.
-func (y *Why) running(on []*state.Session) (ids []string) {
-	for _, s := range on {
+func (y *Why) running(sessions []*state.Session) (ids []string) {
+	for _, s := range sessions {
 		for e := range y.view.Leased(s.ID) {
 			if (e.Result == nil || writesStreams(y.view, e)) && !y.blocked(e.ID()) {
 				ids = append(ids, e.ID().String())

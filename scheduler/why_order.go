@@ -25,8 +25,8 @@ func (a rankedLane) before(b rankedLane) bool {
 	return cmp.Or(a.compare(b.rank), compareQueued(a.head, b.head)) < 0
 }
 
-// line is the lanes of a workspace that compete, and the reservations that they would make.
-type line struct {
+// rankedQueue holds the competing lanes of a workspace, and the reservations that they would make.
+type rankedQueue struct {
 	*shares
 	lanes        []rankedLane // in order
 	reservations []rankedReservation
@@ -37,21 +37,21 @@ type rankedReservation struct {
 	*reservation
 }
 
-// lineOf returns the line of a workspace.
-func (y *Why) lineOf(workspace string) *line {
-	if l := y.lines[workspace]; l != nil {
+// rankedQueueOf returns the rankedQueue of a workspace.
+func (y *Why) rankedQueueOf(workspace string) *rankedQueue {
+	if l := y.queues[workspace]; l != nil {
 		return l
 	}
 	v := y.view
 	limits := NewLimits(v, v.Time())
-	l := &line{shares: newShares(v, v.Time(), limits, func() (ids []state.ExecutionID) {
+	l := &rankedQueue{shares: newShares(v, v.Time(), limits, func() (ids []state.ExecutionID) {
 		for _, name := range y.running(slices.Collect(v.SessionsByWorkspace(workspace))) {
 			id, _ := state.ParseExecutionID(name)
 			ids = append(ids, id)
 		}
 		return ids
 	})}
-	y.lines[workspace] = l
+	y.queues[workspace] = l
 	queue, gates := fairQueue{shares: l.shares}, 0
 	for c, ok := v.ClassFrom(state.QueueOf(workspace)); ok && c.Workspace == workspace; {
 		next := c.Next()
@@ -81,7 +81,7 @@ func (y *Why) lineOf(workspace string) *line {
 }
 
 // laneOf returns the lane of a queued execution.
-func (l *line) laneOf(e *state.Execution) rankedLane {
+func (l *rankedQueue) laneOf(e *state.Execution) rankedLane {
 	for head := range l.view.Lane(e) {
 		e = head
 		break
@@ -89,9 +89,9 @@ func (l *line) laneOf(e *state.Execution) rankedLane {
 	return rankedLane{e, l.rank(e, true)}
 }
 
-// competes reports whether two executions need the same limit or resource or, if e needs none,
+// competes reports whether two executions need the same limit or resource or, if e needs neither,
 // whether other can take a slot now.
-func (y *Why) competes(l *line, e, other *state.Execution) bool {
+func (y *Why) competes(l *rankedQueue, e, other *state.Execution) bool {
 	names, resources := l.limits.NamesFor(e), l.limits.resources[e.Class().Untagged()]
 	if len(names)+len(resources) == 0 {
 		return y.Queued(other) == ""
@@ -106,7 +106,7 @@ func (y *Why) competes(l *line, e, other *state.Execution) bool {
 
 // crowdedOut reports whether the lane that starts with head is not among the maxLanes oldest of its
 // owner.
-func (l *line) crowdedOut(head *state.Execution) bool {
+func (l *rankedQueue) crowdedOut(head *state.Execution) bool {
 	older := 0
 	for _, other := range l.lanes {
 		if other.head == head {
@@ -125,12 +125,12 @@ func (y *Why) Order(e *state.Execution) string {
 	if !e.Queued() || y.classReasonOf(e.Class()) != "" {
 		return ""
 	}
-	l := y.lineOf(e.Workspace)
-	mine := l.laneOf(e)
-	if mine.head.JobID() != e.JobID() {
-		return fmt.Sprintf("run %s goes first, because it was submitted earlier", mine.head.Run)
+	l := y.rankedQueueOf(e.Workspace)
+	ownLane := l.laneOf(e)
+	if ownLane.head.JobID() != e.JobID() {
+		return fmt.Sprintf("run %s goes first, because it was submitted earlier", ownLane.head.Run)
 	}
-	if text, known := y.orders[mine.head.ID()]; known {
+	if text, cached := y.orders[ownLane.head.ID()]; cached {
 		return text
 	}
 	text := ""
@@ -139,14 +139,14 @@ func (y *Why) Order(e *state.Execution) string {
 	})
 	switch {
 	case i < 0:
-	case l.crowdedOut(mine.head):
+	case l.crowdedOut(ownLane.head):
 		text = fmt.Sprintf("older runs go first, because only the %d oldest runs of a user compete for a task", maxLanes)
-	case mine.before(l.lanes[i]):
-		text = fmt.Sprintf("this run goes before run %s, because %s", l.lanes[i].head.JobID(), precedence(mine, l.lanes[i]))
+	case ownLane.before(l.lanes[i]):
+		text = fmt.Sprintf("this run goes before run %s, because %s", l.lanes[i].head.JobID(), precedence(ownLane, l.lanes[i]))
 	default:
-		text = fmt.Sprintf("run %s goes first, because %s", l.lanes[i].head.JobID(), precedence(l.lanes[i], mine))
+		text = fmt.Sprintf("run %s goes first, because %s", l.lanes[i].head.JobID(), precedence(l.lanes[i], ownLane))
 	}
-	y.orders[mine.head.ID()] = text
+	y.orders[ownLane.head.ID()] = text
 	return text
 }
 
@@ -169,35 +169,35 @@ func precedence(first, second rankedLane) string {
 	return "it has waited longer for its turn"
 }
 
-// reservedReason describes the reservation that keeps free capacity from an execution, or returns
-// "" if there is none.
+// reservedReason describes the reservation that withholds free capacity from an execution, or
+// returns "" if there is none.
 func (y *Why) reservedReason(e *state.Execution) string {
 	if c := e.Class().Untagged(); len(y.limits.targets[c])+len(y.limits.resources[c]) == 0 {
 		return ""
 	}
-	l := y.lineOf(e.Workspace)
+	l := y.rankedQueueOf(e.Workspace)
 	if len(l.reservations) == 0 {
 		return ""
 	}
-	mine, names, sessions := l.laneOf(e), y.limits.NamesFor(e), eligibleSessions(y.view, e)
+	ownLane, names, sessions := l.laneOf(e), y.limits.NamesFor(e), eligibleSessions(y.view, e)
 	sessions = slices.DeleteFunc(sessions, func(s *state.Session) bool { return !y.hasRoom(s, e) })
 	defer func() { y.limits.reserved = reservations{} }()
 	for _, r := range l.reservations {
-		if r.head.Class().Untagged() == e.Class().Untagged() || !r.before(mine) {
+		if r.head.Class().Untagged() == e.Class().Untagged() || !r.before(ownLane) {
 			continue
 		}
 		y.limits.reserved.add(r.reservation)
-		what := ""
+		subject := ""
 		if name := y.limits.firstFull(e.Workspace, names); name != "" {
-			what = fmt.Sprintf("the free capacity of '%s' is", name)
+			subject = fmt.Sprintf("the free capacity of '%s' is", name)
 		} else if len(sessions) > 0 && !slices.ContainsFunc(sessions, func(s *state.Session) bool {
 			return !y.limits.reserved.blocks(y.capacity.Allocations, s, needsOf(s)[e.Class().Untagged()])
 		}) {
-			what = "the free resources on " + r.session.NodeName + " are"
+			subject = "the free resources on " + r.session.NodeName + " are"
 		}
-		if what != "" {
+		if subject != "" {
 			return fmt.Sprintf("%s reserved for %s %s/%s, which is ahead in the queue and is waiting for more capacity",
-				what, r.head.ID().StepID(), r.head.Module, r.head.Target)
+				subject, r.head.ID().StepID(), r.head.Module, r.head.Target)
 		}
 	}
 	return ""
@@ -205,27 +205,27 @@ func (y *Why) reservedReason(e *state.Execution) string {
 
 // ahead estimates how many queued executions get a slot on one of the sessions before e, up to
 // maxSearch. It assumes that the lanes of a priority take turns.
-func (y *Why) ahead(e *state.Execution, on []*state.Session) int {
-	l := y.lineOf(e.Workspace)
-	count := func(head *state.Execution, limit int, before func(*state.Execution) bool) (n int) {
+func (y *Why) ahead(e *state.Execution, sessions []*state.Session) int {
+	l := y.rankedQueueOf(e.Workspace)
+	count := func(head *state.Execution, limit int, isAhead func(*state.Execution) bool) (n int) {
 		for q := range y.view.Lane(head) {
-			if n == limit || !before(q) {
+			if n == limit || !isAhead(q) {
 				break
 			}
 			n++
 		}
 		return n
 	}
-	mine := l.laneOf(e)
+	ownLane := l.laneOf(e)
 	turns := count(e, maxSearch, func(q *state.Execution) bool { return q.ID() != e.ID() })
 	n := turns
 	for _, other := range l.lanes {
 		c, limit := other.head.Class(), turns
 		required := state.ParseRequires(c.Requires)
-		if other.head == mine.head || c.Behind != "" || !slices.ContainsFunc(on, func(s *state.Session) bool { return s.Serves(c) && fits(s, required) }) {
+		if other.head == ownLane.head || c.Behind != "" || !slices.ContainsFunc(sessions, func(s *state.Session) bool { return s.Serves(c) && fits(s, required) }) {
 			continue
 		}
-		switch first := other.before(mine); {
+		switch first := other.before(ownLane); {
 		case first && other.head.Priority > e.Priority:
 			limit = maxSearch
 		case first:

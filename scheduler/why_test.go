@@ -12,11 +12,11 @@ import (
 func TestWhy(t *testing.T) {
 	t.Parallel()
 	db := state.DeclaredLimit{Name: "db", Max: 1}
-	// Each case starts with a root on S1 that has called the task once, after busy has set up the
+	// Each case starts with a root on S1 that has called the task once, after setup has created the
 	// reason for the call to wait.
 	for name, c := range map[string]struct {
 		limits []state.DeclaredLimit
-		busy   func(r *rig, root string)
+		setup  func(r *rig, root string)
 		call   func(c *SubmitStep)
 		after  func(r *rig, root, child string)
 		want   []string
@@ -24,30 +24,30 @@ func TestWhy(t *testing.T) {
 		"it is running": {want: []string{"running R:2 is running on S1"}},
 		"its node is out of contact": {after: func(r *rig, _, _ string) { r.ok(&NoteContact{Session: "S1", Silent: 1}) },
 			want: []string{"running R:2 is on S1, which is out of contact", "coflux nodes lost S1"}},
-		"a full limit": {limits: []state.DeclaredLimit{db}, busy: func(r *rig, root string) { r.calls(root, 50, 1) },
+		"a full limit": {limits: []state.DeclaredLimit{db}, setup: func(r *rig, root string) { r.calls(root, 50, 1) },
 			want: []string{"queued R:3 is queued: the limit of 'db' is full: executions that need it can run at most 1 at a time", "coflux concurrency set", "held by R:2:1"}},
-		"an exhausted rate limit": {limits: []state.DeclaredLimit{rated("api", 1, 900_000)}, busy: func(r *rig, root string) { r.calls(root, 50, 1) },
+		"an exhausted rate limit": {limits: []state.DeclaredLimit{rateLimit("api", 1, 900_000)}, setup: func(r *rig, root string) { r.calls(root, 50, 1) },
 			want: []string{"queued R:3 is queued: the rate limit of 'api' has been reached: executions that need it can start at a rate of at most 1 per 15 minutes", "The next one starts at 2023-11-14 22:28:20 UTC, held by ,"}},
-		"a rate limit with other waiters": {limits: []state.DeclaredLimit{rated("api", 2, 60_000)}, busy: func(r *rig, root string) { r.calls(root, 50, 1, 2, 3, 4) },
+		"a rate limit with other waiters": {limits: []state.DeclaredLimit{rateLimit("api", 2, 60_000)}, setup: func(r *rig, root string) { r.calls(root, 50, 1, 2, 3, 4) },
 			want: []string{"The next one starts at 2023-11-14 22:14:20 UTC, and the last of the 3 waiting at about 2023-11-14 22:15:20 UTC"}},
-		"a limit of zero": {limits: []state.DeclaredLimit{db}, busy: func(r *rig, root string) {
+		"a limit of zero": {limits: []state.DeclaredLimit{db}, setup: func(r *rig, root string) {
 			r.ok(&SetLimit{Workspace: r.execution(root).Workspace, Name: "db"})
 		}, want: []string{"queued R:2 is queued: the limit of 'db' was set to 0"}},
 		"a tag that no node has": {call: func(c *SubmitStep) { c.Requires = state.Tags{"gpu": {"a"}} },
 			want: []string{"queued R:2 is queued: no node that serves the task m/task provides gpu:a"}},
 		"a module that no node serves": {call: func(c *SubmitStep) { c.Module = "other" },
 			want: []string{"queued R:2 is queued: no node serves the task other/task", "--repo other"}},
-		"a paused workspace": {busy: func(r *rig, root string) { r.ok(&PauseWorkspace{Workspace: r.execution(root).Workspace}) },
+		"a paused workspace": {setup: func(r *rig, root string) { r.ok(&PauseWorkspace{Workspace: r.execution(root).Workspace}) },
 			want: []string{"queued R:2 is queued: the workspace is paused until 'coflux workspaces resume'"}},
-		"a paused mesh": {busy: func(r *rig, _ string) { r.ok(&PutSetting{Name: state.SettingPaused, Value: 1}) },
+		"a paused mesh": {setup: func(r *rig, _ string) { r.ok(&PutSetting{Name: state.SettingPaused, Value: 1}) },
 			want: []string{"queued R:2 is queued: the mesh was recovered or restored and is paused"}},
 		"a delay": {call: func(c *SubmitStep) { c.Delay = 90_000 }, want: []string{"time R:2 starts in 1m30s, at 2023-11-14 22:14:50 UTC"}},
 		"the backoff before the next attempt": {call: func(c *SubmitStep) { c.Retries = &state.Retries{BackoffMin: 60_000, BackoffMax: 60_000} },
 			after: func(r *rig, _, child string) {
 				r.ok(&ReportResult{Session: "S1", Execution: child, Result: state.Result{Type: state.ResultError, Error: &state.Error{Type: "E"}}})
 			}, want: []string{"time R:2 starts in 1m0s", "because attempt 1 failed"}},
-		"all slots are taken": {busy: func(r *rig, _ string) { r.occupy("S1", 9, 1) }, want: []string{"slot R:2 is queued: it will start when a slot is free on S1"}},
-		"others come first": {busy: func(r *rig, root string) {
+		"all slots are taken": {setup: func(r *rig, _ string) { r.occupy("S1", 9, 1) }, want: []string{"slot R:2 is queued: it will start when a slot is free on S1"}},
+		"others come first": {setup: func(r *rig, root string) {
 			r.occupy("S1", 9, 1)
 			r.calls(root, 50, 1, 2, 3)
 		}, want: []string{"slot R:5 is queued: it will start when a slot is free on S1, held by , others 3, forever false, ahead 3"}},
@@ -64,7 +64,7 @@ func TestWhy(t *testing.T) {
 		"a stream blocked by its own writer": {after: func(r *rig, root, child string) {
 			id := r.openStreams("S1", child, 0)[0]
 			r.ok(valueOf("S1", child, "1"))
-			r.ok(write("S1", child, 0, 0, 3, ""))
+			r.ok(writeItems("S1", child, 0, 0, 3, ""))
 			r.ok(&AddDependency{Session: "S1", Execution: root, On: []string{id, "Rnone:1_0"}})
 		}, want: []string{"running R:1 is running on S1 and reading stream R:2_0 (items so far: 3)", "running R:2 has returned on S1 and is writing stream R:2_0 (items so far: 3). Without a buffer"}},
 		"it has finished": {after: func(r *rig, root, child string) {
@@ -76,8 +76,8 @@ func TestWhy(t *testing.T) {
 			t.Parallel()
 			r := newRig(t)
 			root := r.limited(9, c.limits...)
-			if c.busy != nil {
-				c.busy(r, root)
+			if c.setup != nil {
+				c.setup(r, root)
 			}
 			request := call("S1", root, 1)
 			if c.call != nil {
@@ -147,11 +147,11 @@ func TestWhyDeadlockWithManyHolders(t *testing.T) {
 func TestWhyResources(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	r.offering("S1", amounts(t, "gpu=1"), state.Amounts{"gpu": 2 * state.One})
+	r.openWithResources("S1", amounts(t, "gpu=1"), state.Amounts{"gpu": 2 * state.One})
 	root := r.ok(submitRun(r.workspace(), r.now)).ExecutionID
 	first := r.calls(root, 1, 1)[0]
 	r.checkWhy(first, "queued R:2 is queued: no node that serves the task m/task has gpu=2, which it needs: S1 has gpu=1, held by , others 0")
-	r.offering("S2", amounts(t, "gpu=2"), state.Amounts{"gpu": 2 * state.One})
+	r.openWithResources("S2", amounts(t, "gpu=2"), state.Amounts{"gpu": 2 * state.One})
 	r.step()
 	r.checkWhy(first, "running R:2 is running on S2")
 	second := r.ok(call("S2", first, 1)).ExecutionID

@@ -10,15 +10,15 @@ import (
 // meets. Such a target starts when a suitable node joins, but the name of the resource or tag may
 // also be misspelled.
 func Unmet(v *state.View, workspace, code string) (reasons []string) {
-	known := map[state.Class]bool{}
+	seen := map[state.Class]bool{}
 	for s := range v.SessionsByWorkspace(workspace) {
 		for _, t := range s.Targets {
 			c := t.Class(workspace)
 			c.Requires = t.Requires.Text()
-			if t.Code != code || len(t.Needs)+len(c.Requires) == 0 || known[c] {
+			if t.Code != code || len(t.Needs)+len(c.Requires) == 0 || seen[c] {
 				continue
 			}
-			known[c] = true
+			seen[c] = true
 			if reason := unmet(v, c); reason != "" {
 				reasons = append(reasons, reason)
 			}
@@ -53,17 +53,17 @@ func (y *Why) Stranded(ids ...string) (blocked *state.Execution, reason string) 
 			continue
 		}
 		seen[e.ID()] = true
-		on, questions := y.waitsFor(e)
-		if queue = append(queue, on...); len(on) > 0 && len(questions) == 0 && len(seen) < maxSearch {
+		awaitedIDs, questions := y.waitsFor(e)
+		if queue = append(queue, awaitedIDs...); len(awaitedIDs) > 0 && len(questions) == 0 && len(seen) < maxSearch {
 			continue
 		}
 		if len(questions) > 0 || e.Session != "" || !e.Due || len(seen) == maxSearch {
 			return nil, ""
 		}
-		if why := y.unschedulable(e.Class()); why == "" {
+		if cause := y.unschedulable(e.Class()); cause == "" {
 			return nil, ""
 		} else if blocked == nil {
-			blocked, reason = e, why
+			blocked, reason = e, cause
 		}
 	}
 	return blocked, reason
@@ -76,7 +76,7 @@ func (y *Why) unschedulable(c state.Class) string {
 		return ""
 	}
 	c.Behind = ""
-	if _, known := y.classes[c]; !known {
+	if _, cached := y.classes[c]; !cached {
 		y.classes[c] = y.classReason(c)
 	}
 	return y.classes[c]

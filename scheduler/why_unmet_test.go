@@ -35,10 +35,10 @@ func TestFixedScheduleStartsAgain(t *testing.T) {
 	t.Parallel()
 	typo := state.Amounts{"cpus": state.One}
 	for name, c := range map[string]struct {
-		overlap    string
-		flow, task state.Amounts
-		want       string
-		then       state.Amounts // the task's needs in the second version
+		overlap     string
+		flow, task  state.Amounts
+		want        string
+		secondNeeds state.Amounts // the task's needs in the second version
 	}{
 		"the workflow":              {state.OverlapSkip, typo, nil, "12:10 run, 12:20 the previous run had not finished, 12:30 run", nil},
 		"one of its tasks":          {state.OverlapSkip, nil, typo, "12:10 run, 12:20 the previous run had not finished, 12:30 run", nil},
@@ -54,22 +54,22 @@ func TestFixedScheduleStartsAgain(t *testing.T) {
 				task = typo
 			}
 			serve("a", flow, task)
-			r.at("12:10:00")
-			first := r.latest(w)
+			r.advanceTo("12:10:00")
+			first := r.latestRoot(w)
 			if flow == nil {
 				child := r.ok(call("S1", first, 1)).ExecutionID
 				r.ok(&AddDependency{Session: "S1", Execution: first, On: []string{child}})
 			}
-			r.at("12:20:00")
+			r.advanceTo("12:20:00")
 			if _, reason := NewWhy(r.store.View()).StrandedRun(r.store.View().Schedule(w, "s")); !strings.Contains(reason, "has cpus=1, which it needs") {
 				t.Errorf("the reason for waiting is %q", reason)
 			}
 			if c.flow != nil || c.task != nil {
-				serve("b", nil, c.then)
+				serve("b", nil, c.secondNeeds)
 			}
-			r.at("12:30:00")
+			r.advanceTo("12:30:00")
 			r.drain()
-			r.want(w, c.want)
+			r.wantPast(w, c.want)
 		})
 	}
 }
@@ -79,19 +79,19 @@ func TestScheduleIsFixedInNodeFiles(t *testing.T) {
 	t.Parallel()
 	r, w := newScheduleRig(t, state.Plan{Cron: "*/10 * * * *"})
 	r.soft.Holds = func(_, id string) bool { return r.result(id) == "none" }
-	files := func(digest string) {
+	setFiles := func(digest string) {
 		r.ok(&UpdateSession{Session: "S1", Targets: []state.DeclaredTarget{{Module: "m", Name: "flow", Type: state.TypeWorkflow, Files: digest}, {Module: "m", Name: "task", Type: state.TypeTask, Files: digest}}})
 	}
-	files("old")
-	r.at("12:10:00")
-	first, misspelled := r.latest(w), call("S1", r.latest(w), 1)
+	setFiles("old")
+	r.advanceTo("12:10:00")
+	first, misspelled := r.latestRoot(w), call("S1", r.latestRoot(w), 1)
 	misspelled.Requires = state.Tags{"licens": {"true"}}
 	r.ok(&AddDependency{Session: "S1", Execution: first, On: []string{r.ok(misspelled).ExecutionID}})
-	r.at("12:20:00")
-	files("new")
-	r.at("12:30:00")
+	r.advanceTo("12:20:00")
+	setFiles("new")
+	r.advanceTo("12:30:00")
 	r.drain()
-	r.want(w, "12:10 run, 12:20 the previous run had not finished, 12:30 run")
+	r.wantPast(w, "12:10 run, 12:20 the previous run had not finished, 12:30 run")
 }
 
 func TestRunWaitingForNodeIsReportedAsMissed(t *testing.T) {
@@ -99,7 +99,7 @@ func TestRunWaitingForNodeIsReportedAsMissed(t *testing.T) {
 	r, _, serve := newUnmetRig(t, "")
 	r.ok(&PutAlert{RequestID: ulidAt(r.now), Name: "a", On: []string{AlertMissed}, To: []byte("x")})
 	serve("a", state.Amounts{"cpus": state.One}, nil)
-	r.at("12:10:00")
+	r.advanceTo("12:10:00")
 	r.wantNotifications(r.notifications(strandedGracePeriod - 1))
 	r.wantNotifications(r.notifications(1), "1 missed m/flow s the run of schedule s is waiting: no node that serves the workflow m/flow has cpus=1, which it needs: S1 has none")
 	r.wantNotifications(r.notifications(60_000))

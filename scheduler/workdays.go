@@ -15,9 +15,9 @@ type Workdays struct {
 	// Place is nil if the calendar has no country.
 	Place   *holidays.Place
 	Weekend []time.Weekday
-	// Until is the last date that the calendar covers, or "" if it has no end. EndMessage is a
-	// message that states this, with the remedy.
-	Until, Ends string
+	// Until is the last date that the calendar covers, or "" if it has no end. Ends is a message
+	// that states this, with the remedy.
+	Until, EndMessage string
 
 	// layers map dates to days. The first layer that has a date takes precedence.
 	layers []map[string]Workday
@@ -41,15 +41,15 @@ func NewWorkdays(c *state.Calendar) (*Workdays, error) {
 		}
 		w.layers = append(w.layers, layer)
 	}
-	ends := func(until, why string) {
+	setEnd := func(until, detail string) {
 		if until != "" && (w.Until == "" || until < w.Until) {
-			w.Until, w.Ends = until, fmt.Sprintf("calendar %s ends on %s, %s", c.Name, until, why)
+			w.Until, w.EndMessage = until, fmt.Sprintf("calendar %s ends on %s, %s", c.Name, until, detail)
 		}
 	}
 	add("hand", c.Days)
 	for _, i := range c.Imports {
 		add(i.File, i.Days)
-		ends(i.Until, "with the days of "+i.File+": import the file again, or a newer file with the same name")
+		setEnd(i.Until, "with the days of "+i.File+": import the file again, or a newer file with the same name")
 	}
 	if c.Country != "" {
 		var err error
@@ -61,7 +61,7 @@ func NewWorkdays(c *state.Calendar) (*Workdays, error) {
 			layer[date] = Workday{day.Name, c.Country, day.Working}
 		}
 		w.layers, w.Weekend = append(w.layers, layer), w.Place.Weekend
-		ends(w.Place.Until, "with the public holidays of "+c.Country+" included in this version: upgrade the nodes")
+		setEnd(w.Place.Until, "with the public holidays of "+c.Country+" included in this version: upgrade the nodes")
 	}
 	if c.OwnWeekend {
 		w.Weekend = nil
@@ -112,7 +112,7 @@ func timetable(p state.Plan, c *state.Calendar) (*Timetable, error) {
 		return t, nil
 	}
 	if c == nil {
-		return nil, noCalendar(p.Calendar)
+		return nil, calendarNotFound(p.Calendar)
 	}
 	if t.days, err = NewWorkdays(c); err != nil {
 		return nil, err
@@ -130,7 +130,7 @@ func ParseTiming(p state.Plan) (*cron.Timetable, error) {
 	case p.Calendar == "" && p.FreeDay != "":
 		return nil, fmt.Errorf("%q applies to the non-working days of a calendar, so a calendar is also required", p.FreeDay)
 	case p.Calendar != "" && !scheduleName.MatchString(p.Calendar):
-		return nil, fmt.Errorf("%q is not a valid calendar name: %s", p.Calendar, calendarNames)
+		return nil, fmt.Errorf("%q is not a valid calendar name: %s", p.Calendar, invalidCalendarName)
 	}
 	return t, t.Follow(nil, p.FreeDay)
 }
@@ -152,7 +152,7 @@ func Blocked(v *state.View, s *state.Schedule) string {
 	case s.Due == 0:
 		return neverDue(s.Plan)
 	case !table.Known(s.Due):
-		return table.days.Ends
+		return table.days.EndMessage
 	}
 	return ""
 }

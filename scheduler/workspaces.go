@@ -130,8 +130,8 @@ func Visible(v *state.View, workspace, execution string) *state.Execution {
 	return e
 }
 
-// previousAnswer returns the stored answer to a request whose ID is optional, or "" if the request
-// is new.
+// previousAnswer returns the stored response to a request whose ID is optional, or "" if the
+// request is new.
 func (d *decision) previousAnswer(requestID string) (answer string, err error) {
 	if requestID == "" {
 		return "", nil
@@ -139,7 +139,7 @@ func (d *decision) previousAnswer(requestID string) (answer string, err error) {
 	return d.recordedAnswer(requestID)
 }
 
-// storeAnswer stores the answer to a request whose ID is optional.
+// storeAnswer stores the response to a request whose ID is optional.
 func (d *decision) storeAnswer(requestID, answer string) {
 	if requestID != "" {
 		d.recordAnswer(requestID, answer)
@@ -149,8 +149,8 @@ func (d *decision) storeAnswer(requestID, answer string) {
 // changeWorkspace applies a change to a workspace once per request ID, so that a duplicate, however
 // late, does not undo later changes. A change that has no effect is accepted.
 func (d *decision) changeWorkspace(requestID, id string, apply func(*state.Workspace) error) (Answer, error) {
-	if known, err := d.previousAnswer(requestID); known != "" || err != nil {
-		return Answer{WorkspaceID: known}, err
+	if previous, err := d.previousAnswer(requestID); previous != "" || err != nil {
+		return Answer{WorkspaceID: previous}, err
 	}
 	old, err := d.workspace(id)
 	if err != nil {

@@ -54,9 +54,9 @@ func TestWorkspaceNamesAndBases(t *testing.T) {
 	r.ok(&ArchiveWorkspace{Workspace: c})
 	r.ok(&ArchiveWorkspace{Workspace: a})
 	r.refusedWithDetail("baseId", "invalid", &UpdateWorkspace{Workspace: b, Rebase: true, Base: a})
-	for _, again := range []Request{&UpdateWorkspace{Workspace: a, Name: "x"}, &PauseWorkspace{Workspace: a}, &ResumeWorkspace{Workspace: a},
+	for _, request := range []Request{&UpdateWorkspace{Workspace: a, Name: "x"}, &PauseWorkspace{Workspace: a}, &ResumeWorkspace{Workspace: a},
 		&ArchiveWorkspace{Workspace: a}, submitRun(a, r.now), &Cancel{Workspace: a, Execution: "R:1:1"}} {
-		r.refused(CodeNotFound, again)
+		r.refused(CodeNotFound, request)
 	}
 	if again := r.newWorkspace("p", "a", ""); again == a {
 		t.Error("the name of an archived workspace still resolves to it")
@@ -162,8 +162,8 @@ func TestWorkspaceArchiveIsSwept(t *testing.T) {
 		batch = append(batch, submitRun(w, r.now))
 	}
 	for range 3 {
-		for left := batch; len(left) > 0; {
-			left = left[len(r.step(left...)):]
+		for remaining := batch; len(remaining) > 0; {
+			remaining = remaining[len(r.step(remaining...)):]
 		}
 		for i := range batch {
 			batch[i] = submitRun(w, r.now)
@@ -193,13 +193,13 @@ func TestRerunInDerivedWorkspace(t *testing.T) {
 	child := r.ok(call("S1", root, 1)).ExecutionID
 	derived, other := r.newWorkspace("p", "derived", w), r.newWorkspace("p", "other", "")
 	stepOf := func(id string) string { e, _ := state.ParseExecutionID(id); return e.StepID().String() }
-	again := func(workspace, execution string) *RerunStep {
+	rerunIn := func(workspace, execution string) *RerunStep {
 		return &RerunStep{RequestID: ulidAt(r.now), Workspace: workspace, Step: stepOf(execution)}
 	}
-	r.refused(CodeNotFound, again(other, child))
+	r.refused(CodeNotFound, rerunIn(other, child))
 	r.ok(&OpenSession{Session: "S2", Project: "p", Workspace: "derived", Node: "node-S2", NodeName: "S2", Boot: "1", Slots: 8})
 	r.ready("S2", derived)
-	second := r.ok(again(derived, child)).ExecutionID
+	second := r.ok(rerunIn(derived, child)).ExecutionID
 	if e := r.execution(second); e.Session != "S2" || e.Workspace != derived || r.result(child) != "none" {
 		t.Errorf("%+v; the first attempt is %s", e, r.result(child))
 	}
@@ -207,7 +207,7 @@ func TestRerunInDerivedWorkspace(t *testing.T) {
 	if e := r.execution(grandchild); e.Workspace != derived {
 		t.Errorf("%+v", e)
 	}
-	r.refused(CodeNotFound, again(w, grandchild))                                    // its caller is in the derived one
+	r.refused(CodeNotFound, rerunIn(w, grandchild))                                  // its caller is in the derived workspace
 	replies := r.step(&Cancel{Workspace: w, Execution: root}, call("S2", second, 2)) // decided while the cancellation is swept
 	if replies[0].Err != nil || replies[1].Err != nil {
 		t.Errorf("cancel: %v; a call in the derived workspace meanwhile: %v", replies[0].Err, replies[1].Err)
@@ -230,15 +230,15 @@ func TestProjectsAreIsolated(t *testing.T) {
 	r := newRig(t)
 	root := r.running()
 	foreign := r.newWorkspace("q", "w", "")
-	theirs := r.ok(submitRun(foreign, r.now)).ExecutionID
-	r.ok(&CancelHandles{Session: "S1", Execution: root, Handles: []string{theirs}})
-	r.ok(&AddDependency{Session: "S1", Execution: root, On: []string{theirs}})
-	if r.result(theirs) != "none" || r.store.View().HasDependency(root, theirs) {
+	foreignRoot := r.ok(submitRun(foreign, r.now)).ExecutionID
+	r.ok(&CancelHandles{Session: "S1", Execution: root, Handles: []string{foreignRoot}})
+	r.ok(&AddDependency{Session: "S1", Execution: root, On: []string{foreignRoot}})
+	if r.result(foreignRoot) != "none" || r.store.View().HasDependency(root, foreignRoot) {
 		t.Error("an execution accessed an execution of another project")
 	}
 }
 
-// Projects unrelated to the work being placed cost nothing, whatever their backlog.
+// Projects unrelated to the work being placed add no cost, whatever their backlog.
 func TestManyProjectsCostNothing(t *testing.T) { // not parallel: it counts allocations
 	r := newRig(t)
 	var batch []Request
@@ -247,19 +247,19 @@ func TestManyProjectsCostNothing(t *testing.T) { // not parallel: it counts allo
 		batch = append(batch, &CreateWorkspace{Project: fmt.Sprint("p", i), Name: "w"})
 	}
 	var ids []string
-	for left := batch; len(left) > 0; {
-		replies := r.step(left...)
+	for remaining := batch; len(remaining) > 0; {
+		replies := r.step(remaining...)
 		for _, reply := range replies {
 			ids = append(ids, reply.Answer.WorkspaceID)
 		}
-		left = left[len(replies):]
+		remaining = remaining[len(replies):]
 	}
 	batch = batch[:0]
 	for _, id := range ids {
 		batch = append(batch, submitRun(id, r.now))
 	}
-	for left := batch; len(left) > 0; {
-		left = left[len(r.step(left...)):]
+	for remaining := batch; len(remaining) > 0; {
+		remaining = remaining[len(r.step(remaining...)):]
 	}
 	r.session("S1", 4) // of project p
 	w := r.store.View().Session("S1").Workspace

@@ -13,13 +13,13 @@ import (
 )
 
 // start runs this binary as coflux-node and waits until it logs that it is up.
-func start(t *testing.T, dir string, more ...string) *exec.Cmd {
+func start(t *testing.T, dir string, extraArgs ...string) *exec.Cmd {
 	t.Helper()
 	self, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)
 	}
-	cmd := &exec.Cmd{Path: self, Args: append([]string{"coflux-node", "--data-dir", dir, "--http-port", "0", "--peer-port", "0", "--gossip-port", "0"}, more...),
+	cmd := &exec.Cmd{Path: self, Args: append([]string{"coflux-node", "--data-dir", dir, "--http-port", "0", "--peer-port", "0", "--gossip-port", "0"}, extraArgs...),
 		Env: append(os.Environ(), "GORACE=atexit_sleep_ms=0"), SysProcAttr: &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}}
 	stderr, err := cmd.StderrPipe()
 	if err != nil {
@@ -110,9 +110,9 @@ func TestDamagedLogExitStatus(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	again := &exec.Cmd{Path: self, Args: []string{"coflux-node", "--data-dir", dir, "--http-port", "0", "--peer-port", "0", "--gossip-port", "0"}}
-	out, err := again.CombinedOutput()
-	if code := again.ProcessState.ExitCode(); code != 30 {
+	restarted := &exec.Cmd{Path: self, Args: []string{"coflux-node", "--data-dir", dir, "--http-port", "0", "--peer-port", "0", "--gossip-port", "0"}}
+	out, err := restarted.CombinedOutput()
+	if code := restarted.ProcessState.ExitCode(); code != 30 {
 		t.Errorf("status %d, want 30: %v: %s", code, err, out)
 	}
 	if !strings.Contains(string(out), fmt.Sprintf("%s is damaged: it is empty", log)) {
@@ -120,8 +120,8 @@ func TestDamagedLogExitStatus(t *testing.T) {
 	}
 }
 
-// A new node that can serve no module exits with the reason. With --reload it waits for a fix, and
-// a member of a mesh stays up.
+// A new node that cannot serve any module exits and reports why. With --reload it waits for a fix
+// instead, and a node that is already a mesh member stays up.
 func TestModulesThatCannotBeImported(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -139,13 +139,13 @@ func TestModulesThatCannotBeImported(t *testing.T) {
 	if code := node.ProcessState.ExitCode(); code != 1 || !strings.Contains(string(out), want) {
 		t.Errorf("status %d: %s", code, out)
 	}
-	for _, more := range [][]string{{"--reload"}, nil} {
-		member := start(t, filepath.Join(dir, "new"), append(more, "--path", dir, "--repo", "broken")...)
+	for _, extraArgs := range [][]string{{"--reload"}, nil} {
+		member := start(t, filepath.Join(dir, "new"), append(extraArgs, "--path", dir, "--repo", "broken")...)
 		if err := member.Process.Signal(syscall.SIGTERM); err != nil {
 			t.Fatal(err)
 		}
 		if err := member.Wait(); err != nil {
-			t.Errorf("with %q: %v", more, err)
+			t.Errorf("with %q: %v", extraArgs, err)
 		}
 	}
 }

@@ -60,12 +60,12 @@ func (o *alertsCreateOptions) AddFlags(f *pflag.FlagSet) {
 }
 
 func (o *alertsCreateOptions) run(ctx context.Context, a *app, args []string) error {
-	c, workspace, err := o.find(ctx, a)
+	c, workspace, err := o.resolve(ctx, a)
 	if err != nil {
 		return err
 	}
 	if o.to == "-" {
-		text, err := a.input()
+		text, err := a.readStdin()
 		if err != nil {
 			return fmt.Errorf("failed to read the destination: %w", err)
 		}
@@ -90,7 +90,7 @@ func (o *alertScope) AddFlags(f *pflag.FlagSet) {
 	f.BoolVar(&o.everywhere, "everywhere", false, "the alert applies to all workspaces, not only the current one")
 }
 
-func (o *alertScope) find(ctx context.Context, a *app) (*client.Client, string, error) {
+func (o *alertScope) resolve(ctx context.Context, a *app) (*client.Client, string, error) {
 	if o.everywhere {
 		c, err := a.client()
 		return c, "", err
@@ -106,14 +106,14 @@ func (a *app) printAlertChange(verb, name string) error {
 type alertsDeleteOptions struct{ alertScope }
 
 func (o *alertsDeleteOptions) run(ctx context.Context, a *app, args []string) error {
-	c, workspace, err := o.find(ctx, a)
+	c, workspace, err := o.resolve(ctx, a)
 	if err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
 	defer cancel()
 	err = c.DeleteAlert(ctx, workspace, args[0])
-	if isEverywhere(ctx, c, workspace, args[0], err) {
+	if isGlobalAlert(ctx, c, workspace, args[0], err) {
 		return clierr.WithHint(err, "the alert with this name applies to all workspaces: add --everywhere")
 	}
 	if err != nil {
@@ -122,9 +122,9 @@ func (o *alertsDeleteOptions) run(ctx context.Context, a *app, args []string) er
 	return a.printAlertChange("Deleted", args[0])
 }
 
-// isEverywhere reports whether an alert that was not found in a workspace exists as an alert for
+// isGlobalAlert reports whether an alert that was not found in a workspace exists as an alert for
 // all workspaces, which 'coflux alerts list' also shows.
-func isEverywhere(ctx context.Context, c *client.Client, workspace, name string, err error) bool {
+func isGlobalAlert(ctx context.Context, c *client.Client, workspace, name string, err error) bool {
 	if workspace == "" || !client.IsCode(err, client.CodeNotFound) {
 		return false
 	}
@@ -140,29 +140,29 @@ const alertTestTimeout = 20 * time.Second
 type alertsTestOptions struct{ alertScope }
 
 func (o *alertsTestOptions) run(ctx context.Context, a *app, args []string) error {
-	c, workspace, err := o.find(ctx, a)
+	c, workspace, err := o.resolve(ctx, a)
 	if err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, alertTestTimeout+wait.RequestTimeout)
 	defer cancel()
-	tested, err := c.TestAlert(ctx, workspace, args[0], alertTestTimeout)
-	if isEverywhere(ctx, c, workspace, args[0], err) {
-		tested, err = c.TestAlert(ctx, "", args[0], alertTestTimeout)
+	result, err := c.TestAlert(ctx, workspace, args[0], alertTestTimeout)
+	if isGlobalAlert(ctx, c, workspace, args[0], err) {
+		result, err = c.TestAlert(ctx, "", args[0], alertTestTimeout)
 	}
 	if err != nil {
 		return err
 	}
 	if a.json() {
-		if err := a.printJSONValue(map[string]any{"name": args[0], "delivered": tested.Delivered, "trouble": tested.Trouble}); err != nil {
+		if err := a.printJSONValue(map[string]any{"name": args[0], "delivered": result.Delivered, "trouble": result.Trouble}); err != nil {
 			return err
 		}
 	}
 	switch {
-	case tested.Trouble != nil:
-		return clierr.WithHint(clierr.Failed(fmt.Errorf("the test notification for alert '%s' was not delivered: %s", args[0], *tested.Trouble)),
+	case result.Trouble != nil:
+		return clierr.WithHint(clierr.Failed(fmt.Errorf("the test notification for alert '%s' was not delivered: %s", args[0], *result.Trouble)),
 			"the mesh retries for a day. If the destination is wrong, delete the alert and create it again")
-	case !tested.Delivered:
+	case !result.Delivered:
 		return clierr.WithHint(clierr.Failed(fmt.Errorf("a test notification for alert '%s' was sent, but its delivery has not been confirmed yet", args[0])), "check 'coflux alerts list' later")
 	case a.json():
 		return nil
@@ -185,7 +185,7 @@ func (o *alertsListOptions) run(ctx context.Context, a *app, c *client.Client, w
 		return err
 	}
 	if o.everywhere {
-		doc.Value = slices.DeleteFunc(doc.Value, inOneWorkspace)
+		doc.Value = slices.DeleteFunc(doc.Value, isWorkspaceScoped)
 		if a.json() {
 			return a.printJSONValue(doc.Value)
 		}
@@ -195,7 +195,7 @@ func (o *alertsListOptions) run(ctx context.Context, a *app, c *client.Client, w
 
 const noAlerts = "No alerts found. 'coflux help alerts create' has examples."
 
-func inOneWorkspace(alert client.Alert) bool { return alert.WorkspaceID != nil }
+func isWorkspaceScoped(alert client.Alert) bool { return alert.WorkspaceID != nil }
 
 // alertsInspectOptions implements 'coflux alerts inspect'.
 type alertsInspectOptions struct{ alertsListOptions }
@@ -206,7 +206,7 @@ func (o *alertsInspectOptions) run(ctx context.Context, a *app, c *client.Client
 		return err
 	}
 	if o.everywhere {
-		doc.Value = slices.DeleteFunc(doc.Value, inOneWorkspace)
+		doc.Value = slices.DeleteFunc(doc.Value, isWorkspaceScoped)
 		if doc.Raw, err = json.Marshal(doc.Value); err != nil {
 			return err
 		}
@@ -217,9 +217,9 @@ func (o *alertsInspectOptions) run(ctx context.Context, a *app, c *client.Client
 func alertRows(alerts []client.Alert, workspace string) [][]string {
 	rows := [][]string{{"Name", "Workspace", "Workflow", "On", "To", "Last notice"}}
 	for _, alert := range alerts {
-		where, workflow, last := "everywhere", "(all)", "-"
+		scope, workflow, last := "everywhere", "(all)", "-"
 		if alert.WorkspaceID != nil {
-			where = workspace
+			scope = workspace
 		}
 		if alert.Workflow != nil {
 			workflow = *alert.Workflow
@@ -234,7 +234,7 @@ func alertRows(alerts []client.Alert, workspace string) [][]string {
 		if alert.After != nil {
 			on += " after " + (time.Duration(*alert.After) * time.Millisecond).String()
 		}
-		rows = append(rows, []string{alert.Name, where, workflow, on, alert.To, last})
+		rows = append(rows, []string{alert.Name, scope, workflow, on, alert.To, last})
 	}
 	return rows
 }

@@ -47,8 +47,8 @@ func (a *app) newScreen() *term.Screen {
 	return &term.Screen{Out: a.stdout, Size: a.size, Plain: !a.styled()}
 }
 
-// input reads standard input as text.
-func (a *app) input() (string, error) {
+// readStdin reads standard input as text.
+func (a *app) readStdin() (string, error) {
 	raw, err := io.ReadAll(a.stdin)
 	if err != nil {
 		return "", err
@@ -64,8 +64,8 @@ func (a *app) client() (*client.Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	if only := a.saved.workspaceOf(token); only != "" && !a.opts.workspaceSet {
-		a.opts.workspace = only
+	if tokenWorkspace := a.saved.workspaceOf(token); tokenWorkspace != "" && !a.opts.workspaceSet {
+		a.opts.workspace = tokenWorkspace
 	}
 	a.activeClient = a.newClient(token, bases...)
 	return a.activeClient, nil
@@ -129,12 +129,12 @@ func (a *app) workspace(ctx context.Context) (*client.Client, string, error) {
 }
 
 // noWorkspace returns the error for a workspace name that does not exist.
-func noWorkspace(ctx context.Context, c *client.Client, text, name string) error {
+func noWorkspace(ctx context.Context, c *client.Client, format, name string) error {
 	var known []string
 	for _, w := range readWorkspaces(ctx, nil, c, "") {
 		known = append(known, w.text)
 	}
-	return didYouMean(notFound(fmt.Sprintf(text, name)), name, known, "'coflux workspaces' lists the existing workspaces; submitting to a new one creates it")
+	return didYouMean(notFound(fmt.Sprintf(format, name)), name, known, "'coflux workspaces' lists the existing workspaces; submitting to a new one creates it")
 }
 
 // workspaceID returns the id of the configured workspace, or "" if it does not exist.
@@ -201,8 +201,8 @@ func (a *app) printJSONValue(v any) error {
 	return err
 }
 
-// program returns the command that invokes this program. A temporary binary built by the go command
-// has no name worth typing.
+// program returns the command that invokes this program. For a temporary binary built by the go
+// command, it returns the 'go run' command instead.
 func program() string {
 	switch self, _ := os.Executable(); {
 	case strings.Contains(self, "go-build"):

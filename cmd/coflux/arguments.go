@@ -17,9 +17,9 @@ func parseArgument(typed string, p client.Parameter) (string, error) {
 }
 
 // positionalArguments converts command-line arguments to JSON, in parameter order.
-func positionalArguments(given []string, parameters []client.Parameter) ([]string, error) {
-	texts := make([]string, 0, len(given))
-	for i, arg := range given {
+func positionalArguments(args []string, parameters []client.Parameter) ([]string, error) {
+	texts := make([]string, 0, len(args))
+	for i, arg := range args {
 		var parameter client.Parameter
 		if i < len(parameters) {
 			parameter = parameters[i]
@@ -34,12 +34,12 @@ func positionalArguments(given []string, parameters []client.Parameter) ([]strin
 }
 
 // namedArguments converts NAME=VALUE arguments to JSON, keyed by name.
-func namedArguments(given []string, parameters []client.Parameter) (map[string]string, error) {
+func namedArguments(args []string, parameters []client.Parameter) (map[string]string, error) {
 	byName := map[string]client.Parameter{}
 	for _, p := range parameters {
 		byName[p.Name] = p
 	}
-	named, err := parseNamedArguments(given)
+	named, err := parseNamedArguments(args)
 	if err != nil {
 		return nil, err
 	}
@@ -54,11 +54,11 @@ func namedArguments(given []string, parameters []client.Parameter) (map[string]s
 }
 
 // parseNamedArguments splits NAME=VALUE.
-func parseNamedArguments(given []string) (map[string]string, error) {
+func parseNamedArguments(args []string) (map[string]string, error) {
 	named := map[string]string{}
-	for _, arg := range given {
+	for _, arg := range args {
 		name, value, ok := strings.Cut(arg, "=")
-		if _, again := named[name]; !ok || name == "" || again {
+		if _, duplicate := named[name]; !ok || name == "" || duplicate {
 			return nil, fmt.Errorf("--arg %s: pass each argument once, as NAME=VALUE", arg)
 		}
 		named[name] = value
@@ -74,11 +74,11 @@ func typeAnnotation(p client.Parameter) string {
 }
 
 // notJSON returns the error that the node would return for an argument that is not JSON.
-func notJSON(what, field, typed string, cause error) error {
+func notJSON(subject, field, typed string, cause error) error {
 	details, err := json.Marshal(map[string]string{field: "not_json"})
 	if err != nil {
 		return err
 	}
 	return fmt.Errorf("failed to submit workflow: %w", &client.Error{Status: 400, Code: client.CodeBadRequest,
-		Message: fmt.Sprintf("%s is not valid JSON: %s", what, typed), Details: details, Hint: cause.Error()})
+		Message: fmt.Sprintf("%s is not valid JSON: %s", subject, typed), Details: details, Hint: cause.Error()})
 }

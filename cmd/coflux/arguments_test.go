@@ -11,7 +11,7 @@ import (
 // Input that does not match is left for the node to refuse.
 func TestTypedArgumentsFollowTheSchema(t *testing.T) {
 	t.Parallel()
-	for _, c := range []struct{ schema, typed, want string }{ // "" = refused
+	for _, c := range []struct{ schema, input, want string }{ // "" = refused
 		{`{"type":"boolean"}`, "False", "false"}, {`{"type":"boolean"}`, "true", "true"}, {`{"type":"boolean"}`, "no", `"no"`},
 		{`{"type":"string"}`, "False", `"False"`}, {`{"type":"string"}`, "42", `"42"`}, {`{"type":"string"}`, `"42"`, `"42"`},
 		{`{"type":"string"}`, "{a", `"{a"`}, {`{"type":"integer"}`, "1,5", `"1,5"`}, {`{"type":"array"}`, "['a']", ""},
@@ -23,9 +23,9 @@ func TestTypedArgumentsFollowTheSchema(t *testing.T) {
 		{`{"type":"string","format":"date"}`, "20261331", `20261331`}, {`{"type":"integer"}`, "20261231", `20261231`},
 		{`{"properties":{"a":{"title":"x"}}}`, `{"a":1.10}`, `{"a":1.10}`}, {`{"properties":{"a":{"title":"x"}}}`, "{'a': 1}", ""},
 	} {
-		got, err := parseArgument(c.typed, client.Parameter{Name: "x", Schema: json.RawMessage(c.schema)})
+		got, err := parseArgument(c.input, client.Parameter{Name: "x", Schema: json.RawMessage(c.schema)})
 		if got != c.want || (err != nil) != (c.want == "") {
-			t.Errorf("%s for %s: %s, %v, want %s", c.typed, c.schema, got, err, c.want)
+			t.Errorf("%s for %s: %s, %v, want %s", c.input, c.schema, got, err, c.want)
 		}
 	}
 }
@@ -34,7 +34,7 @@ func TestTypedArgumentsFollowTheSchema(t *testing.T) {
 // a parameter of type str.
 func TestTypedArguments(t *testing.T) {
 	t.Parallel()
-	for _, c := range []struct{ annotation, typed, want string }{ // "" = refused
+	for _, c := range []struct{ annotation, input, want string }{ // "" = refused
 		{"", "hello", `"hello"`}, {"", "Joe Doe", `"Joe Doe"`}, {"", `"Joe"`, `"Joe"`}, {"", "5", "5"}, {"", `{"a": 1}`, `{"a": 1}`}, {"", "", `""`},
 		{"", "2026-01-01", `"2026-01-01"`}, {"", "null", "null"}, {"", "True", ""}, {"", "None", ""}, {"", "{'a': 1}", ""}, {"", "[1,", ""}, {"", `"Joe`, ""},
 		{"str", "hello", `"hello"`}, {"str", `"Joe"`, `"Joe"`}, {"str", "5", `"5"`}, {"str", "True", `"True"`}, {"str", `{"a": 1}`, `"{\"a\": 1}"`},
@@ -42,14 +42,14 @@ func TestTypedArguments(t *testing.T) {
 		{"int", "5", "5"}, {"int", "five", ""}, {"list[str]", `["a"]`, `["a"]`}, {"list[str]", "a", ""}, {"<class 'datetime.date'>", "2026-01-01", `"2026-01-01"`},
 	} {
 		parameters := []client.Parameter{{Name: "x", Annotation: &c.annotation}}
-		positional, err := positionalArguments([]string{c.typed}, parameters)
-		named, nameErr := namedArguments([]string{"x=" + c.typed}, parameters)
+		positional, err := positionalArguments([]string{c.input}, parameters)
+		named, nameErr := namedArguments([]string{"x=" + c.input}, parameters)
 		if (err != nil) != (c.want == "") || (nameErr != nil) != (c.want == "") {
-			t.Errorf("%s for %q: %v, %v", c.typed, c.annotation, err, nameErr)
+			t.Errorf("%s for %q: %v, %v", c.input, c.annotation, err, nameErr)
 			continue
 		}
 		if c.want != "" && (positional[0] != c.want || named["x"] != c.want) {
-			t.Errorf("%s for %q: %s by position, %s by name, want %s", c.typed, c.annotation, positional[0], named["x"], c.want)
+			t.Errorf("%s for %q: %s by position, %s by name, want %s", c.input, c.annotation, positional[0], named["x"], c.want)
 		}
 	}
 }
@@ -59,10 +59,10 @@ func TestTypedArguments(t *testing.T) {
 func TestNamedArgumentsNeedAFlag(t *testing.T) {
 	t.Parallel()
 	parameters := []client.Parameter{{Name: "shops"}}
-	for typed, want := range map[string]string{"shops=3": "to pass an argument by name, use --arg shops=3", "x=3": "it is f(shops)", "3": "it is f(shops)"} {
+	for input, want := range map[string]string{"shops=3": "to pass an argument by name, use --arg shops=3", "x=3": "it is f(shops)", "3": "it is f(shops)"} {
 		refusal := &client.Error{Code: client.CodeBadRequest, Hint: "it is f(shops)"}
-		if got := hintFor(withArgumentHint(refusal, []string{typed}, nil, parameters)); got != want {
-			t.Errorf("%s: %q, want %q", typed, got, want)
+		if got := hintFor(withArgumentHint(refusal, []string{input}, nil, parameters)); got != want {
+			t.Errorf("%s: %q, want %q", input, got, want)
 		}
 	}
 	if err := withArgumentHint(nil, []string{"shops=3"}, nil, parameters); err != nil {

@@ -57,8 +57,8 @@ func (a *app) readAsset(ctx context.Context, id, match string) (doc client.Docum
 		return doc, nil, err
 	}
 	doc, err = c.Asset(ctx, id)
-	var refused *client.Error
-	if errors.As(err, &refused) && refused.Status == 404 {
+	var apiErr *client.Error
+	if errors.As(err, &apiErr) && apiErr.Status == 404 {
 		err = fmt.Errorf("asset '%s' not found", id)
 	}
 	if err != nil {
@@ -102,16 +102,16 @@ func (o *assetsDownloadOptions) run(ctx context.Context, a *app, args []string) 
 	if err != nil {
 		return err
 	}
-	to := io.Writer(a.stdout)
+	out := io.Writer(a.stdout)
 	if a.json() {
-		to = io.Discard
+		out = io.Discard
 	}
 	var size int64
 	for _, path := range paths {
 		size += doc.Value.Entries[path].Size
 	}
 	if len(paths) == 0 {
-		fmt.Fprintln(to, "Nothing to download")
+		fmt.Fprintln(out, "Nothing to download")
 	} else {
 		d, err := download.Open(o.to, o.force, c)
 		if err != nil {
@@ -121,14 +121,14 @@ func (o *assetsDownloadOptions) run(ctx context.Context, a *app, args []string) 
 		if err := d.Check(paths); err != nil {
 			return err
 		}
-		fmt.Fprintf(to, "Downloading %s (%s)...\n", human.Count(len(paths), "file"), human.FormatSize(float64(size)))
+		fmt.Fprintf(out, "Downloading %s (%s)...\n", human.Count(len(paths), "file"), human.FormatSize(float64(size)))
 		err = d.Fetch(ctx, paths, doc.Value.Entries, func(path string) {
-			fmt.Fprintf(to, "  %s (%s)\n", printable(path), human.FormatSize(float64(doc.Value.Entries[path].Size)))
+			fmt.Fprintf(out, "  %s (%s)\n", printable(path), human.FormatSize(float64(doc.Value.Entries[path].Size)))
 		})
 		if err != nil {
 			return err
 		}
-		fmt.Fprintln(to, "Download complete.")
+		fmt.Fprintln(out, "Download complete.")
 	}
 	if a.json() {
 		return a.printJSONValue(map[string]any{"files": append([]string{}, paths...), "size": size})

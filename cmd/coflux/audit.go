@@ -21,13 +21,13 @@ records from all nodes, oldest first.`
 // auditOptions implements 'coflux audit', which shows the audit log.
 type auditOptions struct {
 	since string
-	who   string
+	actor string
 	limit int
 }
 
 func (o *auditOptions) AddFlags(f *pflag.FlagSet) {
 	f.StringVar(&o.since, "since", "24h", "show entries since `TIME`: 2d or 30m ago, 18:30, yesterday, 2026-12-24; 0s = all retained entries")
-	f.StringVar(&o.who, "who", "", "show only requests made with the token that has this `NAME` or ID; use anonymous for clients without a token")
+	f.StringVar(&o.actor, "who", "", "show only requests made with the token that has this `NAME` or ID; use anonymous for clients without a token")
 	f.IntVar(&o.limit, "limit", 1000, "show only the newest `N` entries, at most 10000")
 }
 
@@ -38,7 +38,7 @@ func (o *auditOptions) run(ctx context.Context, a *app, c *client.Client, _ []st
 			return fmt.Errorf("--since: %w", err)
 		}
 	}
-	doc, err := c.Audit(ctx, since, o.who, o.limit)
+	doc, err := c.Audit(ctx, since, o.actor, o.limit)
 	if err != nil {
 		return fmt.Errorf("failed to get the audit log: %w", err)
 	}
@@ -61,11 +61,11 @@ func (o *auditOptions) run(ctx context.Context, a *app, c *client.Client, _ []st
 func auditRows(entries []client.AuditEntry) [][]string {
 	rows := [][]string{{"Time", "Who", "From", "Node", "Request", "Outcome", "About"}}
 	for _, e := range entries {
-		var about []string
+		var details []string
 		for _, name := range slices.Sorted(maps.Keys(e.About)) {
-			about = append(about, name+"="+e.About[name])
+			details = append(details, name+"="+e.About[name])
 		}
-		rows = append(rows, []string{human.FormatTime(e.Time), e.Who, e.From, e.Node, e.Request, e.Outcome, orDash(strings.Join(about, " "))})
+		rows = append(rows, []string{human.FormatTime(e.Time), e.Who, e.From, e.Node, e.Request, e.Outcome, orDash(strings.Join(details, " "))})
 	}
 	return rows
 }

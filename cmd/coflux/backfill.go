@@ -34,19 +34,19 @@ and deletes backfills.
 
 // backfillOptions implements 'coflux backfill', which runs a workflow once for each of many values.
 type backfillOptions struct {
-	each, name string
-	atMost     int
-	named      []string
-	labels     []string
-	noWait     bool
-	priority   int
-	flags      *pflag.FlagSet
+	each, name    string
+	maxConcurrent int
+	named         []string
+	labels        []string
+	noWait        bool
+	priority      int
+	flags         *pflag.FlagSet
 }
 
 func (o *backfillOptions) AddFlags(f *pflag.FlagSet) {
 	o.flags = f
 	f.StringVar(&o.each, "each", "", "run once for each value of an argument, `NAME=VALUES`: a range, FIRST..LAST, or a comma-separated list")
-	f.IntVar(&o.atMost, "at-most", 4, "allow at most `N` concurrent runs, up to 100")
+	f.IntVar(&o.maxConcurrent, "at-most", 4, "allow at most `N` concurrent runs, up to 100")
 	f.IntVar(&o.priority, "priority", 0, "`PRIORITY` of the runs, from 0 (start after others) to 9 (start before others); defaults to the workflow's priority, or 5")
 	f.StringVar(&o.name, "name", "", "name the backfill `NAME`; by default, the name is derived from what it runs")
 	f.StringArrayVarP(&o.named, "arg", "a", nil, "pass another argument by name, as `NAME=VALUE` (repeatable)")
@@ -96,7 +96,7 @@ func (o *backfillOptions) run(ctx context.Context, a *app, args []string) error 
 	if r.Name == "" {
 		r.Name = r.Target + "-" + crontab.Fingerprint(r.Module, r.Arguments, r.Named, o.each)
 	}
-	r.Options = map[string]any{"each": map[string]any{"argument": argument, "values": values, "atMost": o.atMost}}
+	r.Options = map[string]any{"each": map[string]any{"argument": argument, "values": values, "atMost": o.maxConcurrent}}
 	if o.flags.Changed("priority") {
 		r.Options["priority"] = o.priority
 	}
@@ -237,8 +237,8 @@ func parseEach(text string) (name string, values []string, err error) {
 		}
 	}
 	for {
-		value, within := next(len(values))
-		if !within {
+		value, inRange := next(len(values))
+		if !inRange {
 			break
 		}
 		if values = append(values, value); len(values) > 1000 {

@@ -69,14 +69,14 @@ func (o *backupSaveOptions) run(ctx context.Context, a *app, args []string) erro
 		return err
 	}
 	var base backup.Info
-	name, without := "", ""
+	name, baseKeysBlob := "", ""
 	if o.base != "" {
-		if base, without, err = uploadBaseKeys(ctx, c, o.base); err != nil {
+		if base, baseKeysBlob, err = uploadBaseKeys(ctx, c, o.base); err != nil {
 			return err
 		}
 		name = path.Base(o.base)
 	}
-	stream, err := c.Backup(ctx, base.ID, name, without)
+	stream, err := c.Backup(ctx, base.ID, name, baseKeysBlob)
 	if err != nil {
 		return fmt.Errorf("failed to save: %w", err)
 	}

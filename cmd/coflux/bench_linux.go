@@ -114,14 +114,14 @@ func (o *benchOptions) remote(ctx context.Context, a *app, names []string, repor
 
 // compare alternately benchmarks this program and the one in the --against directory.
 func (o *benchOptions) compare(ctx context.Context, a *app) error {
-	all, err := o.Compare(ctx, o.against)
+	comparisons, err := o.Compare(ctx, o.against)
 	if err != nil {
 		return err
 	}
 	if a.json() {
-		err = a.printJSONValue(all)
+		err = a.printJSONValue(comparisons)
 	} else {
-		err = a.table(bench.ComparisonRows(all))
+		err = a.table(bench.ComparisonRows(comparisons))
 	}
-	return errors.Join(err, bench.CheckSlower(all))
+	return errors.Join(err, bench.CheckSlower(comparisons))
 }

@@ -26,8 +26,8 @@ func (o *blobsGetOptions) AddFlags(f *pflag.FlagSet) {
 
 func (o *blobsGetOptions) run(ctx context.Context, a *app, c *client.Client, args []string) error {
 	content, err := c.OpenBlob(ctx, args[0])
-	var refused *client.Error
-	if errors.As(err, &refused) && (refused.Code == "not_found" || refused.Status == 400) {
+	var apiErr *client.Error
+	if errors.As(err, &apiErr) && (apiErr.Code == "not_found" || apiErr.Status == 400) {
 		return fmt.Errorf("blob not found: %s", args[0])
 	}
 	if err != nil {
@@ -35,9 +35,9 @@ func (o *blobsGetOptions) run(ctx context.Context, a *app, c *client.Client, arg
 	}
 	defer content.Close()
 	sum := sha256.New()
-	from := io.TeeReader(content, sum)
+	reader := io.TeeReader(content, sum)
 	if o.file == "" {
-		if _, err := io.Copy(a.stdout, from); err != nil {
+		if _, err := io.Copy(a.stdout, reader); err != nil {
 			return fmt.Errorf("read blob %s: %w", args[0], err)
 		}
 		return download.VerifyChecksum(args[0], sum.Sum(nil))
@@ -47,7 +47,7 @@ func (o *blobsGetOptions) run(ctx context.Context, a *app, c *client.Client, arg
 		return fmt.Errorf("cannot create a temporary file next to %s: %w", o.file, err)
 	}
 	defer tmp.Discard()
-	if _, err = io.Copy(tmp, from); err == nil {
+	if _, err = io.Copy(tmp, reader); err == nil {
 		err = download.VerifyChecksum(args[0], sum.Sum(nil))
 	}
 	if err == nil {

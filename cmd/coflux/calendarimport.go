@@ -80,19 +80,19 @@ func (o *calendarsImportOptions) run(ctx context.Context, a *app, args []string)
 	if err != nil {
 		return err
 	}
-	found, err := ics.Read(text, from, until)
+	parsed, err := ics.Read(text, from, until)
 	if err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}
-	if len(found.Timed) > 0 {
-		a.logf("warning: skipped events that are not all-day events: %d, the first is %q", len(found.Timed), found.Timed[0])
+	if len(parsed.Timed) > 0 {
+		a.logf("warning: skipped events that are not all-day events: %d, the first is %q", len(parsed.Timed), parsed.Timed[0])
 	}
 	file := client.CalendarImport{File: filepath.Base(path)}
-	if found.Truncated || o.until != "" {
+	if parsed.Truncated || o.until != "" {
 		file.Until = until.Format(time.DateOnly)
 	}
 	var imported []importedDay
-	for _, day := range found.Days {
+	for _, day := range parsed.Days {
 		day.Name = truncate.FitRunes(day.Name, 100, "...")
 		if !o.skipObservances || day.Kind != ics.Observance {
 			d := client.CalendarDay{Date: day.Date, Name: day.Name, Working: o.working}
@@ -101,7 +101,7 @@ func (o *calendarsImportOptions) run(ctx context.Context, a *app, args []string)
 	}
 	switch {
 	case len(imported) > 0:
-	case len(found.Days) > 0:
+	case len(parsed.Days) > 0:
 		return fmt.Errorf("%s has only observances, so nothing was imported", path)
 	case o.until != "":
 		return fmt.Errorf("%s has no all-day events from %d to %s, so nothing was imported", path, from.Year(), file.Until)
@@ -113,7 +113,7 @@ func (o *calendarsImportOptions) run(ctx context.Context, a *app, args []string)
 		return err
 	}
 	defer func() { // warn after the list, which may be long
-		o.warn(a, name, found)
+		o.warn(a, name, parsed)
 		if last := imported[len(imported)-1].Date; calendar.Until != "" && calendar.Until < last {
 			a.logf("warning: the calendar still ends on %s, where its country's data or another file ends. If this file continues that file, reimport that file without --until", calendar.Until)
 		}
@@ -142,9 +142,9 @@ func importedRows(days []importedDay) [][]string {
 
 // warn warns about days that may not be intended as non-working days, and about where the file
 // appears to end.
-func (o *calendarsImportOptions) warn(a *app, name string, found ics.Result) {
+func (o *calendarsImportOptions) warn(a *app, name string, parsed ics.Result) {
 	ofKind := func(kind ics.Kind) []ics.Day {
-		return slices.DeleteFunc(slices.Clone(found.Days), func(day ics.Day) bool { return day.Kind != kind })
+		return slices.DeleteFunc(slices.Clone(parsed.Days), func(day ics.Day) bool { return day.Kind != kind })
 	}
 	switch days := ofKind(ics.Observance); {
 	case o.skipObservances && len(days) == 0:
@@ -159,22 +159,23 @@ func (o *calendarsImportOptions) warn(a *app, name string, found ics.Result) {
 		a.logf("warning: marked %s as non-working, such as %s %q. For holidays of other regions, use 'coflux calendars set %s --working DATE', or use --country with your region instead of the file",
 			human.Count(len(days), "regional holiday"), days[0].Date, days[0].Name, printable(name))
 	}
-	if found.Last == "" {
+	if parsed.Last == "" {
 		return
 	}
-	last, year := "the file's last date is "+found.Last, found.Last[:len("2006")]
-	if found.Last < found.Days[len(found.Days)-1].Date {
+	last, year := "the file's last date is "+parsed.Last, parsed.Last[:len("2006")]
+	if parsed.Last < parsed.Days[len(parsed.Days)-1].Date {
 		last = "apart from recurring events, " + last
 	}
 	if o.until == "" {
 		a.logf("warning: %s, and schedules treat later holidays as working days. To make them pause and alert instead, import the file again with --until and the last date "+
-			"that the file covers completely, such as %s", last, coveredUntil(found.Last))
+			"that the file covers completely, such as %s", last, coveredUntil(parsed.Last))
 	} else if o.until[:len(year)] > year {
 		a.logf("warning: %s, so it may be missing days before %s", last, o.until)
 	}
 }
 
-// coveredUntil suggests a value for --until. A file that ends early in a year lacks the rest of it.
+// coveredUntil suggests a value for --until: the year if the file's last date is in December, and
+// otherwise that date, because the file does not cover the rest of the year.
 func coveredUntil(last string) string {
 	if year, day, _ := strings.Cut(last, "-"); day >= "12-01" {
 		return year

@@ -148,8 +148,8 @@ func (o *calendarsSetOptions) run(ctx context.Context, a *app, args []string) er
 	}
 	var days []client.CalendarDay
 	for i, text := range slices.Concat(o.free, o.working) {
-		given, name, _ := strings.Cut(text, "=")
-		dates, err := parseDates(given)
+		dateText, name, _ := strings.Cut(text, "=")
+		dates, err := parseDates(dateText)
 		if err != nil {
 			return err
 		}
@@ -214,15 +214,15 @@ func setCalendar(ctx context.Context, a *app, name string, changes map[string]an
 	}
 	ctx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
 	defer cancel()
-	before, err := c.Calendars(ctx, 0)
+	existing, err := c.Calendars(ctx, 0)
 	if err == nil {
 		err = c.SetCalendar(ctx, name, changes)
 	}
 	if err != nil {
 		return client.Calendar{}, err
 	}
-	if _, known := before.Value[name]; !known && len(before.Value) > 0 { // the name may be misspelled
-		a.logf("%s is a new calendar, in addition to %s.", name, strings.Join(slices.Sorted(maps.Keys(before.Value)), ", "))
+	if _, exists := existing.Value[name]; !exists && len(existing.Value) > 0 { // the name may be misspelled
+		a.logf("%s is a new calendar, in addition to %s.", name, strings.Join(slices.Sorted(maps.Keys(existing.Value)), ", "))
 	}
 	doc, err := c.Calendars(ctx, 0)
 	if err != nil {

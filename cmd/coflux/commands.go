@@ -221,7 +221,7 @@ func machineCommands() []command {
 		{name: "worker", args: "MODULE...", short: "Run tasks and workflows, attached to a node", max: -1, long: workerHelp,
 			make: func() options { return &workerOptions{} }},
 		{name: "agent.run", args: "MODULE...", short: "Same as worker; --watch is called --reload here", max: -1, long: workerHelp,
-			make: func() options { return &workerOptions{user: true} }},
+			make: func() options { return &workerOptions{agentRun: true} }},
 		{name: "sessions list", short: "List the agents that serve the workspace", make: func() options { return workspaceCommand{&sessionsListOptions{}} }},
 		{name: "history", lists: true, short: "Show how many finished runs are archived, and how long they are kept", run: withClient(showHistory)},
 		{name: "history set", short: "Change when finished runs are archived, and how long they are kept",

@@ -16,7 +16,7 @@ import (
 )
 
 // A meshReader fetches the completion candidates for a workspace from the mesh.
-type meshReader func(ctx context.Context, c *completer, from *client.Client, workspace string) []candidate
+type meshReader func(ctx context.Context, c *completer, api *client.Client, workspace string) []candidate
 
 // meshReaders maps the placeholders in usage strings and flags that stand for objects in the mesh
 // to their readers.
@@ -34,28 +34,28 @@ var filePlaceholders = []string{"FILE", "BASE", "DIRECTORY", "DIR", "INTERPRETER
 
 // argument returns the usage placeholder for the next argument, or "" if there is none.
 func (c *completer) argument(cmd *command) string {
-	places := strings.Fields(cmd.args)
+	placeholders := strings.Fields(cmd.args)
 	i := len(c.args)
-	if last := len(places) - 1; i > last && last >= 0 && (cmd.max < 0 || i < cmd.max) {
+	if last := len(placeholders) - 1; i > last && last >= 0 && (cmd.max < 0 || i < cmd.max) {
 		i = last // the last placeholder repeats
 	}
-	if i >= len(places) || strings.HasPrefix(places[i], "[ARGUMENT") {
+	if i >= len(placeholders) || strings.HasPrefix(placeholders[i], "[ARGUMENT") {
 		return "" // no argument, or one with arbitrary values
 	}
-	place := strings.Trim(places[i], "[].")
-	if group, word, _ := strings.Cut(cmd.name, " "); place == "NAME" && word != "create" { // NAME refers to an existing object
-		place = group + " " + place
+	placeholder := strings.Trim(placeholders[i], "[].")
+	if group, word, _ := strings.Cut(cmd.name, " "); placeholder == "NAME" && word != "create" { // NAME refers to an existing object
+		placeholder = group + " " + placeholder
 	}
-	return place
+	return placeholder
 }
 
 // values returns the candidates for the value of flag f.
 func (c *completer) values(ctx context.Context, f *pflag.Flag, typed string) []candidate {
-	place, _ := pflag.UnquoteUsage(f)
-	if place == "NAME" && (f.Name == "workspace" || f.Name == "base") {
-		place = "WORKSPACE"
+	placeholder, _ := pflag.UnquoteUsage(f)
+	if placeholder == "NAME" && (f.Name == "workspace" || f.Name == "base") {
+		placeholder = "WORKSPACE"
 	}
-	return c.placeholderCandidates(ctx, place, typed)
+	return c.placeholderCandidates(ctx, placeholder, typed)
 }
 
 // placeholderCandidates returns the candidates for a usage placeholder.
@@ -89,26 +89,26 @@ func (c *completer) fetch(ctx context.Context, read meshReader) []candidate {
 	if read == nil || c.resolve(c.globals) != nil {
 		return nil
 	}
-	from, err := c.client()
+	api, err := c.client()
 	if err != nil {
 		return nil
 	}
-	from.Stale = true
-	workspace, _ := c.workspaceID(ctx, from) // nodes and workspaces can be listed without one
-	return read(ctx, c, from, workspace)
+	api.Stale = true
+	workspace, _ := c.workspaceID(ctx, api) // nodes and workspaces can be listed without one
+	return read(ctx, c, api, workspace)
 }
 
 // steps completes RUN[:STEP] and similar placeholders: first the run, then its steps.
 func (c *completer) steps(ctx context.Context, typed string) []candidate {
-	run, _, inside := strings.Cut(typed, ":")
+	run, _, hasRun := strings.Cut(typed, ":")
 	if len(c.args) > 0 {
-		run, inside = c.args[0], true
+		run, hasRun = c.args[0], true
 	}
-	if !inside {
+	if !hasRun {
 		return c.fetch(ctx, readRuns)
 	}
-	return c.fetch(ctx, func(ctx context.Context, _ *completer, from *client.Client, workspace string) (found []candidate) {
-		doc, err := from.Run(ctx, workspace, run)
+	return c.fetch(ctx, func(ctx context.Context, _ *completer, api *client.Client, workspace string) (found []candidate) {
+		doc, err := api.Run(ctx, workspace, run)
 		if err != nil {
 			return nil
 		}
@@ -121,8 +121,8 @@ func (c *completer) steps(ctx context.Context, typed string) []candidate {
 	})
 }
 
-func readRuns(ctx context.Context, c *completer, from *client.Client, workspace string) (found []candidate) {
-	doc, err := from.Runs(ctx, workspace, client.RunQuery{})
+func readRuns(ctx context.Context, c *completer, api *client.Client, workspace string) (found []candidate) {
+	doc, err := api.Runs(ctx, workspace, client.RunQuery{})
 	if err != nil {
 		return nil
 	}
@@ -133,8 +133,8 @@ func readRuns(ctx context.Context, c *completer, from *client.Client, workspace 
 	return found
 }
 
-func readInputs(ctx context.Context, _ *completer, from *client.Client, workspace string) (found []candidate) {
-	doc, err := from.Inputs(ctx, workspace)
+func readInputs(ctx context.Context, _ *completer, api *client.Client, workspace string) (found []candidate) {
+	doc, err := api.Inputs(ctx, workspace)
 	if err != nil {
 		return nil
 	}
@@ -148,10 +148,10 @@ func readInputs(ctx context.Context, _ *completer, from *client.Client, workspac
 	return found
 }
 
-// readManifests calls each for every module and its workflows, in sorted order, and concatenates
-// the results.
-func readManifests(ctx context.Context, from *client.Client, workspace string, each func(module string, workflows []candidate) []candidate) (found []candidate) {
-	doc, err := from.Manifests(ctx, workspace)
+// readManifests calls fn for every module and its workflows, in sorted order, and concatenates the
+// results.
+func readManifests(ctx context.Context, api *client.Client, workspace string, fn func(module string, workflows []candidate) []candidate) (found []candidate) {
+	doc, err := api.Manifests(ctx, workspace)
 	if err != nil {
 		return nil
 	}
@@ -160,13 +160,13 @@ func readManifests(ctx context.Context, from *client.Client, workspace string, e
 		for _, name := range slices.Sorted(maps.Keys(doc.Value[module])) {
 			workflows = append(workflows, candidate{name, parameterNames(doc.Value[module][name])})
 		}
-		found = append(found, each(module, workflows)...)
+		found = append(found, fn(module, workflows)...)
 	}
 	return found
 }
 
-func readWorkflows(ctx context.Context, _ *completer, from *client.Client, workspace string) []candidate {
-	return readManifests(ctx, from, workspace, func(module string, workflows []candidate) []candidate {
+func readWorkflows(ctx context.Context, _ *completer, api *client.Client, workspace string) []candidate {
+	return readManifests(ctx, api, workspace, func(module string, workflows []candidate) []candidate {
 		for i := range workflows {
 			workflows[i].text = module + "/" + workflows[i].text
 		}
@@ -174,15 +174,15 @@ func readWorkflows(ctx context.Context, _ *completer, from *client.Client, works
 	})
 }
 
-func readModules(ctx context.Context, _ *completer, from *client.Client, workspace string) []candidate {
-	return readManifests(ctx, from, workspace, func(module string, workflows []candidate) []candidate {
+func readModules(ctx context.Context, _ *completer, api *client.Client, workspace string) []candidate {
+	return readManifests(ctx, api, workspace, func(module string, workflows []candidate) []candidate {
 		return []candidate{{module, human.Count(len(workflows), "workflow")}}
 	})
 }
 
 // readTargets returns the workflows of the module named by the first argument.
-func readTargets(ctx context.Context, c *completer, from *client.Client, workspace string) []candidate {
-	return readManifests(ctx, from, workspace, func(module string, workflows []candidate) []candidate {
+func readTargets(ctx context.Context, c *completer, api *client.Client, workspace string) []candidate {
+	return readManifests(ctx, api, workspace, func(module string, workflows []candidate) []candidate {
 		if len(c.args) == 0 || module != c.args[0] {
 			return nil
 		}
@@ -191,45 +191,45 @@ func readTargets(ctx context.Context, c *completer, from *client.Client, workspa
 }
 
 // readParameters returns the parameters of the workflow named by the first argument.
-func readParameters(ctx context.Context, c *completer, from *client.Client, workspace string) (found []candidate) {
-	doc, err := from.Manifests(ctx, workspace)
+func readParameters(ctx context.Context, c *completer, api *client.Client, workspace string) (found []candidate) {
+	doc, err := api.Manifests(ctx, workspace)
 	if err != nil || len(c.args) == 0 {
 		return nil
 	}
 	i := max(strings.LastIndexByte(c.args[0], '/'), 0)
 	for _, p := range doc.Value[c.args[0][:i]][strings.TrimPrefix(c.args[0][i:], "/")].Parameters {
-		meaning := typeAnnotation(p)
+		description := typeAnnotation(p)
 		if p.Default != nil {
-			meaning += " = " + *p.Default
+			description += " = " + *p.Default
 		}
-		found = append(found, candidate{p.Name + "=", meaning})
+		found = append(found, candidate{p.Name + "=", description})
 	}
 	return found
 }
 
-func readNodes(ctx context.Context, _ *completer, from *client.Client, _ string) []candidate {
-	return eachNode(ctx, from, func(n client.Node) candidate { return candidate{n.Name, n.Role + ", " + n.State} })
+func readNodes(ctx context.Context, _ *completer, api *client.Client, _ string) []candidate {
+	return nodeCandidates(ctx, api, func(n client.Node) candidate { return candidate{n.Name, n.Role + ", " + n.State} })
 }
 
-func readAddresses(ctx context.Context, _ *completer, from *client.Client, _ string) []candidate {
-	return eachNode(ctx, from, func(n client.Node) candidate { return candidate{n.HTTP, n.Name + ", " + n.State} })
+func readAddresses(ctx context.Context, _ *completer, api *client.Client, _ string) []candidate {
+	return nodeCandidates(ctx, api, func(n client.Node) candidate { return candidate{n.HTTP, n.Name + ", " + n.State} })
 }
 
-func eachNode(ctx context.Context, from *client.Client, show func(client.Node) candidate) (found []candidate) {
-	doc, err := from.Nodes(ctx)
+func nodeCandidates(ctx context.Context, api *client.Client, toCandidate func(client.Node) candidate) (found []candidate) {
+	doc, err := api.Nodes(ctx)
 	if err != nil {
 		return nil
 	}
 	for _, n := range doc.Value.Nodes {
-		if c := show(n); c.text != "" { // a node that is gone may have no address
+		if c := toCandidate(n); c.text != "" { // a node that is gone may have no address
 			found = append(found, c)
 		}
 	}
 	return found
 }
 
-func readWorkspaces(ctx context.Context, _ *completer, from *client.Client, _ string) (found []candidate) {
-	doc, err := from.Workspaces(ctx)
+func readWorkspaces(ctx context.Context, _ *completer, api *client.Client, _ string) (found []candidate) {
+	doc, err := api.Workspaces(ctx)
 	if err != nil {
 		return nil
 	}
@@ -253,28 +253,28 @@ func readNamed[T any](doc client.Document[map[string]T], err error, describe fun
 	return found
 }
 
-func readSchedules(ctx context.Context, _ *completer, from *client.Client, workspace string) []candidate {
-	doc, err := from.Schedules(ctx, workspace)
+func readSchedules(ctx context.Context, _ *completer, api *client.Client, workspace string) []candidate {
+	doc, err := api.Schedules(ctx, workspace)
 	return readNamed(doc, err, func(s client.Schedule) string { return s.Module + "/" + s.Target })
 }
 
-func readCalendars(ctx context.Context, _ *completer, from *client.Client, _ string) []candidate {
-	doc, err := from.Calendars(ctx, 0)
+func readCalendars(ctx context.Context, _ *completer, api *client.Client, _ string) []candidate {
+	doc, err := api.Calendars(ctx, 0)
 	return readNamed(doc, err, func(c client.Calendar) string { return c.CountryName })
 }
 
-func readSecrets(ctx context.Context, _ *completer, from *client.Client, workspace string) []candidate {
-	doc, err := from.Secrets(ctx, workspace)
+func readSecrets(ctx context.Context, _ *completer, api *client.Client, workspace string) []candidate {
+	doc, err := api.Secrets(ctx, workspace)
 	return readNamed(doc, err, func(client.Secret) string { return "" })
 }
 
-func readDeployments(ctx context.Context, _ *completer, from *client.Client, workspace string) []candidate {
-	doc, err := from.Deployments(ctx, workspace)
+func readDeployments(ctx context.Context, _ *completer, api *client.Client, workspace string) []candidate {
+	doc, err := api.Deployments(ctx, workspace)
 	return readNamed(doc, err, func(d client.Deployment) string { return strings.Join(d.Modules, ", ") })
 }
 
-func readTokens(ctx context.Context, _ *completer, from *client.Client, _ string) []candidate {
-	doc, err := from.Tokens(ctx)
+func readTokens(ctx context.Context, _ *completer, api *client.Client, _ string) []candidate {
+	doc, err := api.Tokens(ctx)
 	return readNamed(doc, err, func(t client.Token) string {
 		if t.Name == nil {
 			return t.Role
@@ -283,8 +283,8 @@ func readTokens(ctx context.Context, _ *completer, from *client.Client, _ string
 	})
 }
 
-func readAlerts(ctx context.Context, _ *completer, from *client.Client, workspace string) (found []candidate) {
-	doc, err := from.Alerts(ctx, workspace)
+func readAlerts(ctx context.Context, _ *completer, api *client.Client, workspace string) (found []candidate) {
+	doc, err := api.Alerts(ctx, workspace)
 	if err != nil {
 		return nil
 	}

@@ -47,8 +47,8 @@ func printCompletions(ctx context.Context, a *app, args []string) error {
 	ctx, cancel := context.WithTimeout(ctx, completionTimeout)
 	defer cancel()
 	a.stderr = io.Discard // messages would garble the command line
-	for _, found := range a.complete(ctx, args) {
-		if _, err := fmt.Fprintf(a.stdout, "%s\t%s\n", found.text, printable(strings.Join(strings.Fields(found.description), " "))); err != nil {
+	for _, match := range a.complete(ctx, args) {
+		if _, err := fmt.Fprintf(a.stdout, "%s\t%s\n", match.text, printable(strings.Join(strings.Fields(match.description), " "))); err != nil {
 			return err
 		}
 	}
@@ -63,8 +63,8 @@ func (a *app) complete(ctx context.Context, words []string) []candidate {
 	typed := words[len(words)-1]
 	c := &completer{app: a, globals: a.opts.flags()}
 	c.read(words[:len(words)-1])
-	return slices.DeleteFunc(c.find(ctx, typed), func(found candidate) bool {
-		return found != filesCandidate && (!strings.HasPrefix(found.text, typed) || strings.ContainsFunc(found.text, isShellSpecial))
+	return slices.DeleteFunc(c.find(ctx, typed), func(match candidate) bool {
+		return match != filesCandidate && (!strings.HasPrefix(match.text, typed) || strings.ContainsFunc(match.text, isShellSpecial))
 	})
 }
 
@@ -114,15 +114,15 @@ func (c *completer) isCommand(name string) bool {
 }
 
 func (c *completer) readFlag(word string) {
-	known := c.flags()
-	name, value, given := strings.Cut(word, "=")
-	f := known.Lookup(strings.TrimPrefix(name, "--"))
+	flagSet := c.flags()
+	name, value, hasValue := strings.Cut(word, "=")
+	f := flagSet.Lookup(strings.TrimPrefix(name, "--"))
 	if !strings.HasPrefix(word, "--") {
-		f, value, given = known.ShorthandLookup(word[1:2]), word[2:], len(word) > 2
+		f, value, hasValue = flagSet.ShorthandLookup(word[1:2]), word[2:], len(word) > 2
 	}
 	switch {
 	case f == nil || f.NoOptDefVal != "": // unknown, or takes no value
-	case given:
+	case hasValue:
 		c.set(f, value)
 	default:
 		c.flag = f
@@ -138,12 +138,12 @@ func (c *completer) set(f *pflag.Flag, value string) {
 
 // find returns the candidates for the word being typed.
 func (c *completer) find(ctx context.Context, typed string) []candidate {
-	flag, _, assigned := strings.Cut(typed, "=")
+	flag, _, hasValue := strings.Cut(typed, "=")
 	switch {
 	case c.flag != nil:
 		return c.values(ctx, c.flag, typed)
 	case c.flagsEnded || !strings.HasPrefix(typed, "-"):
-	case assigned:
+	case hasValue:
 		f := c.flags().Lookup(strings.TrimPrefix(flag, "--"))
 		if f == nil {
 			return nil
@@ -160,11 +160,11 @@ func (c *completer) find(ctx context.Context, typed string) []candidate {
 	}
 	found := c.commandWords(strings.Join(c.words, " "))
 	if cmd := c.command(); cmd != nil {
-		place := c.argument(cmd)
-		if place == "" && len(found) == 0 && typed == "" && !c.flagsEnded {
+		placeholder := c.argument(cmd)
+		if placeholder == "" && len(found) == 0 && typed == "" && !c.flagsEnded {
 			return c.flagNames()
 		}
-		found = append(found, c.placeholderCandidates(ctx, place, typed)...)
+		found = append(found, c.placeholderCandidates(ctx, placeholder, typed)...)
 	}
 	return found
 }
@@ -183,12 +183,12 @@ func (c *completer) command() *command {
 func (c *completer) flags() *pflag.FlagSet {
 	cmd := c.command()
 	if cmd == nil {
-		return flagsBelow(strings.Join(c.words, " "))
+		return subcommandFlags(strings.Join(c.words, " "))
 	}
-	own := newFlagSet(cmd.name)
-	cmd.options().AddFlags(own)
-	own.AddFlagSet((&globalOptions{}).flags())
-	return own
+	flagSet := newFlagSet(cmd.name)
+	cmd.options().AddFlags(flagSet)
+	flagSet.AddFlagSet((&globalOptions{}).flags())
+	return flagSet
 }
 
 func (c *completer) flagNames() (found []candidate) {
@@ -211,22 +211,22 @@ func (c *completer) commandWords(name string) (found []candidate) {
 	for _, cmd := range commands() {
 		rest := cmd.name
 		if name != "" {
-			below, inside := strings.CutPrefix(rest, name+" ")
-			if !inside {
+			suffix, hasPrefix := strings.CutPrefix(rest, name+" ")
+			if !hasPrefix {
 				continue
 			}
-			rest = below
+			rest = suffix
 		}
-		word, others, group := strings.Cut(rest, " ")
+		word, subcommand, group := strings.Cut(rest, " ")
 		i := slices.IndexFunc(found, func(f candidate) bool { return f.text == word })
 		switch {
 		case cmd.hidden:
 		case i < 0 && group:
-			found = append(found, candidate{word, others})
+			found = append(found, candidate{word, subcommand})
 		case i < 0:
 			found = append(found, candidate{word, cmd.short})
 		case group && !c.isCommand(word):
-			found[i].description += ", " + others
+			found[i].description += ", " + subcommand
 		}
 	}
 	if list := listCommandFor(name); list != nil && len(found) > 0 && !strings.HasSuffix(list.name, " list") {

@@ -65,8 +65,8 @@ func TestCompletion(t *testing.T) {
 	} {
 		a, _, _ := terminalApp(n, 24)
 		var got []string
-		for _, found := range a.complete(t.Context(), strings.Split(line, " ")) {
-			got = append(got, found.text)
+		for _, candidate := range a.complete(t.Context(), strings.Split(line, " ")) {
+			got = append(got, candidate.text)
 		}
 		if diff := cmp.Diff(want, strings.Join(got, " ")); diff != "" {
 			t.Errorf("%q: %s", line, diff)
@@ -77,16 +77,16 @@ func TestCompletion(t *testing.T) {
 // An unresponsive node does not block the shell.
 func TestCompletionWithUnresponsiveNode(t *testing.T) {
 	t.Parallel()
-	silent, err := net.Listen("tcp", "127.0.0.1:0")
+	unresponsive, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer silent.Close()
+	defer unresponsive.Close()
 	n := newFakeNode()
 	defer n.Close()
 	a, stdout, stderr := terminalApp(n, 24)
 	start := time.Now()
-	if code := a.main(t.Context(), []string{"__complete", "--host", silent.Addr().String(), "runs", "inspect", ""}); code != 0 || stdout.Len()+stderr.Len() > 0 {
+	if code := a.main(t.Context(), []string{"__complete", "--host", unresponsive.Addr().String(), "runs", "inspect", ""}); code != 0 || stdout.Len()+stderr.Len() > 0 {
 		t.Errorf("status %d: %s%s", code, stdout, stderr)
 	}
 	if took := time.Since(start); took > 10*time.Second { // other commands have longer timeouts; a busy machine adds a few seconds

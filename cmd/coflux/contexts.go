@@ -86,12 +86,12 @@ func (a *app) nodeURLs(hosts string) (bases []string, token string, err error) {
 		token = a.saved.Contexts[a.saved.loginFor(bases[0], strings.Contains(split[0], "://"))].Token
 	}
 	for i, host := range split {
-		at, err := url.Parse(bases[i])
+		parsed, err := url.Parse(bases[i])
 		if err != nil {
 			return nil, "", err
 		}
-		if !strings.Contains(host, "://") && a.opts.secure == nil && strings.HasPrefix(token, trust.APIPrefix) && !client.IsLoopback(at.Hostname()) {
-			bases[i] = "https://" + at.Host
+		if !strings.Contains(host, "://") && a.opts.secure == nil && strings.HasPrefix(token, trust.APIPrefix) && !client.IsLoopback(parsed.Hostname()) {
+			bases[i] = "https://" + parsed.Host
 		}
 	}
 	return bases, token, nil
@@ -136,7 +136,7 @@ func login(ctx context.Context, a *app, args []string) error {
 	doc, err := c.Discover(ctx)
 	if err != nil {
 		err = fmt.Errorf("login failed, and nothing was saved: %w", err)
-		if refused := (*client.Error)(nil); !errors.As(err, &refused) && !errors.Is(err, trust.ErrOtherMesh) && !errors.Is(err, trust.ErrClock) {
+		if apiErr := (*client.Error)(nil); !errors.As(err, &apiErr) && !errors.Is(err, trust.ErrOtherMesh) && !errors.Is(err, trust.ErrClock) {
 			return clierr.WithHint(err, "use the URL of a node's web UI, which is https://HOST:7777 unless the node has a different --http-port")
 		}
 		return err
@@ -167,7 +167,7 @@ func login(ctx context.Context, a *app, args []string) error {
 // promptToken reads a token from the terminal, without echo, or from stdin.
 func (a *app) promptToken(ctx context.Context) (string, error) {
 	if a.password == nil {
-		text, err := a.input()
+		text, err := a.readStdin()
 		return strings.TrimSpace(text), err
 	}
 	fmt.Fprint(a.stderr, "Token (input is hidden): ")

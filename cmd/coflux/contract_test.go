@@ -13,16 +13,16 @@ import (
 func TestContractCommands(t *testing.T) {
 	t.Parallel()
 	err := contract.Check(os.DirFS("../.."), "commands", func(name string) (contract.Facts, bool) {
-		own := newFlagSet("")
+		commandFlags := newFlagSet("")
 		if words := strings.Fields(name)[1:]; len(words) > 0 {
 			var rest []string
 			cmd := findCommand(words, &rest)
 			if cmd == nil || len(rest) > 0 {
 				return nil, false
 			}
-			cmd.options().AddFlags(own)
+			cmd.options().AddFlags(commandFlags)
 		}
-		return contract.Flags((&globalOptions{}).flags(), own), true
+		return contract.Flags((&globalOptions{}).flags(), commandFlags), true
 	})
 	if err != nil {
 		t.Error(err)

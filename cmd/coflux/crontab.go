@@ -47,7 +47,7 @@ func (o *importOptions) run(ctx context.Context, a *app, args []string) error {
 	if args[0] != "crontab" {
 		return fmt.Errorf("cannot import %q: use 'coflux schedules import crontab FILE'", args[0])
 	}
-	o.Stdin, o.Notify = a.input, a.logf
+	o.Stdin, o.Notify = a.readStdin, a.logf
 	tabs, err := o.Read(args[1:])
 	if err != nil {
 		return err
@@ -104,8 +104,8 @@ func (a *app) printImported(out crontab.Result, tabs []crontab.Source) error {
 
 // printNotes points out anything that may be unexpected about the new schedules.
 func (a *app) printNotes(out crontab.Result, tabs []crontab.Source) {
-	var mails []string
-	zones := false
+	var recipients []string
+	hasZones := false
 	for _, t := range tabs {
 		for _, job := range t.Jobs {
 			line := crontab.Position{File: t.Name, Line: job.Line}
@@ -115,17 +115,17 @@ func (a *app) printNotes(out crontab.Result, tabs []crontab.Source) {
 			if name := crontab.LikelyUser(job); name != "" && t.User == "" {
 				a.note("L%s starts with %s, which is neither a command nor a user on this machine. If it is the line's user, delete the schedule and import the crontab with --user %s.", line.String()[1:], name, name)
 			}
-			if to := job.Env["MAILTO"]; to != "" && !slices.Contains(mails, to) {
-				mails = append(mails, to)
+			if to := job.Env["MAILTO"]; to != "" && !slices.Contains(recipients, to) {
+				recipients = append(recipients, to)
 			}
-			zones = zones || job.Zone != ""
+			hasZones = hasZones || job.Zone != ""
 		}
 	}
-	if zones {
+	if hasZones {
 		a.note("The times below CRON_TZ are in that time zone. Debian's cron ignores this variable: use 'coflux schedules update NAME --timezone ZONE' to correct for that.")
 	}
-	if len(mails) > 0 {
-		fmt.Fprintln(a.stdout, printable("cron sent the output to "+strings.Join(mails, ", ")+". 'coflux help alerts create' explains how to get an email when a run fails."))
+	if len(recipients) > 0 {
+		fmt.Fprintln(a.stdout, printable("cron sent the output to "+strings.Join(recipients, ", ")+". 'coflux help alerts create' explains how to get an email when a run fails."))
 	}
 }
 

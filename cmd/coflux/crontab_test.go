@@ -108,7 +108,7 @@ func (n *cronNode) updateSchedule(w http.ResponseWriter, r *http.Request) {
 }
 
 // importTab imports a crontab from standard input and returns the exit status and all output.
-func (n *cronNode) importTab(t *testing.T, tab string, flags ...string) (status int, printed string) {
+func (n *cronNode) importTab(t *testing.T, tab string, flags ...string) (status int, output string) {
 	t.Helper()
 	a, stdout, stderr := terminalApp(n.fakeNode, 24)
 	a.stdin, a.stdoutTTY, a.stderrTTY = strings.NewReader(tab), false, false
@@ -116,17 +116,17 @@ func (n *cronNode) importTab(t *testing.T, tab string, flags ...string) (status 
 	return status, stdout.String() + stderr.String()
 }
 
-// If a line has changed since the last import, the import names the schedule of the older line,
-// which would run the job twice.
+// If a line has changed since the last import, the import reports the schedule of the old line,
+// because keeping it would run the job twice.
 func TestImportEditedCrontab(t *testing.T) {
 	t.Parallel()
 	n := newCronNode(t)
 	n.schedules["alpha-by-hand"] = map[string]any{"module": "coflux.shell", "target": "run", "cron": "0 1 * * *", "arguments": []any{}}
-	const older = "delete them, or the jobs will run twice"
+	const duplicateWarning = "delete them, or the jobs will run twice"
 	for _, step := range []struct {
-		tab    string
-		older  []string
-		others bool
+		tab          string
+		wantOutdated []string
+		wantOthers   bool
 	}{
 		{"0 2 * * * /opt/backup.sh && echo ok\n@daily /opt/clean\n", nil, false},
 		{"0 2 * * * /opt/backup.sh && echo ok\n@daily /opt/clean\n", nil, false},
@@ -134,20 +134,20 @@ func TestImportEditedCrontab(t *testing.T) {
 		{"PATH=/usr/bin\n0 3 * * * /opt/backup.sh && echo ok\n@daily /opt/clean\n", []string{"0 2 * * *", "0 3 * * *", "@daily"}, false},
 		{"0 4 * * * /opt/new\n", nil, true},
 	} {
-		before := len(n.schedules)
-		status, printed := n.importTab(t, step.tab)
-		if status != 0 || strings.Contains(printed, older) != (step.older != nil) || strings.Contains(printed, "from earlier imports remain active") != step.others {
-			t.Errorf("%s: status %d\n%s", step.tab, status, printed)
+		countBefore := len(n.schedules)
+		status, output := n.importTab(t, step.tab)
+		if status != 0 || strings.Contains(output, duplicateWarning) != (step.wantOutdated != nil) || strings.Contains(output, "from earlier imports remain active") != step.wantOthers {
+			t.Errorf("%s: status %d\n%s", step.tab, status, output)
 		}
-		if found := strings.Count(printed, "coflux schedules delete alpha."); found != len(step.older) || strings.Contains(printed, "by-hand") {
-			t.Errorf("%s: %d schedules are listed for deletion\n%s", step.tab, found, printed)
+		if found := strings.Count(output, "coflux schedules delete alpha."); found != len(step.wantOutdated) || strings.Contains(output, "by-hand") {
+			t.Errorf("%s: %d schedules are listed for deletion\n%s", step.tab, found, output)
 		}
-		for _, when := range step.older {
-			if !strings.Contains(printed, when+" UTC") {
-				t.Errorf("%s: output does not mention %s\n%s", step.tab, when, printed)
+		for _, cronExpr := range step.wantOutdated {
+			if !strings.Contains(output, cronExpr+" UTC") {
+				t.Errorf("%s: output does not mention %s\n%s", step.tab, cronExpr, output)
 			}
 		}
-		if len(n.schedules) < before {
+		if len(n.schedules) < countBefore {
 			t.Errorf("%s: schedules were deleted", step.tab)
 		}
 	}
@@ -172,14 +172,14 @@ func TestImportMessages(t *testing.T) {
 		{"several addresses", "MAILTO=a@x\n0 2 * * * /opt/x\nMAILTO=b@x\n0 3 * * * /opt/y\n0 4 * * * /opt/z\nMAILTO=c@x\n", "", 0, "the output to a@x, b@x.\n!c@x"},
 	} {
 		n := newCronNode(t)
-		status, printed := n.importTab(t, test.tab, strings.Fields(test.flags)...)
+		status, output := n.importTab(t, test.tab, strings.Fields(test.flags)...)
 		if status != test.status {
-			t.Errorf("%s: status %d\n%s", test.name, status, printed)
+			t.Errorf("%s: status %d\n%s", test.name, status, output)
 		}
 		for _, part := range strings.Split(test.want, "\n") {
 			part, negated := strings.CutPrefix(part, "!")
-			if strings.Contains(printed, part) == negated {
-				t.Errorf("%s: %q, %v\n%s", test.name, part, negated, printed)
+			if strings.Contains(output, part) == negated {
+				t.Errorf("%s: %q, %v\n%s", test.name, part, negated, output)
 			}
 		}
 	}
@@ -204,18 +204,18 @@ func TestImportForNodesWithSameName(t *testing.T) {
 		{"a new node after the first was removed", []string{"B", "C"}, "C", map[string]int{"B": 1, "C": 1}},
 	} {
 		n.ids = step.ids
-		status, printed := n.importTab(t, "0 2 * * * /opt/x\n", "--node="+step.node)
+		status, output := n.importTab(t, "0 2 * * * /opt/x\n", "--node="+step.node)
 		got := map[string]int{}
 		for _, s := range n.schedules {
 			requires, _ := s["requires"].(map[string][]string)
 			got[strings.Join(requires["node"], " ")]++
 		}
-		if diff := cmp.Diff(step.want, got); diff != "" || status != 0 || strings.Contains(printed, "earlier import") {
-			t.Errorf("%s: status %d %s\n%s", step.name, status, diff, printed)
+		if diff := cmp.Diff(step.want, got); diff != "" || status != 0 || strings.Contains(output, "earlier import") {
+			t.Errorf("%s: status %d %s\n%s", step.name, status, diff, output)
 		}
 	}
-	if status, printed := n.importTab(t, "0 2 * * * /opt/x\n"); status != 2 || !strings.Contains(printed, "2 nodes are named alpha") || !strings.Contains(printed, "by its ID: B, C") {
-		t.Errorf("two nodes with the same name: status %d\n%s", status, printed)
+	if status, output := n.importTab(t, "0 2 * * * /opt/x\n"); status != 2 || !strings.Contains(output, "2 nodes are named alpha") || !strings.Contains(output, "by its ID: B, C") {
+		t.Errorf("two nodes with the same name: status %d\n%s", status, output)
 	}
 }
 
@@ -247,8 +247,8 @@ func TestImportReportsUser(t *testing.T) {
 	} {
 		n := newCronNode(t)
 		n.user = test.user
-		if status, printed := n.importTab(t, test.tab, test.flag); status != 0 || !strings.Contains(printed, test.want) {
-			t.Errorf("%+v: status %d\n%s", test, status, printed)
+		if status, output := n.importTab(t, test.tab, test.flag); status != 0 || !strings.Contains(output, test.want) {
+			t.Errorf("%+v: status %d\n%s", test, status, output)
 		}
 	}
 }

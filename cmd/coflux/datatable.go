@@ -162,8 +162,8 @@ func (a *app) printDataTable(t *dataTable) error {
 	if len(t.Rows) < t.Total {
 		omitted = append(omitted, fmt.Sprintf("%d of %s", len(t.Rows), human.Count(t.Total, "row")))
 	}
-	if all := max(t.Width, len(t.Columns)); columns < all {
-		omitted = append(omitted, fmt.Sprintf("%d of %s", columns, human.Count(all, "column")))
+	if totalColumns := max(t.Width, len(t.Columns)); columns < totalColumns {
+		omitted = append(omitted, fmt.Sprintf("%d of %s", columns, human.Count(totalColumns, "column")))
 	}
 	if len(omitted) == 0 {
 		return nil

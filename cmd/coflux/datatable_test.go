@@ -10,8 +10,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// On a terminal, tables and strings are rendered as such. For other values, and in a pipe, the
-// caller prints JSON.
+// On a terminal, tables and strings are printed in readable form. For other values, and when the
+// output is a pipe, the caller prints JSON.
 func TestResultsOnATerminal(t *testing.T) {
 	t.Parallel()
 	n := newFakeNode()

@@ -84,10 +84,10 @@ func (o *deployOptions) run(ctx context.Context, a *app, args []string) error {
 	}
 	last, lastMessage := "", ""
 	for ctx.Err() == nil {
-		now, err := deploy.Stamp(dir)
-		changed := err == nil && now != last
+		stamp, err := deploy.Stamp(dir)
+		changed := err == nil && stamp != last
 		if changed {
-			last, err = now, o.deployOnce(ctx, a, dir)
+			last, err = stamp, o.deployOnce(ctx, a, dir)
 		}
 		if errors.Is(err, deploy.ErrSuperseded) {
 			return err
@@ -191,13 +191,13 @@ func unmetWarning(reason string) string {
 	return "warning: " + printable(reason) + ". It waits until such a node joins"
 }
 
-func (a *app) printDeployment(d *deploy.Result, took time.Duration) error {
+func (a *app) printDeployment(d *deploy.Result, elapsed time.Duration) error {
 	ready := 0
 	for _, node := range slices.Sorted(maps.Keys(d.Nodes)) {
-		if why := d.Nodes[node]; why == "" {
+		if reason := d.Nodes[node]; reason == "" {
 			ready++
 		} else {
-			a.logf("%s %s", node, why)
+			a.logf("%s %s", node, reason)
 		}
 	}
 	for _, reason := range d.Unmet {
@@ -207,7 +207,7 @@ func (a *app) printDeployment(d *deploy.Result, took time.Duration) error {
 		_, err := fmt.Fprintf(a.stdout, "%s %d is already deployed, on %s\n", d.Name, d.Version, human.Count(ready, "node"))
 		return err
 	}
-	_, err := fmt.Fprintf(a.stdout, "%s %d → %s: %s of code, %s   ready in %s\n", d.Name, d.Version, human.Count(ready, "node"), humanize.Bytes(uint64(d.Size)), d.Environment, human.FormatElapsed(took))
+	_, err := fmt.Fprintf(a.stdout, "%s %d → %s: %s of code, %s   ready in %s\n", d.Name, d.Version, human.Count(ready, "node"), humanize.Bytes(uint64(d.Size)), d.Environment, human.FormatElapsed(elapsed))
 	return err
 }
 
@@ -234,8 +234,8 @@ func (a *app) seenVersions() deploy.SeenVersions {
 	return deploy.LoadSeen(file)
 }
 
-// checkRepairs warns if deploying a project would undo what 'coflux fix --done' has changed. On a
-// terminal it asks, and returns an error if the user declines.
+// checkRepairs warns if deploying a project would undo changes made by 'coflux fix --done'. On a
+// terminal it asks for confirmation, and returns an error if the user declines.
 func (o *deployOptions) checkRepairs(ctx context.Context, a *app, c *client.Client, p *deploy.Project, d client.Deployment) error {
 	current := deploy.FindVersion(d, d.Version)
 	if o.repair || !current.Repair {

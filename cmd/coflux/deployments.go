@@ -46,8 +46,8 @@ func listDeployments(ctx context.Context, a *app, c *client.Client, id string, _
 			warnings = append(warnings, fmt.Sprintf("Another deployment has taken over from %s. New runs still use these modules from %s: %s.", name, name, cmp.Or(strings.Join(d.Modules, ", "), "none")))
 		}
 		for _, node := range slices.Sorted(maps.Keys(d.Nodes)) {
-			if why := d.Nodes[node]; why != "" {
-				warnings = append(warnings, fmt.Sprintf("%s is not running version %d of %s yet: %s", node, d.Version, name, printable(why)))
+			if reason := d.Nodes[node]; reason != "" {
+				warnings = append(warnings, fmt.Sprintf("%s is not running version %d of %s yet: %s", node, d.Version, name, printable(reason)))
 			}
 		}
 		for _, reason := range d.Unmet {
@@ -71,11 +71,11 @@ func inspectDeployment(ctx context.Context, a *app, c *client.Client, workspace 
 	return a.printItem(args[0], doc.Raw, deploymentRows(doc.Value), noDeployments)
 }
 
-func deploymentRows(all map[string]client.Deployment) [][]string {
+func deploymentRows(deployments map[string]client.Deployment) [][]string {
 	rows := [][]string{{"Deployment", "Version", "Deployed", "By", "Size", "Executions", "Modules"}}
-	for _, name := range slices.Sorted(maps.Keys(all)) {
-		for _, v := range all[name].Versions {
-			rows = append(rows, versionRow(name, all[name], v))
+	for _, name := range slices.Sorted(maps.Keys(deployments)) {
+		for _, v := range deployments[name].Versions {
+			rows = append(rows, versionRow(name, deployments[name], v))
 		}
 	}
 	return rows
@@ -115,22 +115,22 @@ func (o *rollbackOptions) run(ctx context.Context, a *app, c *client.Client, id 
 	if !known {
 		return clierr.WithHint(errors.New("there is no deployment "+args[0]+" in this workspace"), "'coflux deployments' lists them")
 	}
-	var now client.Deployed
+	var deployed client.Deployed
 	_, err = o.activate(ctx, a, c, id, func(renames client.Renames) (err error) {
-		now, err = c.RollbackWith(ctx, id, args[0], o.to, d.Version, renames)
+		deployed, err = c.RollbackWith(ctx, id, args[0], o.to, d.Version, renames)
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	return a.report(now, "New runs use version %d of %s, which has the code of an older version.\n", now.Version, now.Name)
+	return a.report(deployed, "New runs use version %d of %s, which has the code of an older version.\n", deployed.Version, deployed.Name)
 }
 
 // removeDeployment removes a deployment.
 func removeDeployment(ctx context.Context, a *app, c *client.Client, id string, args []string) error {
 	ctx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
 	defer cancel()
-	ended, left, err := deploymentSchedules(ctx, c, id, args[0])
+	declared, manual, err := deploymentSchedules(ctx, c, id, args[0])
 	if err != nil {
 		return err
 	}
@@ -139,20 +139,20 @@ func removeDeployment(ctx context.Context, a *app, c *client.Client, id string, 
 		return err
 	}
 	if a.json() {
-		return a.printJSONValue(map[string]any{"name": args[0], "schedules": ended})
+		return a.printJSONValue(map[string]any{"name": args[0], "schedules": declared})
 	}
 	text := "Removed " + args[0]
-	if len(ended) > 0 {
-		text += " and the schedules in its code: " + strings.Join(ended, ", ")
+	if len(declared) > 0 {
+		text += " and the schedules in its code: " + strings.Join(declared, ", ")
 	}
 	fmt.Fprintln(a.stdout, text+".")
 	if after, err := c.Triggers(ctx, id, ""); err == nil {
-		maps.DeleteFunc(before.Value, func(name string, _ client.Trigger) bool { _, stays := after.Value[name]; return stays })
+		maps.DeleteFunc(before.Value, func(name string, _ client.Trigger) bool { _, kept := after.Value[name]; return kept })
 		if len(before.Value) > 0 {
 			a.logf("Its triggers were also removed: %s.", strings.Join(slices.Sorted(maps.Keys(before.Value)), ", "))
 		}
 	}
-	for _, name := range left {
+	for _, name := range manual {
 		a.logf("warning: schedule %s still starts one of its workflows: remove it with 'coflux schedules delete %s'", name, name)
 	}
 	return nil

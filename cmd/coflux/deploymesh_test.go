@@ -30,11 +30,11 @@ func TestDeployToRealNodes(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	dev, out, errs := plainApp()
-	ended := make(chan int, 1)
+	exitCode := make(chan int, 1)
 	go func() {
-		ended <- dev.main(ctx, []string{"dev", "--nodes", "2", "--path", filepath.Join(dir, "served"), "--repo", "flows"})
+		exitCode <- dev.main(ctx, []string{"dev", "--nodes", "2", "--path", filepath.Join(dir, "served"), "--repo", "flows"})
 	}()
-	host := waitForHost(t, ended, out, errs)
+	host := waitForHost(t, exitCode, out, errs)
 	expectOutput := func(want string, args ...string) {
 		t.Helper()
 		if got := run(t, host, args...); !strings.Contains(got, want) {
@@ -49,8 +49,8 @@ func TestDeployToRealNodes(t *testing.T) {
 	expectOutput("2\n", "run", write("two.py", workflow+"one(): return 1\n@workflow\ndef two(): return 2\n"), "two", "--result")
 	expectOutput(`"echo"`, "run", write("word.py", workflow+"echo(word=None): return word\n"), "echo", "--result")
 	expectOutput("3\n", "run", write("trial/trial.py", "from coflux import workflow\n@workflow(name='daily-etl')\ndef f(): return 3\n"), "--result")
-	tried := write("tried/trial.py", "from coflux import workflow\n@workflow(name='daily-etl')\ndef f(): return 4\n")
-	expectOutput("tried 1 → ", "deploy", filepath.Dir(tried))
+	projectFile := write("tried/trial.py", "from coflux import workflow\n@workflow(name='daily-etl')\ndef f(): return 4\n")
+	expectOutput("tried 1 → ", "deploy", filepath.Dir(projectFile))
 	expectOutput("4\n", "submit", "--result", "trial/daily-etl")
 	a, _, refusal := plainApp()
 	if code := a.main(t.Context(), []string{"--host", host, "run", filepath.Join(dir, "trial", "trial.py")}); code == 0 || !strings.Contains(refusal.String(), "the schedules in that module's code stop") {
@@ -68,7 +68,7 @@ func TestDeployToRealNodes(t *testing.T) {
 	expectOutput("project 2 → ", "deploy", filepath.Join(dir, "project"))
 	expectOutput("43\n", "submit", "--result", "shop.flows/price")
 	cancel()
-	if code := <-ended; code != 0 {
+	if code := <-exitCode; code != 0 {
 		t.Errorf("status %d: %s", code, errs.String())
 	}
 }

@@ -32,13 +32,13 @@ func (o *renameOptions) AddFlags(f *pflag.FlagSet) {
 func (o *renameOptions) activate(ctx context.Context, a *app, c *client.Client, workspace string, send func(client.Renames) error) (*deploy.TriggerChanges, error) {
 	before, _ := c.Triggers(ctx, workspace, "") // older nodes do not support triggers
 	err := send(client.Renames{Confirm: !o.carryOver, CarryOver: o.carryOver})
-	var refused *client.Error
-	if errors.As(err, &refused) && refused.Code == client.CodeTriggerRenamed {
+	var apiErr *client.Error
+	if errors.As(err, &apiErr) && apiErr.Code == client.CodeTriggerRenamed {
 		var renamed map[string]string
-		if err := json.Unmarshal(refused.Details, &renamed); err != nil {
-			return nil, refused
+		if err := json.Unmarshal(apiErr.Details, &renamed); err != nil {
+			return nil, apiErr
 		}
-		carryOver, err := o.ask(a, renamed, before.Value)
+		carryOver, err := o.promptCarryOver(a, renamed, before.Value)
 		if err != nil {
 			return nil, err
 		}
@@ -54,12 +54,13 @@ func (o *renameOptions) activate(ctx context.Context, a *app, c *client.Client, 
 	}
 	changes := a.reportTriggers(before.Value, after.Value)
 	warnAboutExpectations(ctx, a, c, workspace, after.Value)
-	warnAboutFollowers(ctx, a, c, workspace, after.Value)
+	warnAboutDownstream(ctx, a, c, workspace, after.Value)
 	return changes, nil
 }
 
-// ask reports whether the triggers that appear to be renamed should keep their state.
-func (o *renameOptions) ask(a *app, renamed map[string]string, before map[string]client.Trigger) (carryOver bool, err error) {
+// promptCarryOver asks the user whether the triggers that appear to be renamed should keep their
+// state.
+func (o *renameOptions) promptCarryOver(a *app, renamed map[string]string, before map[string]client.Trigger) (carryOver bool, err error) {
 	for _, name := range slices.Sorted(maps.Keys(renamed)) {
 		old, effect := before[renamed[name]], "events that it has already processed may start another run"
 		if old.Source.SkipExisting {
@@ -117,7 +118,7 @@ func (a *app) reportTriggers(before, after map[string]client.Trigger) *deploy.Tr
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(before)) {
-		if _, stays := after[name]; !stays && !slices.Contains(slices.Collect(maps.Values(changes.Renamed)), name) {
+		if _, kept := after[name]; !kept && !slices.Contains(slices.Collect(maps.Values(changes.Renamed)), name) {
 			changes.Removed = append(changes.Removed, name)
 			a.logf("trigger removed: %s watched %s", name, before[name].Watches)
 		}
@@ -167,22 +168,22 @@ func warnAboutExpectations(ctx context.Context, a *app, c *client.Client, worksp
 	}
 }
 
-// warnAboutFollowers warns about each finished() that refers to a nonexistent workflow, for example
+// warnAboutDownstream warns about each finished() that refers to a nonexistent workflow, for example
 // after a rename.
-func warnAboutFollowers(ctx context.Context, a *app, c *client.Client, workspace string, triggers map[string]client.Trigger) {
-	followers := slices.DeleteFunc(slices.Sorted(maps.Keys(triggers)), func(name string) bool { return triggers[name].Source.Kind != "finished" })
-	if len(followers) == 0 {
+func warnAboutDownstream(ctx context.Context, a *app, c *client.Client, workspace string, triggers map[string]client.Trigger) {
+	downstream := slices.DeleteFunc(slices.Sorted(maps.Keys(triggers)), func(name string) bool { return triggers[name].Source.Kind != "finished" })
+	if len(downstream) == 0 {
 		return
 	}
 	manifests, err := c.Manifests(ctx, workspace)
 	if err != nil { // 'coflux triggers' reports it, too
 		return
 	}
-	for _, name := range followers {
-		for _, followed := range triggers[name].Source.What {
-			module, target, _ := strings.Cut(followed, "/")
+	for _, name := range downstream {
+		for _, upstream := range triggers[name].Source.What {
+			module, target, _ := strings.Cut(upstream, "/")
 			if _, exists := manifests.Value[module][target]; !exists {
-				a.logf("warning: trigger %s follows %s, which does not exist. If it was renamed, update finished(...) now: runs that finish in the meantime are not followed", name, followed)
+				a.logf("warning: trigger %s follows %s, which does not exist. If it was renamed, update finished(...) now: runs that finish in the meantime are not followed", name, upstream)
 			}
 		}
 	}

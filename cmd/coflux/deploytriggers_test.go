@@ -23,18 +23,18 @@ func TestRenamedTriggerPrompt(t *testing.T) {
 		{answers: []string{"y\n"}, yes: true},
 	} {
 		var stderr bytes.Buffer
-		a, left := &app{stderr: &stderr}, c.answers
+		a, remaining := &app{stderr: &stderr}, c.answers
 		if c.answers != nil {
 			a.readLine = func() (line string, err error) {
-				if len(left) == 0 {
+				if len(remaining) == 0 {
 					return "", io.EOF
 				}
-				line, left = left[0], left[1:]
+				line, remaining = remaining[0], remaining[1:]
 				return line, nil
 			}
 		}
-		before := map[string]client.Trigger{"m/old": {Source: client.Source{Kind: "files", SkipExisting: true}}}
-		carryOver, err := (&renameOptions{yes: c.yes}).ask(a, map[string]string{"m/new": "m/old"}, before)
+		oldTriggers := map[string]client.Trigger{"m/old": {Source: client.Source{Kind: "files", SkipExisting: true}}}
+		carryOver, err := (&renameOptions{yes: c.yes}).promptCarryOver(a, map[string]string{"m/new": "m/old"}, oldTriggers)
 		if carryOver != c.carryOver || (err != nil) != c.wantErr || !strings.Contains(stderr.String(), "never get one") {
 			t.Errorf("%+v: %t, %v after:\n%s", c, carryOver, err, &stderr)
 		}

@@ -73,9 +73,9 @@ func (o *devOptions) run(ctx context.Context, a *app, args []string) error {
 	if o.keep {
 		fmt.Fprintf(out, "State and logs are kept in %s\n", mesh.Dir)
 	}
-	stopping, cancel := context.WithTimeout(context.Background(), devDrain+10*time.Second)
+	stopCtx, cancel := context.WithTimeout(context.Background(), devDrain+10*time.Second)
 	defer cancel()
-	stopErr := mesh.Stop(stopping, o.keep)
+	stopErr := mesh.Stop(stopCtx, o.keep)
 	if err == nil {
 		return stopErr
 	}
@@ -224,7 +224,7 @@ func firstWorkflow(ctx context.Context, mesh *localmesh.Mesh) string {
 // keepRunning keeps the mesh up until Ctrl-C, and prints a message when a node exits.
 func (o *devOptions) keepRunning(ctx context.Context, a *app, out io.Writer, mesh *localmesh.Mesh) {
 	o.suggest(ctx, a, out, mesh)
-	ended := make(chan *localmesh.Node)
+	exited := make(chan *localmesh.Node)
 	for _, n := range mesh.Nodes {
 		go func() {
 			select {
@@ -233,23 +233,23 @@ func (o *devOptions) keepRunning(ctx context.Context, a *app, out io.Writer, mes
 				return
 			}
 			select {
-			case ended <- n:
+			case exited <- n:
 			case <-ctx.Done():
 			}
 		}()
 	}
-	for left := len(mesh.Nodes); left > 0; {
+	for remaining := len(mesh.Nodes); remaining > 0; {
 		select {
 		case <-ctx.Done():
 			fmt.Fprintln(out, "\nStopping")
 			return
-		case n := <-ended:
-			left--
-			how := "status 0"
+		case n := <-exited:
+			remaining--
+			status := "status 0"
 			if n.Err() != nil {
-				how = n.Err().Error()
+				status = n.Err().Error()
 			}
-			fmt.Fprintf(out, "Node %s (pid %d) exited: %s\n", n.Name, n.PID(), how)
+			fmt.Fprintf(out, "Node %s (pid %d) exited: %s\n", n.Name, n.PID(), status)
 		}
 	}
 }
@@ -265,7 +265,7 @@ func (o *devOptions) runOnce(ctx context.Context, a *app, out io.Writer, mesh *l
 		return err
 	}
 	submit := &submitOptions{flags: newFlagSet("submit")}
-	got, err := submit.submitStepwise(ctx, via.Client, workspace, o.module, target, arguments)
+	submitted, err := submit.submitStepwise(ctx, via.Client, workspace, o.module, target, arguments)
 	if err != nil {
 		return err
 	}
@@ -273,9 +273,9 @@ func (o *devOptions) runOnce(ctx context.Context, a *app, out io.Writer, mesh *l
 	if via != leader {
 		through += fmt.Sprintf(", the leader is %s", leader.Name)
 	}
-	fmt.Fprintf(out, "\nRun %s of %s/%s, %s\n", got.RunID, o.module, target, through)
+	fmt.Fprintf(out, "\nRun %s of %s/%s, %s\n", submitted.RunID, o.module, target, through)
 	defer awaitMeshIdle(ctx, a, mesh)
-	return a.showRun(ctx, out, via.Client, workspace, got.RunID)
+	return a.showRun(ctx, out, via.Client, workspace, submitted.RunID)
 }
 
 // awaitMeshIdle waits for threads and exit handlers that are still running after the result, as

@@ -26,7 +26,7 @@ import (
 
 // snippet is a code block or inline code in a document.
 type snippet struct {
-	at       string // document:line
+	location string // document:line
 	inline   bool   // inline code
 	language string
 	mark     string // the text after the language tag
@@ -94,16 +94,16 @@ func TestCommandsInDocuments(t *testing.T) {
 		for _, args := range commandsIn(code) {
 			found++
 			if err := checkCommand(args, s.inline); err != nil {
-				t.Errorf("%s: %q: %v", s.at, strings.Join(args, " "), err)
+				t.Errorf("%s: %q: %v", s.location, strings.Join(args, " "), err)
 			}
 		}
 	}
 	if found < 40 {
 		t.Errorf("only %d commands were found", found)
 	}
-	for _, wrong := range []string{"coflux sumbit a/b", "coflux runs list --wrong", "coflux runs inspect", "coflux-node --wrong", "coflux-node recover --wrong"} {
-		if checkCommand(commandsIn(wrong)[0], false) == nil {
-			t.Errorf("%q is accepted", wrong)
+	for _, invalid := range []string{"coflux sumbit a/b", "coflux runs list --wrong", "coflux runs inspect", "coflux-node --wrong", "coflux-node recover --wrong"} {
+		if checkCommand(commandsIn(invalid)[0], false) == nil {
+			t.Errorf("%q is accepted", invalid)
 		}
 	}
 }
@@ -113,7 +113,7 @@ func settingsCommand(t *testing.T, s snippet) string {
 	t.Helper()
 	settings := map[string]any{}
 	if err := toml.Unmarshal([]byte(s.code), &settings); err != nil {
-		t.Errorf("%s: %v", s.at, err)
+		t.Errorf("%s: %v", s.location, err)
 	}
 	if settings["tool"] != nil { // a pyproject.toml, whose settings are checked when it is read
 		dir := t.TempDir()
@@ -122,7 +122,7 @@ func settingsCommand(t *testing.T, s snippet) string {
 			_, err = deploy.ReadSettings(dir)
 		}
 		if err != nil {
-			t.Errorf("%s: %v", s.at, err)
+			t.Errorf("%s: %v", s.location, err)
 		}
 		return ""
 	}
@@ -142,7 +142,7 @@ var commandPrefix = regexp.MustCompile(`(?m)^((\$|[\d*/,-]+( [\d*/,-]+){4}) +)?(
 // commandsIn returns the invocations of our programs in shell code. Text that is not valid shell
 // syntax, such as command output, yields none.
 func commandsIn(code string) (all [][]string) {
-	quiet := &expand.Config{CmdSubst: func(w io.Writer, _ *syntax.CmdSubst) error { _, err := io.WriteString(w, "x"); return err }}
+	expandConfig := &expand.Config{CmdSubst: func(w io.Writer, _ *syntax.CmdSubst) error { _, err := io.WriteString(w, "x"); return err }}
 	for line := range strings.Lines(strings.ReplaceAll(commandPrefix.ReplaceAllString(code, ""), "\\\n", " ")) {
 		file, err := syntax.NewParser().Parse(strings.NewReader(line), "")
 		if err != nil {
@@ -155,7 +155,7 @@ func commandsIn(code string) (all [][]string) {
 			}
 			var args []string
 			for _, word := range call.Args {
-				arg, err := expand.Literal(quiet, word)
+				arg, err := expand.Literal(expandConfig, word)
 				if err != nil {
 					return true
 				}
@@ -205,44 +205,44 @@ func checkCommand(args []string, inline bool) error {
 //
 //	```python shop.ship(7, "Joe") == "shipped", answering true
 type example struct {
-	at, code         string
+	location, code   string
 	module, workflow string
 	arguments        []string
 	want             any
 	answer           json.RawMessage // the response to every prompt
 }
 
-var mark = regexp.MustCompile(`^(\w+)\.(\w+)\((.*?)\) == (.+?)(?:, answering (.+))?$`)
+var markPattern = regexp.MustCompile(`^(\w+)\.(\w+)\((.*?)\) == (.+?)(?:, answering (.+))?$`)
 
-func examples(t *testing.T) (all []example, others []snippet) {
+func examples(t *testing.T) (all []example, fragments []snippet) {
 	t.Helper()
 	for _, s := range snippets(t) {
 		if s.language != "python" {
 			continue
 		}
-		parts := mark.FindStringSubmatch(s.mark)
+		parts := markPattern.FindStringSubmatch(s.mark)
 		if s.mark == "" {
-			others = append(others, s)
+			fragments = append(fragments, s)
 			continue
 		}
 		if parts == nil {
-			t.Errorf("%s: cannot parse mark %q", s.at, s.mark)
+			t.Errorf("%s: cannot parse mark %q", s.location, s.mark)
 			continue
 		}
-		e := example{at: s.at, code: s.code, module: parts[1], workflow: parts[2], answer: json.RawMessage(parts[5])}
+		e := example{location: s.location, code: s.code, module: parts[1], workflow: parts[2], answer: json.RawMessage(parts[5])}
 		var arguments []json.RawMessage
 		if err := errors.Join(json.Unmarshal([]byte("["+parts[3]+"]"), &arguments), json.Unmarshal([]byte(parts[4]), &e.want)); err != nil {
-			t.Errorf("%s: mark %q is not valid JSON: %v", s.at, s.mark, err)
+			t.Errorf("%s: mark %q is not valid JSON: %v", s.location, s.mark, err)
 		}
 		for _, a := range arguments {
 			e.arguments = append(e.arguments, string(a))
 		}
 		if slices.ContainsFunc(all, func(other example) bool { return other.module == e.module }) {
-			t.Errorf("%s: another example is already named %s", s.at, e.module)
+			t.Errorf("%s: another example is already named %s", s.location, e.module)
 		}
 		all = append(all, e)
 	}
-	return all, others
+	return all, fragments
 }
 
 // checkPython checks that module fragments are valid Python and import only names that the package
@@ -264,10 +264,10 @@ for at, code in json.load(sys.stdin):
 
 func TestPythonInDocuments(t *testing.T) {
 	t.Parallel()
-	_, others := examples(t)
+	_, fragments := examples(t)
 	blocks := [][2]string{}
-	for _, s := range others {
-		blocks = append(blocks, [2]string{s.at, s.code})
+	for _, s := range fragments {
+		blocks = append(blocks, [2]string{s.location, s.code})
 	}
 	check := func(blocks [][2]string) string {
 		input, err := json.Marshal(blocks)

@@ -21,7 +21,8 @@ import (
 	"time"
 )
 
-// selfSigned returns a certificate for a host name, and the path of a PEM file that trusts it.
+// selfSigned returns a self-signed certificate for a host name, and the path of a PEM file that
+// contains it, for use as a trusted CA.
 func selfSigned(t *testing.T, host string) (tls.Certificate, string) {
 	t.Helper()
 	public, private, err := ed25519.GenerateKey(rand.Reader)
@@ -91,16 +92,16 @@ func TestIMAPExampleVerifiesServer(t *testing.T) {
 		t.Fatal("the documentation has no IMAP example")
 	}
 	const password = "hunter2"
-	right, trustRight := selfSigned(t, "mail.example.com")
-	wrong, trustWrong := selfSigned(t, "other.example.com")
+	validCert, validCA := selfSigned(t, "mail.example.com")
+	otherCert, otherCA := selfSigned(t, "other.example.com")
 	for name, c := range map[string]struct {
 		served        tls.Certificate
 		trusted, want string
 		login         bool
 	}{
-		"trusted":    {right, trustRight, "['invoice.pdf has 7 bytes']", true},
-		"untrusted":  {right, trustWrong, "is not trusted", false},
-		"wrong name": {wrong, trustWrong, "Hostname mismatch", false},
+		"trusted":    {validCert, validCA, "['invoice.pdf has 7 bytes']", true},
+		"untrusted":  {validCert, otherCA, "is not trusted", false},
+		"wrong name": {otherCert, otherCA, "Hostname mismatch", false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -117,10 +118,10 @@ func TestIMAPExampleVerifiesServer(t *testing.T) {
 			out, err := python.CombinedOutput()
 			listener.Close()
 			if (err == nil) != c.login || !strings.Contains(string(out), c.want) {
-				t.Errorf("%s: got %v, want output with %q:\n%s", all[i].at, err, c.want, out)
+				t.Errorf("%s: got %v, want output with %q:\n%s", all[i].location, err, c.want, out)
 			}
 			if commands := <-received; strings.Contains(commands, password) != c.login {
-				t.Errorf("%s: password sent: %t, want %t:\n%s", all[i].at, !c.login, c.login, commands)
+				t.Errorf("%s: password sent: %t, want %t:\n%s", all[i].location, !c.login, c.login, commands)
 			}
 		})
 	}
@@ -133,15 +134,15 @@ var tlsCall = regexp.MustCompile(`\b(IMAP4_SSL|POP3_SSL|SMTP_SSL|FTP_TLS|starttl
 // TestPythonTLSCallsPassContext covers the code that users copy or run.
 func TestPythonTLSCallsPassContext(t *testing.T) {
 	t.Parallel()
-	check := func(at, code string) {
+	check := func(location, code string) {
 		for _, call := range tlsCall.FindAllString(code, -1) {
 			if !strings.Contains(call, "context=") {
-				t.Errorf("%s: %s does not verify the server: pass ssl.create_default_context() by keyword", at, call)
+				t.Errorf("%s: %s does not verify the server: pass ssl.create_default_context() by keyword", location, call)
 			}
 		}
 	}
 	for _, s := range snippets(t) {
-		check(s.at, s.code)
+		check(s.location, s.code)
 	}
 	for _, dir := range []string{"../../examples", "../../pyexec/sdk/coflux"} {
 		err := filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {

@@ -41,11 +41,11 @@ func (o *nodesDrainOptions) run(ctx context.Context, a *app, c *client.Client, a
 		if !drained {
 			return fmt.Errorf("the drain of %s was cancelled by someone else", name)
 		}
-		takesWork := func(n client.Node) bool {
+		acceptsWork := func(n client.Node) bool {
 			_, drained := doc.Value.Drains[n.Name]
 			return n.State == "alive" && !drained
 		}
-		if lastBusy < 0 && !slices.ContainsFunc(doc.Value.Nodes, takesWork) {
+		if lastBusy < 0 && !slices.ContainsFunc(doc.Value.Nodes, acceptsWork) {
 			a.logf("all nodes are now drained: new runs will wait, unless a worker takes them")
 		}
 		if drain.Busy != lastBusy {

@@ -48,8 +48,8 @@ const windowsRefused = syscall.Errno(10061)
 // errors.
 func exitStatus(err error) int {
 	var exit *exitError
-	var refused *client.Error
-	var network net.Error
+	var apiErr *client.Error
+	var netErr net.Error
 	switch {
 	case err == nil:
 		return 0
@@ -57,11 +57,11 @@ func exitStatus(err error) int {
 		return exit.code
 	case errors.Is(err, errQuiet), errors.Is(err, context.Canceled), errors.As(err, new(clierr.OutcomeError)):
 		return statusFailed
-	case errors.As(err, &refused) && (refused.Status == http.StatusServiceUnavailable || refused.Status == http.StatusBadGateway || refused.Status == http.StatusGatewayTimeout):
+	case errors.As(err, &apiErr) && (apiErr.Status == http.StatusServiceUnavailable || apiErr.Status == http.StatusBadGateway || apiErr.Status == http.StatusGatewayTimeout):
 		return statusNoResponse
-	case errors.As(err, &refused) && refused.Status >= 500:
+	case errors.As(err, &apiErr) && apiErr.Status >= 500:
 		return statusFailed
-	case errors.As(err, &refused):
+	case errors.As(err, &apiErr):
 		return statusUsage
 	case errors.As(err, new(x509.UnknownAuthorityError)), errors.Is(err, trust.ErrOtherMesh), errors.Is(err, trust.ErrClock):
 		return statusUsage
@@ -70,7 +70,7 @@ func exitStatus(err error) int {
 			return statusUsage
 		}
 		return statusFailed
-	case errors.As(err, new(*client.SilentError)), errors.As(err, new(*client.LostError)), errors.As(err, &network), errors.Is(err, context.DeadlineExceeded):
+	case errors.As(err, new(*client.SilentError)), errors.As(err, new(*client.LostError)), errors.As(err, &netErr), errors.Is(err, context.DeadlineExceeded):
 		return statusNoResponse
 	}
 	return statusUsage
@@ -91,8 +91,8 @@ func (a *app) printError(err error) {
 	text, hint := clierr.Message(err), hintFor(err)
 	if a.json() {
 		doc := errorDocument{Error: errorCodes[exitStatus(err)], Message: text, Hint: hint}
-		if refused := (*client.Error)(nil); errors.As(err, &refused) && refused.Code != "" {
-			doc.Error, doc.Details = refused.Code, refused.Details
+		if apiErr := (*client.Error)(nil); errors.As(err, &apiErr) && apiErr.Code != "" {
+			doc.Error, doc.Details = apiErr.Code, apiErr.Details
 		}
 		if b, err := json.Marshal(doc); err == nil {
 			fmt.Fprintf(a.stderr, "%s\n", b)
@@ -110,9 +110,9 @@ func hintFor(err error) string {
 	if errors.As(err, &hint) {
 		return hint.Hint
 	}
-	var refused *client.Error
+	var apiErr *client.Error
 	var usage *usageError
-	var unknown x509.UnknownAuthorityError
+	var authorityErr x509.UnknownAuthorityError
 	switch {
 	case errors.As(err, &usage) && usage.cmd != nil:
 		return fmt.Sprintf("the usage is 'coflux %s'; see 'coflux help %s' for details", strings.TrimSpace(usage.cmd.name+" "+usage.cmd.args), usage.cmd.name)
@@ -120,14 +120,14 @@ func hintFor(err error) string {
 		return "try another node with --host or COFLUX_HOST; if this node does not recover, restart it"
 	case client.IsCode(err, client.CodeNoQuorum):
 		return "a majority of the voting nodes must be up; 'coflux nodes' shows which are missing"
-	case errors.As(err, &unknown):
+	case errors.As(err, &authorityErr):
 		return "a mesh token, which starts with " + trust.APIPrefix + ", identifies the certificate to trust: run 'coflux login URL', or set COFLUX_TOKEN"
 	case errors.Is(err, trust.ErrOtherMesh):
 		return "log in with a token for that mesh: coflux login URL"
 	case errors.Is(err, trust.ErrClock):
 		return "correct the clocks: they may differ by at most two days"
-	case errors.As(err, &refused):
-		return refused.Hint
+	case errors.As(err, &apiErr):
+		return apiErr.Hint
 	}
 	if errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, windowsRefused) {
 		return "is a node running there? 'coflux dev' starts one; 'coflux login' or --host selects one on another machine"

@@ -64,9 +64,9 @@ func runExamples(t *testing.T, all []example, args ...string) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	dev, out, errs := plainApp()
-	ended := make(chan int, 1)
-	go func() { ended <- dev.main(ctx, append([]string{"dev"}, args...)) }()
-	host := waitForHost(t, ended, out, errs)
+	exitCode := make(chan int, 1)
+	go func() { exitCode <- dev.main(ctx, append([]string{"dev"}, args...)) }()
+	host := waitForHost(t, exitCode, out, errs)
 	t.Run("run", func(t *testing.T) {
 		for _, e := range all {
 			t.Run(e.module, func(t *testing.T) {
@@ -76,7 +76,7 @@ func runExamples(t *testing.T, all []example, args ...string) {
 		}
 	})
 	cancel()
-	if code := <-ended; code != 0 {
+	if code := <-exitCode; code != 0 {
 		t.Errorf("status %d: %s", code, errs.String())
 	}
 }
@@ -91,16 +91,16 @@ func (e example) run(t *testing.T, host string) {
 	submit := &submitOptions{flags: newFlagSet("submit")}
 	submitted, err := submit.submitStepwise(t.Context(), c, workspace, e.module, e.workflow, e.arguments)
 	if err != nil {
-		t.Fatalf("%s: %v", e.at, err)
+		t.Fatalf("%s: %v", e.location, err)
 	}
 	for {
 		got, err := c.AwaitRun(t.Context(), workspace, submitted.RunID, firstPoll)
 		if err != nil {
-			t.Fatalf("%s: %v", e.at, err)
+			t.Fatalf("%s: %v", e.location, err)
 		}
 		for _, question := range got.Questions {
 			if err := c.RespondInput(t.Context(), question, e.answer); err != nil {
-				t.Fatalf("%s: %v", e.at, err)
+				t.Fatalf("%s: %v", e.location, err)
 			}
 		}
 		if !got.Done {
@@ -109,10 +109,10 @@ func (e example) run(t *testing.T, host string) {
 		text, err := a.formatResult(t.Context(), c, got.Result)
 		var value any
 		if err != nil || json.Unmarshal([]byte(text), &value) != nil {
-			t.Fatalf("%s: %s %v", e.at, text, err)
+			t.Fatalf("%s: %s %v", e.location, text, err)
 		}
 		if diff := cmp.Diff(e.want, withWantedKeys(e.want, value)); diff != "" {
-			t.Errorf("%s: result mismatch (-want +got): %s", e.at, diff)
+			t.Errorf("%s: result mismatch (-want +got): %s", e.location, diff)
 		}
 		return
 	}
@@ -120,11 +120,11 @@ func (e example) run(t *testing.T, host string) {
 
 // withWantedKeys returns value without the dict entries that want does not mention.
 func withWantedKeys(want, value any) any {
-	some, ok := want.(map[string]any)
-	all, both := value.(map[string]any)
-	if !ok || !both {
+	wantMap, ok := want.(map[string]any)
+	gotMap, gotOK := value.(map[string]any)
+	if !ok || !gotOK {
 		return value
 	}
-	maps.DeleteFunc(all, func(name string, _ any) bool { _, mentioned := some[name]; return !mentioned })
-	return all
+	maps.DeleteFunc(gotMap, func(name string, _ any) bool { _, mentioned := wantMap[name]; return !mentioned })
+	return gotMap
 }

@@ -23,7 +23,7 @@ func TestSubmitSurvivesNodeFailure(t *testing.T) {
 		switch r.URL.Path {
 		case "/api/nodes":
 			_, _ = fmt.Fprintf(w, `{"nodes":[{"name":"a","self":true,"state":"alive"},{"name":"b","state":"alive","http":"%s"}]}`, other.Listener.Addr())
-			close(discovered) // a second time would panic
+			close(discovered) // closing it twice would panic
 		case "/api/submit_workflow":
 			<-discovered
 			_ = first.Listener.Close()

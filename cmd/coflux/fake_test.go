@@ -21,7 +21,7 @@ type fakeNode struct {
 	cancelled string
 	created   string
 	changed   []string // paths and bodies, without request ids
-	importing int      // responses so far that reported the module slow as importing
+	importing int      // number of responses so far that reported the module "slow" as importing
 }
 
 const (
@@ -145,7 +145,7 @@ func newFakeNode() *fakeNode {
 	mux.HandleFunc("GET /topics/workspaces/{w}/workflows/{module}/{target}", n.workflow)
 	mux.HandleFunc("GET /topics/workspaces/{w}/runs/{run}", n.run)
 	mux.HandleFunc("GET /api/runs", func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Query().Get("search") == "forwarded" { // as if it supported this, but an older node answered
+		if r.URL.Query().Get("search") == "forwarded" { // simulates a node that supports search but forwards to an older node
 			w.Header().Set("Coflux-Checks-Fields", "true")
 		} else if r.URL.Query().Has("search") { // like a build that does not support search
 			refuse(w, 409, `{"error":"version_mismatch","message":"the client speaks another version"}`)
@@ -214,8 +214,8 @@ func newFakeNode() *fakeNode {
 		text(`{"version":"0.11.0","api_version":"0.11","role":"submit","access":{"workspaces":["*"]}}`)(w, r)
 	})
 	mux.HandleFunc("GET /topics/tokens", func(w http.ResponseWriter, r *http.Request) {
-		if by := r.Header.Get("Authorization"); by != "" {
-			_, _ = fmt.Fprintf(w, `{"T9":{"name":%q,"role":"admin","workspaces":["*"]}}`, by)
+		if authorization := r.Header.Get("Authorization"); authorization != "" {
+			_, _ = fmt.Fprintf(w, `{"T9":{"name":%q,"role":"admin","workspaces":["*"]}}`, authorization)
 			return
 		}
 		text(`{"T2":{"id":"T2","externalId":"T2","name":"ci","role":"submit","project":null,"workspaces":["prod/*","dev"],"createdAt":1795417600,"expiresAt":1795504000,"createdBy":{"type":"token","externalId":"T1"}},"T1":{"id":"T1","externalId":"T1","name":null,"role":"admin","project":null,"workspaces":["*"],"createdAt":1795417523,"expiresAt":null,"createdBy":null}}`)(w, r)
@@ -369,8 +369,8 @@ func (n *fakeNode) create(w http.ResponseWriter, r *http.Request) {
 	_, _ = io.WriteString(w, `{"id":"W9"}`)
 }
 
-// change records a change. The first workspace cannot be archived, because another one is based on
-// it. Only the first run's steps can be rerun.
+// change records a mutating request. The first workspace cannot be archived, because another
+// workspace is based on it. Only the first run's steps can be rerun.
 func (n *fakeNode) change(w http.ResponseWriter, r *http.Request) {
 	var body map[string]any
 	_ = json.NewDecoder(r.Body).Decode(&body)

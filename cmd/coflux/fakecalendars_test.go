@@ -10,8 +10,8 @@ const fakeCalendars = `{
 	"days":[{"date":"2026-12-19","working":true,"from":"hand"},{"date":"2026-12-24","name":"Christmas Eve","from":"closed.ics"},{"date":"2026-12-25","name":"Christmas Day","from":"DE"}]},
 "shop": {"country":"","countryName":"","weekend":[],"files":[],"until":"","problem":"","changedAt":1795417523552,"changedBy":"","days":[]}}`
 
-// calendarRoutes serves calendars. A schedule uses the calendar bank, and the project empty has
-// none.
+// calendarRoutes serves calendars. The calendar "bank" is used by a schedule, and the project
+// "empty" has no calendars.
 func (n *fakeNode) calendarRoutes(mux *http.ServeMux, text func(string) http.HandlerFunc) {
 	mux.HandleFunc("GET /topics/calendars", func(w http.ResponseWriter, r *http.Request) {
 		doc := fakeCalendars

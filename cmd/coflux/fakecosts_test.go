@@ -14,7 +14,7 @@ const (
 		"memoryMedian":268435456,"memoryTrend":-30,"memoryMiBSeconds":4000,"readBytes":1048576,"writtenBytes":2048,"cpuMsOverTime":[100000],"memoryOverTime":[2147483648]}`
 )
 
-// costRoutes serves resource usage and records each query. The workspace staging has no usage.
+// costRoutes serves resource usage and records each query. The workspace "staging" has no usage.
 func (n *fakeNode) costRoutes(mux *http.ServeMux, text func(string) http.HandlerFunc) {
 	mux.HandleFunc("GET /api/costs", func(w http.ResponseWriter, r *http.Request) {
 		query := r.URL.Query()

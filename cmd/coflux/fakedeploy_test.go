@@ -15,14 +15,14 @@ import (
 
 // fakeDeploys is the part of a fake node that stores deployments.
 type fakeDeploys struct {
-	mu        sync.Mutex
-	blobs     map[string]bool
-	all       map[string]client.Deployment
-	listCalls int
+	mu          sync.Mutex
+	blobs       map[string]bool
+	deployments map[string]client.Deployment
+	listCalls   int
 }
 
 func (f *fakeDeploys) routes(mux *http.ServeMux) {
-	f.blobs, f.all = map[string]bool{}, map[string]client.Deployment{"contested": {Version: 7}}
+	f.blobs, f.deployments = map[string]bool{}, map[string]client.Deployment{"contested": {Version: 7}}
 	mux.HandleFunc("POST /api/hold_blobs", f.hold)
 	mux.HandleFunc("PUT /blobs/{key}", f.put)
 	mux.HandleFunc("POST /api/deploy", f.deploy)
@@ -60,7 +60,7 @@ func (f *fakeDeploys) deploy(w http.ResponseWriter, r *http.Request) {
 	_ = json.NewDecoder(r.Body).Decode(&d)
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	switch current := f.all[d.Name]; {
+	switch current := f.deployments[d.Name]; {
 	case !f.blobs[d.Bundle]:
 		refuse(w, 404, `{"error":"not_found","message":"no such bundle"}`)
 	case d.Name == "contested" || d.Expects != current.Version:
@@ -79,7 +79,7 @@ func (f *fakeDeploys) deploy(w http.ResponseWriter, r *http.Request) {
 			w = httptest.NewRecorder()
 		}
 		f.listCalls = 0
-		f.all[d.Name] = client.Deployment{Version: current.Version + 1, Modules: d.Modules, Versions: []client.DeploymentVersion{{Version: current.Version + 1, Bundle: d.Bundle, Modules: d.Modules, Environment: d.Environment}}}
+		f.deployments[d.Name] = client.Deployment{Version: current.Version + 1, Modules: d.Modules, Versions: []client.DeploymentVersion{{Version: current.Version + 1, Bundle: d.Bundle, Modules: d.Modules, Environment: d.Environment}}}
 		_ = json.NewEncoder(w).Encode(client.Deployed{Name: d.Name, Version: current.Version + 1})
 	}
 }
@@ -93,13 +93,13 @@ func (f *fakeDeploys) list(w http.ResponseWriter, _ *http.Request) {
 	if f.listCalls > 1 {
 		beta = ""
 	}
-	for name, d := range f.all {
+	for name, d := range f.deployments {
 		d.Nodes = map[string]string{"alpha": "", "beta": beta, "gamma": "cannot import shop: no module named numpy"}
 		d.Unmet = []string{"no node that serves the task shop.flows/train has cpus=4, which it needs: alpha has none; there is cpu"}
 		if name == "slow" {
 			d.Nodes["beta"] = "it is importing the modules" // forever
 		}
-		f.all[name] = d
+		f.deployments[name] = d
 	}
-	_ = json.NewEncoder(w).Encode(f.all)
+	_ = json.NewEncoder(w).Encode(f.deployments)
 }

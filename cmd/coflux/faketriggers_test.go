@@ -41,7 +41,7 @@ const fakeWebhooks = `[
 	"refusedAt":1795417523552,"refusal":"the webhook is paused","trouble":null,
 	"sender":"gitea","signature":null,"deliveryId":"body:after","repeatedAt":1795417504000,"repeatedRunId":"Rbad","repeatedStatus":"failed"}]`
 
-// namedRequest has the fields of a change that the fake's response depends on.
+// namedRequest holds the request fields that determine the fake node's response.
 type namedRequest struct{ Name, Secret string }
 
 // changeNamed returns a handler that records a change and then calls respond.
@@ -60,7 +60,7 @@ func (n *fakeNode) changeNamed(respond func(http.ResponseWriter, namedRequest)) 
 	}
 }
 
-// triggerRoutes serves triggers and webhooks. The workspace staging has none.
+// triggerRoutes serves triggers and webhooks. The workspace "staging" has none.
 func (n *fakeNode) triggerRoutes(mux *http.ServeMux, text func(string) http.HandlerFunc) {
 	mux.HandleFunc("GET /topics/workspaces/W1/triggers", text(fakeTriggers))
 	mux.HandleFunc("GET /topics/workspaces/W3/triggers", text("{}"))

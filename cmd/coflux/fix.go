@@ -59,37 +59,37 @@ func (o *fixOptions) AddFlags(f *pflag.FlagSet) {
 }
 
 func (o *fixOptions) run(ctx context.Context, a *app, args []string) error {
-	word := slices.Concat(args, []string{""})[0]
-	b, err := fix.Find(o.dir, word)
+	stepArg := slices.Concat(args, []string{""})[0]
+	folder, err := fix.Find(o.dir, stepArg)
 	switch {
 	case err != nil:
 		return err
 	case o.useLocalResult && !o.done:
 		return clierr.WithHint(errors.New("--use-local-result requires --done"), "add --done to let the run continue")
-	case b == nil && (word == "" || o.done):
+	case folder == nil && (stepArg == "" || o.done):
 		return clierr.WithHint(errors.New("no step has been fetched into this folder"), "'coflux fix RUN' fetches the failed step into the folder fix-RUN")
-	case b != nil && (o.current || o.python != ""):
-		return clierr.WithHint(fmt.Errorf("the step has already been fetched into %s", human.ShortPath(b.Dir)), "move that folder away to fetch it again")
+	case folder != nil && (o.current || o.python != ""):
+		return clierr.WithHint(fmt.Errorf("the step has already been fetched into %s", human.ShortPath(folder.Dir)), "move that folder away to fetch it again")
 	case o.done:
-		return o.finish(ctx, a, b)
-	case b == nil:
-		if b, err = o.fetch(ctx, a, word); err != nil {
+		return o.finish(ctx, a, folder)
+	case folder == nil:
+		if folder, err = o.fetch(ctx, a, stepArg); err != nil {
 			return err
 		}
 	default:
-		a.warnIfOutdated(ctx, b)
+		a.warnIfOutdated(ctx, folder)
 	}
-	for _, difference := range b.Differences {
+	for _, difference := range folder.Differences {
 		a.logf("differs from the node: %s", difference)
 	}
 	if a.json() {
-		return a.printJSONValue(map[string]any{"folder": b.Dir, "stepId": b.Step, "python": b.Python, "differences": b.Differences})
+		return a.printJSONValue(map[string]any{"folder": folder.Dir, "stepId": folder.Step, "python": folder.Python, "differences": folder.Differences})
 	}
 	if o.noRun {
-		a.logf("To run it: %s %s", human.ShellQuote(b.Python), human.ShellQuote(filepath.Join(human.ShortPath(b.Dir), fix.DebugScript)))
+		a.logf("To run it: %s %s", human.ShellQuote(folder.Python), human.ShellQuote(filepath.Join(human.ShortPath(folder.Dir), fix.DebugScript)))
 		return nil
 	}
-	return a.debugStep(b)
+	return a.debugStep(folder)
 }
 
 // outdatedCheckTimeout is how long warnIfOutdated waits for the mesh, which the step itself does
@@ -98,65 +98,65 @@ const outdatedCheckTimeout = 2 * time.Second
 
 // warnIfOutdated warns if other code was deployed since the step was fetched, so that the user does
 // not work on a change that --done will refuse. It prints nothing if the mesh is unreachable.
-func (a *app) warnIfOutdated(ctx context.Context, b *fix.Folder) {
-	if b.Deployment == "" {
+func (a *app) warnIfOutdated(ctx context.Context, folder *fix.Folder) {
+	if folder.Deployment == "" {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, outdatedCheckTimeout)
 	defer cancel()
-	c, workspace, err := a.folderWorkspace(ctx, b)
+	c, workspace, err := a.folderWorkspace(ctx, folder)
 	if err != nil {
 		return
 	}
-	all, err := c.Deployments(ctx, workspace)
+	deployments, err := c.Deployments(ctx, workspace)
 	if err != nil {
 		return
 	}
-	current := all.Value[b.Deployment]
-	if key := deploy.FindVersion(current, current.Version).Bundle; key != "" && key != b.Bundle {
+	current := deployments.Value[folder.Deployment]
+	if key := deploy.FindVersion(current, current.Version).Bundle; key != "" && key != folder.Bundle {
 		a.logf("warning: version %d of %s was deployed in the meantime, so --done will not deploy different code from this folder. Move the folder away, and fetch that version with 'coflux fix %s --current'.",
-			current.Version, b.Deployment, b.Word)
+			current.Version, folder.Deployment, folder.Word)
 	}
 }
 
 // folderWorkspace returns the workspace from which the step was fetched, unless the user names
 // another.
-func (a *app) folderWorkspace(ctx context.Context, b *fix.Folder) (*client.Client, string, error) {
+func (a *app) folderWorkspace(ctx context.Context, folder *fix.Folder) (*client.Client, string, error) {
 	if !a.opts.workspaceSet {
-		a.opts.workspace = b.Workspace
+		a.opts.workspace = folder.Workspace
 	}
 	return a.workspace(ctx)
 }
 
 // debugStep runs the step in the foreground. Ctrl-C is handled by the debugger, so debugStep does
 // not kill the process.
-func (a *app) debugStep(b *fix.Folder) error {
-	cmd := exec.Command(b.Python, filepath.Join(b.Dir, fix.DebugScript))
-	if b.HashSeed != 0 && os.Getenv("PYTHONHASHSEED") == "" {
-		cmd.Env = append(os.Environ(), fmt.Sprint("PYTHONHASHSEED=", b.HashSeed))
+func (a *app) debugStep(folder *fix.Folder) error {
+	cmd := exec.Command(folder.Python, filepath.Join(folder.Dir, fix.DebugScript))
+	if folder.HashSeed != 0 && os.Getenv("PYTHONHASHSEED") == "" {
+		cmd.Env = append(os.Environ(), fmt.Sprint("PYTHONHASHSEED=", folder.HashSeed))
 	}
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = a.stdin, a.stdout, a.stderr
 	if a.password != nil { // stdin is a terminal
 		cmd.Args, cmd.Stdin, cmd.Stdout, cmd.Stderr = append(cmd.Args, "--pdb"), os.Stdin, os.Stdout, os.Stderr
 	}
 	err := cmd.Run()
-	here := ""
-	if human.ShortPath(b.Dir) != "." {
-		here = " " + b.Word
+	fixArgs := ""
+	if human.ShortPath(folder.Dir) != "." {
+		fixArgs = " " + folder.Word
 	}
-	if above := human.ShortPath(filepath.Dir(b.Dir)); here != "" && above != "." {
-		here += " --dir " + human.ShellQuote(above)
+	if parentDir := human.ShortPath(filepath.Dir(folder.Dir)); fixArgs != "" && parentDir != "." {
+		fixArgs += " --dir " + human.ShellQuote(parentDir)
 	}
 	if errors.As(err, new(*exec.ExitError)) {
 		if a.password == nil {
 			a.logf("The debugger was not started because stdin is not a terminal.")
 		}
-		a.logf("Change the code in %s%c, and rerun the step with 'coflux fix%s'.", human.ShortPath(b.CodeDir()), filepath.Separator, here)
+		a.logf("Change the code in %s%c, and rerun the step with 'coflux fix%s'.", human.ShortPath(folder.CodeDir()), filepath.Separator, fixArgs)
 		return errQuiet
 	}
 	if err == nil {
-		a.logf("The step succeeded locally. 'coflux fix%s --done' continues the run, and reruns the step in the mesh.", here)
-		if local, _ := b.LocalResult(); local != nil && local.Problem == "" {
+		a.logf("The step succeeded locally. 'coflux fix%s --done' continues the run, and reruns the step in the mesh.", fixArgs)
+		if local, _ := folder.LocalResult(); local != nil && local.Problem == "" {
 			a.logf("Add --use-local-result to use this result instead.")
 		}
 	}
@@ -165,39 +165,39 @@ func (a *app) debugStep(b *fix.Folder) error {
 
 // finish deploys the changes and continues the run. It asks for confirmation before it changes
 // anything.
-func (o *fixOptions) finish(ctx context.Context, a *app, b *fix.Folder) error {
-	c, workspace, err := a.folderWorkspace(ctx, b)
+func (o *fixOptions) finish(ctx context.Context, a *app, folder *fix.Folder) error {
+	c, workspace, err := a.folderWorkspace(ctx, folder)
 	if err != nil {
 		return err
 	}
-	found, err := a.stepToRepair(ctx, c, workspace, b.Step)
+	step, err := a.stepToRepair(ctx, c, workspace, folder.Step)
 	if err != nil {
 		return err
 	}
-	if root, err := c.AwaitRun(ctx, workspace, found.run, 0); err == nil && root.Result != nil && root.Result.OK() && !o.yes {
-		a.logf("warning: run %s has succeeded in the meantime", found.run)
-		if err := a.askUser("run its step " + found.Target + " again"); err != nil {
+	if root, err := c.AwaitRun(ctx, workspace, step.run, 0); err == nil && root.Result != nil && root.Result.OK() && !o.yes {
+		a.logf("warning: run %s has succeeded in the meantime", step.run)
+		if err := a.askUser("run its step " + step.Target + " again"); err != nil {
 			return err
 		}
 	}
-	r := client.RepairRequest{Step: b.Step, Note: o.note}
-	local, err := o.chooseLocalResult(a, b, found.Target)
+	r := client.RepairRequest{Step: folder.Step, Note: o.note}
+	local, err := o.chooseLocalResult(a, folder, step.Target)
 	if err != nil {
 		return err
 	}
 	message := ""
 	if local != nil {
-		if err := local.Upload(ctx, c, b); err != nil {
+		if err := local.Upload(ctx, c, folder); err != nil {
 			return err
 		}
-		r.ResultValue, message = local.Value, fmt.Sprintf("Step %s, %s, now has the result from this machine.", b.Step, found.Target)
+		r.ResultValue, message = local.Value, fmt.Sprintf("Step %s, %s, now has the result from this machine.", folder.Step, step.Target)
 	}
 	if err := o.confirmReruns(ctx, a, c, workspace, &r); err != nil {
 		return err
 	}
-	if b.Deployment == "" {
-		a.logf("The nodes serve %s from their own files, so nothing is deployed: the run continues with their current files.", found.Module)
-	} else if err := a.deployFix(ctx, b, c, workspace); err != nil {
+	if folder.Deployment == "" {
+		a.logf("The nodes serve %s from their own files, so nothing is deployed: the run continues with their current files.", step.Module)
+	} else if err := a.deployFix(ctx, folder, c, workspace); err != nil {
 		return err
 	}
 	return o.continueRun(ctx, a, c, workspace, r, message)
@@ -205,44 +205,44 @@ func (o *fixOptions) finish(ctx context.Context, a *app, b *fix.Folder) error {
 
 // deployFix deploys the folder's code if it has changed, unless that would undo a more recent
 // deployment.
-func (a *app) deployFix(ctx context.Context, b *fix.Folder, c *client.Client, workspace string) error {
+func (a *app) deployFix(ctx context.Context, folder *fix.Folder, c *client.Client, workspace string) error {
 	start := a.now()
-	p, err := b.Project()
+	p, err := folder.Project()
 	if err != nil {
 		return err
 	}
-	now, err := fix.Digests(b.CodeDir(), p.Bundle.Files)
+	digests, err := fix.Digests(folder.CodeDir(), p.Bundle.Files)
 	if err != nil {
 		return err
 	}
-	changed := deploy.ChangedFiles(b.Files, now)
+	changed := deploy.ChangedFiles(folder.Files, digests)
 	if len(changed) == 0 {
-		a.logf("No file in %s was changed, so nothing is deployed: the run continues with the current version of %s.", human.ShortPath(b.CodeDir()), b.Deployment)
+		a.logf("No file in %s was changed, so nothing is deployed: the run continues with the current version of %s.", human.ShortPath(folder.CodeDir()), folder.Deployment)
 		return nil
 	}
-	all, err := c.Deployments(ctx, workspace)
+	deployments, err := c.Deployments(ctx, workspace)
 	if err != nil {
 		return fmt.Errorf("failed to get the deployments: %w", err)
 	}
-	current := all.Value[b.Deployment]
-	if key := deploy.FindVersion(current, current.Version).Bundle; key != b.Bundle && key != p.Bundle.Key {
-		return clierr.WithHint(fmt.Errorf("version %d of %s differs from the code that was fetched into this folder, and your change would revert it", current.Version, b.Deployment),
-			fmt.Sprintf("move the folder away, fetch the step with 'coflux fix %s --current', and change %s there", b.Word, strings.Join(changed, ", ")))
+	current := deployments.Value[folder.Deployment]
+	if key := deploy.FindVersion(current, current.Version).Bundle; key != folder.Bundle && key != p.Bundle.Key {
+		return clierr.WithHint(fmt.Errorf("version %d of %s differs from the code that was fetched into this folder, and your change would revert it", current.Version, folder.Deployment),
+			fmt.Sprintf("move the folder away, fetch the step with 'coflux fix %s --current', and change %s there", folder.Word, strings.Join(changed, ", ")))
 	}
-	a.seenVersions().Record(workspace, b.Deployment, current.Version)
-	d, err := (&deployOptions{last: current.Version, script: b.Script, repair: true}).deploy(ctx, a, c, workspace, p)
+	a.seenVersions().Record(workspace, folder.Deployment, current.Version)
+	d, err := (&deployOptions{last: current.Version, script: folder.Script, repair: true}).deploy(ctx, a, c, workspace, p)
 	if err != nil {
 		return err
 	}
-	b.Bundle, b.Files = p.Bundle.Key, now
-	if err := b.Save(); err != nil {
+	folder.Bundle, folder.Files = p.Bundle.Key, digests
+	if err := folder.Save(); err != nil {
 		return err
 	}
-	shown := *a
-	shown.stdout = a.stderr
-	if b.Script {
+	stderrApp := *a
+	stderrApp.stdout = a.stderr
+	if folder.Script {
 		a.logf("Deployed %s %d.", d.Name, d.Version)
-	} else if err := shown.printDeployment(d, a.now().Sub(start)); err != nil {
+	} else if err := stderrApp.printDeployment(d, a.now().Sub(start)); err != nil {
 		return err
 	}
 	a.logf("Copy your change to the project, or its next deployment will revert it: %s", strings.Join(changed, ", "))
@@ -250,8 +250,8 @@ func (a *app) deployFix(ctx context.Context, b *fix.Folder, c *client.Client, wo
 }
 
 // chooseLocalResult returns the result to use in place of running the step again, or nil.
-func (o *fixOptions) chooseLocalResult(a *app, b *fix.Folder, target string) (*fix.LocalResult, error) {
-	local, err := b.LocalResult()
+func (o *fixOptions) chooseLocalResult(a *app, folder *fix.Folder, target string) (*fix.LocalResult, error) {
+	local, err := folder.LocalResult()
 	switch {
 	case err != nil:
 		return nil, err
@@ -263,16 +263,16 @@ func (o *fixOptions) chooseLocalResult(a *app, b *fix.Folder, target string) (*f
 		return local, nil
 	}
 	readLine := a.terminalInput()
-	ask := readLine != nil && !o.yes
+	interactive := readLine != nil && !o.yes
 	warning := fmt.Sprintf("warning: %s has succeeded on this machine and will run again in the mesh, so its side effects will happen twice.", target)
 	switch {
 	case local.Problem != "":
 		a.logf("%s Its local result cannot be used: %s", warning, local.Problem)
-		if ask {
+		if interactive {
 			return nil, a.askUser("run it again")
 		}
 		return nil, nil
-	case !ask:
+	case !interactive:
 		a.logf("%s Pass --use-local-result to avoid that.", warning)
 		return nil, nil
 	}
@@ -288,23 +288,23 @@ func (o *fixOptions) chooseLocalResult(a *app, b *fix.Folder, target string) (*f
 	return nil, clierr.Failed(errors.New("nothing was changed"))
 }
 
-// fetch creates the folder of the step that word names.
-func (o *fixOptions) fetch(ctx context.Context, a *app, word string) (*fix.Folder, error) {
+// fetch creates the folder for the step named by stepArg.
+func (o *fixOptions) fetch(ctx context.Context, a *app, stepArg string) (*fix.Folder, error) {
 	c, workspace, err := a.workspace(ctx)
 	if err != nil {
 		return nil, err
 	}
-	step, err := a.stepToRepair(ctx, c, workspace, word)
+	step, err := a.stepToRepair(ctx, c, workspace, stepArg)
 	if err != nil {
 		return nil, err
 	}
-	b, err := fix.Fetch(ctx, c, fix.Request{
-		WorkspaceID: workspace, WorkspaceName: a.opts.workspace, RunID: step.run, StepID: step.id(), Step: step.Step, StepArg: word,
+	folder, err := fix.Fetch(ctx, c, fix.Request{
+		WorkspaceID: workspace, WorkspaceName: a.opts.workspace, RunID: step.run, StepID: step.id(), Step: step.Step, StepArg: stepArg,
 		Dir: o.dir, Python: o.python, Current: o.current, Progress: a.progress(),
 	})
 	if err != nil {
 		return nil, err
 	}
-	a.logf("Fetched step %s, %s, into %s.", b.Step, runview.CallText(step.Step), human.ShortPath(b.Dir))
-	return b, nil
+	a.logf("Fetched step %s, %s, into %s.", folder.Step, runview.CallText(step.Step), human.ShortPath(folder.Dir))
+	return folder, nil
 }

@@ -80,11 +80,11 @@ func TestRepairOnARealNode(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	dev, out, errs := plainApp()
-	ended := make(chan int, 1)
+	exitCode := make(chan int, 1)
 	go func() {
-		ended <- dev.main(ctx, []string{"dev", "--path", filepath.Join(dir, "served"), "--repo", "flows"})
+		exitCode <- dev.main(ctx, []string{"dev", "--path", filepath.Join(dir, "served"), "--repo", "flows"})
 	}()
-	host := waitForHost(t, ended, out, errs)
+	host := waitForHost(t, exitCode, out, errs)
 	expectOutput := func(status int, want string, args ...string) {
 		t.Helper()
 		a, out, errs := plainApp()
@@ -92,7 +92,7 @@ func TestRepairOnARealNode(t *testing.T) {
 			t.Errorf("coflux %s: status %d, want %d and %q:\n%s%s", strings.Join(args, " "), got, status, want, out, errs)
 		}
 	}
-	fail := func(workflow string) string {
+	submitFailing := func(workflow string) string {
 		t.Helper()
 		id := gjson.Get(run(t, host, "submit", "--no-wait", "-o", "json", workflow), "runId").String()
 		expectOutput(1, "Error", "runs", "inspect", "--wait", id)
@@ -100,7 +100,7 @@ func TestRepairOnARealNode(t *testing.T) {
 	}
 	run(t, host, "deploy", filepath.Join(dir, "shop"))
 
-	id, stale := fail("shop/report"), fail("shop/report")
+	id, stale := submitFailing("shop/report"), submitFailing("shop/report")
 	fixed := strings.Replace(brokenShop, "float(row.amount)", `float(row.amount.replace(",", "."))`, 1)
 	expectOutput(1, "could not convert string to float: '0,5'", "fix", id, "--dir", dir)
 	expectOutput(1, "The debugger was not started because stdin is not a terminal", "fix", id, "--dir", dir)
@@ -124,16 +124,16 @@ func TestRepairOnARealNode(t *testing.T) {
 		t.Errorf("a run that was repaired before it ended: %s", got)
 	}
 
-	id = fail("shop/collect")
+	id = submitFailing("shop/collect")
 	expectOutput(2, "no code change can fix: fetch", "runs", "repair", id, "--value", "paid")
 	expectOutput(0, "continues", "runs", "repair", id, "--value", "paid", "--note", "by phone", "--yes")
 	expectOutput(0, "result provided: by phone", "runs", "inspect", id)
 	expectOutput(0, "paid", "runs", "result", id)
-	id = fail("shop/collect")
+	id = submitFailing("shop/collect")
 	expectOutput(0, "continues", "runs", "repair", id+":charge", "--arg", "1=007", "--arg", "2=2030-01-01", "--yes")
 	expectOutput(0, "007 25", "runs", "result", id)
 
-	id = fail("shop/split")
+	id = submitFailing("shop/split")
 	expectOutput(2, "arguments are specified by position", "runs", "repair", id+":share", "--arg", "parts=1")
 	expectOutput(1, "unsupported operand", "runs", "repair", id+":share", "--arg", "2=abc")
 	expectOutput(1, "TypeError", "runs", "repair", id, "--arg", "3=1")
@@ -142,7 +142,7 @@ func TestRepairOnARealNode(t *testing.T) {
 		t.Errorf("the task was called again: %s", got)
 	}
 	cancel()
-	if code := <-ended; code != 0 {
+	if code := <-exitCode; code != 0 {
 		t.Errorf("status %d: %s", code, errs.String())
 	}
 }

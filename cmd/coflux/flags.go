@@ -58,13 +58,13 @@ func valueFollows(flags *pflag.FlagSet, word string) bool {
 	return false
 }
 
-// flagError explains an invalid flag, with a hint on how to write it if it is an argument of a
-// workflow.
+// flagError explains an invalid flag. In case the flag was meant as a workflow argument, it adds a
+// hint on how to pass one.
 func (c *command) flagError(flags *pflag.FlagSet, err error) error {
 	explained := flaghint.Explain(flags, err)
 	var unknown *pflag.NotExistError
-	before, _, takesArguments := strings.Cut(c.args, " [ARGUMENT")
-	if !errors.As(err, &unknown) || !takesArguments || strings.HasPrefix(before, "[") {
+	usagePrefix, _, takesArguments := strings.Cut(c.args, " [ARGUMENT")
+	if !errors.As(err, &unknown) || !takesArguments || strings.HasPrefix(usagePrefix, "[") {
 		return &usageError{c, explained.Error()}
 	}
 	if name := unknown.GetSpecifiedName(); unknown.GetSpecifiedShortnames() == "" && flags.Lookup("arg") != nil {
@@ -74,5 +74,5 @@ func (c *command) flagError(flags *pflag.FlagSet, err error) error {
 	if letters := unknown.GetSpecifiedShortnames(); letters != "" {
 		word = "-" + letters
 	}
-	return clierr.WithHint(explained, fmt.Sprintf("if it is a workflow argument, put -- before the arguments: coflux %s %s -- %s. 'coflux help %s' lists the flags", c.name, before, human.ShellQuote(word), c.name))
+	return clierr.WithHint(explained, fmt.Sprintf("if it is a workflow argument, put -- before the arguments: coflux %s %s -- %s. 'coflux help %s' lists the flags", c.name, usagePrefix, human.ShellQuote(word), c.name))
 }

@@ -8,21 +8,21 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// Among commands with the same first word, a given flag takes a value in all or in none, so that it
-// may appear between the command words.
+// Within a command group, a given flag takes a value either in every command or in none, so that
+// the flag may appear between the command words.
 func TestFlagValuesAreConsistent(t *testing.T) {
 	t.Parallel()
-	takes := map[string]string{}
+	noOptDefaults := map[string]string{}
 	for _, c := range commands() {
-		own := newFlagSet(c.name)
-		c.options().AddFlags(own)
-		own.VisitAll(func(f *pflag.Flag) {
+		commandFlags := newFlagSet(c.name)
+		c.options().AddFlags(commandFlags)
+		commandFlags.VisitAll(func(f *pflag.Flag) {
 			word, _, _ := strings.Cut(c.name, " ")
 			for _, name := range []string{"--" + f.Name, "-" + f.Shorthand} {
-				if other, known := takes[word+name]; known && name != "-" && other != f.NoOptDefVal {
+				if other, known := noOptDefaults[word+name]; known && name != "-" && other != f.NoOptDefVal {
 					t.Errorf("%s of %s takes a different kind of value than in other commands", name, c.name)
 				}
-				takes[word+name] = f.NoOptDefVal
+				noOptDefaults[word+name] = f.NoOptDefVal
 			}
 		})
 	}

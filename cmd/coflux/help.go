@@ -74,9 +74,9 @@ func (a *app) printGroup(word string) {
 	fmt.Fprintf(a.stdout, "Usage:\n  coflux %s COMMAND [flags]\n\nCommands:\n%s%s", word, commandList(commands(), word+" ", a.helpWidth()), text)
 }
 
-func commandList(among []command, prefix string, width int) string {
+func commandList(cmds []command, prefix string, width int) string {
 	var b strings.Builder
-	for _, c := range among {
+	for _, c := range cmds {
 		if !c.hidden && strings.HasPrefix(c.name, prefix) {
 			fmt.Fprintf(&b, "  %-20s %s\n", c.name, flaghelp.Wrap(c.short, width, 23, 23))
 		}
@@ -88,10 +88,10 @@ func commandList(among []command, prefix string, width int) string {
 func formatUsage(cmd *command, width int) string {
 	var b strings.Builder
 	b.WriteString("Usage:\n  " + flaghelp.Wrap(strings.Join(strings.Fields("coflux "+cmd.name+" "+cmd.args+" [flags]"), " "), width, 2, 6) + "\n")
-	own := newFlagSet(cmd.name)
-	cmd.options().AddFlags(own)
-	if own.HasAvailableFlags() {
-		b.WriteString("\nFlags:\n" + flaghelp.Text(width, flaghelp.Visible(own)...))
+	cmdFlags := newFlagSet(cmd.name)
+	cmd.options().AddFlags(cmdFlags)
+	if cmdFlags.HasAvailableFlags() {
+		b.WriteString("\nFlags:\n" + flaghelp.Text(width, flaghelp.Visible(cmdFlags)...))
 	}
 	return b.String()
 }

@@ -102,13 +102,13 @@ func (o *historySetOptions) change() (h client.HistoryChange, err error) {
 		return h, errors.New("--mesh and --workflow are mutually exclusive: use only one of them")
 	}
 	h.Workflow = o.workflow
-	for name, to := range map[string]**int64{"archive-after": &h.ArchiveAfterMs, "keep": &h.KeepMs} {
+	for name, field := range map[string]**int64{"archive-after": &h.ArchiveAfterMs, "keep": &h.KeepMs} {
 		if o.flags.Changed(name) {
 			ms, err := human.ParseDuration(o.flags.Lookup(name).Value.String())
 			if err != nil {
 				return h, fmt.Errorf("--%s: %w", name, err)
 			}
-			*to = &ms
+			*field = &ms
 		}
 	}
 	if o.flags.Changed("keep-runs") {

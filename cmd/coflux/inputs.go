@@ -20,12 +20,12 @@ import (
 
 // inputsListOptions implements 'coflux inputs list', which lists the pending questions.
 type inputsListOptions struct {
-	only  string // run ID to filter by
+	runID string // run ID to filter by
 	watch bool
 }
 
 func (o *inputsListOptions) AddFlags(f *pflag.FlagSet) {
-	f.StringVar(&o.only, "run", "", "show only the questions of this `RUN`")
+	f.StringVar(&o.runID, "run", "", "show only the questions of this `RUN`")
 	f.BoolVar(&o.watch, "watch", false, "on a terminal, show them live until Ctrl-C")
 }
 
@@ -36,7 +36,7 @@ func (o *inputsListOptions) run(ctx context.Context, a *app, c *client.Client, w
 		if err != nil {
 			return nil, nil, fmt.Errorf("failed to get inputs: %w", err)
 		}
-		if o.only == "" {
+		if o.runID == "" {
 			return a.inputRows(ctx, c, doc.Value, prompts), doc.Raw, nil
 		}
 		var raw map[string]json.RawMessage
@@ -44,7 +44,7 @@ func (o *inputsListOptions) run(ctx context.Context, a *app, c *client.Client, w
 			return nil, nil, fmt.Errorf("decode the inputs: %w", err)
 		}
 		for id, in := range doc.Value {
-			if in.RunID != o.only {
+			if in.RunID != o.runID {
 				delete(doc.Value, id)
 				delete(raw, id)
 			}
@@ -72,7 +72,7 @@ func (a *app) inputRows(ctx context.Context, c *client.Client, inputs map[string
 	questions := a.newQuestions(c)
 	for _, id := range ids {
 		in := inputs[id]
-		if _, known := prompts[id]; !known && !a.json() && len(prompts) < maxPrompts {
+		if _, cached := prompts[id]; !cached && !a.json() && len(prompts) < maxPrompts {
 			if q, err := questions.load(ctx, id); err == nil {
 				prompts[id], _, _ = strings.Cut(q.prompt, "\n")
 			}
@@ -205,14 +205,14 @@ func dismissInput(ctx context.Context, a *app, args []string) error {
 	})
 }
 
-func (a *app) closeInput(ctx context.Context, id, verb string, end func(context.Context, *client.Client) error) error {
+func (a *app) closeInput(ctx context.Context, id, verb string, send func(context.Context, *client.Client) error) error {
 	c, err := a.client()
 	if err != nil {
 		return err
 	}
 	submitCtx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
 	defer cancel()
-	if err := end(submitCtx, c); err != nil {
+	if err := send(submitCtx, c); err != nil {
 		return err
 	}
 	return a.report(map[string]bool{verb: true}, "Input '%s' %s.\n", printable(id), verb)

@@ -77,23 +77,23 @@ func (o *issuersAddOptions) run(ctx context.Context, a *app, c *client.Client, a
 	return a.printIssuerChange("Users of %s now have access.\n", args[0])
 }
 
-func (a *app) printIssuerChange(text, url string) error {
-	return a.report(map[string]string{"url": url}, text, printable(url))
+func (a *app) printIssuerChange(format, url string) error {
+	return a.report(map[string]string{"url": url}, format, printable(url))
 }
 
 // parseGrant parses 'ROLE [in WORKSPACES] [if CLAIM=VALUE]'.
 func parseGrant(text string) (g client.Grant, err error) {
-	what, condition, conditional := strings.Cut(text, " if ")
-	role, workspaces, confined := strings.Cut(what, " in ")
+	access, condition, conditional := strings.Cut(text, " if ")
+	role, workspaces, restricted := strings.Cut(access, " in ")
 	g.Role = strings.TrimSpace(role)
-	if confined {
+	if restricted {
 		for w := range strings.SplitSeq(workspaces, ",") {
 			g.Workspaces = append(g.Workspaces, strings.TrimSpace(w))
 		}
 	}
-	claim, value, compared := strings.Cut(condition, "=")
+	claim, value, hasValue := strings.Cut(condition, "=")
 	g.Claim, g.Value = strings.TrimSpace(claim), strings.TrimSpace(value)
-	if g.Role == "" || strings.Contains(g.Role, " ") || conditional && (!compared || g.Claim == "") {
+	if g.Role == "" || strings.Contains(g.Role, " ") || conditional && (!hasValue || g.Claim == "") {
 		return g, clierr.WithHint(fmt.Errorf("invalid --grant %q", text), "use 'ROLE', 'ROLE if CLAIM=VALUE' or 'ROLE in WORKSPACES if CLAIM=VALUE', for example 'submit in team/* if groups=dev'")
 	}
 	return g, nil
@@ -118,14 +118,14 @@ func listIssuers(ctx context.Context, a *app, c *client.Client, _ []string) erro
 	}
 	rows := [][]string{{"URL", "Client", "Audiences", "Grants"}}
 	for _, i := range doc.Value {
-		login, grants := "-", []string{}
+		clientID, grants := "-", []string{}
 		if i.ClientID != nil {
-			login = *i.ClientID
+			clientID = *i.ClientID
 		}
 		for _, g := range i.Grants {
 			grants = append(grants, formatGrant(g))
 		}
-		rows = append(rows, []string{i.URL, login, strings.Join(i.Audiences, ", "), strings.Join(grants, "; ")})
+		rows = append(rows, []string{i.URL, clientID, strings.Join(i.Audiences, ", "), strings.Join(grants, "; ")})
 	}
 	return a.printList(doc.Raw, rows, "No issuers found. 'coflux help issuers add' has examples.")
 }

@@ -45,7 +45,7 @@ def plain(n):
     return total(n)
 `
 
-// TestRepairOfItemsInBatches checks which items each command calls the task for.
+// TestRepairOfItemsInBatches checks which items the task is called with after each command.
 func TestRepairOfItemsInBatches(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -65,13 +65,13 @@ func TestRepairOfItemsInBatches(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	dev, out, errs := plainApp()
-	ended := make(chan int, 1)
+	exitCode := make(chan int, 1)
 	go func() {
-		ended <- dev.main(ctx, []string{"dev", "--path", filepath.Join(dir, "served"), "--repo", "flows"})
+		exitCode <- dev.main(ctx, []string{"dev", "--path", filepath.Join(dir, "served"), "--repo", "flows"})
 	}()
-	host := waitForHost(t, ended, out, errs)
+	host := waitForHost(t, exitCode, out, errs)
 	answer := "" // terminal input; "" = no terminal
-	expectOutput := func(status int, want, calls string, args ...string) string {
+	expectOutput := func(status int, want, wantCalls string, args ...string) string {
 		t.Helper()
 		write("ledger", "")
 		a, out, errs := plainApp()
@@ -80,13 +80,13 @@ func TestRepairOfItemsInBatches(t *testing.T) {
 		}
 		got := a.main(t.Context(), append([]string{"--host", host}, args...))
 		text, _ := os.ReadFile(ledger)
-		called := strings.Join(slices.Sorted(slices.Values(strings.Fields(string(text)))), " ")
-		if answer = ""; got != status || !strings.Contains(out.String()+errs.String(), want) || called != calls {
-			t.Errorf("coflux %s: status %d and calls %q, want %d, %q and %q:\n%s%s", strings.Join(args, " "), got, called, status, calls, want, out, errs)
+		gotCalls := strings.Join(slices.Sorted(slices.Values(strings.Fields(string(text)))), " ")
+		if answer = ""; got != status || !strings.Contains(out.String()+errs.String(), want) || gotCalls != wantCalls {
+			t.Errorf("coflux %s: status %d and calls %q, want %d, %q and %q:\n%s%s", strings.Join(args, " "), got, gotCalls, status, wantCalls, want, out, errs)
 		}
 		return out.String() + errs.String()
 	}
-	fail := func(workflow string) string {
+	submitFailing := func(workflow string) string {
 		t.Helper()
 		id := gjson.Get(run(t, host, "submit", "--no-wait", "-o", "json", workflow, "3"), "runId").String()
 		a, _, _ := plainApp()
@@ -98,22 +98,22 @@ func TestRepairOfItemsInBatches(t *testing.T) {
 	shop := filepath.Join(dir, "shop")
 	run(t, host, "deploy", shop)
 
-	id := fail("shop/bill")
+	id := submitFailing("shop/bill")
 	answer = "n\n"
 	expectOutput(1, "is a batch", "", "runs", "rerun", id+":2")
 	expectOutput(1, "down", "1", "runs", "rerun", id)
 	expectOutput(0, "charge, is running with the new arguments", "10", "runs", "repair", id, "--arg", "1=10")
 	expectOutput(0, "12", "", "runs", "result", id)
 
-	id = fail("shop/many")
+	id = submitFailing("shop/many")
 	expectOutput(2, "no step of its own", "", "runs", "repair", id, "--value", "20")
 
-	id = fail("shop/plain")
+	id = submitFailing("shop/plain")
 	expectOutput(2, "would run again", "", "runs", "repair", id, "--value", "20")
 	expectOutput(0, "charge, now has the result that you provided", "0 2", "runs", "repair", id, "--value", "20", "--yes")
 	expectOutput(0, "22", "", "runs", "result", id)
 
-	id, other := fail("shop/bill"), fail("shop/bill")
+	id, other := submitFailing("shop/bill"), submitFailing("shop/bill")
 	fixed := strings.NewReplacer("n in (1, 4)", "n == 4", "@task", "@task(timeout=600)").Replace(billing) // batches name their timeout
 	expectOutput(1, "charge(1)", "1", "fix", id, "--dir", dir)
 	expectOutput(2, "no local result", "", "fix", id, "--dir", dir, "--done", "--use-local-result")
@@ -133,12 +133,12 @@ func TestRepairOfItemsInBatches(t *testing.T) {
 	expectOutput(1, "undoes a repair", "", "deploy", shop)
 	expectOutput(0, "missing from your shop.py", "", "deploy", shop)
 	cancel()
-	if code := <-ended; code != 0 {
+	if code := <-exitCode; code != 0 {
 		t.Errorf("status %d: %s", code, errs.String())
 	}
 }
 
-// A timeout has no traceback that would name its item.
+// A timeout has no traceback to identify the item that timed out.
 func TestParentBatchOfTimeout(t *testing.T) {
 	t.Parallel()
 	var doc client.Run

@@ -15,9 +15,9 @@ func addLabels(f *pflag.FlagSet, labels *[]string, subject string) {
 }
 
 // parseLabels parses the values of --label flags. Empty strings are ignored.
-func parseLabels(given []string) (map[string]string, error) {
+func parseLabels(args []string) (map[string]string, error) {
 	labels := map[string]string{}
-	for _, label := range given {
+	for _, label := range args {
 		name, value, _ := strings.Cut(label, "=")
 		name, value = strings.TrimSpace(name), strings.TrimSpace(value)
 		if _, duplicate := labels[name]; duplicate || (name == "" || value == "") && label != "" {

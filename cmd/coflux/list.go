@@ -10,24 +10,24 @@ import (
 	"github.com/coflux-mesh/coflux/cmd/internal/wait"
 )
 
-// printList prints a list: the document raw with -o json, and otherwise the rows as a table, or
-// the text empty if there is only the header row.
-func (a *app) printList(raw []byte, rows [][]string, empty string) error {
+// printList prints a list: the raw document with -o json, and otherwise the rows as a table. If
+// there is only the header row, it prints emptyMessage instead of the table.
+func (a *app) printList(raw []byte, rows [][]string, emptyMessage string) error {
 	switch {
 	case a.json():
 		return a.printJSON(raw)
 	case len(rows) < 2:
-		_, err := fmt.Fprintln(a.stdout, empty)
+		_, err := fmt.Fprintln(a.stdout, emptyMessage)
 		return err
 	}
 	return a.table(rows)
 }
 
 // printItem prints the named item of a list: its part of the document with -o json, and otherwise
-// one line per column, or a table if several rows have the name. If the list has no items, the
-// text empty, if any, precedes the error.
-func (a *app) printItem(name string, raw []byte, rows [][]string, empty string) error {
-	missing := notFound("there is no " + name)
+// one line per column, or a table if several rows have the name. If the list has no items, it
+// prints emptyMessage, if any, before it returns the error.
+func (a *app) printItem(name string, raw []byte, rows [][]string, emptyMessage string) error {
+	notFoundErr := notFound("there is no " + name)
 	if a.json() {
 		doc, err := decodeDocument(raw)
 		if err != nil {
@@ -36,10 +36,10 @@ func (a *app) printItem(name string, raw []byte, rows [][]string, empty string) 
 		if item := findItem(doc, name); item != nil {
 			return a.printJSONValue(item)
 		}
-		return missing
+		return notFoundErr
 	}
-	if len(rows) < 2 && empty != "" {
-		fmt.Fprintln(a.stdout, empty)
+	if len(rows) < 2 && emptyMessage != "" {
+		fmt.Fprintln(a.stdout, emptyMessage)
 	}
 	found := rows[:1:1]
 	for _, row := range rows[1:] {
@@ -49,15 +49,15 @@ func (a *app) printItem(name string, raw []byte, rows [][]string, empty string) 
 	}
 	switch {
 	case len(found) == 1:
-		return missing
+		return notFoundErr
 	case len(found) > 2:
 		return a.table(found)
 	}
-	facts := make([][]string, len(rows[0]))
+	fields := make([][]string, len(rows[0]))
 	for i, header := range rows[0] {
-		facts[i] = []string{header, found[1][i]}
+		fields[i] = []string{header, found[1][i]}
 	}
-	return a.printFields(facts)
+	return a.printFields(fields)
 }
 
 // findItem returns the item of a list document that has name as its key, name or ID, or nil.
@@ -86,9 +86,9 @@ func findItem(doc any, name string) any {
 const refreshInterval = time.Second
 
 // showTable prints the result of read: the JSON document, or its rows as a table. The first row is
-// the header; if there are no other rows, showTable prints empty. With watch, a terminal shows the
-// table live until Ctrl-C.
-func (a *app) showTable(ctx context.Context, watch bool, empty string, read func() (rows [][]string, raw []byte, err error)) error {
+// the header; if there are no other rows, showTable prints emptyMessage. With watch, a terminal
+// shows the table live until Ctrl-C.
+func (a *app) showTable(ctx context.Context, watch bool, emptyMessage string, read func() (rows [][]string, raw []byte, err error)) error {
 	live := watch && a.stdoutTTY && !a.json()
 	s := a.newScreen()
 	for {
@@ -99,14 +99,14 @@ func (a *app) showTable(ctx context.Context, watch bool, empty string, read func
 		case err != nil:
 			return err
 		case !live:
-			return a.printList(raw, rows, empty)
+			return a.printList(raw, rows, emptyMessage)
 		}
-		lines := []term.Line{{term.Dim(empty)}}
+		lines := []term.Line{{term.Dim(emptyMessage)}}
 		if len(rows) > 1 {
 			width, _ := a.size()
-			var left []string
-			if lines, left = term.Table(rows, width-1, a.now()); len(left) > 0 {
-				lines = append(lines, term.Line{term.Dim(term.OmittedNote(left))})
+			var omitted []string
+			if lines, omitted = term.Table(rows, width-1, a.now()); len(omitted) > 0 {
+				lines = append(lines, term.Line{term.Dim(term.OmittedNote(omitted))})
 			}
 		}
 		s.Draw(lines)

@@ -29,8 +29,8 @@ func TestQueueStatus(t *testing.T) {
 		{client.Queued{Reason: &reason}, true, "paused for 'coflux workspaces resume'"},
 		{client.Queued{Reason: &reason}, false, "queued: " + reason + " for -"},
 	} {
-		if status, waits := queueStatus(tt.q, tt.paused, now); status+" for "+waits != tt.want {
-			t.Errorf("%+v paused %v: %s for %s, want %s", tt.q, tt.paused, status, waits, tt.want)
+		if status, waitingFor := queueStatus(tt.q, tt.paused, now); status+" for "+waitingFor != tt.want {
+			t.Errorf("%+v paused %v: %s for %s, want %s", tt.q, tt.paused, status, waitingFor, tt.want)
 		}
 	}
 }

@@ -13,9 +13,9 @@ import (
 )
 
 const (
-	// addressMaxAge is how old the saved addresses of a mesh may be before they are refreshed.
+	// addressMaxAge is how old the saved node URLs of a mesh may be before they are refreshed.
 	addressMaxAge = time.Hour
-	// addressRefreshTimeout is how long a command waits for the addresses before it exits.
+	// addressRefreshTimeout is how long a command waits for the node URLs before it exits.
 	addressRefreshTimeout = time.Second
 )
 
@@ -27,7 +27,7 @@ func (c savedContext) nodes() []string {
 	return append(slices.Clone(c.Nodes), c.URL)
 }
 
-// host returns the addresses of the current login, or else the address of a node on this machine.
+// host returns the node URLs of the current login, or else the address of a node on this machine.
 func (s savedContexts) host() string {
 	return cmp.Or(strings.Join(s.Contexts[s.Current].nodes(), ","), "localhost:7777")
 }
@@ -36,17 +36,17 @@ func (s savedContexts) host() string {
 // none. If no scheme was given, only the address is compared, and a loopback address needs its own
 // login, because a development mesh may be running there.
 func (s savedContexts) loginFor(base string, schemeGiven bool) string {
-	at, err := url.Parse(base)
+	parsed, err := url.Parse(base)
 	if err != nil {
 		return ""
 	}
-	if _, found := s.Contexts[at.Host]; found {
-		return at.Host
+	if _, found := s.Contexts[parsed.Host]; found {
+		return parsed.Host
 	}
 	for _, name := range append([]string{s.Current}, slices.Sorted(maps.Keys(s.Contexts))...) {
 		for _, node := range s.Contexts[name].Nodes {
 			_, address, _ := strings.Cut(node, "://")
-			if node == base || !schemeGiven && address == at.Host && !client.IsLoopback(at.Hostname()) {
+			if node == base || !schemeGiven && address == parsed.Host && !client.IsLoopback(parsed.Hostname()) {
 				return name
 			}
 		}
@@ -73,9 +73,9 @@ func (s savedContexts) workspaceOf(token string) string {
 	return ""
 }
 
-// refreshAddresses updates the addresses of the current login after a command has used it. It does
+// refreshAddresses updates the node URLs of the current login after a command has used it. It does
 // so periodically, and whenever the first node did not respond, so that the next command starts
-// with another node. On failure the old addresses are kept.
+// with another node. On failure the old URLs are kept.
 func (a *app) refreshAddresses(ctx context.Context) {
 	name := a.saved.Current
 	login, found := a.saved.Contexts[name]
@@ -92,9 +92,9 @@ func (a *app) refreshAddresses(ctx context.Context) {
 		return
 	}
 	saved, err := a.readContexts() // another command may have changed them
-	if now, still := saved.Contexts[name]; err == nil && still && now.Token == login.Token {
-		now.Nodes, now.Learned = nodes, a.now().Unix()
-		saved.Contexts[name] = now
+	if current, ok := saved.Contexts[name]; err == nil && ok && current.Token == login.Token {
+		current.Nodes, current.Learned = nodes, a.now().Unix()
+		saved.Contexts[name] = current
 		_ = a.writeContexts(saved)
 	}
 }

@@ -21,8 +21,8 @@ func TestLoginSurvivesNodeFailure(t *testing.T) {
 	}
 	now := time.Now()
 	a.now = func() time.Time { return now }
-	gone := "http://127.0.0.1:1"
-	login := savedContext{URL: gone, Token: "t", Nodes: []string{gone, n.URL}, Learned: now.Unix()}
+	deadURL := "http://127.0.0.1:1"
+	login := savedContext{URL: deadURL, Token: "t", Nodes: []string{deadURL, n.URL}, Learned: now.Unix()}
 	if err := a.writeContexts(savedContexts{Current: "a:7777", Contexts: map[string]savedContext{"a:7777": login}}); err != nil {
 		t.Fatal(err)
 	}
@@ -33,7 +33,7 @@ func TestLoginSurvivesNodeFailure(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if diff := cmp.Diff([]string{n.URL, "http://127.0.0.1:8777", gone}, saved.Contexts["a:7777"].nodes()); diff != "" {
+	if diff := cmp.Diff([]string{n.URL, "http://127.0.0.1:8777", deadURL}, saved.Contexts["a:7777"].nodes()); diff != "" {
 		t.Error(diff)
 	}
 }
@@ -88,9 +88,9 @@ func TestLoginWorkspace(t *testing.T) {
 			t.Errorf("%+v: %q, %v", c, a.opts.workspace, err)
 		}
 	}
-	for _, several := range [][]string{nil, {"*"}, {"team/*"}, {"a", "b"}} {
-		if got := onlyWorkspace(several); got != "" {
-			t.Errorf("%q: %q", several, got)
+	for _, patterns := range [][]string{nil, {"*"}, {"team/*"}, {"a", "b"}} {
+		if got := onlyWorkspace(patterns); got != "" {
+			t.Errorf("%q: %q", patterns, got)
 		}
 	}
 }

@@ -64,10 +64,10 @@ func printSearchProgress(w io.Writer, direction string, page client.LogPage) {
 
 // printOnce prints the existing lines. JSON output is limited to one page.
 func (o *logsOptions) printOnce(ctx context.Context, a *app, c *client.Client, q client.LogQuery, p *logPrinter) error {
-	silent := 0
+	unresponsive := 0
 	for printed := false; ; printed = true {
 		page, err := nextLogs(ctx, c, &q, a.stderr)
-		silent = max(silent, page.Silent)
+		unresponsive = max(unresponsive, page.Silent)
 		switch {
 		case err != nil:
 			return err
@@ -81,46 +81,46 @@ func (o *logsOptions) printOnce(ctx context.Context, a *app, c *client.Client, q
 			fmt.Fprintln(a.stderr, "nothing was found, but some nodes did not respond and may have matching lines: 'coflux nodes' shows them")
 			return nil
 		case len(page.Logs) == 0:
-			a.warnMissingLines(silent)
+			a.warnMissingLines(unresponsive)
 			return nil
 		}
 		if err := p.print(ctx, page.Logs); err != nil {
 			return err
 		}
 		if page.Cursor == nil {
-			a.warnMissingLines(silent)
+			a.warnMissingLines(unresponsive)
 			return nil
 		}
 	}
 }
 
 // warnMissingLines warns that a log may have more lines than were printed.
-func (a *app) warnMissingLines(silent int) {
-	if silent > 0 {
-		fmt.Fprintf(a.stderr, "%s did not respond and may have more lines: 'coflux nodes' shows them\n", human.Count(silent, "node"))
+func (a *app) warnMissingLines(unresponsive int) {
+	if unresponsive > 0 {
+		fmt.Fprintf(a.stderr, "%s did not respond and may have more lines: 'coflux nodes' shows them\n", human.Count(unresponsive, "node"))
 	}
 }
 
 // printTail prints the newest lines and then, with --follow, new lines as they arrive.
 func (o *logsOptions) printTail(ctx context.Context, a *app, c *client.Client, q client.LogQuery, p *logPrinter) error {
 	var lines []client.LogEntry // newest first
-	later, silent := "", 0
-	for back := q; ; {
-		back.Last = min(tailPage, o.tail-len(lines))
-		page, err := c.Logs(ctx, back)
+	nextCursor, unresponsive := "", 0
+	for backward := q; ; {
+		backward.Last = min(tailPage, o.tail-len(lines))
+		page, err := c.Logs(ctx, backward)
 		if err != nil {
 			return fmt.Errorf("failed to get logs: %w", err)
 		}
 		slices.Reverse(page.Value.Logs)
 		lines = append(lines, page.Value.Logs...)
-		silent = max(silent, page.Value.Silent)
-		if later == "" {
-			later = page.Value.Later
+		unresponsive = max(unresponsive, page.Value.Silent)
+		if nextCursor == "" {
+			nextCursor = page.Value.Later
 		}
-		if later == "" {
+		if nextCursor == "" {
 			return errors.New("this node runs an older version, which cannot read from the end of the log: omit --tail")
 		}
-		if back.Before = page.Value.Earlier; back.Before == "" || len(lines) >= o.tail {
+		if backward.Before = page.Value.Earlier; backward.Before == "" || len(lines) >= o.tail {
 			break
 		}
 		if len(page.Value.Logs) == 0 {
@@ -131,17 +131,17 @@ func (o *logsOptions) printTail(ctx context.Context, a *app, c *client.Client, q
 	show := func(page client.LogPage) error { return p.print(ctx, page.Logs) }
 	switch {
 	case a.json() && !o.follow:
-		return printLogDocument(a, lines, later)
+		return printLogDocument(a, lines, nextCursor)
 	case a.json():
 		show = func(page client.LogPage) error { return printCompact(a.stdout, page.Logs) }
 	}
 	if err := show(client.LogPage{Logs: lines}); err != nil {
 		return err
 	}
-	if a.warnMissingLines(silent); !o.follow {
+	if a.warnMissingLines(unresponsive); !o.follow {
 		return nil
 	}
-	q.After = later
+	q.After = nextCursor
 	if err := c.FollowLogs(ctx, q, show); ctx.Err() == nil {
 		return err
 	}

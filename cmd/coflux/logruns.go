@@ -24,12 +24,12 @@ type logTree struct {
 
 // runLog buffers the lines of one run that were read ahead.
 type runLog struct {
-	query client.LogQuery // fetches what follows lines
+	query client.LogQuery // fetches the page that follows the buffered lines
 	lines []client.LogEntry
 }
 
 // discover finds the runs that were called since its last invocation and returns them.
-func (t *logTree) discover(ctx context.Context, root string) (fresh []*runLog, err error) {
+func (t *logTree) discover(ctx context.Context, root string) (added []*runLog, err error) {
 	queue, seen := []string{root}, map[string]bool{root: true}
 	for ; len(queue) > 0; queue = queue[1:] {
 		id := queue[0]
@@ -37,11 +37,11 @@ func (t *logTree) discover(ctx context.Context, root string) (fresh []*runLog, e
 		if r == nil {
 			r = &runLog{query: t.query}
 			r.query.Run = id
-			t.runs[id], fresh = r, append(fresh, r)
+			t.runs[id], added = r, append(added, r)
 		}
 		doc, err := t.client.Run(ctx, t.workspace, id)
 		if err != nil {
-			return fresh, fmt.Errorf("failed to get run: %w", err)
+			return added, fmt.Errorf("failed to get run: %w", err)
 		}
 		for _, called := range calledRuns(&doc.Value) {
 			if !seen[called] {
@@ -50,7 +50,7 @@ func (t *logTree) discover(ctx context.Context, root string) (fresh []*runLog, e
 			}
 		}
 	}
-	return fresh, nil
+	return added, nil
 }
 
 // calledRuns returns the IDs of the runs of the workflows that a run has called.
@@ -151,11 +151,11 @@ func (t *logTree) follow(ctx context.Context, root string, f func([]client.LogEn
 		start(r)
 	}
 	for wait.Sleep(ctx, calledRunsPollInterval) == nil {
-		fresh, err := t.discover(ctx, root)
+		added, err := t.discover(ctx, root)
 		if err != nil && ctx.Err() == nil && !client.IsCode(err, client.CodeNoQuorum) {
 			return err
 		}
-		for _, r := range fresh {
+		for _, r := range added {
 			start(r)
 		}
 	}

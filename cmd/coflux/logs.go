@@ -60,8 +60,9 @@ func parseLevel(name string) (int, error) {
 	return 0, fmt.Errorf("invalid --level '%s': use one of %s", name, strings.Join(levelNames, ", "))
 }
 
-// logsFrom parses --from. It also accepts small millisecond timestamps, because scripts start at 0.
-func logsFrom(text string, now time.Time) (int64, error) {
+// parseLogsFrom parses --from. It also accepts small millisecond timestamps, because scripts start
+// at 0.
+func parseLogsFrom(text string, now time.Time) (int64, error) {
 	at, err := human.ParsePast(text, now)
 	if ms, parseErr := strconv.ParseInt(text, 10, 64); parseErr == nil && (err != nil || ms == 0) {
 		return ms, nil
@@ -89,7 +90,7 @@ func (o *logsOptions) run(ctx context.Context, a *app, args []string) error {
 	if err != nil {
 		return err
 	}
-	from, err := logsFrom(o.from, a.now())
+	from, err := parseLogsFrom(o.from, a.now())
 	if err != nil {
 		return fmt.Errorf("--from: %w", err)
 	}
@@ -109,7 +110,7 @@ func (o *logsOptions) run(ctx context.Context, a *app, args []string) error {
 	if _, err := parseExecution(args[0]); strings.Contains(args[0], "/") {
 		return err
 	}
-	run, part, inside := strings.Cut(args[0], ":")
+	run, part, hasStep := strings.Cut(args[0], ":")
 	doc, err := p.load(ctx, run)
 	if err != nil {
 		return fmt.Errorf("failed to get run: %w", err)
@@ -119,7 +120,7 @@ func (o *logsOptions) run(ctx context.Context, a *app, args []string) error {
 		discoverNodes(ctx, c)
 	}
 	q := client.LogQuery{Run: run, Workspaces: []string{workspace}, From: from, Level: level, Grep: o.grep, Patience: searchProgressInterval}
-	if inside {
+	if hasStep {
 		args = []string{run, run + ":" + part}
 	}
 	if len(args) == 2 {
@@ -261,14 +262,14 @@ func checkLogFilter(run, filter string, doc *client.Run) (string, error) {
 // logPrinter prints entries as text, with a heading whenever the date changes. The execution is
 // shown either as a heading or in each line.
 type logPrinter struct {
-	out       io.Writer
-	color     bool
-	text      func(string) string // prepares an entry's text for display
-	client    *client.Client
-	inLine    bool
-	docs      map[string]*client.Run // by id
-	load      func(ctx context.Context, run string) (*client.Run, error)
-	date, exe string
+	out               io.Writer
+	color             bool
+	text              func(string) string // prepares an entry's text for display
+	client            *client.Client
+	inLine            bool
+	docs              map[string]*client.Run // by id
+	load              func(ctx context.Context, run string) (*client.Run, error)
+	date, executionID string
 }
 
 // levels holds the name of each level and the style of its bullet on a terminal.
@@ -283,8 +284,8 @@ func (p *logPrinter) print(ctx context.Context, entries []client.LogEntry) error
 			p.date = d
 			fmt.Fprintln(p.out, term.Line{term.Dim("-- " + d + " --")}.Render(0, p.color))
 		}
-		if e.ExecutionID != p.exe && !p.inLine {
-			p.exe = e.ExecutionID
+		if e.ExecutionID != p.executionID && !p.inLine {
+			p.executionID = e.ExecutionID
 			fmt.Fprintln(p.out, term.Line{term.Bold(p.title(ctx, e.ExecutionID))}.Render(0, p.color))
 		}
 		text, err := formatLogEntry(ctx, p.client, e)
@@ -347,15 +348,15 @@ func formatLogEntry(ctx context.Context, c *client.Client, e client.LogEntry) (t
 			return m
 		}
 		used[name] = true
-		var shown string
-		shown, err = human.ValueText(ctx, c, &v)
-		return shown
+		var formatted string
+		formatted, err = human.ValueText(ctx, c, &v)
+		return formatted
 	})
 	for _, name := range slices.Sorted(maps.Keys(e.Values)) {
 		if v := e.Values[name]; err == nil && !used[name] {
-			var shown string
-			shown, err = human.ValueJSON(ctx, c, &v)
-			text = strings.TrimSpace(text + " " + name + "=" + human.OneLine(shown))
+			var formatted string
+			formatted, err = human.ValueJSON(ctx, c, &v)
+			text = strings.TrimSpace(text + " " + name + "=" + human.OneLine(formatted))
 		}
 	}
 	return text, err

@@ -149,14 +149,14 @@ func commandWords(args []string) (words, rest []string, err error) {
 	var flags []string
 	rest = args
 	for len(words) == 0 || len(words) == 1 && isGroup(words[0]) {
-		known := flagsBelow(strings.Join(words, " "))
-		if err := known.Parse(rest); err != nil {
+		flagSet := subcommandFlags(strings.Join(words, " "))
+		if err := flagSet.Parse(rest); err != nil {
 			if len(words) == 1 && findCommand(words, &rest) != nil {
 				break // the command reports the error
 			}
-			return nil, nil, &usageError{nil, flaghint.Explain(known, err).Error()}
+			return nil, nil, &usageError{nil, flaghint.Explain(flagSet, err).Error()}
 		}
-		remaining := known.Args()
+		remaining := flagSet.Args()
 		flags = append(flags, rest[:len(rest)-len(remaining)]...)
 		if rest = remaining; len(rest) == 0 {
 			break
@@ -166,18 +166,18 @@ func commandWords(args []string) (words, rest []string, err error) {
 	return words, append(flags, rest...), nil
 }
 
-// flagsBelow returns the global flags and the flags of all commands that begin with word. They are
-// needed to distinguish flags and their values from the next command word.
-func flagsBelow(word string) *pflag.FlagSet {
+// subcommandFlags returns the global flags and the flags of all commands that begin with word. They
+// are needed to distinguish flags and their values from the next command word.
+func subcommandFlags(word string) *pflag.FlagSet {
 	all := (&globalOptions{}).flags()
 	all.SetInterspersed(false)
 	for _, c := range commands() {
 		if !strings.HasPrefix(c.name, word) {
 			continue
 		}
-		own := newFlagSet(c.name)
-		c.options().AddFlags(own)
-		own.VisitAll(func(f *pflag.Flag) {
+		cmdFlags := newFlagSet(c.name)
+		c.options().AddFlags(cmdFlags)
+		cmdFlags.VisitAll(func(f *pflag.Flag) {
 			if all.Lookup(f.Name) != nil {
 				return
 			}

@@ -33,7 +33,7 @@ func TestMain(m *testing.M) {
 	if supervisor.Main() {
 		return
 	}
-	if filepath.Base(os.Args[0]) != "coflux" { // the tests, not a command of a script
+	if filepath.Base(os.Args[0]) != "coflux" { // running the tests, not a command invoked by a script
 		time.Local = time.UTC // makes output independent of the machine
 		// The tests wait for other processes most of the time.
 		if err := flag.Set("test.parallel", "6"); err != nil {
@@ -188,11 +188,11 @@ func TestTreeOfRetries(t *testing.T) {
 	t.Parallel()
 	failure := strings.Replace(valueError, `"retry":null`, `"retry":2`, 1)
 	var got []string
-	for _, second := range []string{"queued", "", valueError, valueOK} {
-		text := fakeRun(fakeStep("R1", 1, "retried", "null", "", failure, second))
-		if second == "queued" {
-			at := strings.LastIndex(text, `"executeAfter":null`)
-			text = text[:at] + `"executeAfter":` + fmt.Sprint(fakeCreated+5010) + text[at+len(`"executeAfter":null`):]
+	for _, secondResult := range []string{"queued", "", valueError, valueOK} {
+		text := fakeRun(fakeStep("R1", 1, "retried", "null", "", failure, secondResult))
+		if secondResult == "queued" {
+			pos := strings.LastIndex(text, `"executeAfter":null`)
+			text = text[:pos] + `"executeAfter":` + fmt.Sprint(fakeCreated+5010) + text[pos+len(`"executeAfter":null`):]
 		}
 		for _, l := range runview.Tree("R1", decodeRun(t, text), time.UnixMilli(fakeCreated+2010), nil) {
 			got = append(got, l.Render(0, false))

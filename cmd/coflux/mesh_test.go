@@ -60,15 +60,17 @@ func TestDevStaysUp(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	dev, out, errs := plainApp()
-	ended := make(chan int, 1)
-	go func() { ended <- dev.main(ctx, []string{"dev", "--path", dir, "--repo", "flows", "--repo", "broken"}) }()
-	host := waitForHost(t, ended, out, errs)
+	exitCode := make(chan int, 1)
+	go func() {
+		exitCode <- dev.main(ctx, []string{"dev", "--path", dir, "--repo", "flows", "--repo", "broken"})
+	}()
+	host := waitForHost(t, exitCode, out, errs)
 	if !strings.Contains(out.String(), "n1: module broken failed to load (not served):\n  ModuleNotFoundError: ") {
 		t.Errorf("the broken module is not reported: %s", out.String())
 	}
 	useMesh(t, host)
 	cancel()
-	if code := <-ended; code != 0 {
+	if code := <-exitCode; code != 0 {
 		t.Errorf("status %d: %s", code, errs.String())
 	}
 }
@@ -82,11 +84,11 @@ func plainApp() (a *app, out, errs *lockedBuffer) {
 
 // waitForHost waits until dev reports that the mesh is up, and returns the first node's address. If
 // the mesh does not start, dev exits on its own.
-func waitForHost(t *testing.T, ended <-chan int, out, errs *lockedBuffer) string {
+func waitForHost(t *testing.T, exitCode <-chan int, out, errs *lockedBuffer) string {
 	t.Helper()
 	for !strings.Contains(out.String(), "Ctrl-C stops them.") {
 		select {
-		case code := <-ended:
+		case code := <-exitCode:
 			t.Fatalf("exited with status %d: %s%s", code, out.String(), errs.String())
 		case <-time.After(10 * time.Millisecond):
 		}

@@ -52,7 +52,7 @@ func (o *nodesRemoveOptions) run(ctx context.Context, a *app, c *client.Client, 
 		} else {
 			doc, err = c.RemoveNode(ctx, node, o.destroyed)
 		}
-		var refused *client.Error
+		var apiErr *client.Error
 		switch {
 		case err == nil && doc.Value.Stays:
 			return fmt.Errorf("the removal of node %s was cancelled: it stays in the mesh", args[0])
@@ -71,7 +71,7 @@ func (o *nodesRemoveOptions) run(ctx context.Context, a *app, c *client.Client, 
 			}
 		case ctx.Err() != nil && started:
 			return clierr.Failed(errors.New("interrupted: the removal continues; repeat the command to see its progress, or pass --cancel to keep the node"))
-		case !started || errors.As(err, &refused) && refused.Status < http.StatusInternalServerError:
+		case !started || errors.As(err, &apiErr) && apiErr.Status < http.StatusInternalServerError:
 			return fmt.Errorf("failed to remove node %s: %w", args[0], err)
 		}
 		select {
@@ -81,8 +81,8 @@ func (o *nodesRemoveOptions) run(ctx context.Context, a *app, c *client.Client, 
 	}
 }
 
-// printOrphans lists the schedules that can run only on a node with this name, and now wait for a
-// new one.
+// printOrphans lists the schedules that can run only on the named node, and that now wait for a new
+// node with that name.
 func (a *app) printOrphans(ctx context.Context, c *client.Client, node string) {
 	workspaces, err := c.Workspaces(ctx)
 	if err != nil {
@@ -107,7 +107,7 @@ func (a *app) printOrphans(ctx context.Context, c *client.Client, node string) {
 // isTagOf reports whether the named node has the tag node:TAG. Tags replace dots and other
 // characters with dashes, and have at most 30 characters.
 func isTagOf(tag, node string) bool {
-	letters := func(name string) string {
+	alphanumeric := func(name string) string {
 		return strings.Map(func(r rune) rune {
 			if r < 128 && (unicode.IsLetter(r) || unicode.IsDigit(r)) {
 				return r
@@ -115,7 +115,7 @@ func isTagOf(tag, node string) bool {
 			return -1
 		}, name)
 	}
-	return letters(tag) == letters(node) || len(tag) == 30 && strings.HasPrefix(letters(node), letters(tag))
+	return alphanumeric(tag) == alphanumeric(node) || len(tag) == 30 && strings.HasPrefix(alphanumeric(node), alphanumeric(tag))
 }
 
 // cancelRemoval cancels the removal of a node.

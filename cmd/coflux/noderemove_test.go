@@ -9,14 +9,14 @@ import (
 	"testing"
 )
 
-// fakeRemoval returns a handler that removes the node beta on the fourth request, and treats all
+// fakeRemoval returns a handler that removes the node "beta" on the fourth request, and treats all
 // other nodes as unknown.
 func fakeRemoval() http.HandlerFunc {
 	var requests atomic.Int32
 	return func(w http.ResponseWriter, r *http.Request) {
 		var body struct{ Node, Action string }
 		_ = json.NewDecoder(r.Body).Decode(&body)
-		waits := "another node must replace it as a voter first (about %d s)"
+		waitsFor := "another node must replace it as a voter first (about %d s)"
 		switch n := requests.Add(1); {
 		case body.Action == "cancel":
 			requests.Add(-1)
@@ -27,13 +27,13 @@ func fakeRemoval() http.HandlerFunc {
 		case n > 3:
 			_, _ = io.WriteString(w, `{"id":"id2","name":"beta","removed":true,"survives":1,"standing":"survives the loss of any one node"}`)
 		case n == 3:
-			waits = "alpha is replicating values"
+			waitsFor = "alpha is replicating values"
 			fallthrough
 		default:
 			if n < 3 {
-				waits = fmt.Sprintf(waits, 9-n)
+				waitsFor = fmt.Sprintf(waitsFor, 9-n)
 			}
-			_, _ = fmt.Fprintf(w, `{"id":"id2","name":"beta","removed":false,"waitsFor":"%s"}`, waits)
+			_, _ = fmt.Fprintf(w, `{"id":"id2","name":"beta","removed":false,"waitsFor":"%s"}`, waitsFor)
 		}
 	}
 }

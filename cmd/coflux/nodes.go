@@ -38,8 +38,8 @@ func (o *nodesOptions) run(ctx context.Context, a *app, c *client.Client, _ []st
 	if err := a.table(nodeRows(doc.Value, a.stdoutTTY)); err != nil {
 		return err
 	}
-	if left := listed - len(doc.Value.Nodes); left > 0 {
-		a.note("\n%s (non-voting) offline for more than a day: 'coflux nodes --all' lists them, 'coflux nodes remove NAME' removes one.", human.Count(left, "more node"))
+	if omitted := listed - len(doc.Value.Nodes); omitted > 0 {
+		a.note("\n%s (non-voting) offline for more than a day: 'coflux nodes --all' lists them, 'coflux nodes remove NAME' removes one.", human.Count(omitted, "more node"))
 	}
 	if errors := moduleErrors(doc.Value.Nodes); errors != "" {
 		a.note("%s", strings.TrimSuffix(errors, "\n"))
@@ -90,12 +90,12 @@ func nodeRows(mesh client.Nodes, terminal bool) [][]string {
 	for _, n := range mesh.Nodes {
 		delete(n.Provides, "node") // every node has this tag, set to its name
 	}
-	tagged := slices.ContainsFunc(mesh.Nodes, func(n client.Node) bool { return len(n.Provides) > 0 })
-	if tagged {
+	hasTags := slices.ContainsFunc(mesh.Nodes, func(n client.Node) bool { return len(n.Provides) > 0 })
+	if hasTags {
 		rows[0] = append(rows[0], "Tags")
 	}
-	measured := terminal && slices.ContainsFunc(mesh.Nodes, func(n client.Node) bool { return n.Machine != nil }) // scripts expect the modules in the last column
-	if measured {
+	hasMetrics := terminal && slices.ContainsFunc(mesh.Nodes, func(n client.Node) bool { return n.Machine != nil }) // scripts expect the modules in the last column
+	if hasMetrics {
 		rows[0] = append(rows[0], "Machine")
 	}
 	for _, n := range mesh.Nodes {
@@ -120,10 +120,10 @@ func nodeRows(mesh client.Nodes, terminal bool) [][]string {
 			state += ", " + runview.OutOfContact(*n.SilentSince)
 		}
 		rows = append(rows, []string{name, n.HTTP, n.Role, state, n.Version, formatSlots(n), formatResources(n), formatModules(n)})
-		if tagged {
+		if hasTags {
 			rows[len(rows)-1] = append(rows[len(rows)-1], formatTags(n.Provides))
 		}
-		if measured {
+		if hasMetrics {
 			rows[len(rows)-1] = append(rows[len(rows)-1], formatMachine(n.Machine))
 		}
 	}
@@ -173,17 +173,17 @@ func moduleErrors(nodes []client.Node) string {
 	var b strings.Builder
 	for _, n := range nodes {
 		for _, m := range n.Modules {
-			for _, why := range m.Refused {
-				fmt.Fprintf(&b, "\n%s: not served: %s\n", n.Name, why)
+			for _, reason := range m.Refused {
+				fmt.Fprintf(&b, "\n%s: not served: %s\n", n.Name, reason)
 			}
 			if m.Error == nil {
 				continue
 			}
-			state, why := "not served", strings.TrimSuffix(strings.TrimSpace(*m.Error), "; the last good code keeps serving")
+			state, reason := "not served", strings.TrimSuffix(strings.TrimSpace(*m.Error), "; the last good code keeps serving")
 			if m.Serving {
 				state = "the last good code is served"
 			}
-			fmt.Fprintf(&b, "\n%s: module %s failed to load (%s):\n  %s\n", n.Name, m.Name, state, strings.ReplaceAll(why, "\n", "\n  "))
+			fmt.Fprintf(&b, "\n%s: module %s failed to load (%s):\n  %s\n", n.Name, m.Name, state, strings.ReplaceAll(reason, "\n", "\n  "))
 		}
 	}
 	return printable(b.String())
@@ -230,13 +230,13 @@ func formatResources(n client.Node) string {
 	var parts []string
 	for _, name := range slices.Sorted(maps.Keys(n.Resources)) {
 		r := n.Resources[name]
-		text := func(n float64) string {
+		format := func(n float64) string {
 			if name == "memory" && n > 0 {
 				return human.FormatSize(n)
 			}
 			return strconv.FormatFloat(n, 'f', -1, 64)
 		}
-		parts = append(parts, fmt.Sprintf("%s %s/%s", name, text(r.Used), text(r.Has)))
+		parts = append(parts, fmt.Sprintf("%s %s/%s", name, format(r.Used), format(r.Has)))
 	}
 	return orDash(strings.Join(parts, ", "))
 }

@@ -79,7 +79,8 @@ func formatObservation(o client.Observation) string {
 }
 
 // confirmDiscardFailure warns if rerunning a step would discard a failure that it has handled, and
-// prompts on a terminal. If keptIfStrict is set, a strict run needs neither.
+// prompts on a terminal. If keptIfStrict is set and the run is strict, it only notes that the
+// failure is kept.
 func (a *app) confirmDiscardFailure(ctx context.Context, c *client.Client, workspace string, e execution, yes, keptIfStrict bool, remedy string) error {
 	doc, err := c.StepObservations(ctx, workspace, e.run, strconv.Itoa(max(e.step, 1)))
 	if err != nil || doc.Value.HandledFailure == "" {

@@ -46,10 +46,10 @@ func startBrowser(browser *exec.Cmd) bool {
 	if browser.Start() != nil {
 		return false
 	}
-	ended := make(chan error, 1)
-	go func() { ended <- browser.Wait() }()
+	exited := make(chan error, 1)
+	go func() { exited <- browser.Wait() }()
 	select {
-	case err := <-ended:
+	case err := <-exited:
 		return err == nil
 	case <-time.After(2 * time.Second):
 		return true

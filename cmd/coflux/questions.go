@@ -62,9 +62,9 @@ func unquoted(value json.RawMessage) string {
 
 // parse parses an answer that the user typed. Strings need no quotes.
 func (f answerForm) parse(typed string) (json.RawMessage, error) {
-	word := map[string]string{"y": "true", "yes": "true", "n": "false", "no": "false"}[strings.ToLower(typed)]
-	if f.Type == "boolean" && word != "" {
-		return json.RawMessage(word), nil
+	boolean := map[string]string{"y": "true", "yes": "true", "n": "false", "no": "false"}[strings.ToLower(typed)]
+	if f.Type == "boolean" && boolean != "" {
+		return json.RawMessage(boolean), nil
 	}
 	text, err := parseArgument(typed, client.Parameter{Schema: f.schema})
 	return json.RawMessage(text), err
@@ -74,11 +74,11 @@ func (f answerForm) parse(typed string) (json.RawMessage, error) {
 func (f answerForm) choices() string {
 	switch {
 	case len(f.Enum) > 0:
-		var all []string
+		var choices []string
 		for _, v := range f.Enum {
-			all = append(all, unquoted(v))
+			choices = append(choices, unquoted(v))
 		}
-		return strings.Join(all, ", ")
+		return strings.Join(choices, ", ")
 	case f.Type == "boolean":
 		return "yes or no"
 	case f.Type == "string":
@@ -109,7 +109,7 @@ func (a *app) newQuestions(c *client.Client) *questions {
 }
 
 // set replaces the open questions with ids, and returns those that are new.
-func (q *questions) set(ctx context.Context, ids []string) (fresh []question) {
+func (q *questions) set(ctx context.Context, ids []string) (added []question) {
 	known := q.all()
 	var open []question
 	for _, id := range ids {
@@ -118,13 +118,13 @@ func (q *questions) set(ctx context.Context, ids []string) (fresh []question) {
 			continue
 		}
 		if in, err := q.load(ctx, id); err == nil { // otherwise retried on the next call
-			open, fresh = append(open, in), append(fresh, in)
+			open, added = append(open, in), append(added, in)
 		}
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.open = open
-	return fresh
+	return added
 }
 
 func (q *questions) load(ctx context.Context, id string) (question, error) {
@@ -165,7 +165,8 @@ func (q *questions) respond(o question, typed string) []term.Line {
 	return nil
 }
 
-// questionPollInterval is how often a live view asks the node what its run waits for.
+// questionPollInterval is how often a live view polls the node for the questions that its run is
+// waiting for.
 const questionPollInterval = time.Second
 
 // follow keeps the questions up to date until the run finishes or stop is called.
@@ -175,13 +176,13 @@ func (q *questions) follow(ctx context.Context, workspace, run string) (stop fun
 	go func() {
 		defer close(done)
 		for ctx.Err() == nil {
-			got, err := q.client.AwaitRun(ctx, workspace, run, questionPollInterval)
-			if got.Done {
+			status, err := q.client.AwaitRun(ctx, workspace, run, questionPollInterval)
+			if status.Done {
 				q.set(ctx, nil)
 				return
 			}
 			if err == nil {
-				q.set(ctx, got.Questions)
+				q.set(ctx, status.Questions)
 			} else if wait.Sleep(ctx, questionPollInterval) != nil {
 				return
 			}

@@ -61,7 +61,7 @@ func TestWaitReportsPendingInput(t *testing.T) {
 		if n, err := stderr.Write(p); !strings.Contains(string(p), "inputs respond") {
 			return n, err
 		}
-		close(reported) // a second time would panic
+		close(reported) // closing it twice would panic
 		return len(p), c.RespondInput(t.Context(), "R1/i1", []byte("true"))
 	})
 	if got, err := a.awaitRoot(t.Context(), c, "W1", "R1", nil); err != nil || !got.OK() {
@@ -81,10 +81,10 @@ func (f writerFunc) Write(p []byte) (int, error) { return f(p) }
 func TestTerminalPrompts(t *testing.T) {
 	t.Parallel()
 	a, _, c := promptingNode(t)
-	typed := []string{"perhaps\n", "y\n"}
+	answers := []string{"perhaps\n", "y\n"}
 	a.readLine = func() (string, error) {
-		text := typed[0]
-		typed = typed[1:]
+		text := answers[0]
+		answers = answers[1:]
 		return text, nil
 	}
 	var out bytes.Buffer
@@ -109,18 +109,18 @@ func TestTerminalConfirms(t *testing.T) {
 	t.Parallel()
 	n := newFakeNode()
 	defer n.Close()
-	for typed, want := range map[string]string{"y\n": "1 run could not be cancelled", "\n": "nothing was changed"} {
+	for input, want := range map[string]string{"y\n": "1 run could not be cancelled", "\n": "nothing was changed"} {
 		a, _, stderr := terminalApp(n, 24)
-		a.stdin, a.password = strings.NewReader(typed), func(context.Context) ([]byte, error) { return nil, nil }
+		a.stdin, a.password = strings.NewReader(input), func(context.Context) ([]byte, error) { return nil, nil }
 		if a.main(t.Context(), []string{"runs", "cancel", "--workflow", "fails"}); !strings.Contains(stderr.String(), want) {
-			t.Errorf("%q: %s", typed, stderr)
+			t.Errorf("%q: %s", input, stderr)
 		}
 	}
 }
 
 func TestAnswerForms(t *testing.T) {
 	t.Parallel()
-	for _, c := range []struct{ schema, example, typed, parsed string }{ // parsed "" = refused
+	for _, c := range []struct{ schema, example, input, parsed string }{ // parsed "" = refused
 		{`{"type":"boolean"}`, "true", "No", "false"},
 		{`{"type":"boolean"}`, "true", "false", "false"},
 		{`{"type":"string"}`, "text", "5", `"5"`},
@@ -142,7 +142,7 @@ func TestAnswerForms(t *testing.T) {
 			in.Schema = nil
 		}
 		form := parseAnswerForm(in)
-		got, err := form.parse(c.typed)
+		got, err := form.parse(c.input)
 		if form.example() != c.example || string(got) != c.parsed || (err != nil) != (c.parsed == "") {
 			t.Errorf("%s: %s, %s %v", c.schema, form.example(), got, err)
 		}

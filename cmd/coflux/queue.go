@@ -51,34 +51,34 @@ func queueRows(queue map[string]client.Queued, paused bool, now time.Time) [][]s
 		if q.Node != nil {
 			node = *q.Node
 		}
-		status, waits := queueStatus(q, paused, now)
+		status, waitsFor := queueStatus(q, paused, now)
 		rows = append(rows, []string{id, q.Module + "/" + q.Target, formatTags(q.Requires),
-			orDash(strings.Join(q.Dependencies, ", ")), status, node, human.FormatTime(since), waits})
+			orDash(strings.Join(q.Dependencies, ", ")), status, node, human.FormatTime(since), waitsFor})
 	}
 	return rows
 }
 
 // queueStatus returns the status of an execution and what it is waiting for.
-func queueStatus(q client.Queued, paused bool, now time.Time) (status, waits string) {
-	called := orDash(strings.Join(slices.Concat(q.Inputs, q.Dependencies), ", "))
+func queueStatus(q client.Queued, paused bool, now time.Time) (status, waitsFor string) {
+	blockers := orDash(strings.Join(slices.Concat(q.Inputs, q.Dependencies), ", "))
 	if len(q.Inputs) > 0 {
-		called = "answer " + called
+		blockers = "answer " + blockers
 	}
 	switch {
 	case q.AssignedAt != nil:
-		return "assigned", called
+		return "assigned", blockers
 	case q.ExecuteAfter != nil && time.UnixMilli(*q.ExecuteAfter).After(now):
 		return "scheduled", human.FormatTime(*q.ExecuteAfter)
 	case paused:
 		return "paused", "'coflux workspaces resume'"
 	case q.Reason != nil:
 		return "queued: " + *q.Reason, orDash(q.Order)
-	case called == "-" && q.Order != "":
+	case blockers == "-" && q.Order != "":
 		return "waiting", "its turn: " + q.Order
-	case called == "-":
+	case blockers == "-":
 		return "waiting", "its turn"
 	}
-	return "waiting", called
+	return "waiting", blockers
 }
 
 func orDash(s string) string {

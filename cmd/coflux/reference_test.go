@@ -52,15 +52,15 @@ func TestReference(t *testing.T) {
 			}
 			fmt.Fprintf(&out, "\n%s.\n\n```text\n%s\n```\n", reference.Sentence(c.short), strings.TrimSpace("coflux "+c.name+" "+c.args))
 			if c.long != "" && shown[c.long] {
-				continue // "the same as" another one
+				continue // its help text is the same as another command's
 			}
 			if shown[c.long] = true; c.long != "" {
 				out.WriteString("\n" + reference.Prose(c.long))
 			}
-			own := newFlagSet(c.name)
-			c.options().AddFlags(own)
-			if own.HasAvailableFlags() {
-				out.WriteString("\n" + reference.Flags(flaghelp.Visible(own)))
+			commandFlags := newFlagSet(c.name)
+			c.options().AddFlags(commandFlags)
+			if commandFlags.HasAvailableFlags() {
+				out.WriteString("\n" + reference.Flags(flaghelp.Visible(commandFlags)))
 			}
 		}
 	}

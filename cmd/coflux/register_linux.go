@@ -86,8 +86,8 @@ func (o *discoverOptions) discover(ctx context.Context, a *app, args []string) (
 // modules without contacting a node.
 type manifestsDiscoverOptions struct{ discoverOptions }
 
-// discovered is a target in manifest form, with unset fields omitted.
-type discovered struct {
+// discoveredTarget is a target in manifest form, with unset fields omitted.
+type discoveredTarget struct {
 	pyexec.Target
 	Parameters []discoveredParameter `json:"parameters"`
 }
@@ -106,33 +106,33 @@ func (o *manifestsDiscoverOptions) run(ctx context.Context, a *app, args []strin
 	if err != nil {
 		return err
 	}
-	var found []discovered
+	var targets []discoveredTarget
 	for _, m := range d.Modules {
 		for _, t := range m.Targets {
 			if t.Type != "workflow" || t.IsStub {
 				continue
 			}
-			w := discovered{Target: t, Parameters: []discoveredParameter{}}
+			w := discoveredTarget{Target: t, Parameters: []discoveredParameter{}}
 			for _, p := range t.Parameters {
 				w.Parameters = append(w.Parameters, discoveredParameter{p.Name, p.Annotation, p.Default, p.Optional, p.Schema})
 			}
-			found = append(found, w)
+			targets = append(targets, w)
 		}
 	}
-	slices.SortFunc(found, func(x, y discovered) int {
+	slices.SortFunc(targets, func(x, y discoveredTarget) int {
 		return cmp.Or(strings.Compare(x.Module, y.Module), strings.Compare(x.Name, y.Name))
 	})
 	if a.json() {
-		b, err := json.Marshal(map[string][]discovered{"targets": found})
+		b, err := json.Marshal(map[string][]discoveredTarget{"targets": targets})
 		if err != nil {
 			return err
 		}
 		return a.printJSON(b)
 	}
-	if len(found) == 0 {
+	if len(targets) == 0 {
 		fmt.Fprintln(a.stdout, "No workflows discovered.")
 	}
-	for _, t := range found {
+	for _, t := range targets {
 		fmt.Fprintln(a.stdout, printable(t.Module+"/"+t.Name))
 	}
 	return nil

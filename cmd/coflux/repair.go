@@ -71,19 +71,19 @@ func (o *runsRepairOptions) run(ctx context.Context, a *app, args []string) erro
 	if err != nil {
 		return err
 	}
-	found, err := a.stepToRepair(ctx, c, workspace, args[0])
+	step, err := a.stepToRepair(ctx, c, workspace, args[0])
 	if err != nil {
 		return err
 	}
-	if found.itemWithoutStep {
-		return clierr.WithHint(fmt.Errorf("run %s failed because of an item in step %s, a batch of %s, and that item has no step of its own to repair", found.run, found.id(), found.Target),
-			fmt.Sprintf("'coflux runs rerun %s' reruns the failed items, each in its own step, if all nodes run version 0.2.0 or newer. Only a durable workflow keeps the results of the other items. To repair the workflow itself, specify it: %[1]s:1", found.run))
+	if step.itemWithoutStep {
+		return clierr.WithHint(fmt.Errorf("run %s failed because of an item in step %s, a batch of %s, and that item has no step of its own to repair", step.run, step.id(), step.Target),
+			fmt.Sprintf("'coflux runs rerun %s' reruns the failed items, each in its own step, if all nodes run version 0.2.0 or newer. Only a durable workflow keeps the results of the other items. To repair the workflow itself, specify it: %[1]s:1", step.run))
 	}
-	r := client.RepairRequest{Step: found.id(), Note: o.note, Alone: o.alone}
+	r := client.RepairRequest{Step: step.id(), Note: o.note, Alone: o.alone}
 	message := "Step %s, %s, now has the result that you provided."
 	if len(o.named) > 0 {
 		message = "Step %s, %s, is running with the new arguments."
-		r.Arguments, err = replacedArguments(ctx, c, workspace, found.Step, o.named)
+		r.Arguments, err = replacedArguments(ctx, c, workspace, step.Step, o.named)
 	} else if r.Result, err = parseArgument(o.value, client.Parameter{}); err != nil {
 		err = fmt.Errorf("--value is not valid JSON: %w", err)
 	}
@@ -93,13 +93,13 @@ func (o *runsRepairOptions) run(ctx context.Context, a *app, args []string) erro
 	if err := o.confirmReruns(ctx, a, c, workspace, &r); err != nil {
 		return err
 	}
-	return o.continueRun(ctx, a, c, workspace, r, fmt.Sprintf(message, found.id(), found.Target))
+	return o.continueRun(ctx, a, c, workspace, r, fmt.Sprintf(message, step.id(), step.Target))
 }
 
 // replacedArguments returns the new arguments as JSON, keyed by position. An argument that was a
 // string remains a string, even if the new value looks like a number.
-func replacedArguments(ctx context.Context, c *client.Client, workspace string, step *client.Step, given []string) (map[string]string, error) {
-	named, err := parseNamedArguments(given)
+func replacedArguments(ctx context.Context, c *client.Client, workspace string, step *client.Step, args []string) (map[string]string, error) {
+	named, err := parseNamedArguments(args)
 	if err != nil {
 		return nil, err
 	}
@@ -129,8 +129,8 @@ func replacedArguments(ctx context.Context, c *client.Client, workspace string, 
 	return texts, nil
 }
 
-// wasString reports whether a step was called with a string at a position. It ignores what earlier
-// repairs have put there, which may have been a mistake.
+// wasString reports whether a step's argument at position was originally a string. It ignores
+// values set by earlier repairs, which may have been mistakes.
 func wasString(s *client.Step, position int) bool {
 	latest, _ := s.Latest()
 	for attempt := 2; attempt <= latest; attempt++ {
@@ -168,31 +168,31 @@ func (o *continueOptions) confirmReruns(ctx context.Context, a *app, c *client.C
 func (o *continueOptions) continueRun(ctx context.Context, a *app, c *client.Client, workspace string, r client.RepairRequest, summary string) error {
 	reqCtx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
 	defer cancel()
-	got, err := c.RepairStep(reqCtx, workspace, r)
+	repaired, err := c.RepairStep(reqCtx, workspace, r)
 	if err != nil {
 		return err
 	}
 	switch {
-	case got.GoesOn != "":
-		a.logf("%s", strings.TrimSpace(summary+" Run "+got.GoesOn+" continues."))
+	case repaired.GoesOn != "":
+		a.logf("%s", strings.TrimSpace(summary+" Run "+repaired.GoesOn+" continues."))
 	case r.Alone:
 		a.logf("%s Its workflow continues after the next repair without --alone.", summary)
 	default:
 		a.logf("%s", strings.TrimSpace(summary+" Its caller has not failed, so it is not rerun."))
 	}
 	if o.noWait && a.json() {
-		return a.printJSONValue(got)
+		return a.printJSONValue(repaired)
 	}
 	if o.noWait {
 		return nil
 	}
-	if got.GoesOn != "" {
-		if err = a.waitRun(ctx, c, workspace, got.GoesOn, nil); err == nil {
-			a.logf("Run %s has completed.", got.GoesOn)
+	if repaired.GoesOn != "" {
+		if err = a.waitRun(ctx, c, workspace, repaired.GoesOn, nil); err == nil {
+			a.logf("Run %s has completed.", repaired.GoesOn)
 		}
 		return err
 	}
-	e, err := parseExecution(got.ExecutionID)
+	e, err := parseExecution(repaired.ExecutionID)
 	if err != nil {
 		return err
 	}
@@ -212,10 +212,10 @@ type failedStep struct {
 
 func (s failedStep) id() string { return s.run + ":" + strconv.Itoa(s.StepNumber) }
 
-// stepToRepair returns the step that word names. If word names a run, it returns the innermost step
-// from which the run's failure originated, which may be in a workflow that the run called.
-func (a *app) stepToRepair(ctx context.Context, c *client.Client, workspace, word string) (failedStep, error) {
-	e, err := a.resolveRunOrStep(ctx, c, workspace, word)
+// stepToRepair returns the step named by stepArg. If stepArg names a run, it returns the innermost
+// step from which the run's failure originated, which may be in a workflow that the run called.
+func (a *app) stepToRepair(ctx context.Context, c *client.Client, workspace, stepArg string) (failedStep, error) {
+	e, err := a.resolveRunOrStep(ctx, c, workspace, stepArg)
 	if err != nil {
 		return failedStep{}, err
 	}
@@ -258,23 +258,23 @@ func (a *app) stepToRepair(ctx context.Context, c *client.Client, workspace, wor
 // calls have that error, it returns the one named in the traceback. If the traceback names none of
 // them, certain is false.
 func rootCause(doc *client.Run, s *client.Step) (cause *client.Step, certain bool) {
-	own := runview.Failure(s).Error
+	stepErr := runview.Failure(s).Error
 	_, x := s.Latest()
 	for _, child := range x.Children {
 		step := doc.Steps[child.StepID]
-		if step == nil || own == nil || step.StepNumber <= s.StepNumber {
+		if step == nil || stepErr == nil || step.StepNumber <= s.StepNumber {
 			continue
 		}
 		switch r := runview.Failure(step); {
 		case r == nil:
-		case r.Error != nil && r.Error.Type == own.Type && r.Error.Message == own.Message:
-			if slices.ContainsFunc(own.Frames, func(f client.Frame) bool {
+		case r.Error != nil && r.Error.Type == stepErr.Type && r.Error.Message == stepErr.Message:
+			if slices.ContainsFunc(stepErr.Frames, func(f client.Frame) bool {
 				return f.File == "" && f.Name != nil && strings.Contains(*f.Name+",", ", step "+child.StepID+",")
 			}) {
 				return step, true
 			}
 			cause = cmp.Or(cause, step)
-		case (r.Error == nil || r.Error.Type == "internal") && strings.HasPrefix(own.Type, "coflux."): // a timeout, a crash or a loss
+		case (r.Error == nil || r.Error.Type == "internal") && strings.HasPrefix(stepErr.Type, "coflux."): // a timeout, a crash or a loss
 			return cmp.Or(cause, step), true
 		}
 	}
@@ -287,11 +287,11 @@ var stepFrame = regexp.MustCompile(`, step (\w+:\d+), on node `)
 // streamWriter returns the step whose stream raised the error that s propagated, or nil. The
 // writing step counts as completed, because its result was the stream.
 func streamWriter(doc *client.Run, s *client.Step) (writer *client.Step) {
-	own := runview.Failure(s).Error
-	if own == nil {
+	stepErr := runview.Failure(s).Error
+	if stepErr == nil {
 		return nil
 	}
-	for _, frame := range own.Frames {
+	for _, frame := range stepErr.Frames {
 		if frame.File != "" || frame.Name == nil {
 			continue
 		}
@@ -313,16 +313,16 @@ var itemFrame = regexp.MustCompile(`(?s)^([^(,]+).*, item (\d+)$`)
 // step of its own. That is the case in version 0.1.0, and in maps with a very large number of
 // failures.
 func parentBatch(doc *client.Run, s *client.Step) *client.Step {
-	own := runview.Failure(s).Error
-	if own == nil {
+	stepErr := runview.Failure(s).Error
+	if stepErr == nil {
 		return nil
 	}
 	target, index := "", -1
-	for _, frame := range own.Frames {
+	for _, frame := range stepErr.Frames {
 		if frame.File == "" && frame.Name != nil {
 			if m := itemFrame.FindStringSubmatch(*frame.Name); m != nil {
 				target = m[1]
-				index, _ = strconv.Atoi(m[2]) // these are digits
+				index, _ = strconv.Atoi(m[2]) // the pattern matches only digits
 			}
 		}
 	}
@@ -336,11 +336,11 @@ func parentBatch(doc *client.Run, s *client.Step) *client.Step {
 		if _, e := batch.Latest(); e == nil || e.FailedItems == 0 {
 			continue
 		}
-		if strings.HasSuffix(own.Type, ".ExecutionTimeout") && strings.Contains(own.Message, ": "+batch.Target+" took longer") {
+		if strings.HasSuffix(stepErr.Type, ".ExecutionTimeout") && strings.Contains(stepErr.Message, ": "+batch.Target+" took longer") {
 			return batch // a timeout has no frames
 		}
 		if first := firstIndex(batch); batch.Target == target && first <= index && index < first+batch.Items {
-			found = batch // take the last: a batch hands off items that it has no time for
+			found = batch // use the last match: a batch that runs out of time passes its remaining items on
 		}
 	}
 	return found

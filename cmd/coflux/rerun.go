@@ -32,13 +32,13 @@ again.
 
 // runsRerunOptions implements 'coflux runs rerun', which reruns a step or several workflows.
 type runsRerunOptions struct {
-	bulk
+	bulkOptions
 	noWait, sameVersion, keepFailures bool
 	flags                             *pflag.FlagSet
 }
 
 func (o *runsRerunOptions) AddFlags(f *pflag.FlagSet) {
-	o.bulk.AddFlags(f)
+	o.bulkOptions.AddFlags(f)
 	f.BoolVar(&o.noWait, "no-wait", false, "do not wait for the new attempt to finish")
 	f.BoolVar(&o.sameVersion, "same-version", false, "use the same version of the deployed code as before, instead of the current one")
 	f.BoolVar(&o.keepFailures, "keep-failures", false, "do not rerun failed steps if the durable workflow has handled their failure (the default for strict workflows)")
@@ -50,8 +50,8 @@ func (o *runsRerunOptions) run(ctx context.Context, a *app, args []string) error
 	case len(args) == 0 && !o.isSet():
 		return errNoRun
 	case len(args) == 0:
-		o.outermost = true // a rerun workflow calls the others again
-		return o.bulk.run(ctx, a, "start %s again", "started again", endedStatuses, []string{"failed"}, func(c *client.Client, workspace string, run client.RunSummary) error {
+		o.outermost = true // a workflow that is rerun calls its child workflows again
+		return o.bulkOptions.run(ctx, a, "start %s again", "started again", endedStatuses, []string{"failed"}, func(c *client.Client, workspace string, run client.RunSummary) error {
 			reqCtx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
 			defer cancel()
 			_, err := o.rerun(reqCtx, c, workspace, run.RunID+":1")
@@ -79,33 +79,33 @@ func (o *runsRerunOptions) run(ctx context.Context, a *app, args []string) error
 	}
 	reqCtx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
 	defer cancel()
-	got, err := o.rerun(reqCtx, c, workspace, e.stepID())
+	rerun, err := o.rerun(reqCtx, c, workspace, e.stepID())
 	if err != nil {
 		return fmt.Errorf("failed to rerun step: %w", err)
 	}
 	c.Stale = false // the request succeeded, so there is a leader
 	switch {
 	case o.noWait && a.json():
-		return a.printJSONValue(got)
+		return a.printJSONValue(rerun)
 	case o.noWait:
-		fmt.Fprintf(a.stdout, "Step re-run (execution: %s, attempt: %d).\n", got.ExecutionID, got.Attempt)
+		fmt.Fprintf(a.stdout, "Step re-run (execution: %s, attempt: %d).\n", rerun.ExecutionID, rerun.Attempt)
 		return nil
 	case !a.json() && !a.stdoutTTY:
-		fmt.Fprintln(a.stdout, got.ExecutionID)
+		fmt.Fprintln(a.stdout, rerun.ExecutionID)
 	}
 	if e.step == 1 {
 		return a.waitRun(ctx, c, workspace, e.run, nil)
 	}
-	e.attempt = got.Attempt
+	e.attempt = rerun.Attempt
 	return a.waitStep(ctx, c, workspace, e)
 }
 
 func (o *runsRerunOptions) rerun(ctx context.Context, c *client.Client, workspace, step string) (client.Rerun, error) {
-	given := client.RerunOptions{SameVersion: o.sameVersion}
+	opts := client.RerunOptions{SameVersion: o.sameVersion}
 	if o.flags.Changed("keep-failures") {
-		given.KeepFailures = &o.keepFailures
+		opts.KeepFailures = &o.keepFailures
 	}
-	return c.RerunWith(ctx, workspace, step, given)
+	return c.RerunWith(ctx, workspace, step, opts)
 }
 
 // confirmBatch warns before rerunning a batch in which only some items have failed. On a terminal

@@ -36,14 +36,14 @@ func nearest(name string, known []string) string {
 	if suggestion := suggest.Closest(name, known); suggestion != "" {
 		return suggestion
 	}
-	ends := map[string]string{}
-	for _, one := range known {
-		ends[one[strings.LastIndexByte(one, '/')+1:]] = one
+	byBaseName := map[string]string{}
+	for _, fullName := range known {
+		byBaseName[fullName[strings.LastIndexByte(fullName, '/')+1:]] = fullName
 	}
-	if suggestion, same := ends[name]; same {
+	if suggestion, ok := byBaseName[name]; ok {
 		return suggestion
 	}
-	return ends[suggest.Closest(name, slices.Sorted(maps.Keys(ends)))]
+	return byBaseName[suggest.Closest(name, slices.Sorted(maps.Keys(byBaseName)))]
 }
 
 // explain adds the name that was probably intended to a not-found error. The command's usage
@@ -54,19 +54,19 @@ func (a *app) explain(ctx context.Context, cmd *command, args []string, refusal 
 	}
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Second) // the command fails in any case
 	defer cancel()
-	from := *a.activeClient
-	from.Stale = true
-	workspace, _ := a.workspaceID(ctx, &from) // nodes and tokens can be listed without one
+	api := *a.activeClient
+	api.Stale = true
+	workspace, _ := a.workspaceID(ctx, &api) // nodes and tokens can be listed without one
 	for i, arg := range args {
 		c := &completer{app: a, words: strings.Fields(cmd.name), args: args[:i]}
-		place, _, _ := strings.Cut(c.argument(cmd), "[")
-		read := meshReaders[place]
+		argPlaceholder, _, _ := strings.Cut(c.argument(cmd), "[")
+		read := meshReaders[argPlaceholder]
 		if read == nil {
 			continue
 		}
 		var known []string
-		for _, found := range read(ctx, c, &from, workspace) {
-			known = append(known, found.text)
+		for _, match := range read(ctx, c, &api, workspace) {
+			known = append(known, match.text)
 		}
 		if !slices.Contains(known, arg) {
 			return didYouMean(refusal, arg, known, hintFor(refusal))
@@ -98,7 +98,7 @@ func (a *app) resolveWorkflow(ctx context.Context, word string) (module, name st
 	var found, names []string
 	for _, module := range slices.Sorted(maps.Keys(doc.Value)) {
 		names = slices.AppendSeq(names, maps.Keys(doc.Value[module]))
-		if _, has := doc.Value[module][word]; has {
+		if _, ok := doc.Value[module][word]; ok {
 			found = append(found, module)
 		}
 	}
@@ -106,15 +106,15 @@ func (a *app) resolveWorkflow(ctx context.Context, word string) (module, name st
 	case 1:
 		return found[0], word, nil
 	case 0:
-		refusal, all := notFound("there is no workflow "+word), "'coflux workflows' lists them"
+		refusal, hint := notFound("there is no workflow "+word), "'coflux workflows' lists them"
 		if targets := slices.Sorted(maps.Keys(doc.Value[word])); len(targets) > 0 {
-			return "", "", clierr.WithHint(refusal, fmt.Sprintf("%s is a module: specify one of its workflows, such as %s/%s. %s", word, word, targets[0], all))
+			return "", "", clierr.WithHint(refusal, fmt.Sprintf("%s is a module: specify one of its workflows, such as %s/%s. %s", word, word, targets[0], hint))
 		}
-		if why := importFailure(ctx, c, ""); why != "" {
-			all += ", but " + why
+		if reason := importFailure(ctx, c, ""); reason != "" {
+			hint += ", but " + reason
 		}
 		slices.Sort(names)
-		return "", "", didYouMean(refusal, word, names, all)
+		return "", "", didYouMean(refusal, word, names, hint)
 	}
 	return "", "", clierr.WithHint(fmt.Errorf("%d modules have a workflow named %s", len(found), word), "use "+strings.Join(found, "/"+word+" or ")+"/"+word)
 }

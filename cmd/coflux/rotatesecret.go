@@ -41,7 +41,7 @@ func rotateSecret(ctx context.Context, a *app, c *client.Client, _ []string) err
 	return nil
 }
 
-// renewLogins replaces the first admin token with the new one in the saved logins that used it.
+// renewLogins replaces the initial admin token with the new one in the saved logins that used it.
 func (a *app) renewLogins(ctx context.Context, c *client.Client, admin string) (bool, error) {
 	if _, err := c.Discover(ctx); admin == "" || !client.IsCode(err, client.CodeUnauthorized) {
 		return false, nil

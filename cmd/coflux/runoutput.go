@@ -65,7 +65,8 @@ func (o *output) add(ctx context.Context, page client.LogPage) error {
 	return nil
 }
 
-// outputTimeout is how long the outcome of a run is delayed for the next page of its output.
+// outputTimeout is how long the command waits for the next page of a run's output before it shows
+// the outcome.
 const outputTimeout = 15 * time.Second
 
 // read stops following, fetches the remaining lines, and calls onPage, if not nil, after each page.
@@ -79,7 +80,7 @@ func (o *output) read(ctx context.Context, onPage func()) error {
 		o.mu.Lock()
 		q := o.query
 		o.mu.Unlock()
-		more, err := o.readPart(ctx, q)
+		more, err := o.readPage(ctx, q)
 		if onPage != nil {
 			onPage()
 		}
@@ -94,7 +95,7 @@ func missingOutputWarning(run string, err error) string {
 	return fmt.Sprintf("some output lines are missing because the node did not send them: %v. 'coflux logs %s' shows the full output", err, run)
 }
 
-func (o *output) readPart(ctx context.Context, q client.LogQuery) (more bool, err error) {
+func (o *output) readPage(ctx context.Context, q client.LogQuery) (more bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, outputTimeout)
 	defer cancel()
 	page, err := o.client.Logs(ctx, q)

@@ -12,10 +12,10 @@ func TestMissingOutputIsReported(t *testing.T) {
 	t.Parallel()
 	other := newFakeNode()
 	defer other.Close()
-	parts := 0
+	logRequests := 0
 	n := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/logs" {
-			if parts++; parts > 1 {
+			if logRequests++; logRequests > 1 {
 				refuse(w, 400, `{"error":"bad_request","message":"the disk is broken"}`)
 				return
 			}

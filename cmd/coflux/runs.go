@@ -118,9 +118,9 @@ func (a *app) inspect(ctx context.Context, c *client.Client, workspace, run stri
 	}
 	a.printTree(run, &doc.Value)
 	fmt.Fprintln(a.stdout, printable(formatStart(&doc.Value)))
-	if got, err := c.AwaitRun(ctx, workspace, run, 0); err == nil { // without a leader, only the steps are shown
+	if status, err := c.AwaitRun(ctx, workspace, run, 0); err == nil { // without a leader, only the steps are shown
 		questions := a.newQuestions(c)
-		questions.set(ctx, got.Questions)
+		questions.set(ctx, status.Questions)
 		a.printLines(questions.lines())
 	}
 	a.logf("The run is still in progress. 'coflux runs inspect --wait %s' waits for it to finish.", run)
@@ -168,14 +168,14 @@ type execution struct {
 func parseExecution(s string) (execution, error) {
 	parts := strings.Split(s, ":")
 	e := execution{run: parts[0]}
-	bad := fmt.Errorf("%q is not of the form RUN, RUN:STEP or RUN:STEP:ATTEMPT", s)
+	syntaxErr := fmt.Errorf("%q is not of the form RUN, RUN:STEP or RUN:STEP:ATTEMPT", s)
 	if suggestion := strings.ReplaceAll(s, "/", ":"); suggestion != s {
 		if _, err := parseExecution(suggestion); err == nil {
-			return e, clierr.WithHint(bad, "did you mean "+suggestion+"?")
+			return e, clierr.WithHint(syntaxErr, "did you mean "+suggestion+"?")
 		}
 	}
 	if !bareName.MatchString(e.run) || len(parts) > 3 {
-		return e, bad
+		return e, syntaxErr
 	}
 	for i, p := range parts[1:] {
 		n, err := strconv.Atoi(p)
@@ -183,7 +183,7 @@ func parseExecution(s string) (execution, error) {
 		case i == 0 && err != nil && bareName.MatchString(p):
 			e.task = p
 		case err != nil || n < 1:
-			return e, bad
+			return e, syntaxErr
 		case i == 0:
 			e.step = n
 		default:
@@ -262,8 +262,8 @@ func (a *app) printResult(ctx context.Context, c *client.Client, r *client.Resul
 		return err
 	}
 	fmt.Fprintln(a.stdout, printable(text))
-	if how := pythonResultHint(r, a.opts.host, e.run); how != "" && e.step <= 1 {
-		a.logf("%s", how)
+	if hint := pythonResultHint(r, a.opts.host, e.run); hint != "" && e.step <= 1 {
+		a.logf("%s", hint)
 	}
 	return nil
 }

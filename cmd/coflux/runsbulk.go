@@ -17,23 +17,23 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// bulk applies a change to all runs selected by flags, after listing them and asking for
+// bulkOptions applies a change to all runs selected by flags, after listing them and asking for
 // confirmation.
-type bulk struct {
+type bulkOptions struct {
 	runSelection
 	yes bool
 	// outermost excludes the runs that were called by another selected run.
 	outermost bool
 }
 
-func (b *bulk) AddFlags(f *pflag.FlagSet) {
+func (b *bulkOptions) AddFlags(f *pflag.FlagSet) {
 	b.runSelection.AddFlags(f)
 	f.BoolVarP(&b.yes, "yes", "y", false, "do not prompt before changing multiple runs; required without a terminal")
 }
 
 const (
-	// bulkShown is the maximum number of runs listed before the confirmation prompt.
-	bulkShown = 20
+	// maxBulkListed is the maximum number of runs listed before the confirmation prompt.
+	maxBulkListed = 20
 	// bulkConcurrency is the number of runs that are changed concurrently.
 	bulkConcurrency = 8
 )
@@ -54,7 +54,7 @@ func (f failure) MarshalText() ([]byte, error) { return []byte(f.Error()), nil }
 
 // run applies change to the selected runs whose status is one of statuses. action is a format such
 // as "cancel %s", and past is its past tense, such as "cancelled".
-func (b *bulk) run(ctx context.Context, a *app, action, past string, statuses, fallback []string, change func(*client.Client, string, client.RunSummary) error) error {
+func (b *bulkOptions) run(ctx context.Context, a *app, action, past string, statuses, fallback []string, change func(*client.Client, string, client.RunSummary) error) error {
 	query, err := b.query(a.now())
 	if err != nil {
 		return err
@@ -98,8 +98,8 @@ func (b *bulk) run(ctx context.Context, a *app, action, past string, statuses, f
 		return nil
 	}
 	for _, run := range runs {
-		if why, failed := result.Failed[run.RunID]; failed && !a.json() {
-			a.logf("%s: %s", run.RunID, clierr.Message(why))
+		if runErr, failed := result.Failed[run.RunID]; failed && !a.json() {
+			a.logf("%s: %s", run.RunID, clierr.Message(runErr))
 		}
 	}
 	return clierr.Failed(fmt.Errorf("%s could not be %s", human.Count(len(result.Failed), "run"), past))
@@ -131,12 +131,12 @@ func outermost(runs []client.RunSummary) []client.RunSummary {
 
 // confirm lists the runs and asks whether to change them.
 func (a *app) confirm(action string, runs []client.RunSummary) error {
-	shown := *a
-	shown.stdout = a.stderr
-	if err := shown.table(runRows(runs[:min(len(runs), bulkShown)])); err != nil {
+	stderrApp := *a
+	stderrApp.stdout = a.stderr
+	if err := stderrApp.table(runRows(runs[:min(len(runs), maxBulkListed)])); err != nil {
 		return err
 	}
-	if more := len(runs) - bulkShown; more > 0 {
+	if more := len(runs) - maxBulkListed; more > 0 {
 		a.logf("... and %d more", more)
 	}
 	return a.askUser(action)
@@ -167,10 +167,10 @@ func (a *app) terminalInput() func() (string, error) {
 func changeRuns(runs []client.RunSummary, change func(client.RunSummary) error) bulkResult {
 	result := bulkResult{Changed: []string{}, Failed: map[string]failure{}}
 	var mu sync.Mutex // guards result
-	var all errgroup.Group
-	all.SetLimit(bulkConcurrency)
+	var workers errgroup.Group
+	workers.SetLimit(bulkConcurrency)
 	for _, run := range runs {
-		all.Go(func() error {
+		workers.Go(func() error {
 			err := change(run)
 			mu.Lock()
 			defer mu.Unlock()
@@ -182,7 +182,7 @@ func changeRuns(runs []client.RunSummary, change func(client.RunSummary) error) 
 			return nil
 		})
 	}
-	_ = all.Wait() // errors are in the result
+	_ = workers.Wait() // errors are in the result
 	slices.Sort(result.Changed)
 	return result
 }
@@ -197,14 +197,14 @@ matching unfinished runs, asks for confirmation, and cancels them:
 
 // runsCancelOptions implements 'coflux runs cancel', which cancels a run, an execution or several
 // runs.
-type runsCancelOptions struct{ bulk }
+type runsCancelOptions struct{ bulkOptions }
 
 func (o *runsCancelOptions) run(ctx context.Context, a *app, args []string) error {
 	if len(args) == 0 && !o.isSet() {
 		return errNoRun
 	}
 	if len(args) == 0 {
-		return o.bulk.run(ctx, a, "cancel %s", "cancelled", openStatuses, openStatuses, func(c *client.Client, workspace string, run client.RunSummary) error {
+		return o.bulkOptions.run(ctx, a, "cancel %s", "cancelled", openStatuses, openStatuses, func(c *client.Client, workspace string, run client.RunSummary) error {
 			return c.CancelExecution(ctx, workspace, run.ExecutionID)
 		})
 	}
@@ -228,18 +228,18 @@ func (o *runsCancelOptions) run(ctx context.Context, a *app, args []string) erro
 		return err
 	}
 	finished := x.Result != nil && !x.Result.Open() && x.Result.Successor == nil && x.Result.Retry == nil
-	nothing := allDone(&doc.Value) && !hasOpenStreams(&doc.Value)
-	if !nothing { // its child steps may still be running after it has finished
+	nothingToCancel := allDone(&doc.Value) && !hasOpenStreams(&doc.Value)
+	if !nothingToCancel { // its child steps may still be running after it has finished
 		if err := c.CancelExecution(ctx, workspace, x.ExecutionID); err != nil {
 			return fmt.Errorf("failed to cancel execution: %w", err)
 		}
 	}
 	switch {
 	case a.json():
-		return a.printJSONValue(map[string]bool{"cancelled": !nothing})
+		return a.printJSONValue(map[string]bool{"cancelled": !nothingToCancel})
 	case !finished:
 		fmt.Fprintln(a.stdout, "Execution cancelled.")
-	case nothing:
+	case nothingToCancel:
 		fmt.Fprintf(a.stdout, "Nothing was cancelled: run %s has already finished.\n", e.run)
 	default:
 		fmt.Fprintln(a.stdout, "The execution had already finished. Its descendants that were still running were cancelled.")

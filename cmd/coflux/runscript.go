@@ -74,20 +74,20 @@ func (o *runScriptOptions) choose(ctx context.Context, a *app, c *client.Client,
 	if err != nil {
 		return "", nil, fmt.Errorf("failed to get the workflows: %w", err)
 	}
-	all := slices.Sorted(maps.Keys(doc.Value[module]))
-	if len(args) > 0 && slices.Contains(all, args[0]) {
+	workflows := slices.Sorted(maps.Keys(doc.Value[module]))
+	if len(args) > 0 && slices.Contains(workflows, args[0]) {
 		parameters := doc.Value[module][args[0]].Parameters
-		if len(all) > 1 || len(args)+len(o.submit.named) > len(parameters) {
+		if len(workflows) > 1 || len(args)+len(o.submit.named) > len(parameters) {
 			return args[0], args[1:], nil
 		}
 		a.logf("%q is passed as the first argument of the workflow. If you meant it as the workflow name, omit it: the file has only one workflow.", args[0])
 	}
-	switch len(all) {
+	switch len(workflows) {
 	case 0:
 		return "", nil, fmt.Errorf("%s.py has no workflow: add @workflow() above a function, after 'from coflux import workflow'", module)
 	case 1:
-		return all[0], args, nil
+		return workflows[0], args, nil
 	default:
-		return "", nil, fmt.Errorf("%s.py has several workflows, %s: specify one after the file name, as in '%s.py %s'", module, strings.Join(all, ", "), module, all[0])
+		return "", nil, fmt.Errorf("%s.py has several workflows, %s: specify one after the file name, as in '%s.py %s'", module, strings.Join(workflows, ", "), module, workflows[0])
 	}
 }

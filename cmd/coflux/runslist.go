@@ -90,15 +90,15 @@ var searchKey = regexp.MustCompile(`^(by|node|schedule|label|version):`)
 
 // searchQuery joins command-line arguments into a search query in which each argument is one term.
 func searchQuery(words []string) string {
-	var line []string
+	var terms []string
 	for _, word := range words {
 		if strings.Contains(word, " ") && !strings.Contains(word, `"`) {
 			key := searchKey.FindString(word) // as in by:Ann Lee
 			word = key + `"` + word[len(key):] + `"`
 		}
-		line = append(line, word)
+		terms = append(terms, word)
 	}
-	return strings.Join(line, " ")
+	return strings.Join(terms, " ")
 }
 
 // runsListOptions implements 'coflux runs list'.
@@ -155,33 +155,33 @@ func (o *runsListOptions) run(ctx context.Context, a *app, words []string) error
 
 // runRows returns a table of runs, including the header. Empty columns are omitted.
 func runRows(runs []client.RunSummary) [][]string {
-	arguments := slices.ContainsFunc(runs, func(r client.RunSummary) bool { return r.Arguments != "" })
-	reason := slices.ContainsFunc(runs, func(r client.RunSummary) bool { return r.Error+r.Question != "" })
-	people := slices.ContainsFunc(runs, func(r client.RunSummary) bool { return r.By+r.Schedule != "" })
-	row := func(first []string, called, by string, rest []string, why string) []string {
-		if arguments {
-			first = append(first, called)
+	showArguments := slices.ContainsFunc(runs, func(r client.RunSummary) bool { return r.Arguments != "" })
+	showReason := slices.ContainsFunc(runs, func(r client.RunSummary) bool { return r.Error+r.Question != "" })
+	showStartedBy := slices.ContainsFunc(runs, func(r client.RunSummary) bool { return r.By+r.Schedule != "" })
+	row := func(cells []string, args, by string, rest []string, reasonText string) []string {
+		if showArguments {
+			cells = append(cells, args)
 		}
-		if people {
-			first = append(first, by)
+		if showStartedBy {
+			cells = append(cells, by)
 		}
-		if first = append(first, rest...); reason {
-			first = append(first, why)
+		if cells = append(cells, rest...); showReason {
+			cells = append(cells, reasonText)
 		}
-		return first
+		return cells
 	}
 	rows := [][]string{row([]string{"Run", "Workflow"}, "Arguments", "By", []string{"Created", "Took", "Status", "Steps"}, "Error or question")}
 	for _, r := range runs {
-		took := "-"
+		elapsed := "-"
 		if r.CompletedAt != nil {
-			took = human.FormatElapsed(time.Duration(*r.CompletedAt-max(r.CreatedAt, r.RerunAt)-r.WaitedMs) * time.Millisecond)
+			elapsed = human.FormatElapsed(time.Duration(*r.CompletedAt-max(r.CreatedAt, r.RerunAt)-r.WaitedMs) * time.Millisecond)
 		}
 		status := r.Status
 		if r.Writes && r.CompletedAt != nil {
 			status += ", writing a stream"
 		}
 		rows = append(rows, row([]string{r.RunID, r.Module + "/" + r.Target}, term.Truncate(r.Arguments, 30), cmp.Or(r.By, r.Schedule, "-"),
-			[]string{human.FormatTime(r.CreatedAt), took, status, strconv.Itoa(r.Steps)}, term.Truncate(formatReason(r), 100)))
+			[]string{human.FormatTime(r.CreatedAt), elapsed, status, strconv.Itoa(r.Steps)}, term.Truncate(formatReason(r), 100)))
 	}
 	return rows
 }

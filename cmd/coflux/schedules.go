@@ -76,8 +76,8 @@ func formatScheduledCall(ctx context.Context, c *client.Client, s client.Schedul
 	for _, value := range arguments {
 		argument := "..." // not worth loading blobs for a list
 		if value.Type == "raw" && len(value.References) == 0 {
-			if shown, err := human.ValueText(ctx, c, &value); err == nil {
-				argument = shown
+			if formatted, err := human.ValueText(ctx, c, &value); err == nil {
+				argument = formatted
 			}
 		}
 		text += " " + argument
@@ -149,9 +149,9 @@ func inspectSchedule(ctx context.Context, a *app, c *client.Client, workspace st
 	if ms, err := strconv.ParseInt(string(s.CatchUp), 10, 64); err == nil {
 		catchUp = "the latest missed time, if it is less than " + human.FormatDuration(ms) + " old"
 	}
-	from := "created manually"
+	origin := "created manually"
 	if s.Declared {
-		from = "the code of " + s.Module
+		origin = "the code of " + s.Module
 	}
 	rows := [][]string{{"Workflow", s.Module + "/" + s.Target}}
 	for i := range s.Arguments {
@@ -174,7 +174,7 @@ func inspectSchedule(ctx context.Context, a *app, c *client.Client, workspace st
 	if len(s.Labels) > 0 {
 		rows = append(rows, []string{"Labels", formatLabels(s.Labels)})
 	}
-	rows = append(rows, [][]string{{"From", from}, {"When", human.FormatSchedule(s)}, {"Next run", formatNextRun(s)}, {"Overlap", s.Overlap}, {"Catches up with", catchUp}}...)
+	rows = append(rows, [][]string{{"From", origin}, {"When", human.FormatSchedule(s)}, {"Next run", formatNextRun(s)}, {"Overlap", s.Overlap}, {"Catches up with", catchUp}}...)
 	if s.Stranded != nil {
 		rows = append(rows, []string{"Latest run", formatStranded(s.Stranded)})
 	}
@@ -230,9 +230,9 @@ func (o *schedulesPutOptions) AddFlags(f *pflag.FlagSet) {
 // options returns the values of the flags, keyed by their field names in the API.
 func (o *schedulesPutOptions) options() (map[string]any, error) {
 	out := map[string]any{}
-	for _, text := range []string{"cron", "timezone", "overlap", "calendar"} {
-		if o.flags.Changed(text) {
-			out[text] = o.flags.Lookup(text).Value.String()
+	for _, name := range []string{"cron", "timezone", "overlap", "calendar"} {
+		if o.flags.Changed(name) {
+			out[name] = o.flags.Lookup(name).Value.String()
 		}
 	}
 	for flag, field := range map[string]string{"every": "every", "catch-up": "catchUp", "jitter": "jitter"} {

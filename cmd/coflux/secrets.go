@@ -89,8 +89,8 @@ func (o *secretsSetOptions) value(ctx context.Context, a *app, name string) (str
 		return "", fmt.Errorf("the value cannot be stored: %w", err)
 	}
 	value = strings.TrimSuffix(value, "\n")
-	if ends := describeWhitespace(value); ends != "" {
-		a.logf("warning: the value of %s %s, which is stored as part of it", name, ends)
+	if description := describeWhitespace(value); description != "" {
+		a.logf("warning: the value of %s %s, which is stored as part of it", name, description)
 	}
 	return value, nil
 }
@@ -100,15 +100,15 @@ func (o *secretsSetOptions) value(ctx context.Context, a *app, name string) (str
 func describeWhitespace(value string) string {
 	var found []string
 	rest := strings.TrimLeftFunc(value, unicode.IsSpace)
-	for _, end := range []struct{ verb, blanks string }{
+	for _, end := range []struct{ verb, whitespace string }{
 		{"begins with", value[:len(value)-len(rest)]}, {"ends with", rest[len(strings.TrimRightFunc(rest, unicode.IsSpace)):]},
 	} {
-		switch lines := strings.Count(end.blanks, "\n"); {
-		case end.blanks == "":
-		case lines == len(end.blanks):
+		switch lines := strings.Count(end.whitespace, "\n"); {
+		case end.whitespace == "":
+		case lines == len(end.whitespace):
 			found = append(found, end.verb+" "+human.Count(lines, "extra newline"))
-		case strings.Trim(end.blanks, " ") == "":
-			found = append(found, end.verb+" "+human.Count(len(end.blanks), "space"))
+		case strings.Trim(end.whitespace, " ") == "":
+			found = append(found, end.verb+" "+human.Count(len(end.whitespace), "space"))
 		default:
 			found = append(found, end.verb+" spaces, tabs or newlines")
 		}
@@ -120,7 +120,7 @@ func describeWhitespace(value string) string {
 // done first.
 func readPassword(ctx context.Context) (line []byte, err error) {
 	fd := int(os.Stdin.Fd())
-	before, err := xterm.GetState(fd)
+	oldState, err := xterm.GetState(fd)
 	if err != nil {
 		return nil, err
 	}
@@ -133,7 +133,7 @@ func readPassword(ctx context.Context) (line []byte, err error) {
 	case <-done:
 		return line, err
 	case <-ctx.Done():
-		return nil, errors.Join(ctx.Err(), xterm.Restore(fd, before))
+		return nil, errors.Join(ctx.Err(), xterm.Restore(fd, oldState))
 	}
 }
 
@@ -166,11 +166,11 @@ func listSecrets(ctx context.Context, a *app, c *client.Client, id string, _ []s
 		if s.SetBy != nil {
 			by = *s.SetBy
 		}
-		set := human.FormatTime(s.SetAt)
+		setAt := human.FormatTime(s.SetAt)
 		if s.Locked {
-			locked, set = true, "cannot be read"
+			locked, setAt = true, "cannot be read"
 		}
-		rows = append(rows, []string{name, set, by, workspaces.Value[s.WorkspaceID].Name})
+		rows = append(rows, []string{name, setAt, by, workspaces.Value[s.WorkspaceID].Name})
 	}
 	if locked {
 		a.logf("Some secrets were encrypted with another mesh's secret: set them again, or restore the backup again and start its nodes with that secret.")

@@ -5,11 +5,11 @@ import (
 	"testing"
 )
 
-// Characters that editors add to a value are stripped. Characters that users may not see are stored
-// and reported.
+// Characters that editors add to a value are stripped. Other invisible characters are kept, and
+// reported to the user.
 func TestSecretValueNormalization(t *testing.T) {
 	t.Parallel()
-	for _, c := range []struct{ given, want, wantMessage string }{
+	for _, c := range []struct{ input, want, wantMessage string }{
 		{"secret", "secret", ""},
 		{"\xef\xbb\xbfse cret\r\n", "se cret", ""},
 		{"-----BEGIN\r\nx\r\n", "-----BEGIN\nx", ""},
@@ -21,14 +21,14 @@ func TestSecretValueNormalization(t *testing.T) {
 		{"gr\xfc\xdfe", "", "UTF-8"},
 	} {
 		a, _, stderr := terminalApp(nil, 24)
-		a.stdin = strings.NewReader(c.given)
+		a.stdin = strings.NewReader(c.input)
 		got, err := (&secretsSetOptions{}).value(t.Context(), a, "E")
 		message := stderr.String()
 		if err != nil {
 			message += err.Error()
 		}
 		if got != c.want || !strings.Contains(message, c.wantMessage) || c.wantMessage == "" && message != "" {
-			t.Errorf("%q: %q, %s", c.given, got, message)
+			t.Errorf("%q: %q, %s", c.input, got, message)
 		}
 	}
 }

@@ -36,7 +36,7 @@ func (g *globalOptions) flags() *pflag.FlagSet {
 	f.StringVarP(&g.output, "output", "o", "", "print one `json` document on stdout")
 	f.StringVar(&g.project, "project", "", "use the project `ID`")
 	f.StringVar(&g.flagToken, "token", "", "")
-	_ = f.MarkHidden("token") // the flag exists
+	_ = f.MarkHidden("token") // cannot fail: the flag was just defined
 	f.BoolVarP(&g.help, "help", "h", false, "show help for the command")
 	f.BoolVar(&g.version, "version", false, "print the version")
 	return f
@@ -125,7 +125,7 @@ func (a *app) resolve(flags *pflag.FlagSet) error {
 	}
 	for _, s := range []struct {
 		flag string
-		to   *string
+		dest *string
 		file string
 	}{
 		{"host", &g.host, file.Host}, {"project", &g.project, file.Project}, {"token", &g.token, file.Token},
@@ -138,9 +138,9 @@ func (a *app) resolve(flags *pflag.FlagSet) error {
 		switch {
 		case flags.Changed(s.flag):
 		case set:
-			*s.to = v
+			*s.dest = v
 		case s.file != "":
-			*s.to = s.file
+			*s.dest = s.file
 		}
 	}
 	a.file = file
@@ -197,22 +197,22 @@ func (a *app) lookupEnv(name string) (string, bool) {
 }
 
 // baseURLs converts a comma-separated list of hosts to URLs.
-func baseURLs(hosts string, secure *bool) (all []string, err error) {
+func baseURLs(hosts string, secure *bool) (urls []string, err error) {
 	for host := range strings.SplitSeq(hosts, ",") {
 		base, err := baseURL(strings.TrimSpace(host), secure)
 		if err != nil {
 			return nil, err
 		}
-		all = append(all, base)
+		urls = append(urls, base)
 	}
-	return all, nil
+	return urls, nil
 }
 
 // baseURL converts "name[:port]" to a URL. It also accepts "https://name/path" for a mesh that a
 // proxy serves under a path. Nodes of this version speak plain HTTP, so TLS is off unless secure or
 // the scheme of host enables it (a proxy may terminate TLS).
 func baseURL(host string, secure *bool) (string, error) {
-	bad := func() (string, error) {
+	invalid := func() (string, error) {
 		return "", fmt.Errorf("the host %q is not of the form NAME[:PORT]: check --host, COFLUX_HOST or host in the configuration file", host)
 	}
 	name, useTLS := strings.TrimSuffix(host, "/"), false
@@ -222,11 +222,11 @@ func baseURL(host string, secure *bool) (string, error) {
 	case scheme == "http" || scheme == "https":
 		name, useTLS = strings.TrimSuffix(rest, "/"), scheme == "https"
 	default:
-		return bad()
+		return invalid()
 	}
 	name, path, hasPath := strings.Cut(name, "/")
 	if name == "" || strings.ContainsAny(name+path, "?#@ \t") || hasPath && !strings.Contains(host, "://") {
-		return bad()
+		return invalid()
 	}
 	port := "7777"
 	if hasPath {
@@ -234,7 +234,7 @@ func baseURL(host string, secure *bool) (string, error) {
 	}
 	if h, p, err := net.SplitHostPort(name); err == nil {
 		if n, err := strconv.Atoi(p); err != nil || n < 1 || n > 65535 || h == "" {
-			return bad()
+			return invalid()
 		}
 		name, port = h, p
 	} else {
@@ -242,7 +242,7 @@ func baseURL(host string, secure *bool) (string, error) {
 			port = "443"
 		}
 		if strings.Count(name, ":") == 1 {
-			return bad()
+			return invalid()
 		}
 		name = strings.Trim(name, "[]")
 	}

@@ -105,35 +105,35 @@ func (o *submitOptions) run(ctx context.Context, a *app, args []string) error {
 	if err != nil {
 		return err
 	}
-	got, err := o.submit(ctx, a, c, module, target, args)
+	submitted, err := o.submit(ctx, a, c, module, target, args)
 	if err != nil {
 		return err
 	}
-	workspace := got.WorkspaceID
+	workspace := submitted.WorkspaceID
 	o.submitted = true
-	if got.Warning != "" {
-		a.logf("warning: %s", got.Warning)
+	if submitted.Warning != "" {
+		a.logf("warning: %s", submitted.Warning)
 	}
 	if a.stdoutTTY && !a.json() {
-		a.logf("%s", a.webURL(c, "run", got.RunID))
+		a.logf("%s", a.webURL(c, "run", submitted.RunID))
 	}
 	o.noWait = o.noWait || o.at != "" && !o.result
 	switch {
 	case o.noWait && a.json():
-		return a.printJSONValue(got)
+		return a.printJSONValue(submitted)
 	case o.noWait:
-		fmt.Fprintf(a.stdout, "Workflow submitted (run: %s).\n", got.RunID)
+		fmt.Fprintf(a.stdout, "Workflow submitted (run: %s).\n", submitted.RunID)
 		return nil
 	case o.result:
-		return a.printOutcome(ctx, c, workspace, got.RunID)
+		return a.printOutcome(ctx, c, workspace, submitted.RunID)
 	case !a.json() && !a.stdoutTTY:
-		fmt.Fprintln(a.stdout, got.RunID)
+		fmt.Fprintln(a.stdout, submitted.RunID)
 	}
 	var output *output
 	if !a.json() { // the caller reads only the JSON document
-		output = newOutput(c, workspace, got.RunID)
+		output = newOutput(c, workspace, submitted.RunID)
 	}
-	return a.waitRun(ctx, c, workspace, got.RunID, output)
+	return a.waitRun(ctx, c, workspace, submitted.RunID, output)
 }
 
 // target splits args into the workflow's module, its name and the remaining arguments.
@@ -162,8 +162,8 @@ func (a *app) createWorkspace(ctx context.Context, c *client.Client) (string, er
 	reqCtx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
 	defer cancel()
 	id, err := c.CreateWorkspace(reqCtx, a.opts.workspace, "")
-	var refused *client.Error
-	if errors.As(err, &refused) && strings.Contains(string(refused.Details), `"exists"`) {
+	var apiErr *client.Error
+	if errors.As(err, &apiErr) && strings.Contains(string(apiErr.Details), `"exists"`) {
 		// Another client created it first.
 		if id, err = a.workspaceID(ctx, c); err == nil && id == "" {
 			err = fmt.Errorf("workspace not found: %s", a.opts.workspace)
@@ -205,10 +205,10 @@ func (o *submitOptions) submit(ctx context.Context, a *app, c *client.Client, mo
 	if err != nil {
 		return client.Submitted{}, err
 	}
-	got, err := o.send(ctx, c, client.SubmitRequest{Workspace: a.opts.workspace, Module: module, Target: target, Arguments: args, Named: named, Typed: true, Options: options})
-	var refused *client.Error
-	if !errors.As(err, &refused) || refused.Status < 400 || refused.Status > 499 {
-		return got, err
+	submitted, err := o.send(ctx, c, client.SubmitRequest{Workspace: a.opts.workspace, Module: module, Target: target, Arguments: args, Named: named, Typed: true, Options: options})
+	var apiErr *client.Error
+	if !errors.As(err, &apiErr) || apiErr.Status < 400 || apiErr.Status > 499 {
+		return submitted, err
 	}
 	workspace, err := a.workspaceID(ctx, c)
 	if err == nil && workspace == "" {
@@ -268,7 +268,7 @@ func (o *submitOptions) submitStepwise(ctx context.Context, c *client.Client, wo
 	if err != nil {
 		return client.Submitted{}, err
 	}
-	args, byNames, err := uploader{c, workspace}.arguments(ctx, parameters, args, o.named)
+	args, namedArgs, err := uploader{c, workspace}.arguments(ctx, parameters, args, o.named)
 	if err != nil {
 		return client.Submitted{}, err
 	}
@@ -276,12 +276,12 @@ func (o *submitOptions) submitStepwise(ctx context.Context, c *client.Client, wo
 	if err != nil {
 		return client.Submitted{}, err
 	}
-	named, err := namedArguments(byNames, parameters)
+	named, err := namedArguments(namedArgs, parameters)
 	if err != nil {
 		return client.Submitted{}, err
 	}
-	got, err := o.send(ctx, c, client.SubmitRequest{WorkspaceID: workspace, Module: module, Target: target, Arguments: texts, Named: named, Options: options})
-	return got, withArgumentHint(err, args, o.named, parameters)
+	submitted, err := o.send(ctx, c, client.SubmitRequest{WorkspaceID: workspace, Module: module, Target: target, Arguments: texts, Named: named, Options: options})
+	return submitted, withArgumentHint(err, args, o.named, parameters)
 }
 
 // withArgumentHint adds a hint to a refusal: the closest parameter to an unknown argument name, or
@@ -312,12 +312,12 @@ func (o *submitOptions) send(ctx context.Context, c *client.Client, r client.Sub
 	ctx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
 	defer cancel()
 	r.IdempotencyKey = o.idempotencyKey
-	got, err := c.Submit(ctx, r)
+	submitted, err := c.Submit(ctx, r)
 	if err != nil {
-		return got, fmt.Errorf("failed to submit workflow: %w", err)
+		return submitted, fmt.Errorf("failed to submit workflow: %w", err)
 	}
 	c.Stale = false // a successful submission means there is a leader
-	return got, nil
+	return submitted, nil
 }
 
 // registeredParameters returns the parameters of a workflow. If the workflow is not registered, the
@@ -331,8 +331,8 @@ func registeredParameters(ctx context.Context, c *client.Client, workspace, modu
 		return def.Value.Parameters, nil
 	}
 	err = fmt.Errorf("failed to get workflow: %w", err)
-	if why := importFailure(ctx, c, module); why != "" && client.IsCode(err, client.CodeNotFound) {
-		return nil, clierr.WithHint(err, why)
+	if reason := importFailure(ctx, c, module); reason != "" && client.IsCode(err, client.CodeNotFound) {
+		return nil, clierr.WithHint(err, reason)
 	}
 	if client.IsCode(err, client.CodeNotFound) && hintFor(err) == "" {
 		err = clierr.WithHint(err, "'coflux workflows' lists the workflows, and 'coflux nodes' shows which modules failed to load")

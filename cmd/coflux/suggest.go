@@ -34,9 +34,9 @@ func similarCommand(words []string) string {
 	}
 	best, minDistance := "", 3 // edit distance
 	for _, c := range commands() {
-		rest, inside := strings.CutPrefix(c.name, group)
+		rest, inGroup := strings.CutPrefix(c.name, group)
 		known, _, _ := strings.Cut(rest, " ")
-		if distance := suggest.Distance(word, known); inside && !c.hidden && distance < min(minDistance, len(word)) {
+		if distance := suggest.Distance(word, known); inGroup && !c.hidden && distance < min(minDistance, len(word)) {
 			best, minDistance = group+known, distance
 		}
 	}

@@ -8,8 +8,8 @@ import (
 	"github.com/coflux-mesh/coflux/cmd/internal/term"
 )
 
-// table prints rows in columns; the first row is the header. On a terminal it prints only what
-// fits, otherwise everything.
+// table prints rows in columns; the first row is the header. On a terminal it prints only the
+// columns that fit; otherwise it prints all of them.
 func (a *app) table(rows [][]string) error {
 	maxWidth := 0
 	if a.stdoutTTY {

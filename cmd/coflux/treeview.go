@@ -12,8 +12,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// liveRun holds what is followed besides the steps of a run: its progress, its questions and,
-// optionally, its output.
+// liveRun holds the live data that is shown in addition to the steps of a run: its progress, its
+// questions and, optionally, its output.
 type liveRun struct {
 	progress  *runview.Progress
 	questions *questions
@@ -48,9 +48,9 @@ type treeView struct {
 	screen   *term.Screen
 	readLine func() (string, error) // returns the next line typed
 
-	asking  *question // being prompted for; redrawing is paused meanwhile
-	typed   chan typedLine
-	skipped map[string]bool // questions that the user left open
+	prompting *question // the question being prompted for; redrawing is paused meanwhile
+	typed     chan typedLine
+	skipped   map[string]bool // questions that the user left open
 }
 
 type typedLine struct {
@@ -61,13 +61,13 @@ type typedLine struct {
 func (v *treeView) update(*client.Run, []string) {}
 
 func (v *treeView) tick(doc *client.Run, now time.Time) {
-	if v.asking != nil && !v.answered() {
+	if v.prompting != nil && !v.answered() {
 		return
 	}
 	v.print(doc)
 	v.screen.Draw(append(runview.Tree(v.run, doc, now, v.live.progress), v.live.questions.lines()...))
 	if v.readLine != nil {
-		v.ask()
+		v.promptNext()
 	}
 }
 
@@ -88,7 +88,7 @@ func (v *treeView) print(doc *client.Run) {
 }
 
 func (v *treeView) finish(doc *client.Run, now time.Time) {
-	if v.asking != nil {
+	if v.prompting != nil {
 		v.screen.Keep(false)
 	}
 	if v.live.output != nil {
@@ -100,30 +100,30 @@ func (v *treeView) finish(doc *client.Run, now time.Time) {
 	v.screen.Finish(term.Wrap(runview.Tree(v.run, doc, now, v.live.progress), width))
 }
 
-// ask prompts for the first question that the user has not skipped.
-func (v *treeView) ask() {
+// promptNext prompts for the first question that the user has not skipped.
+func (v *treeView) promptNext() {
 	open := v.live.questions.all()
 	i := slices.IndexFunc(open, func(q question) bool { return !v.skipped[q.id] })
 	if i < 0 {
 		return
 	}
-	v.asking = &open[i]
-	v.screen.Prompt(fmt.Sprintf("  Your answer (%s; Enter leaves it open): ", v.asking.form.choices()))
+	v.prompting = &open[i]
+	v.screen.Prompt(fmt.Sprintf("  Your answer (%s; Enter leaves it open): ", v.prompting.form.choices()))
 	if v.typed == nil { // otherwise a read is still pending from a question answered elsewhere
 		v.typed = make(chan typedLine, 1)
-		go func(to chan<- typedLine) {
+		go func(out chan<- typedLine) {
 			text, err := v.readLine()
-			to <- typedLine{text, err}
+			out <- typedLine{text, err}
 		}(v.typed)
 	}
 }
 
 // answered reports whether the current prompt has finished, and submits the typed answer, if any.
 func (v *treeView) answered() bool {
-	q := *v.asking
+	q := *v.prompting
 	select {
 	case l := <-v.typed:
-		v.asking, v.typed = nil, nil
+		v.prompting, v.typed = nil, nil
 		v.screen.Keep(l.err == nil)
 		switch text := strings.TrimSpace(l.text); {
 		case l.err != nil:
@@ -139,7 +139,7 @@ func (v *treeView) answered() bool {
 	if slices.ContainsFunc(v.live.questions.all(), func(o question) bool { return o.id == q.id }) {
 		return false
 	}
-	v.asking = nil
+	v.prompting = nil
 	v.screen.Keep(false)
 	return true
 }

@@ -56,8 +56,8 @@ func listTriggers(ctx context.Context, a *app, c *client.Client, workspace strin
 	if a.json() {
 		return a.printJSON(doc.Raw)
 	}
-	if why := importFailure(ctx, c, ""); why != "" {
-		defer a.logf("warning: triggers may be missing or run older code, because %s", why)
+	if reason := importFailure(ctx, c, ""); reason != "" {
+		defer a.logf("warning: triggers may be missing or run older code, because %s", reason)
 	}
 	if len(doc.Value) == 0 {
 		fmt.Fprintln(a.stdout, "No triggers found.")
@@ -116,8 +116,8 @@ func onNode(name string) string {
 	return " on " + name
 }
 
-// resolveTrigger finds a trigger by the name of its workflow, or else by its name= or that of its
-// function.
+// resolveTrigger finds a trigger by the name of its workflow, or else by its name= argument or the
+// name of its function.
 func (a *app) resolveTrigger(ctx context.Context, word string) (c *client.Client, workspace, name string, err error) {
 	if c, workspace, err = a.workspace(ctx); err != nil {
 		return nil, "", "", err
@@ -224,17 +224,17 @@ func sourceRows(s client.Source) (rows [][]string) {
 	if s.Every > 0 {
 		rows = append(rows, []string{"Polls", "every " + human.FormatDuration(s.Every)})
 	}
-	gets := "the path"
+	argument := "the path"
 	switch {
 	case s.Kind != "files":
 		return rows
 	case s.Bare:
-		gets = "nothing"
+		argument = "nothing"
 	case s.Copy:
-		gets = "a copy of the file"
+		argument = "a copy of the file"
 	}
 	if s.Batch != 0 && !s.Bare {
-		gets += ", as a list for several files"
+		argument += ", as a list for several files"
 	}
 	readyWhen := "immediately"
 	if s.Marker != "" {
@@ -245,7 +245,7 @@ func sourceRows(s client.Source) (rows [][]string) {
 	if s.ByContent {
 		readyWhen += ", unless its content has already had a run"
 	}
-	return append(rows, []string{"Takes a file", readyWhen}, []string{"A run gets", gets})
+	return append(rows, []string{"Takes a file", readyWhen}, []string{"A run gets", argument})
 }
 
 func formatPollResult(poll client.Look) string {
@@ -296,8 +296,8 @@ func (a *app) printTestPoll(poll client.Look) {
 	} else if poll.Error == "" {
 		lines = append(lines, "A poll"+onNode(poll.Node)+" would start nothing now.")
 	}
-	for _, what := range poll.Found {
-		lines = append(lines, "  "+what)
+	for _, event := range poll.Found {
+		lines = append(lines, "  "+event)
 	}
 	if more := poll.Runs - len(poll.Found); more > 0 {
 		lines = append(lines, fmt.Sprintf("  and %d more", more))
@@ -342,8 +342,8 @@ func (a *app) changeTrigger(ctx context.Context, verb, doneText, word string) er
 	return a.report(map[string]string{"name": name}, "%s trigger '%s'.\n", doneText, printable(name))
 }
 
-func readTriggers(ctx context.Context, _ *completer, from *client.Client, workspace string) []candidate {
-	doc, err := from.Triggers(ctx, workspace, "")
+func readTriggers(ctx context.Context, _ *completer, api *client.Client, workspace string) []candidate {
+	doc, err := api.Triggers(ctx, workspace, "")
 	return readNamed(doc, err, func(t client.Trigger) string { return t.Watches })
 }
 
@@ -356,9 +356,9 @@ func pausedTriggers(ctx context.Context, c *client.Client, workspace, program st
 	if len(names) == 0 {
 		return ""
 	}
-	which := "the triggers"
+	subject := "the triggers"
 	if len(names) > 10 {
-		names, which = names[:10], fmt.Sprintf("the first ten of %d triggers", len(names))
+		names, subject = names[:10], fmt.Sprintf("the first ten of %d triggers", len(names))
 	}
-	return fmt.Sprintf("Triggers and schedules are initially paused here. To start %s:\n  %s triggers resume %s", which, program, strings.Join(names, " "))
+	return fmt.Sprintf("Triggers and schedules are initially paused here. To start %s:\n  %s triggers resume %s", subject, program, strings.Join(names, " "))
 }

@@ -20,12 +20,12 @@ type fileSchema struct {
 	Items *fileSchema  `json:"items"`
 }
 
-func (s fileSchema) takesOne() bool {
-	return s.Title == client.FileTitle || slices.ContainsFunc(s.AnyOf, fileSchema.takesOne)
+func (s fileSchema) acceptsFile() bool {
+	return s.Title == client.FileTitle || slices.ContainsFunc(s.AnyOf, fileSchema.acceptsFile)
 }
 
-func (s fileSchema) takesList() bool {
-	return s.Items != nil && s.Items.takesOne() || slices.ContainsFunc(s.AnyOf, fileSchema.takesList)
+func (s fileSchema) acceptsFileList() bool {
+	return s.Items != nil && s.Items.acceptsFile() || slices.ContainsFunc(s.AnyOf, fileSchema.acceptsFileList)
 }
 
 func parseFileSchema(p client.Parameter) (s fileSchema) {
@@ -44,7 +44,7 @@ type uploader struct {
 // arguments.
 func (u uploader) arguments(ctx context.Context, parameters []client.Parameter, args, named []string) (_, _ []string, err error) {
 	args, named = slices.Clone(args), slices.Clone(named)
-	if last := len(parameters) - 1; last >= 0 && len(args) > len(parameters) && parseFileSchema(parameters[last]).takesList() {
+	if last := len(parameters) - 1; last >= 0 && len(args) > len(parameters) && parseFileSchema(parameters[last]).acceptsFileList() {
 		list, _ := json.Marshal(args[last:]) // marshaling strings cannot fail
 		args = append(args[:last], string(list))
 	}
@@ -68,15 +68,15 @@ func (u uploader) arguments(ctx context.Context, parameters []client.Parameter, 
 
 func (u uploader) argument(ctx context.Context, p client.Parameter, typed string) (string, error) {
 	s := parseFileSchema(p)
-	if !s.takesOne() && !s.takesList() {
+	if !s.acceptsFile() && !s.acceptsFileList() {
 		return typed, nil
 	}
-	paths, one := []string{typed}, s.takesOne()
+	paths, single := []string{typed}, s.acceptsFile()
 	if _, err := os.Stat(typed); err != nil {
 		var list []string
 		switch {
-		case s.takesList() && json.Unmarshal([]byte(typed), &list) == nil && list != nil:
-			paths, one = list, false
+		case s.acceptsFileList() && json.Unmarshal([]byte(typed), &list) == nil && list != nil:
+			paths, single = list, false
 		case typed == "None" || json.Valid([]byte(typed)):
 			return typed, nil // no file, or an earlier upload
 		}
@@ -88,11 +88,11 @@ func (u uploader) argument(ctx context.Context, p client.Parameter, typed string
 			return "", fmt.Errorf("cannot upload the file for argument %s: %w", p.Name, err)
 		}
 	}
-	var given any = files
-	if one {
-		given = files[0]
+	var value any = files
+	if single {
+		value = files[0]
 	}
-	text, err := json.Marshal(given)
+	text, err := json.Marshal(value)
 	return string(text), err
 }
 

@@ -74,8 +74,8 @@ func (a *app) printOutcome(ctx context.Context, c *client.Client, workspace, run
 	if err != nil {
 		return err
 	}
-	if how := pythonResultHint(result, a.opts.host, run); how != "" {
-		a.logf("%s", how)
+	if hint := pythonResultHint(result, a.opts.host, run); hint != "" {
+		a.logf("%s", hint)
 	}
 	_, err = fmt.Fprintln(a.stdout, text)
 	return err
@@ -88,28 +88,28 @@ func (a *app) awaitRoot(ctx context.Context, c *client.Client, workspace, run st
 	reported, questions := map[string]bool{}, a.newQuestions(c)
 	waited := time.Duration(0)
 	for poll := firstPoll; ; poll = min(2*poll, awaitPoll) {
-		got, err := c.AwaitRun(ctx, workspace, run, poll)
+		status, err := c.AwaitRun(ctx, workspace, run, poll)
 		waited += poll
 		if output != nil && ctx.Err() == nil {
-			missing := output.read(ctx, func() {
+			readErr := output.read(ctx, func() {
 				for _, l := range output.take() {
 					fmt.Fprintln(a.stderr, printable(l.text))
 				}
 			})
-			if missing != nil && ctx.Err() == nil && err == nil && got.Done {
-				a.logf("%s", missingOutputWarning(run, missing))
+			if readErr != nil && ctx.Err() == nil && err == nil && status.Done {
+				a.logf("%s", missingOutputWarning(run, readErr))
 			}
 		}
-		for _, q := range questions.set(ctx, got.Questions) {
+		for _, q := range questions.set(ctx, status.Questions) {
 			a.logf("%s", questions.text(q))
 		}
-		for _, reason := range got.Reasons {
+		for _, reason := range status.Reasons {
 			if waited >= runview.StuckAfter && !reported[reason] {
 				reported[reason] = true
 				a.logf("queued: %s", reason)
 			}
 		}
-		if c.Stale && !(err == nil && got.Done) && !reported[client.CodeNoQuorum] {
+		if c.Stale && !(err == nil && status.Done) && !reported[client.CodeNoQuorum] {
 			reported[client.CodeNoQuorum] = true
 			a.logf("waiting for the mesh to regain quorum, because no run can finish without it: 'coflux nodes' shows which nodes are missing")
 		}
@@ -122,8 +122,8 @@ func (a *app) awaitRoot(ctx context.Context, c *client.Client, workspace, run st
 			}
 		case err != nil:
 			return nil, fmt.Errorf("failed to get run: %w", err)
-		case got.Done && got.Result != nil:
-			return got.Result, nil
+		case status.Done && status.Result != nil:
+			return status.Result, nil
 		}
 	}
 }
@@ -132,7 +132,7 @@ func (a *app) awaitRoot(ctx context.Context, c *client.Client, workspace, run st
 // signal or because no node responds. Otherwise it returns err.
 func detached(ctx context.Context, run string, err error) error {
 	if ctx.Err() == nil {
-		if refused := (*client.Error)(nil); errors.As(err, &refused) {
+		if apiErr := (*client.Error)(nil); errors.As(err, &apiErr) {
 			return err
 		}
 		return clierr.WithHint(err, fmt.Sprintf("run %s continues without this command; once a node responds again, 'coflux runs inspect --wait %s' waits for it", run, run))
@@ -176,8 +176,8 @@ func (a *app) concludeTree(ctx context.Context, c *client.Client, run string, do
 	}
 	if text, err := a.formatResult(ctx, c, root); err == nil && text != "null" {
 		fmt.Fprintf(a.stdout, "Result: %s\n", printable(text))
-		if how := pythonResultHint(root, a.opts.host, run); how != "" {
-			a.logf("%s", how)
+		if hint := pythonResultHint(root, a.opts.host, run); hint != "" {
+			a.logf("%s", hint)
 		}
 	}
 	return nil

@@ -53,7 +53,7 @@ func (o *secretOptions) addTo(a *app, fields map[string]any) (err error) {
 	case "":
 		return nil
 	case "-":
-		text, err = a.input()
+		text, err = a.readStdin()
 	default:
 		var data []byte
 		if data, err = os.ReadFile(o.file); err == nil {
@@ -235,22 +235,22 @@ func (a *app) printWebhooksTable(ctx context.Context, c *client.Client, workspac
 
 // webhookRows returns the table rows for webhooks. details adds the columns shown for a single
 // webhook.
-func webhookRows(c *client.Client, all []client.Webhook, details bool) [][]string {
+func webhookRows(c *client.Client, webhooks []client.Webhook, details bool) [][]string {
 	rows := [][]string{{"Webhook", "Workflow", "State", "Last call", "Path"}}
 	if details {
 		rows[0] = []string{"Webhook", "Workflow", "State", "Address", "Sender", "Arguments", "Answer", "Limits", "Secret", "Last accepted", "Last repeat", "Last refused"}
 	}
-	for _, h := range all {
+	for _, h := range webhooks {
 		accepted, refused := webhookCalls(h)
 		row := []string{h.Name, h.Module + "/" + h.Target, webhookState(h)}
 		switch {
 		case details:
-			answer := "immediately"
+			response := "immediately"
 			if h.Wait > 0 {
-				answer = "with the result, within " + human.FormatDuration(h.Wait)
+				response = "with the result, within " + human.FormatDuration(h.Wait)
 			}
 			limits := fmt.Sprintf("%s per minute, %s per body", human.Count(h.PerMinute, "run"), human.FormatSize(float64(h.MaxSize)))
-			row = append(row, c.Node()+h.Path, webhookSender(h), webhookArguments(h), answer, limits, "created "+human.FormatTime(h.RenewedAt)+byWhom(h.RenewedBy), accepted, webhookRepeat(h), refused)
+			row = append(row, c.Node()+h.Path, webhookSender(h), webhookArguments(h), response, limits, "created "+human.FormatTime(h.RenewedAt)+formatActor(h.RenewedBy), accepted, formatRedelivery(h), refused)
 		case h.RefusedAt != nil && (h.CalledAt == nil || *h.RefusedAt > *h.CalledAt):
 			row = append(row, refused, h.Path)
 		default:
@@ -261,7 +261,7 @@ func webhookRows(c *client.Client, all []client.Webhook, details bool) [][]strin
 	return rows
 }
 
-func byWhom(name *string) string {
+func formatActor(name *string) string {
 	if name == nil {
 		return ""
 	}
@@ -271,7 +271,7 @@ func byWhom(name *string) string {
 func webhookState(h client.Webhook) string {
 	switch {
 	case h.PausedAt != nil:
-		return "paused" + byWhom(h.PausedBy)
+		return "paused" + formatActor(h.PausedBy)
 	case h.Trouble != nil:
 		return *h.Trouble
 	}
@@ -303,8 +303,8 @@ func webhookSender(h client.Webhook) string {
 	return cmp.Or(strings.Join(parts, ", "), "any")
 }
 
-// webhookRepeat describes the latest redelivery and the run started by the first delivery.
-func webhookRepeat(h client.Webhook) string {
+// formatRedelivery describes the latest redelivery and the run started by the first delivery.
+func formatRedelivery(h client.Webhook) string {
 	if h.RepeatedAt == nil || h.RepeatedRunID == nil {
 		return "-"
 	}
@@ -327,7 +327,7 @@ func webhookCalls(h client.Webhook) (accepted, refused string) {
 	accepted = human.FormatTime(*h.CalledAt) + " "
 	switch {
 	case *h.Outcome == "repeated" && h.RepeatedAt != nil && *h.RepeatedAt == *h.CalledAt:
-		accepted = webhookRepeat(h)
+		accepted = formatRedelivery(h)
 	case *h.Outcome == "repeated":
 		accepted += "a redelivery, no new run"
 	case *h.Outcome == "pinged" || h.RunID == nil:
@@ -340,8 +340,8 @@ func webhookCalls(h client.Webhook) (accepted, refused string) {
 	return accepted, refused
 }
 
-func readWebhooks(ctx context.Context, _ *completer, from *client.Client, workspace string) (found []candidate) {
-	doc, err := from.Webhooks(ctx, workspace)
+func readWebhooks(ctx context.Context, _ *completer, api *client.Client, workspace string) (found []candidate) {
+	doc, err := api.Webhooks(ctx, workspace)
 	if err != nil {
 		return nil
 	}

@@ -44,7 +44,7 @@ The modules can also be specified in the configuration file, or in COFLUX_WORKER
 // workerOptions implements "worker", which runs an agent-only process.
 type workerOptions struct {
 	moduleOptions
-	user         bool // run as agent.run: --reload replaces --watch; always registers
+	agentRun     bool // run as agent.run: --reload replaces --watch; always registers
 	dev, watch   bool
 	register     bool
 	concurrency  int
@@ -64,7 +64,7 @@ type workerOptions struct {
 
 func (o *workerOptions) AddFlags(f *pflag.FlagSet) {
 	o.flags = f
-	if o.user {
+	if o.agentRun {
 		f.BoolVar(&o.watch, "reload", false, "watch the modules' files: new executions use the new code")
 	} else {
 		f.BoolVar(&o.watch, "watch", false, "watch the modules' files: new executions use the new code")
@@ -130,7 +130,7 @@ func (o *workerOptions) run(ctx context.Context, a *app, args []string) error {
 // file.
 func (o *workerOptions) config(a *app, args []string) (worker.Config, error) {
 	cfg := worker.Config{DrainTimeout: o.drain, Settings: modules.Settings{Name: o.name, Workspace: a.opts.workspace, Path: o.path, Python: o.python, Executor: o.executor, RunAs: o.runAs,
-		Reload: o.watch || o.dev, Register: o.register || o.dev || o.user,
+		Reload: o.watch || o.dev, Register: o.register || o.dev || o.agentRun,
 		Limits: o.limits, KillGrace: o.grace, Linger: o.linger, Resources: o.resources}}
 	for _, s := range a.file.Blobs.Stores {
 		if s.Type == "s3" {

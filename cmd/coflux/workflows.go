@@ -47,10 +47,10 @@ func listWorkflows(ctx context.Context, a *app, c *client.Client, workspace stri
 }
 
 // schedulesFor returns the schedules that start the given workflow, keyed by name.
-func schedulesFor(all map[string]client.Schedule, module, target string) map[string]client.Schedule {
-	own := maps.Clone(all)
-	maps.DeleteFunc(own, func(_ string, s client.Schedule) bool { return s.Module != module || s.Target != target })
-	return own
+func schedulesFor(schedules map[string]client.Schedule, module, target string) map[string]client.Schedule {
+	matching := maps.Clone(schedules)
+	maps.DeleteFunc(matching, func(_ string, s client.Schedule) bool { return s.Module != module || s.Target != target })
+	return matching
 }
 
 // nextRun formats the earliest time at which one of the schedules is due.
@@ -98,12 +98,12 @@ func inspectWorkflow(ctx context.Context, a *app, args []string) error {
 	if err := a.section("Arguments", parameterRows(doc.Value.Parameters)); err != nil {
 		return err
 	}
-	var due [][]string
+	var scheduleRows [][]string
 	for name, s := range schedulesFor(schedules.Value, module, target) {
-		due = append(due, []string{name, human.FormatSchedule(s), formatNextRun(s)})
+		scheduleRows = append(scheduleRows, []string{name, human.FormatSchedule(s), formatNextRun(s)})
 	}
-	slices.SortFunc(due, func(x, y []string) int { return strings.Compare(x[0], y[0]) })
-	if err := a.section("Schedules", due, "Name", "When", "Next run"); err != nil {
+	slices.SortFunc(scheduleRows, func(x, y []string) int { return strings.Compare(x[0], y[0]) })
+	if err := a.section("Schedules", scheduleRows, "Name", "When", "Next run"); err != nil {
 		return err
 	}
 	runs, err := c.Runs(ctx, workspace, client.RunQuery{Workflow: module + "/" + target, Limit: 10})
@@ -125,17 +125,17 @@ func inspectWorkflow(ctx context.Context, a *app, args []string) error {
 	return nil
 }
 
-// section prints rows under a title: as a table, or as name-value pairs if head is empty. It prints
-// nothing if there are no rows.
-func (a *app) section(title string, rows [][]string, head ...string) error {
+// section prints rows under a title: as a table, or as name-value pairs if header is empty. It
+// prints nothing if there are no rows.
+func (a *app) section(title string, rows [][]string, header ...string) error {
 	if len(rows) == 0 {
 		return nil
 	}
 	a.note("\n%s:", title)
-	if len(head) == 0 {
+	if len(header) == 0 {
 		return a.printFields(rows)
 	}
-	return a.table(append([][]string{head}, rows...))
+	return a.table(append([][]string{header}, rows...))
 }
 
 // parameterRows returns rows with the type and default of each parameter.

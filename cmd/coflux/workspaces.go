@@ -46,20 +46,20 @@ func workspaceList(ctx context.Context, c *client.Client) ([]byte, [][]string, e
 	if err := json.Unmarshal(doc.Raw, &raw); err != nil {
 		return nil, nil, fmt.Errorf("decode the workspaces: %w", err)
 	}
-	var shown []client.Workspace
+	var active []client.Workspace
 	for id, w := range doc.Value {
 		if w.State == "archived" {
 			delete(raw, id)
 			continue
 		}
-		shown = append(shown, w)
+		active = append(active, w)
 	}
-	sort.Slice(shown, func(i, j int) bool { return shown[i].Name < shown[j].Name })
+	sort.Slice(active, func(i, j int) bool { return active[i].Name < active[j].Name })
 	rows := [][]string{{"Name", "Base"}}
-	if slices.ContainsFunc(shown, func(w client.Workspace) bool { return formatWorkspacePause(w) != "" }) {
+	if slices.ContainsFunc(active, func(w client.Workspace) bool { return formatWorkspacePause(w) != "" }) {
 		rows[0] = append(rows[0], "State")
 	}
-	for _, w := range shown {
+	for _, w := range active {
 		base := "(None)"
 		if w.BaseID != nil {
 			base = doc.Value[*w.BaseID].Name

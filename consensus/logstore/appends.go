@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// recentAppends is the number of appends from which the typical latency is computed. If the last
-// minSlowAppends appends each took slowAppend or longer, they are enough, because waiting for the
-// rest would take too long.
+// recentAppends is the number of appends from which the typical latency is computed. If each of the
+// last minSlowAppends appends took slowAppend or longer, the latency is computed from those alone,
+// because collecting a full sample would take too long.
 const (
 	recentAppends  = 15
 	minSlowAppends = 3

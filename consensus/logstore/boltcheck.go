@@ -83,14 +83,14 @@ type boltCheck struct {
 	seen map[uint64]bool
 }
 
-var little = binary.LittleEndian
+var littleEndian = binary.LittleEndian
 
 // metas verifies both meta pages and returns the root of the newer one.
 func (c *boltCheck) metas() (root uint64, err error) {
 	if len(c.raw) < boltHeader+64 {
 		return 0, errors.New("the file is truncated within its first page")
 	}
-	c.size = uint64(little.Uint32(c.raw[boltHeader+8:]))
+	c.size = uint64(littleEndian.Uint32(c.raw[boltHeader+8:]))
 	if c.size < 512 || c.size > 1<<20 || uint64(len(c.raw)) < 2*c.size {
 		return 0, fmt.Errorf("the first meta page specifies a page size of %d bytes", c.size)
 	}
@@ -99,11 +99,11 @@ func (c *boltCheck) metas() (root uint64, err error) {
 		m := c.raw[i*c.size+boltHeader:]
 		sum := fnv.New64a()
 		sum.Write(m[:56])
-		if little.Uint32(m) != boltMagic || little.Uint64(m[56:]) != sum.Sum64() {
+		if littleEndian.Uint32(m) != boltMagic || littleEndian.Uint64(m[56:]) != sum.Sum64() {
 			return 0, fmt.Errorf("meta page %d does not match its checksum", i)
 		}
-		if tx := little.Uint64(m[48:]); tx >= newest {
-			newest, root, c.end = tx, little.Uint64(m[16:]), little.Uint64(m[40:])
+		if tx := littleEndian.Uint64(m[48:]); tx >= newest {
+			newest, root, c.end = tx, littleEndian.Uint64(m[16:]), littleEndian.Uint64(m[40:])
 		}
 	}
 	if c.end > uint64(len(c.raw))/c.size {
@@ -119,9 +119,9 @@ func (c *boltCheck) page(id uint64, low, high []byte) error {
 	}
 	c.seen[id] = true
 	p := c.raw[id*c.size:]
-	pages := 1 + uint64(little.Uint32(p[12:]))
-	if little.Uint64(p) != id || pages > c.end-id {
-		return fmt.Errorf("page %d has ID %d in its header and is %d pages long", id, little.Uint64(p), pages)
+	pages := 1 + uint64(littleEndian.Uint32(p[12:]))
+	if littleEndian.Uint64(p) != id || pages > c.end-id {
+		return fmt.Errorf("page %d has ID %d in its header and is %d pages long", id, littleEndian.Uint64(p), pages)
 	}
 	for i := uint64(1); i < pages; i++ {
 		c.seen[id+i] = true
@@ -133,24 +133,24 @@ func (c *boltCheck) page(id uint64, low, high []byte) error {
 }
 
 func (c *boltCheck) content(p []byte, low, high []byte) error {
-	count := int(little.Uint16(p[10:]))
+	count := int(littleEndian.Uint16(p[10:]))
 	next := boltHeader + count*boltElement
 	if next > len(p) {
 		return fmt.Errorf("%d elements do not fit", count)
 	}
-	flags := little.Uint16(p[8:])
+	flags := littleEndian.Uint16(p[8:])
 	if flags != boltBranch && flags != boltLeaf {
 		return fmt.Errorf("unknown page type %x", flags)
 	}
 	keys, values := make([][]byte, count), make([][]byte, count)
 	for i := range count {
-		at := boltHeader + i*boltElement
-		e := p[at:]
-		pos, ksize, vsize := little.Uint32(e), little.Uint32(e[4:]), uint32(0)
+		offset := boltHeader + i*boltElement
+		e := p[offset:]
+		pos, ksize, vsize := littleEndian.Uint32(e), littleEndian.Uint32(e[4:]), uint32(0)
 		if flags == boltLeaf {
-			pos, ksize, vsize = little.Uint32(e[4:]), little.Uint32(e[8:]), little.Uint32(e[12:])
+			pos, ksize, vsize = littleEndian.Uint32(e[4:]), littleEndian.Uint32(e[8:]), littleEndian.Uint32(e[12:])
 		}
-		if uint64(at)+uint64(pos) != uint64(next) || uint64(next)+uint64(ksize)+uint64(vsize) > uint64(len(p)) {
+		if uint64(offset)+uint64(pos) != uint64(next) || uint64(next)+uint64(ksize)+uint64(vsize) > uint64(len(p)) {
 			return fmt.Errorf("element %d of %d does not start where the previous one ends", i, count)
 		}
 		keys[i] = p[next : next+int(ksize)]
@@ -173,12 +173,12 @@ func (c *boltCheck) children(p []byte, flags uint16, keys, values [][]byte, high
 			if i+1 < len(keys) {
 				end = keys[i+1]
 			}
-			err = c.page(little.Uint64(e[8:]), keys[i], end)
-		case little.Uint32(e)&boltBucketLeaf == 0:
+			err = c.page(littleEndian.Uint64(e[8:]), keys[i], end)
+		case littleEndian.Uint32(e)&boltBucketLeaf == 0:
 		case len(values[i]) < 16:
 			err = errors.New("a bucket is too short")
-		case little.Uint64(values[i]) != 0:
-			err = c.page(little.Uint64(values[i]), nil, nil)
+		case littleEndian.Uint64(values[i]) != 0:
+			err = c.page(littleEndian.Uint64(values[i]), nil, nil)
 		case len(values[i]) < 16+boltHeader:
 			err = errors.New("an inline bucket is too short")
 		default:

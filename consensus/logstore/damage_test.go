@@ -71,7 +71,8 @@ func readAll(t *testing.T, file string, k int) error {
 	return nil
 }
 
-// mustDetect fails the test unless the damage that change does to a log is detected.
+// mustDetect applies change to the bytes of a log, and fails the test unless the resulting damage
+// is detected.
 func mustDetect(t *testing.T, k int, change func(raw []byte)) {
 	t.Helper()
 	file := writeLog(t, k)
@@ -110,17 +111,17 @@ func TestFlippedStableValueIsDetected(t *testing.T) {
 
 func TestTruncatedLogIsDetected(t *testing.T) {
 	t.Parallel()
-	for _, part := range []int64{4, 2} {
+	for _, divisor := range []int64{4, 2} {
 		file := writeLog(t, 200)
 		info, err := os.Stat(file)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := os.Truncate(file, info.Size()/part); err != nil {
+		if err := os.Truncate(file, info.Size()/divisor); err != nil {
 			t.Fatal(err)
 		}
 		if readWhole(t, file, 200) == nil {
-			t.Logf("a file truncated to 1/%d still contains all entries", part)
+			t.Logf("a file truncated to 1/%d still contains all entries", divisor)
 		}
 	}
 }
@@ -137,14 +138,14 @@ func TestRandomDamageIsDetectedOrHarmless(t *testing.T) {
 	detected := 0
 	for i := range 300 {
 		raw := bytes.Clone(good)
-		at := rng.Intn(len(raw))
+		offset := rng.Intn(len(raw))
 		switch i % 3 {
 		case 0:
-			raw[at] ^= 1 << rng.Intn(8)
+			raw[offset] ^= 1 << rng.Intn(8)
 		case 1:
-			clear(raw[at : at+min(512, len(raw)-at)])
+			clear(raw[offset : offset+min(512, len(raw)-offset)])
 		case 2:
-			raw = raw[:at]
+			raw = raw[:offset]
 		}
 		file := filepath.Join(work, fmt.Sprint(i))
 		if err := os.WriteFile(file, raw, 0o600); err != nil {
@@ -174,10 +175,10 @@ func TestDroppedEntryIsDetected(t *testing.T) {
 	t.Parallel()
 	mustDetect(t, 100, func(raw []byte) {
 		dropped := 0
-		for at := 2 * os.Getpagesize(); at < len(raw); at += os.Getpagesize() {
-			p := raw[at : at+os.Getpagesize()]
-			if n := little.Uint16(p[10:]); little.Uint16(p[8:]) == boltLeaf && n > 1 && bytes.Contains(p, []byte("entry-0099")) {
-				little.PutUint16(p[10:], n-1)
+		for offset := 2 * os.Getpagesize(); offset < len(raw); offset += os.Getpagesize() {
+			p := raw[offset : offset+os.Getpagesize()]
+			if n := littleEndian.Uint16(p[10:]); littleEndian.Uint16(p[8:]) == boltLeaf && n > 1 && bytes.Contains(p, []byte("entry-0099")) {
+				littleEndian.PutUint16(p[10:], n-1)
 				dropped++
 			}
 		}
@@ -187,7 +188,7 @@ func TestDroppedEntryIsDetected(t *testing.T) {
 	})
 }
 
-// The pages of any file are refused or walked; nothing panics.
+// Any file is either rejected or has its pages traversed; nothing panics.
 func FuzzCheckBolt(f *testing.F) {
 	file := filepath.Join(f.TempDir(), "log.db")
 	if err := Create(file); err != nil {

@@ -61,7 +61,7 @@ func (s *Store) Damage() *DamageError { return s.damaged.Load() }
 // Size returns the index of the first entry and the size on disk in bytes. Unlike the other
 // methods, it never terminates the calling goroutine.
 func (s *Store) Size() (firstIndex uint64, bytes int64) {
-	s.recovered(func() (err error) { firstIndex, err = s.backend.FirstIndex(); return err })
+	s.withRecover(func() (err error) { firstIndex, err = s.backend.FirstIndex(); return err })
 	if info, err := os.Stat(s.file); err == nil {
 		bytes = info.Size()
 	}
@@ -189,8 +189,8 @@ func (s *Store) damage(reason string, err error) error {
 // guard runs one operation. It converts bbolt's panics, and faults in its mapped memory (a
 // truncated file), into a DamageError. After Run, damage and failed writes terminate the calling
 // goroutine.
-func (s *Store) guard(what string, op func() error) error {
-	err := s.recovered(op)
+func (s *Store) guard(action string, op func() error) error {
+	err := s.withRecover(op)
 	switch {
 	case err == nil, errors.Is(err, raft.ErrLogNotFound), err.Error() == "not found", outOfSpace(err):
 		return err
@@ -203,14 +203,14 @@ func (s *Store) guard(what string, op func() error) error {
 		return err
 	}
 	if damage == nil {
-		err = &HaltError{What: "it cannot " + what + " in " + s.file, Err: err}
+		err = &HaltError{What: "it cannot " + action + " in " + s.file, Err: err}
 	}
 	s.halt(err)
 	runtime.Goexit()
 	return nil
 }
 
-func (s *Store) recovered(op func() error) (err error) {
+func (s *Store) withRecover(op func() error) (err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
 		if r := recover(); r != nil {
@@ -221,10 +221,10 @@ func (s *Store) recovered(op func() error) (err error) {
 }
 
 // retryWhileFull retries op until there is disk space. Raft panics if it cannot record its term or
-// vote, and a node that cannot record its vote must stay silent.
-func (s *Store) retryWhileFull(what string, op func() error) error {
+// vote, and a node that cannot record its vote must not respond.
+func (s *Store) retryWhileFull(action string, op func() error) error {
 	for {
-		err := s.guard(what, op)
+		err := s.guard(action, op)
 		if err == nil || !outOfSpace(err) || !s.running.Load() {
 			return err
 		}

@@ -120,11 +120,11 @@ func (h *Host) Dial(ctx context.Context, addr string) (net.Conn, error) {
 			return nil, fmt.Errorf("connect to %s: refused", addr)
 		}
 		if !n.cuts[[2]string{h.name, l.host}] && !n.cuts[[2]string{l.host, h.name}] {
-			mine, theirs := n.pair(h.name, l.host, addr)
-			l.backlog = append(l.backlog, theirs)
+			clientConn, serverConn := n.pair(h.name, l.host, addr)
+			l.backlog = append(l.backlog, serverConn)
 			n.broadcast()
 			n.mu.Unlock()
-			return mine, nil
+			return clientConn, nil
 		}
 		if err := n.wait(ctx.Done()); err != nil {
 			n.mu.Unlock()
@@ -146,7 +146,7 @@ func (n *Net) wait(done <-chan struct{}) error {
 	}
 }
 
-func (n *Net) pair(from, to, addr string) (mine, theirs *conn) {
+func (n *Net) pair(from, to, addr string) (clientConn, serverConn *conn) {
 	a := &conn{n: n, local: from, remote: to, addr: addr}
 	b := &conn{n: n, local: to, remote: from, addr: addr}
 	a.peer, b.peer = b, a

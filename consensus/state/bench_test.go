@@ -12,13 +12,13 @@ import (
 //
 //	go test ./consensus/state -run xxx -bench PackedRuns -benchtime 1x
 func BenchmarkPackedRuns(b *testing.B) {
-	const packs, each = 1000, 1000
+	const packs, runsPerPack = 1000, 1000
 	before := heap()
 	s := New()
 	for i := range packs {
-		ids := make([]string, each)
+		ids := make([]string, runsPerPack)
 		for k := range ids {
-			ids[k] = fmt.Sprintf("R%06x", (i*each+k)*7919%0xffffff)
+			ids[k] = fmt.Sprintf("R%06x", (i*runsPerPack+k)*7919%0xffffff)
 		}
 		row := &Pack{ID: fmt.Sprintf("P%026d", i), Workspace: "Wabcd", BlobKey: fmt.Sprintf("%064x", i), RefsKey: fmt.Sprintf("%064x", i), Size: 1 << 18,
 			First: int64(i), Last: int64(i + 1), Runs: Lines(ids...), Targets: []string{"module/workflow"}}
@@ -34,7 +34,7 @@ func BenchmarkPackedRuns(b *testing.B) {
 			b.Fatal(err)
 		}
 	}
-	held := float64(heap()-before) / (packs * each)
+	heapPerRun := float64(heap()-before) / (packs * runsPerPack)
 	var snapshot bytes.Buffer
 	if _, err := s.Freeze().WriteTo(&snapshot); err != nil {
 		b.Fatal(err)
@@ -46,12 +46,12 @@ func BenchmarkPackedRuns(b *testing.B) {
 				b.Fatal(err)
 			}
 		}
-		b.ReportMetric(held, "heap-B/run")
-		b.ReportMetric(float64(snapshot.Len())/(packs*each), "snapshot-B/run")
+		b.ReportMetric(heapPerRun, "heap-B/run")
+		b.ReportMetric(float64(snapshot.Len())/(packs*runsPerPack), "snapshot-B/run")
 	})
 	b.Run("find", func(b *testing.B) {
 		for i := range b.N {
-			if v.Packed(fmt.Sprintf("R%06x", (i%(packs*each)*7919)%0xffffff)) == nil {
+			if v.Packed(fmt.Sprintf("R%06x", (i%(packs*runsPerPack)*7919)%0xffffff)) == nil {
 				b.Fatal("run not found")
 			}
 		}

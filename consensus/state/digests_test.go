@@ -39,9 +39,9 @@ func TestDigestAt(t *testing.T) {
 		index, digest := s.Digest()
 		want[index] = digest
 	}
-	for index, r := range map[string]struct {
+	for name, r := range map[string]struct {
 		store *Store
-		at    uint64
+		index uint64
 		known bool
 	}{
 		"the latest index":             {s, keptDigests + 100, true},
@@ -52,8 +52,8 @@ func TestDigestAt(t *testing.T) {
 		"an index before the snapshot": {restored, keptDigests - 1, false},
 		"an index after the snapshot":  {restored, keptDigests + 7, true},
 	} {
-		if got, known := r.store.DigestAt(r.at); known != r.known || known && got != want[r.at] {
-			t.Errorf("%s: %s, want %s", index, fmt.Sprint(got, known), fmt.Sprint(want[r.at], r.known))
+		if got, known := r.store.DigestAt(r.index); known != r.known || known && got != want[r.index] {
+			t.Errorf("%s: %s, want %s", name, fmt.Sprint(got, known), fmt.Sprint(want[r.index], r.known))
 		}
 	}
 }

@@ -33,7 +33,7 @@ func (s *Encoders) Encode(v any) ([]byte, error) {
 		return nil, err
 	}
 	out := bytes.Clone(e.out)
-	if cap(e.out) <= 1<<16 { // few are larger
+	if cap(e.out) <= 1<<16 { // few values are larger
 		s.pool.Put(e)
 	}
 	return out, nil

@@ -9,8 +9,8 @@ import (
 // entryVersion is the first byte of an encoded entry. A node that reads a higher version halts.
 const entryVersion = 1
 
-// entryHead is the maximum size of an encoded entry, excluding its effects.
-const entryHead = 32
+// maxEntryHeader is the maximum size of an encoded entry, excluding its effects.
+const maxEntryHeader = 32
 
 // MaxEntry is the hard limit on the size of an encoded entry in bytes; a larger entry is refused
 // before it is proposed. BatchBytes is the target size of a batch.
@@ -81,7 +81,7 @@ func unknownTable(t Table) error {
 	return &TooOld{Reason: fmt.Sprintf("the mesh writes to %v, which this version does not support", t)}
 }
 
-// row decodes the row of an effect and sets its share of the digest.
+// row decodes the row of an effect and sets its contribution to the digest.
 func (e Effect) row() (Row, error) {
 	s, ok := known.byNumber[e.Table]
 	if !ok {

@@ -37,16 +37,16 @@ type Execution struct {
 	Session     string `codec:"e,omitempty"`
 	AssignedAt  int64  `codec:"g,omitempty"`
 	CompletedAt int64  `codec:"o,omitempty"`
-	// Node is the ID of the node that it was assigned to. It is kept after the session's row is
-	// deleted.
+	// Node is the ID of the node that the execution was assigned to. It is kept after the session's
+	// row is deleted.
 	Node   string  `codec:"n,omitempty"`
 	Result *Result `codec:"z,omitempty"`
 	// Requires is the canonical string of the tags that its run and step together require.
 	Requires string `codec:"rq,omitempty"`
 	// Failures is the number of consecutive failed attempts immediately before this one.
 	Failures int `codec:"f,omitempty"`
-	// Wait means that it is not placed until something else is final. The rows of the waits table
-	// identify what it is waiting for.
+	// Wait means that the execution is not placed until something else is final. The rows of the
+	// waits table identify what it is waiting for.
 	Wait WaitMode `codec:"wm,omitempty"`
 	// Losses is the number of attempts of a durable step immediately before this one that were lost
 	// without completing a step.
@@ -61,13 +61,13 @@ type Execution struct {
 	Once     bool   `codec:"on,omitempty"`
 	DeferKey string `codec:"dk,omitempty"`
 	CacheKey string `codec:"ck,omitempty"`
-	// Lease is how long it may be out of contact, in milliseconds: 0 = the session's lease,
-	// LeaseEnded = the lease has ended. A longer lease stays in force after the result, until the
-	// process is known to be gone.
+	// Lease is how long the execution may be out of contact, in milliseconds: 0 = the session's
+	// lease, LeaseEnded = the lease has ended. An extended lease stays in force after the result,
+	// until the process is known to have exited.
 	Lease int64 `codec:"ls,omitempty"`
-	// BlockedBy is the name of the limit that it is waiting for, so that it is skipped while that
-	// limit is full. It is set only for names that contain the value of an argument; for other
-	// names, checking the target is enough.
+	// BlockedBy is the name of the limit that the execution is waiting for, so that it is skipped
+	// while that limit is full. It is set only for names that contain the value of an argument; for
+	// other names, checking the target is enough.
 	BlockedBy string `codec:"bh,omitempty"`
 	// Priority is copied from the run.
 	Priority int `codec:"pr,omitempty"`
@@ -95,7 +95,7 @@ type Execution struct {
 	// ReplaysFrom is the first of the interrupted attempts that this one resumes, or 0 if it starts
 	// after a failure, a rerun or suspend().
 	ReplaysFrom int `codec:"~p,omitempty"`
-	// KeepsFailures and ForgetsFailures record how a rerun was asked to treat handled failures.
+	// KeepsFailures and ForgetsFailures record a rerun's option for treating handled failures.
 	KeepsFailures   bool `codec:"~k,omitempty"`
 	ForgetsFailures bool `codec:"~g,omitempty"`
 	// Warnings describe where a replay may have repeated or dropped a call.
@@ -202,15 +202,15 @@ const priorityLead = 10 * 60 * 1000
 // Runs therefore finish before new ones begin, and yet a very long run does not starve new ones.
 const NewRunsWait = 60 * 1000
 
-// SortKey returns the execution's sort key in the queue; the lowest goes first. It is the time at
-// which the execution started waiting, or the given time of the last turn if that is later,
-// minus a head start for its priority.
-func (e *Execution) SortKey(served int64) int64 {
-	turn := max(e.ExecuteAfter, e.CreatedAt, served) - int64(e.Priority)*priorityLead
+// SortKey returns the execution's sort key in the queue; the lowest goes first. The key is the time
+// at which the execution started waiting, or lastServed if that is later, minus a head start for
+// its priority.
+func (e *Execution) SortKey(lastServed int64) int64 {
+	sortKey := max(e.ExecuteAfter, e.CreatedAt, lastServed) - int64(e.Priority)*priorityLead
 	if e.Tier == TierRoot {
-		turn += NewRunsWait
+		sortKey += NewRunsWait
 	}
-	return turn
+	return sortKey
 }
 
 // Served is the placement history of a target.
@@ -337,8 +337,8 @@ func (v *View) Assigned(session string) iter.Seq[*Execution] {
 	}
 }
 
-// Leased walks the executions that were assigned to a session and are unfinished, or have a longer
-// lease that has not ended.
+// Leased walks the executions that were assigned to a session and either are unfinished or have an
+// extended lease that has not ended.
 func (v *View) Leased(session string) iter.Seq[*Execution] {
 	return walk[*Execution](v, TableExecutions, "session", join(session), "")
 }

@@ -63,12 +63,12 @@ func (v *View) Gated() iter.Seq[Class] {
 
 // DueGates walks the gates of a target at which an execution may be able to start: all except those
 // that open after now under the current limits. Gates recorded under other limits come first, then
-// those that have waited longest. It calls later with the time at which the first remaining gate
+// those that have waited longest. It calls wakeAt with the time at which the first remaining gate
 // opens.
-func (v *View) DueGates(c Class, limitsVersion, now int64, later func(at int64)) iter.Seq[*Gate] {
+func (v *View) DueGates(c Class, limitsVersion, now int64, wakeAt func(at int64)) iter.Seq[*Gate] {
 	return func(yield func(*Gate) bool) {
 		prefix := c.target()
-		for _, from := range []string{"", prefix + be8(limitsVersion+1)} { // on both sides of the current limits
+		for _, from := range []string{"", prefix + be8(limitsVersion+1)} { // limits versions below and above the current one
 			for g := range walk[*Gate](v, TableGates, "opens", prefix, from) {
 				if from == "" && g.LimitsVersion >= limitsVersion {
 					break
@@ -83,7 +83,7 @@ func (v *View) DueGates(c Class, limitsVersion, now int64, later func(at int64))
 				return
 			}
 			if g.OpensAt > now {
-				later(g.OpensAt)
+				wakeAt(g.OpensAt)
 				return
 			}
 			if !yield(g) {

@@ -140,34 +140,34 @@ func laterRows() []Row {
 	}
 }
 
-func golden(t *testing.T, name, now string) string {
+func golden(t *testing.T, name, got string) string {
 	t.Helper()
 	path := filepath.Join("testdata", name)
 	if *update {
-		if err := os.WriteFile(path, []byte(now), 0o644); err != nil {
+		if err := os.WriteFile(path, []byte(got), 0o644); err != nil {
 			t.Fatal(err)
 		}
 	}
-	was, err := os.ReadFile(path)
+	want, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if diff := cmp.Diff(string(was), now); diff != "" {
+	if diff := cmp.Diff(string(want), got); diff != "" {
 		t.Errorf("%s: encodings must never change, but this one did\n%s", name, diff)
 	}
-	return string(was)
+	return string(want)
 }
 
 func TestGoldenRows(t *testing.T) {
 	t.Parallel()
-	var now strings.Builder
+	var got strings.Builder
 	tables := map[Table]bool{TableMeta: true} // written only by Apply
 	for _, r := range slices.Concat(goldenRows(), laterRows(), schema3Rows()) {
 		body, err := encode(r)
 		if err != nil {
 			t.Fatal(err)
 		}
-		fmt.Fprintf(&now, "%d %v %x %016x\n", r.table(), r.table(), body, share(r.table(), body))
+		fmt.Fprintf(&got, "%d %v %x %016x\n", r.table(), r.table(), body, share(r.table(), body))
 		tables[r.table()] = true
 	}
 	for _, s := range specs {
@@ -176,17 +176,17 @@ func TestGoldenRows(t *testing.T) {
 		}
 	}
 	rows := slices.Concat(goldenRows(), laterRows(), schema3Rows())
-	for i, line := range strings.Split(strings.TrimSpace(golden(t, "rows.golden", now.String())), "\n") {
+	for i, line := range strings.Split(strings.TrimSpace(golden(t, "rows.golden", got.String())), "\n") {
 		body, _ := hex.DecodeString(strings.Fields(line)[2])
 		r, err := Effect{Table: rows[i].table(), Row: body}.row()
 		if err != nil {
 			t.Fatal(err)
 		}
-		again, err := encode(r)
+		reencoded, err := encode(r)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if fmt.Sprintf("%x", again) != strings.Fields(line)[2] {
+		if fmt.Sprintf("%x", reencoded) != strings.Fields(line)[2] {
 			t.Errorf("%v does not round-trip", rows[i].table())
 		}
 	}
@@ -195,11 +195,11 @@ func TestGoldenRows(t *testing.T) {
 func TestGoldenLogReplaysToTheSameDigest(t *testing.T) {
 	t.Parallel()
 	s := New()
-	var now strings.Builder
+	var got strings.Builder
 	write := func(at int64, decide func(*Tx) error) {
 		data := commit(t, s, at, decide)
 		index, digest := s.Digest()
-		fmt.Fprintf(&now, "%x %d %016x\n", data, index, digest)
+		fmt.Fprintf(&got, "%x %d %016x\n", data, index, digest)
 	}
 	write(1_700_000_000_000, put(goldenRows()...))
 	write(1_700_000_000_001, func(tx *Tx) error {
@@ -212,7 +212,7 @@ func TestGoldenLogReplaysToTheSameDigest(t *testing.T) {
 	write(1_700_000_000_001, func(*Tx) error { return nil })
 	write(1_700_000_000_002, put(laterRows()...))
 	replay := New()
-	for _, line := range strings.Split(strings.TrimSpace(golden(t, "log.golden", now.String())), "\n") {
+	for _, line := range strings.Split(strings.TrimSpace(golden(t, "log.golden", got.String())), "\n") {
 		f := strings.Fields(line)
 		data, _ := hex.DecodeString(f[0])
 		if err := replay.Apply(data); err != nil {
@@ -228,21 +228,21 @@ func TestGoldenLogReplaysToTheSameDigest(t *testing.T) {
 // The numbers of tables and enumerations are stored in logs, so their meaning must never change.
 func TestStoredNumbersNeverChange(t *testing.T) {
 	t.Parallel()
-	var now strings.Builder
+	var got strings.Builder
 	for _, s := range specs {
-		fmt.Fprintf(&now, "table %d %s\n", s.number, s.name)
+		fmt.Fprintf(&got, "table %d %s\n", s.number, s.name)
 	}
 	for r := ResultNone; r <= ResultSuspended; r++ {
-		fmt.Fprintf(&now, "result %d %v\n", r, r)
+		fmt.Fprintf(&got, "result %d %v\n", r, r)
 	}
-	fmt.Fprintf(&now, "session %d open %d draining %d lost\n", SessionOpen, SessionDraining, SessionLost)
-	fmt.Fprintf(&now, "sweep %d cancel %d session %d workspace %d wake\n", SweepCancel, SweepSession, SweepWorkspace, SweepWake)
-	fmt.Fprintf(&now, "wait %d none %d all %d any\n", WaitNone, WaitAll, WaitAny)
-	fmt.Fprintf(&now, "tier %d child %d root\n", TierChild, TierRoot)
+	fmt.Fprintf(&got, "session %d open %d draining %d lost\n", SessionOpen, SessionDraining, SessionLost)
+	fmt.Fprintf(&got, "sweep %d cancel %d session %d workspace %d wake\n", SweepCancel, SweepSession, SweepWorkspace, SweepWake)
+	fmt.Fprintf(&got, "wait %d none %d all %d any\n", WaitNone, WaitAll, WaitAny)
+	fmt.Fprintf(&got, "tier %d child %d root\n", TierChild, TierRoot)
 	for r := ResponseNone; r <= ResponseCancelled; r++ {
-		fmt.Fprintf(&now, "response %d %v\n", r, r)
+		fmt.Fprintf(&got, "response %d %v\n", r, r)
 	}
-	golden(t, "numbers.golden", now.String())
+	golden(t, "numbers.golden", got.String())
 }
 
 func FuzzDecodeEntry(f *testing.F) {
@@ -260,21 +260,21 @@ func FuzzDecodeEntry(f *testing.F) {
 	f.Add(deletion)
 	f.Fuzz(func(t *testing.T, data []byte) {
 		s := New()
-		before, digest := s.Digest()
+		indexBefore, digestBefore := s.Digest()
 		err := s.Apply(data)
-		after, changed := s.Digest()
-		if err != nil && (after != before || changed != digest) {
+		indexAfter, digestAfter := s.Digest()
+		if err != nil && (indexAfter != indexBefore || digestAfter != digestBefore) {
 			t.Errorf("failed with %v and changed the state", err)
 		}
-		if err == nil && after != before+1 {
-			t.Errorf("applied, and the index went from %d to %d", before, after)
+		if err == nil && indexAfter != indexBefore+1 {
+			t.Errorf("applied, and the index went from %d to %d", indexBefore, indexAfter)
 		}
 		if e, err := DecodeEntry(data); err == nil {
-			again, err := e.Encode()
+			reencoded, err := e.Encode()
 			if err != nil {
 				t.Fatal(err)
 			}
-			if _, err := DecodeEntry(again); err != nil {
+			if _, err := DecodeEntry(reencoded); err != nil {
 				t.Errorf("the re-encoded entry cannot be decoded: %v", err)
 			}
 		}

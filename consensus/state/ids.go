@@ -33,7 +33,7 @@ func (id ExecutionID) IsZero() bool { return id.Run == "" }
 // ParseStepID parses an ID of the form `R:3`. ok is false for anything else.
 func ParseStepID(s string) (id StepID, ok bool) {
 	run, rest, found := strings.Cut(s, ":")
-	n, valid := positive(rest)
+	n, valid := parsePositive(rest)
 	if !found || run == "" || !valid {
 		return StepID{}, false
 	}
@@ -47,15 +47,15 @@ func ParseExecutionID(s string) (id ExecutionID, ok bool) {
 		return ExecutionID{}, false
 	}
 	step, ok := ParseStepID(s[:i])
-	n, valid := positive(s[i+1:])
+	n, valid := parsePositive(s[i+1:])
 	if !ok || !valid {
 		return ExecutionID{}, false
 	}
 	return ExecutionID{Run: step.Run, Step: step.Number, Attempt: n}, true
 }
 
-// positive parses a number from 1 to 2^31-1, written without a sign or leading zeros.
-func positive(s string) (int, bool) {
+// parsePositive parses a number from 1 to 2^31-1, written without a sign or leading zeros.
+func parsePositive(s string) (int, bool) {
 	if s == "" || len(s) > 10 || s[0] == '0' {
 		return 0, false
 	}

@@ -17,7 +17,7 @@ func (id InputID) String() string { return id.Run + "/i" + strconv.Itoa(id.Numbe
 // ParseInputID parses an ID of the form `R/i3`. ok is false for anything else.
 func ParseInputID(s string) (id InputID, ok bool) {
 	run, rest, found := strings.Cut(s, "/i")
-	n, valid := positive(rest)
+	n, valid := parsePositive(rest)
 	if !found || run == "" || !valid {
 		return InputID{}, false
 	}

@@ -47,8 +47,8 @@ func TestNewFieldsAreIntroduced(t *testing.T) {
 	known := append(strings.Split(string(text), "\n"), kept...)
 	for _, s := range specs {
 		for _, f := range reflect.VisibleFields(reflect.TypeOf(s.empty()).Elem()) {
-			introduced := func(one Format) bool {
-				return one.Schema > Released && one.Table == s.number && (one.Field == "" || one.Field == f.Name)
+			introduced := func(format Format) bool {
+				return format.Schema > Released && format.Table == s.number && (format.Field == "" || format.Field == f.Name)
 			}
 			if name := s.name + " " + f.Name; !f.Anonymous && f.IsExported() && !slices.Contains(known, name) && !slices.ContainsFunc(Introduced, introduced) {
 				t.Errorf("%s is not in a released schema: add a row with Schema: %d to Introduced, or list it in kept", name, Released+1)
@@ -115,7 +115,7 @@ func TestOlderNodesPreserveUsage(t *testing.T) {
 	if err := decode(written, &older); err != nil {
 		t.Fatal(err)
 	}
-	if again, err := encode(&older); err != nil || string(again) != string(written) {
-		t.Errorf("%x became %x, %v", written, again, err)
+	if reencoded, err := encode(&older); err != nil || string(reencoded) != string(written) {
+		t.Errorf("%x became %x, %v", written, reencoded, err)
 	}
 }

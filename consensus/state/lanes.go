@@ -44,7 +44,7 @@ func (e *Execution) queueKey() string {
 }
 
 // queuedFrom returns the first queued execution at or after a position whose key has the prefix.
-// Unlike a walk, it does not make the next change of a scratch copy the tree.
+// Unlike a walk, it does not force a Scratch to copy the tree on its next write.
 func (v *View) queuedFrom(prefix, position string) (found *Execution) {
 	n := TableExecutions.tree("queue")
 	v.watch.add(topicOfAll(n, prefix))
@@ -121,9 +121,9 @@ const (
 
 // LastTurn returns the log time at which the target last started an execution of the sharer, or 0
 // if that is not recorded.
-func (s *Served) LastTurn(of Sharer) int64 {
+func (s *Served) LastTurn(sharer Sharer) int64 {
 	for _, t := range slices.Backward(s.Turns) {
-		if t.Sharer == of {
+		if t.Sharer == sharer {
 			return t.At
 		}
 	}

@@ -5,8 +5,8 @@ type Meta struct {
 	rowCommon
 	// Index is the index of the last applied effects entry. It is the application's only index.
 	Index uint64 `codec:"i"`
-	// Time is the log time in milliseconds. It never stands still, and goes back only after the
-	// rows have been prepared for that (scheduler.TurnBack).
+	// Time is the log time in milliseconds. It increases with every entry, and is set back only
+	// after the rows have been prepared for that (scheduler.TurnBack).
 	Time int64 `codec:"t"`
 }
 

@@ -19,8 +19,8 @@ type ExecutionChange struct{ Before, After *Execution }
 // Observe sets the store's only observer. Call it before the first entry is applied.
 func (s *Store) Observe(o Observer) { s.observer = o }
 
-// changed collects the change of one row for the observer.
-func (s *Store) changed(before, after Row) {
+// recordChange records the change of one row for the observer.
+func (s *Store) recordChange(before, after Row) {
 	if s.observer == nil {
 		return
 	}

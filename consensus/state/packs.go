@@ -137,9 +137,9 @@ func (v *View) OldestCachedValues() iter.Seq[*CachedValue] {
 }
 
 // packIndex maps packed runs to packs. It is only a hint, which is verified against the rows of a
-// view. It is derived from table packs and is not part of the state. It has one entry for each run
-// that was ever packed, and drops none, because older views may need them. A stale entry, for a run
-// that has moved or whose decision was discarded, costs a scan.
+// view. It is derived from the packs table and is not part of the state. It has one entry for each
+// run that was ever packed, and drops none, because older views may need them. A stale entry, for a
+// run that has moved or whose decision was discarded, costs a scan.
 type packIndex struct {
 	mu    sync.RWMutex // guards all below
 	packs []string

@@ -57,12 +57,12 @@ func TestRunRowsReturnsOnlyRowsOfThatRun(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if again, _, _ := EncodeRun(packed, "R1"); RowsDigest(again) != digest {
+	if reencoded, _, _ := EncodeRun(packed, "R1"); RowsDigest(reencoded) != digest {
 		t.Error("rows changed in a round trip through a separate view")
 	}
-	both := s.View().WithFallback(packed)
+	combined := s.View().WithFallback(packed)
 	n := 0
-	for range both.RunRows("R1") {
+	for range combined.RunRows("R1") {
 		n++
 	}
 	if n != len(got) {
@@ -128,7 +128,7 @@ func TestPackedRunsAreFound(t *testing.T) {
 	check(restored.View(), "R1 P3 true false", "R2 P3 false true", "R22 P3 true false", "R4 P3 true false")
 }
 
-// Every blob key is found in a row of each table that has all its string fields set.
+// BlobKeys finds every blob key in a row of each table, given rows with all string fields set.
 func TestBlobKeysAreAllFound(t *testing.T) {
 	t.Parallel()
 	for _, r := range goldenRows() {

@@ -13,9 +13,9 @@ type Panic struct {
 
 func (p *Panic) Error() string { return fmt.Sprintf("panic: %v", p.Value) }
 
-// Contain calls f and converts a panic into a *Panic error, so that a bug triggered by one message,
+// Recover calls f and converts a panic into a *Panic error, so that a bug triggered by one message,
 // request or module does not crash the node.
-func Contain(f func() error) (err error) {
+func Recover(f func() error) (err error) {
 	defer func() {
 		if p := recover(); p != nil {
 			err = &Panic{Value: p, Stack: string(debug.Stack())}

@@ -15,13 +15,13 @@ const (
 	// RequestUpload is an owner (scheduler.Principal.Owner) and the asset that it has uploaded to a
 	// workspace.
 	RequestUpload RequestKind = "f"
-	// RequestMails is a creator (scheduler.Principal.Creator). The answer is the number of emails
-	// that it has requested at the desk in the current hour.
+	// RequestMails is a creator (scheduler.Principal.Creator). Its Answer field holds the number of
+	// emails that the creator has requested at the desk in the current hour.
 	RequestMails RequestKind = "m"
 )
 
-// Request records an external request until it expires, so that a retry is answered without being
-// executed again.
+// Request records an external request until it expires, so that a retry gets the same response
+// without being executed again.
 type Request struct {
 	rowCommon
 	Kind      RequestKind `codec:"k"`

@@ -50,10 +50,10 @@ func (c *rowCommon) CodecMissingField(field []byte, value any) bool {
 // CodecMissingFields returns the preserved fields when the row is encoded.
 func (c *rowCommon) CodecMissingFields() map[string]any { return c.unknown }
 
-// handle returns the encoding of all rows, entries and snapshots: msgpack, with sorted map keys.
-// Times are plain int64 milliseconds everywhere, so the msgpack time extension (TimeNotBuiltin)
-// never matters.
-func handle() *codec.MsgpackHandle {
+// newMsgpackHandle returns the codec for all rows, entries and snapshots: msgpack, with sorted map
+// keys. Times are plain int64 milliseconds everywhere, so the msgpack time extension
+// (TimeNotBuiltin) never matters.
+func newMsgpackHandle() *codec.MsgpackHandle {
 	h := &codec.MsgpackHandle{WriteExt: true}
 	h.Canonical = true
 	h.TimeNotBuiltin = true
@@ -61,7 +61,7 @@ func handle() *codec.MsgpackHandle {
 	return h
 }
 
-var msgpack = handle()
+var msgpack = newMsgpackHandle()
 
 var rowEncoders = NewEncoders(msgpack)
 

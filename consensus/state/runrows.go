@@ -98,9 +98,9 @@ func NewView(rows []Effect) (*View, error) {
 // WithFallback returns a view of v's rows that falls back to other for keys that v does not have.
 // It is meant for lookups by key: an ordered walk of a whole table yields the rows of other last.
 func (v *View) WithFallback(other *View) *View {
-	both := *v
-	both.fallback = other
-	return &both
+	combined := *v
+	combined.fallback = other
+	return &combined
 }
 
 // without filters out the rows that v's own tables contain.

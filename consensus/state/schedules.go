@@ -21,8 +21,8 @@ type Schedule struct {
 	Paused   bool `codec:"pa,omitempty"`
 	// Reason is why it was paused, if not by a user.
 	Reason string `codec:"re,omitempty"`
-	// PausedAt is the log time of the pause, or 0 for none or an older one. PausedBy is the user
-	// who paused it.
+	// PausedAt is the log time of the pause, or 0 if the schedule is not paused or the pause
+	// predates this field. PausedBy is the user who paused it.
 	PausedAt int64  `codec:"pt,omitempty"`
 	PausedBy string `codec:"pb,omitempty"`
 	// CreatedAt is the log time in milliseconds.

@@ -11,7 +11,8 @@ import (
 const Baseline = 1
 
 // Released is the highest schema number that a commit in .ci/baseline supports. A node that reports
-// this number understands exactly the formats it had then, so a new format needs a higher one.
+// this number understands exactly the formats of that commit, so a new format needs a higher
+// number.
 const Released = 2
 
 // Introduced lists the schema number that introduced each format. It is the only table of formats
@@ -97,9 +98,9 @@ type Format struct {
 	Release string
 	// What describes the format's purpose, as the subject of a user-facing sentence.
 	What string
-	// Table or Request (by its name in the scheduler's table) is what is new. If Field names a
-	// field of its Go type, or a nested field (Plan.Labels, also through slices), only rows and
-	// requests that set the field need the schema number.
+	// Table or Request (by its name in the scheduler's table) identifies the new format. If Field
+	// names a field of its Go type, or a nested field (Plan.Labels, also through slices), only rows
+	// and requests that set the field need the schema number.
 	Table   Table
 	Request string
 	Field   string
@@ -134,23 +135,23 @@ func (f Formats) Release(schema int) string {
 
 // OfRequest returns the format with the highest schema number that a request uses.
 func (f Formats) OfRequest(name string, request any) Format {
-	return f.used(request, func(format Format) bool { return format.Request == name && name != "" })
+	return f.newestUsed(request, func(format Format) bool { return format.Request == name && name != "" })
 }
 
 // ofRow returns the format with the highest schema number that a row uses.
 func (f Formats) ofRow(row Row) Format {
-	return f.used(row, func(format Format) bool { return format.Table == row.table() })
+	return f.newestUsed(row, func(format Format) bool { return format.Table == row.table() })
 }
 
-func (f Formats) used(value any, applies func(Format) bool) Format {
-	uses := Format{Schema: Baseline}
+func (f Formats) newestUsed(value any, applies func(Format) bool) Format {
+	newest := Format{Schema: Baseline}
 	for _, format := range f {
-		if format.Schema > uses.Schema && applies(format) &&
+		if format.Schema > newest.Schema && applies(format) &&
 			(format.Field == "" || isSet(reflect.ValueOf(value), format.Field)) {
-			uses = format
+			newest = format
 		}
 	}
-	return uses
+	return newest
 }
 
 // isSet reports whether the field of v at path is nonzero. In a slice, one element is enough.
@@ -176,8 +177,8 @@ func isSet(v reflect.Value, path string) bool {
 // the committed schema number allows it.
 type SchemaNotCommittedError struct{ Format }
 
-func (n *SchemaNotCommittedError) Error() string {
-	return fmt.Sprintf("%s needs schema %d", n.What, n.Schema)
+func (e *SchemaNotCommittedError) Error() string {
+	return fmt.Sprintf("%s needs schema %d", e.What, e.Schema)
 }
 
 // Schema returns the committed schema number. Newer formats may not be written yet.

@@ -43,65 +43,65 @@ func hasField(row Row, path string) bool {
 	return true
 }
 
-func raise(to int) func(*Tx) error {
+func raiseSchema(to int) func(*Tx) error {
 	return put(&Setting{Name: SettingSchema, Value: int64(to), Release: futureFormats.Release(to)})
 }
 
 func TestNewFormatsWaitForTheSchemaNumber(t *testing.T) {
 	t.Parallel()
 	s := NewWith(futureFormats)
-	refused := func(schema int, rows ...Row) {
+	expectRefused := func(schema int, rows ...Row) {
 		t.Helper()
 		sc := s.Scratch()
-		var early *SchemaNotCommittedError
-		if err := sc.Try(put(rows...)); !errors.As(err, &early) || early.Schema != schema || !sc.Empty() {
+		var notCommitted *SchemaNotCommittedError
+		if err := sc.Try(put(rows...)); !errors.As(err, &notCommitted) || notCommitted.Schema != schema || !sc.Empty() {
 			t.Errorf("%+v: %v, and effects: %v", rows, err, !sc.Empty())
 		}
 	}
-	refused(2, &Hit{Parent: "R1:1:1"})
-	refused(3, &Run{ID: "R1", Memo: true})
+	expectRefused(2, &Hit{Parent: "R1:1:1"})
+	expectRefused(3, &Run{ID: "R1", Memo: true})
 	commit(t, s, 1, put(&Run{ID: "R1"}))
-	commit(t, s, 1, raise(2))
+	commit(t, s, 1, raiseSchema(2))
 	commit(t, s, 1, put(&Hit{Parent: "R1:1:1"}))
-	refused(3, &Run{ID: "R1", Memo: true})
+	expectRefused(3, &Run{ID: "R1", Memo: true})
 	commit(t, s, 1, func(tx *Tx) error { // raised on first use
-		return errors.Join(raise(3)(tx), put(&Run{ID: "R1", Memo: true})(tx))
+		return errors.Join(raiseSchema(3)(tx), put(&Run{ID: "R1", Memo: true})(tx))
 	})
 }
 
 // An older version stops without changing anything, and resumes from there once it is upgraded.
 func TestOlderVersionStopsBeforeTheNewFormats(t *testing.T) {
 	t.Parallel()
-	now, old := NewWith(futureFormats), NewWith(futureFormats[:1])
+	current, old := NewWith(futureFormats), NewWith(futureFormats[:1])
 	apply := func(data []byte) error {
 		t.Helper()
-		before, digest := old.Digest()
+		indexBefore, digestBefore := old.Digest()
 		err := old.Apply(data)
-		if after, changed := old.Digest(); err != nil && (after != before || changed != digest) {
+		if indexAfter, digestAfter := old.Digest(); err != nil && (indexAfter != indexBefore || digestAfter != digestBefore) {
 			t.Errorf("%v, but the state has changed", err)
 		}
 		return err
 	}
-	if err := apply(commit(t, now, 1, raise(2))); err != nil {
+	if err := apply(commit(t, current, 1, raiseSchema(2))); err != nil {
 		t.Fatal(err)
 	}
 	var tooOld *TooOld
-	data := commit(t, now, 1, func(tx *Tx) error { return errors.Join(raise(3)(tx), put(&Run{ID: "R1", Memo: true})(tx)) })
+	data := commit(t, current, 1, func(tx *Tx) error { return errors.Join(raiseSchema(3)(tx), put(&Run{ID: "R1", Memo: true})(tx)) })
 	if err := apply(data); !errors.As(err, &tooOld) || tooOld.Release != "0.3.0" {
 		t.Errorf("an entry of schema 3: %v", err)
 	}
 	var snapshot bytes.Buffer
-	if _, err := now.Freeze().WriteTo(&snapshot); err != nil {
+	if _, err := current.Freeze().WriteTo(&snapshot); err != nil {
 		t.Fatal(err)
 	}
 	index := old.Index()
 	if err := old.Restore(bytes.NewReader(snapshot.Bytes())); !errors.As(err, &tooOld) || old.Index() != index {
 		t.Errorf("a snapshot of schema 3: %v", err)
 	}
-	for what, e := range map[string]Effect{"a row": {Table: 200, Row: []byte{0x80}}, "a deletion": {Table: 200, Key: []byte("k")}} {
+	for name, e := range map[string]Effect{"a row": {Table: 200, Row: []byte{0x80}}, "a deletion": {Table: 200, Key: []byte("k")}} {
 		data, _ := (&Entry{Base: old.Index(), Effects: []Effect{e}}).Encode()
 		if err := apply(data); !errors.As(err, &tooOld) {
-			t.Errorf("%s of an unknown table: %v", what, err)
+			t.Errorf("%s of an unknown table: %v", name, err)
 		}
 	}
 	old.formats = futureFormats

@@ -13,9 +13,9 @@ type Scratch struct {
 	formats Formats
 	base    uint64
 	effects []Effect
-	// at is the index of each row's effect in effects, so that a row that is put twice appears in
-	// the entry once.
-	at map[rowID]int
+	// effectIndex holds the index of each row's effect in effects, so that a row that is put twice
+	// appears in the entry once.
+	effectIndex map[rowID]int
 	// created holds the rows that are not in the base state. Deleting one leaves no effect at all.
 	created map[rowID]bool
 	bytes   int
@@ -34,7 +34,7 @@ type rowID struct {
 func (s *Store) Scratch() *Scratch {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	scratch := &Scratch{txn: newWriteTxn(s.trees), packed: s.packed, formats: s.formats, at: map[rowID]int{}, created: map[rowID]bool{}}
+	scratch := &Scratch{txn: newWriteTxn(s.trees), packed: s.packed, formats: s.formats, effectIndex: map[rowID]int{}, created: map[rowID]bool{}}
 	scratch.base = scratch.View().Index()
 	return scratch
 }
@@ -64,7 +64,7 @@ func (s *Scratch) Entry(now int64) *Entry {
 // error or panics. A panic is returned as a *Panic.
 func (s *Scratch) Try(decide func(*Tx) error) error {
 	s.txn.begin()
-	err := Contain(func() error { return s.try(decide) })
+	err := Recover(func() error { return s.try(decide) })
 	if err != nil {
 		s.txn.undo()
 	}
@@ -75,7 +75,7 @@ func (s *Scratch) try(decide func(*Tx) error) error {
 	if err := decide(&Tx{View: View{txn: s.txn, packed: s.packed}}); err != nil {
 		return err
 	}
-	if err := s.allowed(); err != nil {
+	if err := s.checkFormats(); err != nil {
 		return err
 	}
 	effects, err := effectsOf(s.txn.tracked.list)
@@ -86,18 +86,18 @@ func (s *Scratch) try(decide func(*Tx) error) error {
 	for _, e := range effects {
 		size += e.Size()
 	}
-	if size > MaxEntry-entryHead {
+	if size > MaxEntry-maxEntryHeader {
 		return &TooLarge{Bytes: size}
 	}
-	if s.bytes+size > MaxEntry-entryHead {
+	if s.bytes+size > MaxEntry-maxEntryHeader {
 		return ErrBatchFull
 	}
 	s.add(effects)
 	return nil
 }
 
-// allowed refuses rows that the committed schema number does not allow yet.
-func (s *Scratch) allowed() error {
+// checkFormats refuses rows that the committed schema number does not allow yet.
+func (s *Scratch) checkFormats() error {
 	if len(s.formats) == 0 {
 		return nil
 	}
@@ -121,10 +121,10 @@ func (s *Scratch) Formats() Formats { return s.formats }
 
 func (s *Scratch) add(effects []idEffect) {
 	for _, e := range effects {
-		i, seen := s.at[e.id]
+		i, seen := s.effectIndex[e.id]
 		if !seen {
 			i = len(s.effects)
-			s.at[e.id], s.created[e.id] = i, e.created
+			s.effectIndex[e.id], s.created[e.id] = i, e.created
 			s.effects = append(s.effects, Effect{})
 		}
 		if len(e.Row) == 0 && s.created[e.id] {

@@ -62,7 +62,7 @@ type Session struct {
 	rowCommon
 	ID        string `codec:"id"`
 	Workspace string `codec:"w"`
-	// Node and Boot identify the node, and the start of that node, that the session belongs to.
+	// Node and Boot identify the node that the session belongs to, and the boot of that node.
 	Node     string           `codec:"n"`
 	NodeName string           `codec:"nn"`
 	Boot     string           `codec:"b"`
@@ -70,7 +70,7 @@ type Session struct {
 	Targets  []DeclaredTarget `codec:"t,omitempty"`
 	State    SessionState     `codec:"s"`
 	OpenedAt int64            `codec:"o"`
-	// Reason is a sentence that explains why it was lost.
+	// Reason is a sentence that explains why the session was lost.
 	Reason string `codec:"r,omitempty"`
 	// Provides are the tags that it offers. Work must require one value of each tag in Accepts.
 	Provides Tags `codec:"pv,omitempty"`
@@ -84,8 +84,8 @@ type Session struct {
 	SilentSince int64 `codec:"ss,omitempty"`
 	// Resources are the resources available to its executions.
 	Resources Amounts `codec:"rs,omitempty"`
-	// Drained means that it is draining only because an operator has drained its machine. Its agent
-	// is not informed, and keeps running.
+	// Drained means that the session is draining only because an operator has drained its machine.
+	// Its agent is not informed, and keeps running.
 	Drained bool `codec:"dr,omitempty"`
 }
 

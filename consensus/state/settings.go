@@ -21,8 +21,8 @@ const (
 	// SettingVoters is the desired number of voting nodes.
 	SettingVoters = "voters"
 	// SettingShortLease and SettingLease are how long an execution may be out of contact, in
-	// milliseconds. The short lease applies if another attempt follows the execution's loss, and
-	// the other one otherwise.
+	// milliseconds. The short lease applies if a lost execution would be followed by another
+	// attempt, and the regular lease otherwise.
 	SettingShortLease = "short_lease_ms"
 	SettingLease      = "lease_ms"
 	// SettingArchiveAfter is how long finished work stays in the tables before it is packed, in

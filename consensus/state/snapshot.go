@@ -19,7 +19,7 @@ import (
 //	footer:   0 | digest (8, LE) | number of records (8, LE) | crc64/ECMA of all bytes before it (8, LE)
 const snapshotMagic = "CFXSNAP1"
 
-// ErrDamaged means that a snapshot's bytes differ from those that were written.
+// ErrDamaged means that a snapshot is corrupt: its bytes differ from those that were written.
 var ErrDamaged = errors.New("snapshot is damaged")
 
 // crcTable is read-only after initialization.
@@ -46,7 +46,7 @@ func (f *Frozen) View() *View { return &View{txn: newReadTxn(f.trees)} }
 func (f *Frozen) WriteTo(w io.Writer) (int64, error) {
 	sum := crc64.New(crcTable)
 	buf := bufio.NewWriterSize(w, 1<<16)
-	out := &counter{w: io.MultiWriter(buf, sum)}
+	out := &countingWriter{w: io.MultiWriter(buf, sum)}
 	_, err := io.WriteString(out, snapshotMagic)
 	records, write := uint64(0), recordWriter(out)
 	for _, s := range specs {
@@ -136,8 +136,8 @@ func (s *Store) replace(txn *txn, digest uint64) {
 func (s *Store) restoreRecords(in io.Reader, txn *txn) (uint64, error) {
 	var digest, records uint64
 	var head [17]byte
-	put, end := startLoader(txn)
-	defer end()
+	put, finish := startLoader(txn)
+	defer finish()
 	for {
 		if _, err := io.ReadFull(in, head[:1]); err != nil {
 			return 0, fmt.Errorf("%w: it is truncated", ErrDamaged)
@@ -177,10 +177,11 @@ func (s *Store) restoreRecords(in io.Reader, txn *txn) (uint64, error) {
 	return digest, nil
 }
 
-// startLoader inserts rows into the trees while the caller decodes the next ones; each takes about
-// half the time of a restore. All rows have been inserted when end returns.
-func startLoader(txn *txn) (put func(Row), end func()) {
-	const batch = 512
+// startLoader inserts rows into the trees while the caller decodes the next ones; inserting and
+// decoding each take about half the time of a restore. All rows have been inserted when finish
+// returns.
+func startLoader(txn *txn) (put func(Row), finish func()) {
+	const batchSize = 512
 	batches, done := make(chan []Row, 4), make(chan struct{})
 	go func() {
 		defer close(done)
@@ -192,9 +193,9 @@ func startLoader(txn *txn) (put func(Row), end func()) {
 	}()
 	var next []Row
 	put = func(r Row) {
-		if next = append(next, r); len(next) == batch {
+		if next = append(next, r); len(next) == batchSize {
 			batches <- next
-			next = make([]Row, 0, batch)
+			next = make([]Row, 0, batchSize)
 		}
 	}
 	return put, func() {
@@ -204,12 +205,12 @@ func startLoader(txn *txn) (put func(Row), end func()) {
 	}
 }
 
-type counter struct {
+type countingWriter struct {
 	w io.Writer
 	n int64
 }
 
-func (c *counter) Write(p []byte) (int, error) {
+func (c *countingWriter) Write(p []byte) (int, error) {
 	n, err := c.w.Write(p)
 	c.n += int64(n)
 	return n, err

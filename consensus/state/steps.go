@@ -51,17 +51,17 @@ type Step struct {
 	// MemoKey identifies the step for later calls within the run. It is "" if the step is not
 	// memoized.
 	MemoKey string `codec:"mk,omitempty"`
-	// Alias is what MemoKey would be with the canonical keys of the arguments; "" if they have
-	// none.
+	// Alias is what MemoKey would be with the canonical keys of the arguments, or "" if they have
+	// no canonical keys.
 	Alias string `codec:"al,omitempty"`
 	// Recurrent means that a null value is followed by another attempt, after the delay.
 	Recurrent bool `codec:"rc,omitempty"`
-	// Durable means that an attempt that is lost with its node or process is followed by another,
-	// which reuses the steps that it created. In a durable run this applies to everything that its
-	// steps call.
+	// Durable means that an attempt that is lost with its node or process is followed by another
+	// attempt, which reuses the steps that the lost one created. In a durable run this applies to
+	// everything that its steps call.
 	Durable bool `codec:"du,omitempty"`
-	// Once means that a lost attempt is never followed by another, neither because its run is
-	// durable nor as a retry.
+	// Once means that a lost attempt is never followed by another, even if the run is durable or
+	// the step has retries.
 	Once bool `codec:"on,omitempty"`
 	// Memo means that the run created by this call of a workflow is memoized.
 	Memo bool `codec:"mo,omitempty"`
@@ -74,8 +74,8 @@ type Step struct {
 	// Streams holds the options for writing its streams if its code specifies none, as JSON from
 	// the Python package. It is "" if the call specified none either.
 	Streams string `codec:"sm,omitempty"`
-	// Edited means that a user has replaced arguments, so annotations determine what they are
-	// converted to.
+	// Edited means that a user has replaced arguments, so type annotations determine how they are
+	// converted.
 	Edited bool `codec:"~e,omitempty"`
 	// Item is set if the step represents an item of a map that was previously in a batch.
 	Item *Item `codec:"~i,omitempty"`

@@ -60,9 +60,9 @@ func (s *Store) Digest() (index, digest uint64) {
 	return (&View{txn: newReadTxn(s.trees)}).Index(), s.digest
 }
 
-// Apply applies an entry blindly, as a function of only the entry and the state. ErrRefused means
-// that nothing was changed. Any other error means that this node cannot apply the entry and must
-// halt.
+// Apply applies an entry deterministically, as a function of only the entry and the state.
+// ErrRefused means that nothing was changed. Any other error means that this node cannot apply the
+// entry and must halt.
 func (s *Store) Apply(data []byte) error {
 	e, err := DecodeEntry(data)
 	if err != nil {
@@ -121,7 +121,7 @@ func (s *Store) applyEffect(txn *txn, effect Effect) (uint64, error) {
 			s.packed.drop(string(effect.Key))
 		}
 		txn.remove(old)
-		s.changed(old, nil)
+		s.recordChange(old, nil)
 		return old.common().share, nil
 	}
 	row, err := effect.row()
@@ -139,7 +139,7 @@ func (s *Store) applyEffect(txn *txn, effect Effect) (uint64, error) {
 	if old != nil {
 		change ^= old.common().share
 	}
-	s.changed(old, row)
+	s.recordChange(old, row)
 	return change, nil
 }
 
@@ -147,15 +147,15 @@ func (s *Store) applyEffect(txn *txn, effect Effect) (uint64, error) {
 func (s *Store) WaitIndex(ctx context.Context, index uint64) error {
 	for {
 		s.mu.RLock()
-		at, ch := (&View{txn: newReadTxn(s.trees)}).Index(), s.advanced
+		current, ch := (&View{txn: newReadTxn(s.trees)}).Index(), s.advanced
 		s.mu.RUnlock()
-		if at >= index {
+		if current >= index {
 			return nil
 		}
 		select {
 		case <-ch:
 		case <-ctx.Done():
-			return fmt.Errorf("wait for index %d, at %d: %w", index, at, ctx.Err())
+			return fmt.Errorf("wait for index %d, at %d: %w", index, current, ctx.Err())
 		}
 	}
 }

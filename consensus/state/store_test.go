@@ -161,8 +161,8 @@ func TestFullBatchStaysBelowMaxEntry(t *testing.T) {
 			}
 		})
 	}
-	var large *TooLarge
-	if err := New().Scratch().Try(put(&Setting{Name: strings.Repeat("x", MaxEntry)})); !errors.As(err, &large) {
+	var tooLarge *TooLarge
+	if err := New().Scratch().Try(put(&Setting{Name: strings.Repeat("x", MaxEntry)})); !errors.As(err, &tooLarge) {
 		t.Errorf("got %v, want *TooLarge", err)
 	}
 }
@@ -230,12 +230,12 @@ func TestRowKeepsFieldsOfNewerVersions(t *testing.T) {
 	}
 	row := *one[*Setting](s.View(), TableSettings, "id", "voters")
 	row.Value = 7
-	again, err := encode(&row)
+	reencoded, err := encode(&row)
 	if err != nil {
 		t.Fatal(err)
 	}
 	var m map[string]any
-	if err := decode(again, &m); err != nil {
+	if err := decode(reencoded, &m); err != nil {
 		t.Fatal(err)
 	}
 	if fmt.Sprintf("%s", m["later"]) != "kept" || fmt.Sprint(m["v"]) != "7" {

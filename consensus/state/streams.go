@@ -20,22 +20,23 @@ func ParseStreamID(s string) (id StreamID, ok bool) {
 	if id.StepID, ok = ParseStepID(step); !found || !ok {
 		return StreamID{}, false
 	}
-	if id.Index, ok = positive(index); index == "0" {
+	if id.Index, ok = parsePositive(index); index == "0" {
 		ok = true
 	}
 	return id, ok
 }
 
 // Stream is a growing list of values that an execution emits while it runs. If the execution is
-// suspended, the next attempt of its step continues the stream. The items are in table chunks, so
-// this row changes only when the writer changes and when the stream ends.
+// suspended, the next attempt of its step continues the stream. The items are in the chunks table,
+// so this row changes only when the writer changes and when the stream ends.
 type Stream struct {
 	rowCommon
 	Run   string `codec:"r"`
 	Step  int    `codec:"s"`
 	Index int    `codec:"i"`
-	// Workspace is the workspace of the executions that write the stream, Attempt the latest of
-	// them, and Position the number of the stream among those that they have opened.
+	// Workspace is the workspace of the executions that write the stream. Attempt is the latest of
+	// those executions, and Position is the stream's number among the streams that they have
+	// opened.
 	Workspace string `codec:"w"`
 	Attempt   int    `codec:"a"`
 	Position  int    `codec:"p"`
@@ -94,7 +95,7 @@ type Chunk struct {
 	RefsKey string `codec:"b,omitempty"`
 	Level   int    `codec:"l,omitempty"`
 	// Part is the chunk's position among adjacent chunks of the same level, from 1. It is 0 for a
-	// chunk that is large enough.
+	// chunk that is large enough not to be merged.
 	Part int `codec:"p,omitempty"`
 }
 

@@ -19,12 +19,12 @@ func TestTagsHaveCanonicalText(t *testing.T) {
 				t.Errorf("%v is formatted as %q, want %q", tags, got, want)
 			}
 		}
-		again := Tags{}
+		parsed := Tags{}
 		for _, r := range ParseRequires(want) {
-			again[r.Name] = r.Values
+			parsed[r.Name] = r.Values
 		}
-		if got := again.Text(); got != want {
-			t.Errorf("%q was parsed as %v", want, again)
+		if got := parsed.Text(); got != want {
+			t.Errorf("%q was parsed as %v", want, parsed)
 		}
 	}
 }

@@ -26,14 +26,14 @@ var eventTimeIndexes = func() map[reflect.Type][]int {
 
 // NotAfter returns a copy of a row with its event times clamped to the given log time, and reports
 // whether any changed.
-func NotAfter(row Row, time int64) (Row, bool) {
+func NotAfter(row Row, limit int64) (Row, bool) {
 	old := reflect.ValueOf(row).Elem()
 	next := reflect.New(old.Type())
 	next.Elem().Set(old)
 	changed := false
 	for _, i := range eventTimeIndexes[old.Type()] {
-		if f := next.Elem().Field(i); f.Int() > time {
-			f.SetInt(time)
+		if f := next.Elem().Field(i); f.Int() > limit {
+			f.SetInt(limit)
 			changed = true
 		}
 	}

@@ -37,7 +37,7 @@ type txn struct {
 	// for a read-only transaction.
 	own     []bool
 	tracked *changes // changes since begin; nil if not needed
-	touched *[]topic // likewise
+	touched *[]topic // topics changed so far; nil if not needed
 }
 
 // newReadTxn returns a read-only transaction.
@@ -58,23 +58,23 @@ type indexKey struct {
 
 // indexKeys returns the keys of a row, all backed by one string. Keys are the most numerous objects
 // in memory, and each separate string is one more for the garbage collector to scan.
-func (s spec) indexKeys(r Row) (at [maxIndexes]indexKey) {
-	at[0] = indexKey{r.key(), true}
-	size := len(at[0].key)
+func (s spec) indexKeys(r Row) (keys [maxIndexes]indexKey) {
+	keys[0] = indexKey{r.key(), true}
+	size := len(keys[0].key)
 	for i, ix := range s.indexes {
-		at[1+i].key, at[1+i].ok = ix.key(r)
-		size += len(at[1+i].key)
+		keys[1+i].key, keys[1+i].ok = ix.key(r)
+		size += len(keys[1+i].key)
 	}
 	all := make([]byte, 0, size)
-	for _, p := range at[:1+len(s.indexes)] {
-		all = append(all, p.key...)
+	for _, k := range keys[:1+len(s.indexes)] {
+		all = append(all, k.key...)
 	}
 	text := unsafe.String(unsafe.SliceData(all), len(all)) // all is never modified again
-	for i := range at[:1+len(s.indexes)] {
-		n := len(at[i].key)
-		at[i].key, text = text[:n], text[n:]
+	for i := range keys[:1+len(s.indexes)] {
+		n := len(keys[i].key)
+		keys[i].key, text = text[:n], text[n:]
 	}
-	return at
+	return keys
 }
 
 // get returns the row at a key, or nil if there is none.
@@ -114,20 +114,20 @@ func (t *txn) treeForWrite(index int) *tree {
 // replaces, or nil.
 func (t *txn) put(r Row) (old Row) {
 	s := known.byNumber[r.table()]
-	at := s.indexKeys(r)
-	before := t.set(s.first, at[0].key, r)
+	keys := s.indexKeys(r)
+	previous := t.set(s.first, keys[0].key, r)
 	for i, ix := range s.indexes {
-		if before != nil {
-			if oldKey, wasIndexed := ix.key(before); wasIndexed && (!at[1+i].ok || oldKey != at[1+i].key) {
+		if previous != nil {
+			if oldKey, wasIndexed := ix.key(previous); wasIndexed && (!keys[1+i].ok || oldKey != keys[1+i].key) {
 				t.unset(s.first+1+i, oldKey)
 			}
 		}
-		if at[1+i].ok {
-			t.set(s.first+1+i, at[1+i].key, r)
+		if keys[1+i].ok {
+			t.set(s.first+1+i, keys[1+i].key, r)
 		}
 	}
-	t.tracked.record(r, before, r)
-	return before
+	t.tracked.record(r, previous, r)
+	return previous
 }
 
 // set inserts a row into one index and returns the row that it replaces.
@@ -135,30 +135,30 @@ func (t *txn) set(index int, key string, r Row) (old Row) {
 	if t.touched != nil {
 		*t.touched = append(*t.touched, topicOf(index, key))
 	}
-	before, _ := t.treeForWrite(index).Set(entry{key, r})
-	t.tracked.recordUndo(index, key, before.row)
-	return before.row
+	previous, _ := t.treeForWrite(index).Set(entry{key, r})
+	t.tracked.recordUndo(index, key, previous.row)
+	return previous.row
 }
 
 func (t *txn) unset(index int, key string) (old Row) {
 	if t.touched != nil {
 		*t.touched = append(*t.touched, topicOf(index, key))
 	}
-	before, _ := t.treeForWrite(index).Delete(entry{key: key})
-	t.tracked.recordUndo(index, key, before.row)
-	return before.row
+	previous, _ := t.treeForWrite(index).Delete(entry{key: key})
+	t.tracked.recordUndo(index, key, previous.row)
+	return previous.row
 }
 
 // begin starts tracking changes.
-func (t *txn) begin() { t.tracked = &changes{at: map[rowID]int{}} }
+func (t *txn) begin() { t.tracked = &changes{indexByRow: map[rowID]int{}} }
 
 // undo rolls back the changes made since begin.
 func (t *txn) undo() {
-	for _, p := range slices.Backward(t.tracked.undoLog) {
-		if p.before == nil {
-			t.treeForWrite(p.index).Delete(entry{key: p.key})
+	for _, rec := range slices.Backward(t.tracked.undoLog) {
+		if rec.before == nil {
+			t.treeForWrite(rec.index).Delete(entry{key: rec.key})
 		} else {
-			t.treeForWrite(p.index).Set(entry{p.key, p.before})
+			t.treeForWrite(rec.index).Set(entry{rec.key, rec.before})
 		}
 	}
 }
@@ -169,13 +169,13 @@ func (t *txn) remove(r Row) bool {
 	if t.get(s.first, r.key()) == nil {
 		return false
 	}
-	before := t.unset(s.first, r.key())
+	previous := t.unset(s.first, r.key())
 	for i, ix := range s.indexes {
-		if oldKey, wasIndexed := ix.key(before); wasIndexed {
+		if oldKey, wasIndexed := ix.key(previous); wasIndexed {
 			t.unset(s.first+1+i, oldKey)
 		}
 	}
-	t.tracked.record(r, before, nil)
+	t.tracked.record(r, previous, nil)
 	return true
 }
 
@@ -185,9 +185,9 @@ type change struct{ before, after Row }
 // changes holds the row changes of a transaction, ordered by when each row was last changed, and an
 // undo log of the index entries, in order.
 type changes struct {
-	at      map[rowID]int
-	list    []change
-	undoLog []undoRecord
+	indexByRow map[rowID]int
+	list       []change
+	undoLog    []undoRecord
 }
 
 // undoRecord records the row that was previously at a key of an index, or nil for none.
@@ -209,9 +209,9 @@ func (c *changes) record(r, before, after Row) {
 		return
 	}
 	id := rowID{r.table(), r.key()}
-	if i, seen := c.at[id]; seen {
+	if i, seen := c.indexByRow[id]; seen {
 		before, c.list[i] = c.list[i].before, change{}
 	}
-	c.at[id] = len(c.list)
+	c.indexByRow[id] = len(c.list)
 	c.list = append(c.list, change{before, after})
 }

@@ -48,8 +48,8 @@ func churn(tx *Tx, random *rand.Rand) {
 }
 
 // A decision that is refused or panics is rolled back completely, including for an iterator opened
-// in it. After a successful one, each row appears once in each index, at the position that its keys
-// determine.
+// during it. After a successful decision, each row appears once in each index, at the position that
+// its keys determine.
 func TestDecisionsCommitOrRollBack(t *testing.T) {
 	t.Parallel()
 	refused := errors.New("refused")

@@ -24,7 +24,7 @@ type Trigger struct {
 	// PausedBy is the user who paused it. Reason is why it was paused, if not by a user.
 	PausedBy string `codec:"pb,omitempty"`
 	Reason   string `codec:"re,omitempty"`
-	// LastError is the last error of its polls, or "" while they succeed.
+	// LastError is the error of the trigger's latest poll, or "" while polls succeed.
 	LastError string `codec:"x,omitempty"`
 
 	// State is the trigger state, which each poll passes to the next. Version increases with each
@@ -54,8 +54,8 @@ type Trigger struct {
 	Late           bool  `codec:"la,omitempty"`
 	// Successor names the trigger that has taken over the state of this one.
 	Successor string `codec:"su,omitempty"`
-	// Resembles names a trigger that this one appears to be a rename of, but whose state it did not
-	// inherit.
+	// Resembles names a trigger that appears to have been renamed to this one, but whose state was
+	// not inherited.
 	Resembles string `codec:"rs,omitempty"`
 }
 
@@ -199,23 +199,23 @@ type TriggerEvent struct {
 	rowCommon
 	Workspace string `codec:"w"`
 	Trigger   string `codec:"t"`
-	// Number is the number of runs that the trigger starts before this event's. A poll therefore
-	// overwrites the events of an uncommitted poll.
+	// Number is the number of runs that the trigger starts before this event's run. A poll
+	// therefore overwrites the events of an uncommitted poll.
 	Number   int64 `codec:"n"`
 	Argument Value `codec:"a"`
-	// ResultOf is the execution whose result is the argument, if that is too large to be copied for
-	// each trigger that follows it.
+	// ResultOf is the execution whose result is the argument, if that result is too large to be
+	// copied for each trigger that follows the execution.
 	ResultOf string `codec:"r,omitempty"`
 	// Description is a brief description of the event.
 	Description string `codec:"h,omitempty"`
 }
 
 func (*TriggerEvent) table() Table  { return TableTriggerEvents }
-func (a *TriggerEvent) key() string { return join(a.Workspace, a.Trigger) + be8(a.Number) }
+func (e *TriggerEvent) key() string { return join(e.Workspace, e.Trigger) + be8(e.Number) }
 
-// TriggerEvent returns the stored row with the key of a, or nil if there is none.
-func (v *View) TriggerEvent(a *TriggerEvent) *TriggerEvent {
-	return one[*TriggerEvent](v, TableTriggerEvents, "id", a.key())
+// TriggerEvent returns the stored row with the same key as event, or nil if there is none.
+func (v *View) TriggerEvent(event *TriggerEvent) *TriggerEvent {
+	return one[*TriggerEvent](v, TableTriggerEvents, "id", event.key())
 }
 
 // AllTriggerEvents walks the events of all triggers of a workspace.

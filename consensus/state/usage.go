@@ -10,8 +10,8 @@ type Usage struct {
 	// Memory is the peak memory usage, or a lower bound on it unless Exact is set; 0 = unknown.
 	Memory int64 `codec:"m,omitempty"`
 	Exact  bool  `codec:"e,omitempty"`
-	// Available is the memory that was available to it: its limit, or else the memory of its node.
-	// It is omitted if Memory is below NotableMemory.
+	// Available is the memory that was available to the execution: its limit, or else the memory of
+	// its node. It is omitted if Memory is below NotableMemory.
 	Available int64 `codec:"o,omitempty"`
 	// Took is how long the execution was on its node, in milliseconds. It is set only if the usage
 	// is reported after the result.

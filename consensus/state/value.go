@@ -17,7 +17,8 @@ type Value struct {
 	// the JSON: dicts keep their order in the JSON, but are sorted for the key.
 	Key string `codec:"h,omitempty"`
 	// Canonical is a key of the whole value, references included, that is the same in every
-	// process. It is set only where Key and the references are not. Older versions ignore it.
+	// process. It is set only if Key and the references can differ between processes. Older
+	// versions ignore it.
 	Canonical string `codec:"c,omitempty"`
 	// Local means that Canonical represents a path in a directory of the calling step, such as its
 	// working directory. It must not be compared with the keys of other steps.
@@ -31,8 +32,8 @@ type Value struct {
 	Sealed *Value `codec:"e,omitempty"`
 }
 
-// FormatExact is the format of a fragment that is the Python pickle of the whole value. Value.Key
-// covers it.
+// FormatExact is the format of a fragment that holds the Python pickle of the whole value.
+// Value.Key covers that fragment.
 const FormatExact = "exact"
 
 // The kinds of references to something other than bytes. The first two can be waited for.
@@ -83,21 +84,21 @@ const (
 	ResultError
 	// ResultTimeout means that the execution's own timeout expired.
 	ResultTimeout
-	// ResultAbandoned means that its session was lost.
+	// ResultAbandoned means that the execution's session was lost.
 	ResultAbandoned
-	// ResultCancelled means that it was cancelled, directly or through an ancestor.
+	// ResultCancelled means that the execution was cancelled, directly or through an ancestor.
 	ResultCancelled
 	// ResultRecurred means that a recurrent step returned nothing, and another attempt follows.
 	ResultRecurred
-	// ResultDeferred means that another call with the same key superseded it before it was
-	// assigned.
+	// ResultDeferred means that another call with the same key superseded the execution before it
+	// was assigned.
 	ResultDeferred
 	// ResultCached means that an earlier call with the same cache key provides, or will provide,
 	// its outcome.
 	ResultCached
-	// ResultSpawned means that it was a call of a workflow, which became a separate run.
+	// ResultSpawned means that the execution was a call of a workflow, which became a separate run.
 	ResultSpawned
-	// ResultSuspended means that it released its process, and another attempt follows.
+	// ResultSuspended means that the execution released its process, and another attempt follows.
 	ResultSuspended
 )
 
@@ -129,7 +130,7 @@ func (t ResultType) String() string {
 	}
 }
 
-// Result is the one result of an execution; the first that is recorded wins.
+// Result is the single result of an execution; the first that is recorded wins.
 type Result struct {
 	Type  ResultType `codec:"t"`
 	Value *Value     `codec:"v,omitempty"`

@@ -9,12 +9,12 @@ type WaitMode uint8
 const (
 	// WaitNone means that the execution waits for nothing.
 	WaitNone WaitMode = iota
-	// WaitAll means that it starts when everything that the listed arguments of its step refer to
-	// is final, including, recursively, what the resulting values refer to. Its Wait rows name what
-	// is known not to be final yet.
+	// WaitAll means that the execution starts once all references in the listed arguments of its
+	// step are final, including, recursively, the references in the resulting values. Its Wait rows
+	// list the references that are known not to be final yet.
 	WaitAll
-	// WaitAny means that it starts when the subject of any of its Wait rows is final. The other
-	// rows remain until their subjects are final too.
+	// WaitAny means that the execution starts when the subject of any of its Wait rows is final.
+	// The other rows remain until their subjects are final too.
 	WaitAny
 )
 

@@ -26,8 +26,8 @@ func topicOf(index int, key string) topic {
 
 // topicOfAll returns the topic that covers all keys with a prefix.
 func topicOfAll(index int, prefix string) topic {
-	part, _, whole := strings.Cut(prefix, "\x00")
-	if !whole {
+	part, _, found := strings.Cut(prefix, "\x00")
+	if !found {
 		return topic{index: index, all: true}
 	}
 	return topic{index: index, part: part}
@@ -63,15 +63,15 @@ func (w *Watch) Wait(ctx context.Context) error {
 type watches struct {
 	mu sync.Mutex // guards the rest
 	// past is a ring buffer of changes. Once it is full, the oldest is at next.
-	past []touched
+	past []topicChange
 	next int
-	// forgotten is the last index whose changes are not all in past.
-	forgotten uint64
+	// evicted is the last index whose changes are not all in past.
+	evicted uint64
 	// The channels in subscribers have capacity 1, so that notifying never blocks.
 	subscribers map[topic]map[chan struct{}]bool
 }
 
-type touched struct {
+type topicChange struct {
 	topic topic
 	index uint64 // the state index
 }
@@ -110,15 +110,15 @@ func (w *watches) unsubscribe(watch *Watch, ch chan struct{}) {
 // changed reports whether something has, or may have, changed since it was read. The caller must
 // hold mu.
 func (w *watches) changed(watch *Watch) bool {
-	if watch.since < w.forgotten {
+	if watch.since < w.evicted {
 		return true
 	}
 	for i := range w.past {
-		at := w.past[(w.next-1-i+2*len(w.past))%len(w.past)]
-		if at.index <= watch.since {
+		recent := w.past[(w.next-1-i+2*len(w.past))%len(w.past)]
+		if recent.index <= watch.since {
 			return false
 		}
-		if watch.topics[at.topic] || watch.topics[topic{index: at.topic.index, all: true}] {
+		if watch.topics[recent.topic] || watch.topics[topic{index: recent.topic.index, all: true}] {
 			return true
 		}
 	}
@@ -131,11 +131,11 @@ func (w *watches) touch(index uint64, topics []topic) {
 	defer w.mu.Unlock()
 	for _, t := range topics {
 		if len(w.past) < watchHistory {
-			w.past = append(w.past, touched{t, index})
+			w.past = append(w.past, topicChange{t, index})
 			w.next = len(w.past) % watchHistory
 		} else {
-			w.forgotten = w.past[w.next].index
-			w.past[w.next] = touched{t, index}
+			w.evicted = w.past[w.next].index
+			w.past[w.next] = topicChange{t, index}
 			w.next = (w.next + 1) % watchHistory
 		}
 		w.notify(t)
@@ -147,7 +147,7 @@ func (w *watches) touch(index uint64, topics []topic) {
 func (w *watches) reset(index uint64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.past, w.next, w.forgotten = nil, 0, index
+	w.past, w.next, w.evicted = nil, 0, index
 	for t := range w.subscribers {
 		w.notify(t)
 	}

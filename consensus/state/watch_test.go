@@ -32,21 +32,21 @@ func TestWatchesFireOnChangesToReadSet(t *testing.T) {
 		"a whole index": func(v *View) { drain(v.EndedRoots()) },
 		"the last row":  func(v *View) { last[*Execution](v, TableExecutions, "id", "R1\x00") },
 	}
-	for what, read := range reads {
+	for name, read := range reads {
 		v := s.View().Watching()
 		read(v)
 		if fires(t, v.Changed()) {
-			t.Errorf("%s: fires before any change", what)
+			t.Errorf("%s: fires before any change", name)
 		}
 		commit(t, s, 2, put(exec("R3", 1)))
-		if what != "a whole index" && fires(t, v.Changed()) {
-			t.Errorf("%s: fires for another run", what)
+		if name != "a whole index" && fires(t, v.Changed()) {
+			t.Errorf("%s: fires for another run", name)
 		}
 		e := exec("R1", 1)
 		e.Result = &Result{Type: ResultValue}
 		commit(t, s, 3, put(e))
 		if !fires(t, v.Changed()) {
-			t.Errorf("%s: does not fire", what)
+			t.Errorf("%s: does not fire", name)
 		}
 		commit(t, s, 4, put(exec("R1", 1)))
 	}
@@ -78,7 +78,7 @@ func drain[T any](rows func(func(T) bool)) {
 	}
 }
 
-// A wait ends only on the change, and leaks nothing.
+// A wait ends only when the watched rows change, and leaks no subscribers.
 func TestWaitersAreWoken(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := New()

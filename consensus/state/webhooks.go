@@ -31,9 +31,9 @@ type Webhook struct {
 	// RefusedAt is when it last refused a request, and Refusal is the reason.
 	RefusedAt int64  `codec:"x,omitempty"`
 	Refusal   string `codec:"xw,omitempty"`
-	// LimitedAt is when the rate limit refused an authenticated sender. RejectedAt is when one was
-	// refused for another reason, which is in Rejection. Each change raises an alert, so they
-	// change at most hourly.
+	// LimitedAt is when the rate limit refused an authenticated sender. RejectedAt is when such a
+	// sender was refused for another reason, which is in Rejection. Each change raises an alert, so
+	// these fields change at most hourly.
 	LimitedAt  int64  `codec:"la,omitempty"`
 	RejectedAt int64  `codec:"ja,omitempty"`
 	Rejection  string `codec:"jw,omitempty"`

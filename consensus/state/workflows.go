@@ -22,8 +22,8 @@ type Workflow struct {
 // AlertSettings holds the alerting settings that a workflow's code declares. The field names are
 // part of the wire format of scheduler requests and must not change.
 type AlertSettings struct {
-	// LateAfter and Deadline are how long after its scheduled start a run must have started and
-	// finished, in milliseconds; 0 = no limit.
+	// LateAfter is how soon after its scheduled start a run must have started, and Deadline how
+	// soon it must have finished. Both are in milliseconds; 0 = no limit.
 	LateAfter int64 `codec:",omitempty"`
 	Deadline  int64 `codec:",omitempty"`
 	// OnFailure is the workflow (module/target) that is run when a run has failed, "" for none.
@@ -33,7 +33,8 @@ type AlertSettings struct {
 // Options define how a workflow is run. The field names match those of the HTTP API, apart from
 // case. They are part of the wire format of scheduler requests and must not change.
 type Options struct {
-	// WaitFor are the indexes of the arguments whose handles must be final before it starts.
+	// WaitFor are the indexes of the arguments whose handles must be final before the workflow
+	// starts.
 	WaitFor []int    `codec:",omitempty"`
 	Cache   *Cache   `codec:",omitempty"`
 	Defer   *Params  `codec:",omitempty"`
@@ -45,7 +46,8 @@ type Options struct {
 	Recurrent bool  `codec:",omitempty"`
 	Memo      bool  `codec:",omitempty"`
 	Durable   bool  `codec:",omitempty"`
-	// Lease is how long it may be out of contact, in milliseconds; 0 = the mesh's setting.
+	// Lease is how long an execution may be out of contact, in milliseconds; 0 = the mesh's
+	// setting.
 	Lease int64 `codec:",omitempty"`
 	// Priority is the priority of its runs, from 0 to MaxPriority; nil = NormalPriority. Runs
 	// called by other runs inherit their caller's priority.

@@ -28,8 +28,8 @@ type Workspace struct {
 	Base      string         `codec:"b,omitempty"`
 	State     WorkspaceState `codec:"s"`
 	CreatedAt int64          `codec:"c"`
-	// PausedAt is the log time of the pause, or 0 for none or an older one. PausedBy is who paused
-	// it.
+	// PausedAt is the log time of the pause, or 0 if the workspace is not paused or the pause
+	// predates this field. PausedBy is the user who paused it.
 	PausedAt int64  `codec:"pa,omitempty"`
 	PausedBy string `codec:"pb,omitempty"`
 }
@@ -85,7 +85,8 @@ func (v *View) Lineage(id string) iter.Seq[*Workspace] {
 	}
 }
 
-// Inherits reports whether a workspace is ancestor or is based on it, directly or indirectly.
+// Inherits reports whether the workspace id equals ancestor or is based on it, directly or
+// indirectly.
 func (v *View) Inherits(id, ancestor string) bool {
 	for w := range v.Lineage(id) {
 		if w.ID == ancestor {

@@ -18,9 +18,9 @@ import (
 // Nodes communicate over TLS 1.3. Both sides present a certificate of their mesh that identifies
 // their node, and the negotiated protocol (ALPN) determines what the connection carries.
 const (
-	protoRaft     = "coflux-raft"      // Raft's own RPC
-	protoQuestion = "coflux-questions" // small RPCs with one response each: rpcclient.go
-	protoHTTP     = "coflux-http"      // HTTP between nodes
+	protoRaft = "coflux-raft"      // Raft's own RPC
+	protoRPC  = "coflux-questions" // small RPCs with one response each: rpcclient.go
+	protoHTTP = "coflux-http"      // HTTP between nodes
 )
 
 // tlsMark is the first byte of a TLS handshake.
@@ -33,13 +33,13 @@ const handshakeTimeout = 5 * time.Second
 type Credentials struct {
 	node string
 
-	mu        sync.Mutex // guards the rest
-	accepted  []accepted // the first one is presented to peers
+	mu        sync.Mutex       // guards the rest
+	accepted  []acceptedSecret // the first one is presented to peers
 	connected map[*peerConn]struct{}
 }
 
-// accepted is a secret that proves that a node belongs to the mesh.
-type accepted struct {
+// acceptedSecret is a secret that proves that a node belongs to the mesh.
+type acceptedSecret struct {
 	Secret
 	authority *trust.Authority
 	holder    *trust.Holder
@@ -54,50 +54,51 @@ func (s Secrets) Credentials(node string) (*Credentials, error) {
 	return c, c.Use(s)
 }
 
-// closeGrace is how long a connection that is to be closed has to finish its requests in progress.
+// closeGrace is the grace period in which a connection can finish its in-flight requests before it
+// is closed.
 const closeGrace = 3 * time.Second
 
 // Use replaces the secrets. After a grace period, it closes the connections of nodes that
 // authenticated with a secret that is no longer accepted.
 func (c *Credentials) Use(s Secrets) error {
-	var current []accepted
+	var current []acceptedSecret
 	for _, secret := range s.Accepted() {
 		authority, err := secret.Authority()
 		if err != nil {
 			return err
 		}
-		current = append(current, accepted{secret, authority, authority.Holder(c.node, nil)})
+		current = append(current, acceptedSecret{secret, authority, authority.Holder(c.node, nil)})
 	}
 	c.mu.Lock()
 	c.accepted = current
-	var old []*peerConn
+	var stale []*peerConn
 	for conn := range c.connected {
-		if !slices.ContainsFunc(current, func(a accepted) bool { return a.Secret == conn.secret }) {
-			old = append(old, conn)
+		if !slices.ContainsFunc(current, func(a acceptedSecret) bool { return a.Secret == conn.secret }) {
+			stale = append(stale, conn)
 		}
 	}
 	c.mu.Unlock()
 	time.AfterFunc(closeGrace, func() {
-		for _, conn := range old {
+		for _, conn := range stale {
 			conn.Close()
 		}
 	})
 	return nil
 }
 
-func (c *Credentials) accepts() []accepted {
+func (c *Credentials) acceptedSecrets() []acceptedSecret {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.accepted
 }
 
 func (c *Credentials) certificate() (*tls.Certificate, error) {
-	return c.accepts()[0].holder.Certificate(time.Now())
+	return c.acceptedSecrets()[0].holder.Certificate(time.Now())
 }
 
 // identify returns the peer's node ID, and the secret that authenticates it.
-func identify(state tls.ConnectionState, accepts []accepted) (node string, secret Secret, err error) {
-	for _, a := range accepts {
+func identify(state tls.ConnectionState, secrets []acceptedSecret) (node string, secret Secret, err error) {
+	for _, a := range secrets {
 		if node, err = a.authority.Node(state, time.Now()); err == nil {
 			return node, a.Secret, nil
 		}
@@ -130,7 +131,7 @@ func (c *Credentials) config(check func(node string) error, protocols ...string)
 		ClientAuth:           tls.RequireAnyClientCert,
 		InsecureSkipVerify:   true, // VerifyConnection verifies instead: nodes are identified by ID, not host name
 		VerifyConnection: func(state tls.ConnectionState) error {
-			node, _, err := identify(state, c.accepts())
+			node, _, err := identify(state, c.acceptedSecrets())
 			if err != nil {
 				return err
 			}

@@ -41,19 +41,19 @@ func TestUnauthenticatedClientsAreRejected(t *testing.T) {
 		m := newTestMux(t, n.Host("a"))
 		defer m.Stop()
 		m.Refuse(func(node string) bool { return node == "removed" })
-		mine := credentials(t, "b")
-		other, err := Only(NewSecret()).Credentials("b")
+		ownMesh := credentials(t, "b")
+		otherMesh, err := Only(NewSecret()).Credentials("b")
 		if err != nil {
 			t.Fatal(err)
 		}
-		issue := func(by *Credentials, at time.Time) *tls.Certificate {
-			cert, err := by.accepts()[0].authority.Issue("b", nil, at)
+		issue := func(issuer *Credentials, at time.Time) *tls.Certificate {
+			cert, err := issuer.acceptedSecrets()[0].authority.Issue("b", nil, at)
 			if err != nil {
 				t.Fatal(err)
 			}
 			return cert
 		}
-		good := issue(mine, time.Now())
+		good := issue(ownMesh, time.Now())
 		for _, c := range []struct {
 			who      string
 			cert     *tls.Certificate
@@ -63,17 +63,17 @@ func TestUnauthenticatedClientsAreRejected(t *testing.T) {
 			{"a node", good, nil, true},
 			{"no certificate", nil, nil, false},
 			{"self-signed", selfSigned(t), nil, false},
-			{"another mesh", issue(other, time.Now()), nil, false},
-			{"expired", issue(mine, time.Now().Add(-trust.CertLifetime-time.Hour)), nil, false},
-			{"not yet valid", issue(mine, time.Now().Add(trust.CertLifetime)), nil, false},
+			{"another mesh", issue(otherMesh, time.Now()), nil, false},
+			{"expired", issue(ownMesh, time.Now().Add(-trust.CertLifetime-time.Hour)), nil, false},
+			{"not yet valid", issue(ownMesh, time.Now().Add(trust.CertLifetime)), nil, false},
 			{"a removed node", certificate(t, credentials(t, "removed")), nil, false},
 			{"TLS 1.2", good, func(c *tls.Config) { c.MinVersion, c.MaxVersion = tls.VersionTLS12, tls.VersionTLS12 }, false},
 			{"no protocol", good, func(c *tls.Config) { c.NextProtos = nil }, false},
 			{"another protocol", good, func(c *tls.Config) { c.NextProtos = []string{"h2"} }, false},
 		} {
-			for _, proto := range []string{protoRaft, protoQuestion, protoHTTP} {
-				if c.who == "a removed node" && proto == protoQuestion {
-					continue // it may ask whether it was removed
+			for _, proto := range []string{protoRaft, protoRPC, protoHTTP} {
+				if c.who == "a removed node" && proto == protoRPC {
+					continue // a removed node may still query whether it was removed
 				}
 				config := &tls.Config{MinVersion: tls.VersionTLS13, InsecureSkipVerify: true, NextProtos: []string{proto}}
 				if c.cert != nil {
@@ -170,33 +170,33 @@ func TestDialerVerifiesNodeAndMesh(t *testing.T) {
 				t.Fatal(err)
 			}
 			io.WriteString(c, sent)
-			if answer, err := io.ReadAll(c); err != nil || len(answer) != 0 {
-				t.Errorf("%q: %q, %v", sent, answer, err)
+			if response, err := io.ReadAll(c); err != nil || len(response) != 0 {
+				t.Errorf("%q: %q, %v", sent, response, err)
 			}
 			c.Close()
 		}
 	})
 }
 
-// Silent connections are evicted to make room for others.
+// Idle connections with no handshake are evicted to make room for new ones.
 func TestPendingHandshakesAreBounded(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		n := memnet.New()
 		m := newTestMux(t, n.Host("a"))
 		defer m.Stop()
-		var silent []net.Conn
+		var idle []net.Conn
 		for range maxHandshakes + 10 {
 			c, err := n.Host("x").Dial(t.Context(), m.Addr().String())
 			if err != nil {
 				t.Fatal(err)
 			}
 			defer c.Close()
-			silent = append(silent, c)
+			idle = append(idle, c)
 		}
 		synctest.Wait()
 		begin := time.Now()
-		if _, err := silent[9].Read(make([]byte, 1)); err != io.EOF || time.Since(begin) > 0 {
+		if _, err := idle[9].Read(make([]byte, 1)); err != io.EOF || time.Since(begin) > 0 {
 			t.Errorf("the oldest connection is still open: %v", err)
 		}
 		c, err := Dialer{n.Host("b"), credentials(t, "b")}.HTTP(t.Context(), "a", m.Addr().String())
@@ -207,8 +207,9 @@ func TestPendingHandshakesAreBounded(t *testing.T) {
 	})
 }
 
-// A notice delivers exactly one request to the server, and none of the data that follows it.
-func TestNotice(t *testing.T) {
+// A presigned request delivers exactly one request to the server, and none of the data that follows
+// it.
+func TestPresignedRequest(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		n := memnet.New()

@@ -1,5 +1,5 @@
 // Package transport connects the nodes of a mesh. Nodes authenticate with the secret of their mesh,
-// and one port carries Raft, questions (RPCs) and HTTP between them.
+// and one port carries Raft, RPCs and HTTP between them.
 package transport
 
 import (
@@ -16,19 +16,20 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// maxHandshakes limits the connections whose handshake is in progress. One more closes the oldest:
-// a legitimate handshake takes one round trip, so it finishes long before that many others arrive.
+// maxHandshakes limits the connections whose handshake is in progress. Beyond it, each new
+// connection closes the oldest: a legitimate handshake takes one round trip, so it finishes long
+// before that many others arrive.
 const maxHandshakes = 256
 
 // acceptTimeout is how long a connection waits to be accepted. Raft accepts none until it is active
 // (see StreamLayer), and its callers time out sooner than this and retry.
 const acceptTimeout = 30 * time.Second
 
-// expelInterval is how often the mux checks whether a connected node has been removed from the
+// evictInterval is how often the mux checks whether a connected node has been removed from the
 // mesh.
-const expelInterval = time.Second
+const evictInterval = time.Second
 
-// Mux shares one listener among Raft, quorum questions and HTTP, for the nodes of one mesh. It owns
+// Mux shares one listener among Raft, quorum RPCs and HTTP, for the nodes of one mesh. It owns
 // every connection that it has accepted, and Stop closes them.
 type Mux struct {
 	ln      net.Listener
@@ -50,7 +51,7 @@ type Mux struct {
 // accepts nothing until Start.
 func NewMux(ln net.Listener, self *Credentials, logger hclog.Logger) *Mux {
 	m := &Mux{ln: ln, self: self, logger: logger.Named("mux"), subs: map[string]*subListener{}, done: make(chan struct{}), conns: map[*muxConn]struct{}{}}
-	for _, proto := range []string{protoRaft, protoQuestion, protoHTTP} {
+	for _, proto := range []string{protoRaft, protoRPC, protoHTTP} {
 		m.subs[proto] = &subListener{addr: ln.Addr(), conns: make(chan net.Conn), done: make(chan struct{})}
 	}
 	return m
@@ -78,7 +79,7 @@ func (m *Mux) Start() {
 	}
 	m.started = true
 	m.wg.Go(m.accept)
-	m.wg.Go(m.expel)
+	m.wg.Go(m.evictRemoved)
 }
 
 // Stop closes the listener and all connections, and waits for their goroutines to exit. It is
@@ -157,7 +158,7 @@ func (m *Mux) route(c *muxConn) {
 	c.SetDeadline(time.Time{})
 	m.mu.Lock()
 	m.endHandshake(c)
-	if proto != protoQuestion { // questions are refused individually, so that the node can detect its removal
+	if proto != protoRPC { // RPCs are refused individually, so that the node can detect its removal
 		c.node = Caller(conn)
 	}
 	m.mu.Unlock()
@@ -185,12 +186,12 @@ func (m *Mux) handshake(c net.Conn) (net.Conn, string, error) {
 		return &presignedConn{Conn: c, request: bytes.NewReader(request)}, protoHTTP, err
 	case tlsMark:
 		node := ""
-		conn := tls.Server(&peekedConn{Conn: c, first: first[:]}, m.self.config(func(caller string) error { node = caller; return nil }, protoRaft, protoQuestion, protoHTTP))
+		conn := tls.Server(&peekedConn{Conn: c, first: first[:]}, m.self.config(func(caller string) error { node = caller; return nil }, protoRaft, protoRPC, protoHTTP))
 		if err := conn.Handshake(); err != nil {
 			return nil, "", err
 		}
 		proto := conn.ConnectionState().NegotiatedProtocol
-		if proto != protoQuestion && m.refuses(node) {
+		if proto != protoRPC && m.refuses(node) {
 			return nil, "", fmt.Errorf("node %s was removed from the mesh", node)
 		}
 		peer, err := m.self.connect(conn, c)
@@ -201,9 +202,9 @@ func (m *Mux) handshake(c net.Conn) (net.Conn, string, error) {
 
 func (m *Mux) refuses(node string) bool { return m.removed != nil && m.removed(node) }
 
-// expel closes the connections of nodes that are removed while they are connected.
-func (m *Mux) expel() {
-	ticker := time.NewTicker(expelInterval)
+// evictRemoved closes the connections of nodes that are removed while they are connected.
+func (m *Mux) evictRemoved() {
+	ticker := time.NewTicker(evictInterval)
 	defer ticker.Stop()
 	for {
 		select {

@@ -102,8 +102,8 @@ type hello struct {
 
 // check refuses a caller that belongs to another cluster.
 func (s *StreamLayer) check(caller string, h hello) error {
-	if mine := s.cluster(); h.Cluster != mine {
-		return fmt.Errorf("node %s belongs to cluster %q, but this node belongs to %q", caller, h.Cluster, mine)
+	if local := s.cluster(); h.Cluster != local {
+		return fmt.Errorf("node %s belongs to cluster %q, but this node belongs to %q", caller, h.Cluster, local)
 	}
 	if !s.isKnownPeer(caller) {
 		return fmt.Errorf("calling node %s is in neither the configuration nor gossip", caller)
@@ -111,14 +111,14 @@ func (s *StreamLayer) check(caller string, h hello) error {
 	return nil
 }
 
-func (s *StreamLayer) track(c net.Conn, fresh bool) (net.Conn, error) {
+func (s *StreamLayer) track(c net.Conn, helloPending bool) (net.Conn, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed {
 		c.Close()
 		return nil, net.ErrClosed
 	}
-	t := &streamConn{Conn: c, s: s, fresh: fresh}
+	t := &streamConn{Conn: c, s: s, helloPending: helloPending}
 	s.conns[t] = struct{}{}
 	return t, nil
 }
@@ -144,12 +144,12 @@ func (s *StreamLayer) Close() error {
 
 type streamConn struct {
 	net.Conn
-	s     *StreamLayer
-	fresh bool // the hello has not been read yet; owned by the single reader
+	s            *StreamLayer
+	helloPending bool // the hello has not been read yet; owned by the single reader
 }
 
 func (c *streamConn) Read(b []byte) (int, error) {
-	if c.fresh {
+	if c.helloPending {
 		var h hello
 		c.Conn.SetReadDeadline(time.Now().Add(handshakeTimeout))
 		if err := readFrame(c.Conn, &h); err != nil {
@@ -159,7 +159,7 @@ func (c *streamConn) Read(b []byte) (int, error) {
 			return 0, err
 		}
 		c.Conn.SetReadDeadline(time.Time{})
-		c.fresh = false
+		c.helloPending = false
 	}
 	return c.Conn.Read(b)
 }

@@ -12,12 +12,12 @@ import (
 )
 
 const (
-	maxPending  = 64              // maximum unanswered questions per node
-	redialAfter = 3 * time.Second // reconnect to a node that has left questions unanswered this long
+	maxPending  = 64              // maximum pending requests per node
+	redialAfter = 3 * time.Second // reconnect to a node that has not responded for this long
 	redialPause = 50 * time.Millisecond
 )
 
-// RPCClient sends questions (RPCs) to other nodes over persistent connections.
+// RPCClient sends RPCs to other nodes over persistent connections.
 type RPCClient struct {
 	dialer Dialer
 	lookup func(id string) (string, bool)
@@ -35,37 +35,37 @@ func NewRPCClient(d Dialer, lookup func(id string) (addr string, ok bool)) *RPCC
 }
 
 // Stop closes the connections and waits for their goroutines to exit.
-func (a *RPCClient) Stop() {
-	a.mu.Lock()
-	a.closed = true
-	for _, t := range a.targets {
+func (c *RPCClient) Stop() {
+	c.mu.Lock()
+	c.closed = true
+	for _, t := range c.targets {
 		t.drop()
 	}
-	a.mu.Unlock()
-	a.wg.Wait()
+	c.mu.Unlock()
+	c.wg.Wait()
 }
 
-// Call sends a question to one node and decodes the response into answer. Both are JSON objects.
-// The response is to this specific question, so it was produced after Call was invoked.
-func (a *RPCClient) Call(ctx context.Context, id string, question, answer any) error {
-	a.mu.Lock()
-	if a.closed {
-		a.mu.Unlock()
+// Call sends a request to one node and decodes the reply into response. Both are JSON objects. The
+// response belongs to this specific request, so it was produced after Call was invoked.
+func (c *RPCClient) Call(ctx context.Context, id string, request, response any) error {
+	c.mu.Lock()
+	if c.closed {
+		c.mu.Unlock()
 		return net.ErrClosed
 	}
-	t, ok := a.targets[id]
+	t, ok := c.targets[id]
 	if !ok {
-		t = &target{a: a, id: id, dialing: make(chan struct{}, 1)}
-		a.targets[id] = t
+		t = &target{client: c, id: id, dialing: make(chan struct{}, 1)}
+		c.targets[id] = t
 	}
-	a.mu.Unlock()
-	l, err := t.connected(ctx)
+	c.mu.Unlock()
+	conn, err := t.connect(ctx)
 	if err != nil {
 		return err
 	}
-	body, err := l.roundTrip(ctx, question)
+	body, err := conn.roundTrip(ctx, request)
 	if err == nil {
-		err = json.Unmarshal(body, answer)
+		err = json.Unmarshal(body, response)
 	}
 	if err != nil {
 		return fmt.Errorf("call node %s: %w", id, err)
@@ -73,24 +73,24 @@ func (a *RPCClient) Call(ctx context.Context, id string, question, answer any) e
 	return nil
 }
 
-// target is a node to which questions are sent.
+// target is a node to which requests are sent.
 type target struct {
-	a       *RPCClient
+	client  *RPCClient
 	id      string
 	dialing chan struct{} // full while a dial is in progress
 
-	mu      sync.Mutex // guards the rest
-	conn    *rpcConn
-	failed  time.Time
-	failure error
+	mu          sync.Mutex // guards the rest
+	conn        *rpcConn
+	lastDialAt  time.Time
+	lastDialErr error
 }
 
 func (t *target) drop() {
 	t.mu.Lock()
-	l := t.conn
+	conn := t.conn
 	t.mu.Unlock()
-	if l != nil {
-		l.fail(net.ErrClosed)
+	if conn != nil {
+		conn.fail(net.ErrClosed)
 	}
 }
 
@@ -100,15 +100,15 @@ func (t *target) usable() (*rpcConn, error) {
 	if t.conn != nil && t.conn.alive() {
 		return t.conn, nil
 	}
-	if t.failure != nil && time.Since(t.failed) < redialPause {
-		return nil, t.failure
+	if t.lastDialErr != nil && time.Since(t.lastDialAt) < redialPause {
+		return nil, t.lastDialErr
 	}
 	return nil, nil
 }
 
-func (t *target) connected(ctx context.Context) (*rpcConn, error) {
-	if l, err := t.usable(); l != nil || err != nil {
-		return l, err
+func (t *target) connect(ctx context.Context) (*rpcConn, error) {
+	if conn, err := t.usable(); conn != nil || err != nil {
+		return conn, err
 	}
 	select {
 	case t.dialing <- struct{}{}:
@@ -116,37 +116,37 @@ func (t *target) connected(ctx context.Context) (*rpcConn, error) {
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
-	if l, err := t.usable(); l != nil || err != nil {
-		return l, err
+	if conn, err := t.usable(); conn != nil || err != nil {
+		return conn, err
 	}
-	l, err := t.dial(ctx)
+	conn, err := t.dial(ctx)
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.conn, t.failure, t.failed = l, err, time.Now()
-	return l, err
+	t.conn, t.lastDialErr, t.lastDialAt = conn, err, time.Now()
+	return conn, err
 }
 
 func (t *target) dial(ctx context.Context) (*rpcConn, error) {
-	addr, ok := t.a.lookup(t.id)
+	addr, ok := t.client.lookup(t.id)
 	if !ok {
 		return nil, fmt.Errorf("no known address for node %s: gossip has not seen it", t.id)
 	}
-	c, err := t.a.dialer.dial(ctx, t.id, addr, protoQuestion)
+	c, err := t.client.dialer.dial(ctx, t.id, addr, protoRPC)
 	if err != nil {
 		return nil, err
 	}
-	l := &rpcConn{conn: c, pending: map[uint64]chan []byte{}}
-	t.a.mu.Lock()
-	defer t.a.mu.Unlock()
-	if t.a.closed {
+	rc := &rpcConn{conn: c, pending: map[uint64]chan []byte{}}
+	t.client.mu.Lock()
+	defer t.client.mu.Unlock()
+	if t.client.closed {
 		c.Close()
 		return nil, net.ErrClosed
 	}
-	t.a.wg.Go(l.read)
-	return l, nil
+	t.client.wg.Go(rc.read)
+	return rc, nil
 }
 
-// rpcConn is one connection with its pending questions.
+// rpcConn is one connection with its pending requests.
 type rpcConn struct {
 	conn net.Conn
 	wmu  sync.Mutex // held while a frame is written
@@ -154,91 +154,91 @@ type rpcConn struct {
 	mu           sync.Mutex // guards the rest
 	seq          uint64
 	pending      map[uint64]chan []byte
-	waitingSince time.Time // start of the wait for the next answer; zero after each answer
+	waitingSince time.Time // start of the wait for the next response; zero after each response
 	err          error
 }
 
-func (l *rpcConn) alive() bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.err == nil
+func (c *rpcConn) alive() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.err == nil
 }
 
-func (l *rpcConn) roundTrip(ctx context.Context, question any) ([]byte, error) {
+func (c *rpcConn) roundTrip(ctx context.Context, request any) ([]byte, error) {
 	ch := make(chan []byte, 1)
-	l.mu.Lock()
-	if l.err != nil || len(l.pending) >= maxPending {
-		defer l.mu.Unlock()
-		return nil, errors.Join(l.err, errors.New("the connection is closed or has too many pending requests"))
+	c.mu.Lock()
+	if c.err != nil || len(c.pending) >= maxPending {
+		defer c.mu.Unlock()
+		return nil, errors.Join(c.err, errors.New("the connection is closed or has too many pending requests"))
 	}
-	if l.waitingSince.IsZero() {
-		l.waitingSince = time.Now()
+	if c.waitingSince.IsZero() {
+		c.waitingSince = time.Now()
 	}
-	l.seq++
-	seq := l.seq
-	l.pending[seq] = ch
-	l.mu.Unlock()
+	c.seq++
+	seq := c.seq
+	c.pending[seq] = ch
+	c.mu.Unlock()
 
-	l.wmu.Lock()
-	l.conn.SetWriteDeadline(time.Now().Add(time.Second))
-	err := writeNumbered(l.conn, seq, question)
-	l.wmu.Unlock()
+	c.wmu.Lock()
+	c.conn.SetWriteDeadline(time.Now().Add(time.Second))
+	err := writeNumbered(c.conn, seq, request)
+	c.wmu.Unlock()
 	if err != nil {
-		l.fail(err)
+		c.fail(err)
 		return nil, err
 	}
 	select {
-	case answer, ok := <-ch:
+	case response, ok := <-ch:
 		if !ok {
 			return nil, errors.New("the connection closed before the response arrived")
 		}
-		return answer, nil
+		return response, nil
 	case <-ctx.Done():
-		l.forget(seq)
+		c.abandon(seq)
 		return nil, ctx.Err()
 	}
 }
 
-// forget abandons one question. If the node has been silent for too long, it closes the connection,
-// so that the next one uses the node's current address.
-func (l *rpcConn) forget(seq uint64) {
-	l.mu.Lock()
-	delete(l.pending, seq)
-	silent := !l.waitingSince.IsZero() && time.Since(l.waitingSince) > redialAfter
-	l.mu.Unlock()
-	if silent {
-		l.fail(errors.New("timed out waiting for a response"))
+// abandon drops one pending request. If the node has been unresponsive for too long, it closes the
+// connection, so that the next connection uses the node's current address.
+func (c *rpcConn) abandon(seq uint64) {
+	c.mu.Lock()
+	delete(c.pending, seq)
+	unresponsive := !c.waitingSince.IsZero() && time.Since(c.waitingSince) > redialAfter
+	c.mu.Unlock()
+	if unresponsive {
+		c.fail(errors.New("timed out waiting for a response"))
 	}
 }
 
-func (l *rpcConn) read() {
-	r := bufio.NewReader(l.conn)
+func (c *rpcConn) read() {
+	r := bufio.NewReader(c.conn)
 	for {
-		seq, answer, err := readNumbered(r)
+		seq, response, err := readNumbered(r)
 		if err != nil {
-			l.fail(err)
+			c.fail(err)
 			return
 		}
-		l.mu.Lock()
-		l.waitingSince = time.Time{}
-		ch, ok := l.pending[seq]
-		delete(l.pending, seq)
-		l.mu.Unlock()
+		c.mu.Lock()
+		c.waitingSince = time.Time{}
+		ch, ok := c.pending[seq]
+		delete(c.pending, seq)
+		c.mu.Unlock()
 		if ok {
-			ch <- answer
+			ch <- response
 		}
 	}
 }
 
-func (l *rpcConn) fail(err error) {
-	l.mu.Lock()
-	if l.err == nil {
-		l.err = err
-		for seq, ch := range l.pending {
-			delete(l.pending, seq)
+func (c *rpcConn) fail(err error) {
+	c.mu.Lock()
+	if c.err == nil {
+		c.err = err
+		for seq, ch := range c.pending {
+			delete(c.pending, seq)
 			close(ch)
 		}
 	}
-	l.mu.Unlock()
-	l.conn.Close()
+	c.mu.Unlock()
+	c.conn.Close()
 }

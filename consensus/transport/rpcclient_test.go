@@ -17,21 +17,21 @@ type greeting struct {
 }
 
 // An oversized or malformed frame closes the connection and has no other effect.
-func TestAnswererSurvivesMalformedFrames(t *testing.T) {
+func TestRPCServerSurvivesMalformedFrames(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		n := memnet.New()
 		m := newTestMux(t, n.Host("a"))
 		defer m.Stop()
-		answerer := m.ServeRPC(func(from string, question []byte) (any, error) {
-			var q greeting
-			err := json.Unmarshal(question, &q)
-			return greeting{From: from, Text: q.Text}, err
+		rpcServer := m.ServeRPC(func(from string, request []byte) (any, error) {
+			var req greeting
+			err := json.Unmarshal(request, &req)
+			return greeting{From: from, Text: req.Text}, err
 		})
-		defer answerer.Stop()
+		defer rpcServer.Stop()
 		dialer := Dialer{n.Host("b"), credentials(t, "b")}
 		for _, frame := range []string{"\xff\xff\xff\xff", "\x00\x00\x00\x05hello", "\x00\x00\x00\x0a{\"text\":1}"} {
-			conn, err := dialer.dial(t.Context(), "a", m.Addr().String(), protoQuestion)
+			conn, err := dialer.dial(t.Context(), "a", m.Addr().String(), protoRPC)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -41,12 +41,12 @@ func TestAnswererSurvivesMalformedFrames(t *testing.T) {
 			}
 			conn.Close()
 		}
-		asker := NewRPCClient(dialer, func(string) (string, bool) { return m.Addr().String(), true })
-		defer asker.Stop()
-		for _, q := range []greeting{{}, {Text: "hello"}} {
-			var a greeting
-			if err := asker.Call(t.Context(), "a", q, &a); err != nil || a != (greeting{From: "b", Text: q.Text}) {
-				t.Fatalf("%+v, %v", a, err)
+		rpcClient := NewRPCClient(dialer, func(string) (string, bool) { return m.Addr().String(), true })
+		defer rpcClient.Stop()
+		for _, req := range []greeting{{}, {Text: "hello"}} {
+			var resp greeting
+			if err := rpcClient.Call(t.Context(), "a", req, &resp); err != nil || resp != (greeting{From: "b", Text: req.Text}) {
+				t.Fatalf("%+v, %v", resp, err)
 			}
 		}
 	})
@@ -75,10 +75,10 @@ func FuzzReadFrame(f *testing.F) {
 		if err := writeNumbered(&buf, seq, g); err != nil {
 			return // escaping made it exceed the frame size limit
 		}
-		seqAgain, object, err := readNumbered(&buf)
-		var again greeting
-		if err := errors.Join(err, json.Unmarshal(object, &again)); err != nil || seqAgain != seq || again != g {
-			t.Fatalf("%d, %+v became %d, %+v, %v", seq, g, seqAgain, again, err)
+		decodedSeq, object, err := readNumbered(&buf)
+		var decoded greeting
+		if err := errors.Join(err, json.Unmarshal(object, &decoded)); err != nil || decodedSeq != seq || decoded != g {
+			t.Fatalf("%d, %+v became %d, %+v, %v", seq, g, decodedSeq, decoded, err)
 		}
 	})
 }

@@ -9,76 +9,76 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// RPCServer is the server for questions (RPCs) from other nodes.
+// RPCServer serves RPCs from other nodes.
 type RPCServer struct {
-	questions net.Listener
-	logger    hclog.Logger
-	reply     func(from string, question []byte) (answer any, err error)
-	wg        sync.WaitGroup
+	listener net.Listener
+	logger   hclog.Logger
+	handler  func(from string, request []byte) (response any, err error)
+	wg       sync.WaitGroup
 
 	mu     sync.Mutex // guards the rest
 	conns  map[net.Conn]struct{}
 	closed bool
 }
 
-// ServeRPC serves the questions that arrive at the peer port until the RPCServer is stopped. from
-// is the calling node, as identified by its certificate. If reply returns an error, the connection
-// is closed.
-func (m *Mux) ServeRPC(reply func(from string, question []byte) (answer any, err error)) *RPCServer {
-	a := &RPCServer{questions: m.subs[protoQuestion], logger: m.logger, reply: reply, conns: map[net.Conn]struct{}{}}
-	a.wg.Go(a.accept)
-	return a
+// ServeRPC serves the RPCs that arrive at the peer port until the RPCServer is stopped. from is the
+// calling node, as identified by its certificate. If handler returns an error, the connection is
+// closed.
+func (m *Mux) ServeRPC(handler func(from string, request []byte) (response any, err error)) *RPCServer {
+	s := &RPCServer{listener: m.subs[protoRPC], logger: m.logger, handler: handler, conns: map[net.Conn]struct{}{}}
+	s.wg.Go(s.accept)
+	return s
 }
 
-func (a *RPCServer) accept() {
+func (s *RPCServer) accept() {
 	for {
-		c, err := a.questions.Accept()
+		c, err := s.listener.Accept()
 		if err != nil {
 			return
 		}
-		a.mu.Lock()
-		if a.closed {
+		s.mu.Lock()
+		if s.closed {
 			c.Close()
 		} else {
-			a.conns[c] = struct{}{}
-			a.wg.Go(func() { a.serve(c) })
+			s.conns[c] = struct{}{}
+			s.wg.Go(func() { s.serve(c) })
 		}
-		a.mu.Unlock()
+		s.mu.Unlock()
 	}
 }
 
 // Stop closes the connections and waits for their goroutines to exit.
-func (a *RPCServer) Stop() {
-	a.mu.Lock()
-	a.closed = true
-	for c := range a.conns {
+func (s *RPCServer) Stop() {
+	s.mu.Lock()
+	s.closed = true
+	for c := range s.conns {
 		c.Close()
 	}
-	a.mu.Unlock()
-	a.questions.Close()
-	a.wg.Wait()
+	s.mu.Unlock()
+	s.listener.Close()
+	s.wg.Wait()
 }
 
-func (a *RPCServer) serve(c net.Conn) {
+func (s *RPCServer) serve(c net.Conn) {
 	defer func() {
 		c.Close()
-		a.mu.Lock()
-		delete(a.conns, c)
-		a.mu.Unlock()
+		s.mu.Lock()
+		delete(s.conns, c)
+		s.mu.Unlock()
 	}()
 	r := bufio.NewReader(c)
 	for {
-		seq, question, err := readNumbered(r)
+		seq, request, err := readNumbered(r)
 		if err != nil {
 			return
 		}
-		answer, err := a.reply(Caller(c), question)
+		response, err := s.handler(Caller(c), request)
 		if err != nil {
 			return
 		}
 		c.SetWriteDeadline(time.Now().Add(5 * time.Second))
-		if err := writeNumbered(c, seq, answer); err != nil {
-			a.logger.Debug("failed to send an RPC response", "error", err)
+		if err := writeNumbered(c, seq, response); err != nil {
+			s.logger.Debug("failed to send an RPC response", "error", err)
 			return
 		}
 	}

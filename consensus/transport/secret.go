@@ -44,12 +44,12 @@ func ParseSecret(text string) (s Secret, err error) {
 func (s Secret) Text() string { return hex.EncodeToString(s[:]) }
 
 // Key derives a key for one purpose.
-func (s Secret) Key(purpose string) []byte { return s.prove("key", purpose) }
+func (s Secret) Key(purpose string) []byte { return s.sign("key", purpose) }
 
-// prove returns an HMAC of all its arguments, which proves possession of the secret.
-func (s Secret) prove(what, node string, more ...[]byte) []byte {
+// sign returns an HMAC of all its arguments, which proves possession of the secret.
+func (s Secret) sign(domain, node string, extra ...[]byte) []byte {
 	mac := hmac.New(sha256.New, s[:])
-	for _, part := range append([][]byte{[]byte(what), []byte(node)}, more...) {
+	for _, part := range append([][]byte{[]byte(domain), []byte(node)}, extra...) {
 		mac.Write(binary.BigEndian.AppendUint32(nil, uint32(len(part))))
 		mac.Write(part)
 	}
@@ -61,7 +61,7 @@ func (s Secret) prove(what, node string, more ...[]byte) []byte {
 // that remain true.
 func (s Secret) Presign(node string, request []byte) []byte {
 	head := binary.BigEndian.AppendUint16([]byte{presignedMark}, uint16(len(request)))
-	return append(append(head, s.prove("notice", node, request)...), request...)
+	return append(append(head, s.sign("notice", node, request)...), request...)
 }
 
 var errInvalidPresigned = errors.New("the presigned request was not signed by a node of this mesh")
@@ -80,8 +80,8 @@ func (c *Credentials) readPresigned(conn net.Conn) ([]byte, error) {
 	if _, err := io.ReadFull(conn, request); err != nil {
 		return nil, err
 	}
-	for _, a := range c.accepts() {
-		if hmac.Equal(head[2:], a.prove("notice", c.node, request)) {
+	for _, a := range c.acceptedSecrets() {
+		if hmac.Equal(head[2:], a.sign("notice", c.node, request)) {
 			return request, nil
 		}
 	}

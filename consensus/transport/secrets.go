@@ -11,10 +11,10 @@ import (
 // the nodes first receive the new secret, then use it, and then refuse the old one. A node in one
 // of these phases interoperates with nodes in the adjacent phases.
 type Secrets struct {
-	// Primary is the secret that the node uses to authenticate and encrypt.
+	// Now is the primary secret, which the node uses to authenticate and encrypt.
 	Now Secret
-	// Secondary is accepted from other nodes during a rotation. It is the next or the previous
-	// secret. The zero value means none.
+	// Also is the secondary secret, which is accepted from other nodes during a rotation. It is the
+	// next or the previous secret. The zero value means none.
 	Also Secret
 	// Past are earlier secrets, newest first. They decrypt older data, and let clients from that
 	// time recognize the mesh.

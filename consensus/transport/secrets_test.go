@@ -37,24 +37,24 @@ func TestSecretRotation(t *testing.T) {
 		m := newTestMux(t, network.Host("a"))
 		defer m.Stop()
 		other := credentials(t, "b")
-		call := func(c *Credentials) (*peerConn, error) {
+		dialAs := func(c *Credentials) (*peerConn, error) {
 			conn, err := Dialer{network.Host(c.node), c}.dial(t.Context(), "a", m.Addr().String(), protoHTTP)
 			if err != nil {
 				return nil, err
 			}
 			return conn.(*peerConn), nil
 		}
-		oldConn, err := call(credentials(t, "thief"))
+		oldConn, err := dialAs(credentials(t, "thief"))
 		if err != nil {
 			t.Fatal(err)
 		}
-		with := old.BeginRotation(NewSecret())
-		for _, step := range []Secrets{with, with.Promote(), with.Promote().FinishRotation()} {
+		rotating := old.BeginRotation(NewSecret())
+		for _, step := range []Secrets{rotating, rotating.Promote(), rotating.Promote().FinishRotation()} {
 			for _, c := range []*Credentials{m.self, other} {
 				if err := c.Use(step); err != nil {
 					t.Fatal(err)
 				}
-				if conn, err := call(other); err != nil {
+				if conn, err := dialAs(other); err != nil {
 					t.Errorf("the nodes cannot communicate: %v", err)
 				} else {
 					conn.Close()
@@ -65,7 +65,7 @@ func TestSecretRotation(t *testing.T) {
 		if _, err := oldConn.Read(make([]byte, 1)); err == nil || isTimeout(err) {
 			t.Errorf("a connection that was authenticated with the old secret is still open: %v", err)
 		}
-		if conn, err := call(credentials(t, "thief")); err == nil {
+		if conn, err := dialAs(credentials(t, "thief")); err == nil {
 			_ = conn.SetReadDeadline(time.Now().Add(time.Second)) // in TLS 1.3 the client sees the refusal after its handshake
 			if _, err := conn.Read(make([]byte, 1)); err == nil || isTimeout(err) {
 				t.Errorf("the old secret is still accepted: %v", err)
@@ -79,8 +79,8 @@ func isTimeout(err error) bool {
 	return ok && timeout.Timeout()
 }
 
-// Anything that can reach the peer port can send a notice. Only notices from a node of the mesh are
-// accepted.
+// Anything that can reach the peer port can send a presigned request. Only requests signed by a
+// node of the mesh are accepted.
 func FuzzNotice(f *testing.F) {
 	self := credentials(f, "a")
 	good := testSecret.Presign("a", []byte("POST /v1/gone"))

@@ -65,8 +65,8 @@ func NewAuthority(secret []byte) (*Authority, error) {
 // deriveKey derives the authority's key. It retries if a candidate is outside the curve's order,
 // which happens for one in 2^32 secrets.
 func deriveKey(secret []byte) (key *ecdsa.PrivateKey, err error) {
-	for try := range 8 {
-		raw, err := hkdf.Key(sha256.New, secret, nil, fmt.Sprintf("coflux certificate authority %d", try), 32)
+	for attempt := range 8 {
+		raw, err := hkdf.Key(sha256.New, secret, nil, fmt.Sprintf("coflux certificate authority %d", attempt), 32)
 		if err != nil {
 			return nil, err
 		}
@@ -160,8 +160,8 @@ func verifyIssuedBy(leaf, issuer *x509.Certificate, now time.Time) error {
 	return nil
 }
 
-// ErrClock is returned for a certificate of the mesh that is not currently valid. Nodes renew
-// theirs in time, so a clock must be wrong.
+// ErrClock is returned for a certificate of the mesh that is not currently valid. Nodes renew their
+// certificates in time, so a clock must be wrong.
 var ErrClock = errors.New("the clock on this machine or on the peer is wrong")
 
 // ClientProtocol is the ALPN protocol offered by clients that pin the mesh's fingerprint. A node
@@ -184,7 +184,7 @@ func RequestedFingerprint(protocols []string, candidates []Fingerprint) (f Finge
 }
 
 // Pinned returns the TLS configuration of a client that pins the mesh's fingerprint. The host name
-// is not verified: only nodes of the mesh have its certificates, and any of them may answer. A
+// is not verified: only nodes of the mesh have its certificates, and any of them may respond. A
 // proxy in front of the mesh has a different certificate, which this machine must trust for the
 // host name.
 func Pinned(f Fingerprint) *tls.Config {
@@ -212,7 +212,7 @@ func PinnedNode(f Fingerprint) *tls.Config {
 
 func pinned(f Fingerprint, fallback func(tls.ConnectionState) error) *tls.Config {
 	return &tls.Config{
-		NextProtos: []string{ClientProtocol, meshProtocol + f.String(), "http/1.1"}, InsecureSkipVerify: true, // VerifyConnection checks more than what is skipped
+		NextProtos: []string{ClientProtocol, meshProtocol + f.String(), "http/1.1"}, InsecureSkipVerify: true, // VerifyConnection does a stricter check instead
 		VerifyConnection: func(state tls.ConnectionState) error {
 			for _, cert := range state.PeerCertificates {
 				if got := fingerprintOf(cert); bytes.Equal(got[:], f[:]) {

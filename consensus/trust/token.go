@@ -84,11 +84,11 @@ func (t Token) Hash() string {
 	return hex.EncodeToString(sum[:])
 }
 
-// Signed returns a stateless API token that any holder of the key can verify, and that expires at
-// until.
-func Signed(key []byte, mesh Fingerprint, until time.Time) Token {
+// Signed returns a stateless API token that any holder of the key can verify, and that is valid
+// until expiresAt.
+func Signed(key []byte, mesh Fingerprint, expiresAt time.Time) Token {
 	t := Token{Prefix: APIPrefix, Mesh: mesh}
-	binary.BigEndian.PutUint64(t.Secret[:8], uint64(until.Unix()))
+	binary.BigEndian.PutUint64(t.Secret[:8], uint64(expiresAt.Unix()))
 	copy(t.Secret[8:], signature(key, t))
 	return t
 }

@@ -110,12 +110,12 @@ func TestHolderRenews(t *testing.T) {
 func TestNode(t *testing.T) {
 	t.Parallel()
 	a := authority(t, secret)
-	state := func(by *Authority, at time.Time) tls.ConnectionState {
-		cert, err := by.Issue("n1", nil, at)
+	state := func(issuer *Authority, at time.Time) tls.ConnectionState {
+		cert, err := issuer.Issue("n1", nil, at)
 		if err != nil {
 			t.Fatal(err)
 		}
-		return tls.ConnectionState{PeerCertificates: []*x509.Certificate{cert.Leaf, by.cert}}
+		return tls.ConnectionState{PeerCertificates: []*x509.Certificate{cert.Leaf, issuer.cert}}
 	}
 	if id, err := a.Node(state(a, time.Now()), time.Now()); err != nil || id != "n1" {
 		t.Errorf("the node is %q, %v", id, err)
@@ -136,19 +136,19 @@ func TestSignedTokens(t *testing.T) {
 	t.Parallel()
 	now := time.Unix(2_000_000_000, 0)
 	token := Signed(secret, Fingerprint{7}, now.Add(time.Hour))
-	read, err := ParseToken(APIPrefix, token.Text())
-	if err != nil || !read.SignedBy(secret, now) {
+	parsed, err := ParseToken(APIPrefix, token.Text())
+	if err != nil || !parsed.SignedBy(secret, now) {
 		t.Errorf("the signed token is not recognized: %v", err)
 	}
-	longer := token
-	longer.Secret[7]++
+	extended := token
+	extended.Secret[7]++
 	other := token
 	other.Mesh[0]++
-	for name, bad := range map[string]bool{
-		"with another key": token.SignedBy([]byte("x"), now), "when it has expired": token.SignedBy(secret, now.Add(time.Hour)), "with a later expiry": longer.SignedBy(secret, now),
+	for name, accepted := range map[string]bool{
+		"with another key": token.SignedBy([]byte("x"), now), "when it has expired": token.SignedBy(secret, now.Add(time.Hour)), "with a later expiry": extended.SignedBy(secret, now),
 		"for another mesh": other.SignedBy(secret, now), "when it is not signed": NewToken(APIPrefix, Fingerprint{7}).SignedBy(secret, now),
 	} {
-		if bad {
+		if accepted {
 			t.Errorf("a token is accepted %s", name)
 		}
 	}

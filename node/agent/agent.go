@@ -32,7 +32,7 @@ type Runner interface {
 	// Lose ends executions whose leases have expired.
 	Lose(executionIDs []string)
 	// AliveUntil sets the time at which executions are killed unless it is called again. Extend
-	// lets one execution live longer than that.
+	// lets one execution outlive that deadline.
 	AliveUntil(boottimeNanos int64)
 	Extend(executionID string, by time.Duration)
 	Revive(ctx context.Context) error
@@ -45,7 +45,7 @@ type sink interface{ Add(journal.Entry) }
 
 // Config holds the settings and dependencies of an agent.
 type Config struct {
-	// Open describes the agent, which fills in Session and Targets itself.
+	// Open describes the agent. The agent fills in Session and Targets itself.
 	Open   scheduler.OpenSession
 	Runner Runner
 	Values Values
@@ -78,39 +78,39 @@ type Config struct {
 	NoLeaderPossible func() bool
 }
 
-// Agent is the half of a node that runs executions. It has one connection to the leader at a time,
+// Agent is the part of a node that runs executions. It has one connection to the leader at a time,
 // and keeps its executions across leader changes.
 type Agent struct {
 	Config
 
-	Ctx           context.Context // from Start to Stop
-	stop          context.CancelFunc
-	wg            sync.WaitGroup
-	vault         atomic.Pointer[vault.Vault] // encrypts values that contain a secret; set by the first welcome
-	watched       watched
-	mu            sync.Mutex // guards the rest
-	session       string
-	fresh         bool // the session was never welcomed
-	workspace     string
-	targets       []state.DeclaredTarget
-	manifests     []scheduler.ModuleManifest // to register before the targets are declared; may be nil
-	changed       bool                       // targets changed since they were last sent
-	draining      bool
-	drained       time.Duration // when the leader acknowledged the drain; 0 = not yet
-	ending        bool          // the drain has killed the remaining executions; start no more
-	stopping      bool          // the agent will never take work again
-	refusalReason string        // why the leader last refused the session; "" once welcomed
-	term          uint64        // highest term seen; older leaders are refused (node/RULES.md 3)
-	conn          wire.Conn     // nil while disconnected
-	lastRequestID uint64
-	requests      map[uint64]*pendingRequest
-	window        requestWindow // requests sent on the current connection
-	executions    map[string]*execution
-	runs          map[string]*runCache
-	waiting       map[string]map[*execution]bool // by awaited execution
-	wants         wire.Wants[*execution]         // of streams
-	sentWants     map[string]int64               // wanted items last sent to the leader, by stream
-	attached      *workerStreams                 // nil for the agent of a node
+	Ctx            context.Context // from Start to Stop
+	stop           context.CancelFunc
+	wg             sync.WaitGroup
+	vault          atomic.Pointer[vault.Vault] // encrypts values that contain a secret; set by the first welcome
+	watched        filePollState
+	mu             sync.Mutex // guards the rest
+	session        string
+	fresh          bool // no Welcome has been received for the session yet
+	workspace      string
+	targets        []state.DeclaredTarget
+	manifests      []scheduler.ModuleManifest // to register before the targets are declared; may be nil
+	targetsChanged bool                       // targets changed since they were last sent
+	draining       bool
+	drainAckedAt   time.Duration // when the leader acknowledged the drain; 0 = not yet
+	ending         bool          // the drain has killed the remaining executions; start no more
+	stopping       bool          // the agent will never take work again
+	refusalReason  string        // why the leader last refused the session; "" once welcomed
+	term           uint64        // highest term seen; older leaders are refused (node/RULES.md 3)
+	conn           wire.Conn     // nil while disconnected
+	lastRequestID  uint64
+	requests       map[uint64]*pendingRequest
+	window         requestWindow // requests sent on the current connection
+	executions     map[string]*execution
+	runs           map[string]*runCache
+	waiting        map[string]map[*execution]bool // by awaited execution
+	wants          wire.Wants[*execution]         // stream items that executions are waiting for
+	sentWants      map[string]int64               // wanted items last sent to the leader, by stream
+	attached       *workerStreams                 // nil for the agent of a node
 	// recentlyEnded holds the executions that ended here recently, so that a late or duplicate
 	// assignment does not start them again. It may evict the oldest, because an execution is added
 	// only once its result is committed: a leader of the same or a later term has applied that
@@ -119,10 +119,10 @@ type Agent struct {
 	endedOffline  []string // executions that ended while disconnected
 	idle          chan struct{}
 	busy          chan struct{} // capacity 1; signals an addition to executions or requests
-	gone          chan struct{} // closed when a session was lost while draining
-	resumed       chan struct{} // closed when the agent takes work again after that
+	sessionLost   chan struct{} // closed when a session was lost while draining
+	resumed       chan struct{} // closed when the agent accepts work again after a drain
 	offered       chan struct{} // closed when the leader first has the targets and manifests
-	offer         sync.Once
+	offerOnce     sync.Once
 	lease         lease
 }
 
@@ -135,7 +135,7 @@ type runCache struct {
 }
 
 func New(cfg Config) *Agent {
-	a := &Agent{Config: cfg, recentlyEnded: dedupe.New(), busy: make(chan struct{}, 1), gone: make(chan struct{}), resumed: make(chan struct{}), offered: make(chan struct{})}
+	a := &Agent{Config: cfg, recentlyEnded: dedupe.New(), busy: make(chan struct{}, 1), sessionLost: make(chan struct{}), resumed: make(chan struct{}), offered: make(chan struct{})}
 	if cfg.Streams == nil {
 		a.attached = &workerStreams{a: a, pending: map[uint64]*pendingRead{}}
 		a.Streams = a.attached
@@ -184,12 +184,12 @@ func (a *Agent) Stop() {
 
 // Declare sets the targets that the agent offers. Their manifests, if any, are registered first, so
 // that every served target can be submitted. The returned channel is closed when the leader has
-// them.
+// acknowledged the targets.
 func (a *Agent) Declare(targets []state.DeclaredTarget, manifests []scheduler.ModuleManifest) <-chan struct{} {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	previous := a.manifests
-	a.targets, a.manifests, a.changed = targets, manifests, true
+	a.targets, a.manifests, a.targetsChanged = targets, manifests, true
 	if a.fresh {
 		return a.offered
 	}
@@ -268,50 +268,50 @@ func (a *Agent) run(ctx context.Context) {
 
 // serveConn opens one connection and handles its frames until it closes.
 func (a *Agent) serveConn(ctx context.Context) error {
-	s, err := a.Dial(ctx)
+	conn, err := a.Dial(ctx)
 	if err != nil {
 		return err
 	}
-	defer s.Close()
-	sent := a.Clock()
-	s.Send(&wire.Frame{Hello: a.hello()})
-	short, cancel := context.WithTimeout(ctx, wire.StallTimeout)
-	frames, err := s.Recv(short)
+	defer conn.Close()
+	sentAt := a.Clock()
+	conn.Send(&wire.Frame{Hello: a.hello()})
+	welcomeCtx, cancel := context.WithTimeout(ctx, wire.StallTimeout)
+	frames, err := conn.Recv(welcomeCtx)
 	cancel()
 	if err != nil {
 		return fmt.Errorf("wait for the leader's welcome: %w", err)
 	}
 	if f := frames[0].Fenced; f != nil {
-		return a.fenced(ctx, f.Reason)
+		return a.handleFenced(ctx, f.Reason)
 	}
 	if f := frames[0].Refused; f != nil {
-		a.refusedSession(f.Reason)
+		a.logRefusal(f.Reason)
 		return errSessionRefused
 	}
 	if frames[0].Welcome == nil {
 		return fmt.Errorf("the leader did not respond to hello")
 	}
-	if err := a.welcome(s, frames[0].Welcome, sent); err != nil {
+	if err := a.welcome(conn, frames[0].Welcome, sentAt); err != nil {
 		return err
 	}
-	defer a.disconnected(s)
+	defer a.disconnected(conn)
 	if a.UseHashSeed != nil {
 		a.UseHashSeed(frames[0].Welcome.HashSeed)
 	}
-	renewing, stop := context.WithCancel(ctx)
+	renewCtx, stop := context.WithCancel(ctx)
 	defer stop()
-	go a.renew(renewing, s)
+	go a.renew(renewCtx, conn)
 	for rest := frames[1:]; ; {
 		for _, f := range rest {
 			if f.Fenced != nil {
-				a.disconnected(s)
-				return a.fenced(ctx, f.Fenced.Reason)
+				a.disconnected(conn)
+				return a.handleFenced(ctx, f.Fenced.Reason)
 			}
 			if err := panics.Call(a.Log, "a frame from the leader", func() { a.handleFrame(f) }); err != nil {
 				return err // the next connection resynchronizes both sides
 			}
 		}
-		if rest, err = s.Recv(ctx); err != nil {
+		if rest, err = conn.Recv(ctx); err != nil {
 			return err
 		}
 	}
@@ -329,8 +329,8 @@ func (a *Agent) useKeys(keys []byte) error {
 	return err
 }
 
-// hello builds the Hello frame, which lists the agent's executions. There is no connection while it
-// is built.
+// hello builds the Hello frame, which lists the agent's executions. The agent has no active
+// connection while the frame is built.
 func (a *Agent) hello() *wire.Hello {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -339,7 +339,7 @@ func (a *Agent) hello() *wire.Hello {
 	if a.fresh && a.manifests != nil {
 		h.Open.Targets = nil // declared once the manifests are registered
 	}
-	a.changed = false
+	a.targetsChanged = false
 	for _, id := range slices.Sorted(maps.Keys(a.executions)) {
 		h.Held = append(h.Held, id)
 		if a.executions[id].ended {
@@ -351,29 +351,29 @@ func (a *Agent) hello() *wire.Hello {
 	return h
 }
 
-// welcome adopts the connection and resends all unanswered requests and waits.
-func (a *Agent) welcome(s wire.Conn, w *wire.Welcome, sent time.Duration) error {
+// welcome adopts the connection and resends all pending requests and waits.
+func (a *Agent) welcome(conn wire.Conn, w *wire.Welcome, sentAt time.Duration) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if w.Term < a.term {
 		return fmt.Errorf("refused the leader of term %d: term %d has already been seen", w.Term, a.term)
 	}
 	wasFresh := a.fresh
-	a.term, a.workspace, a.fresh, a.conn, a.refusalReason = w.Term, w.Workspace, false, s, ""
+	a.term, a.workspace, a.fresh, a.conn, a.refusalReason = w.Term, w.Workspace, false, conn, ""
 	a.lease.short = wire.Millis(w.LeaseMS)
 	if err := a.useKeys(w.ValuesKeys); err != nil {
 		return err
 	}
-	a.confirmLocked(sent)
+	a.confirmLocked(sentAt)
 	if len(a.endedOffline) > 0 {
-		s.Send(&wire.Frame{Terminated: &wire.Terminated{Executions: a.endedOffline}})
+		conn.Send(&wire.Frame{Terminated: &wire.Terminated{Executions: a.endedOffline}})
 		a.endedOffline = nil
 	}
 	a.resendRequestsLocked()
 	if wasFresh {
 		a.registerLocked(a.manifests)
 	}
-	if !wasFresh || a.changed || a.manifests != nil {
+	if !wasFresh || a.targetsChanged || a.manifests != nil {
 		// The targets may have changed since hello or while disconnected. Declaring them again is
 		// harmless.
 		a.sendRequestLocked(&scheduler.UpdateSession{Session: a.session, Targets: a.targets, Draining: a.draining}, func(scheduler.Reply) { a.markOffered() })
@@ -391,12 +391,12 @@ func (a *Agent) welcome(s wire.Conn, w *wire.Welcome, sent time.Duration) error 
 	return nil
 }
 
-func (a *Agent) markOffered() { a.offer.Do(func() { close(a.offered) }) }
+func (a *Agent) markOffered() { a.offerOnce.Do(func() { close(a.offered) }) }
 
-func (a *Agent) disconnected(s wire.Conn) {
+func (a *Agent) disconnected(conn wire.Conn) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.conn == s {
+	if a.conn == conn {
 		a.conn = nil
 	}
 }
@@ -405,7 +405,7 @@ func (a *Agent) disconnected(s wire.Conn) {
 func (a *Agent) handleFrame(f *wire.Frame) {
 	switch {
 	case f.Assign != nil:
-		a.assigned(f.Assign)
+		a.handleAssign(f.Assign)
 	case f.Abort != nil:
 		a.abort(f.Abort.Execution)
 	case f.Poll != nil:
@@ -413,17 +413,17 @@ func (a *Agent) handleFrame(f *wire.Frame) {
 	case f.Probe != nil:
 		a.probe(f.Probe)
 	case f.Answer != nil:
-		a.answered(f.Answer)
+		a.handleResponse(f.Answer)
 	case f.Outcome != nil:
-		a.outcome(f.Outcome)
+		a.handleOutcome(f.Outcome)
 	case f.Wanted != nil:
-		a.wanted(f.Wanted)
+		a.handleWanted(f.Wanted)
 	case f.StreamPart != nil && a.attached != nil:
-		a.attached.answered(f.StreamPart)
+		a.attached.handlePart(f.StreamPart)
 	case f.Nothing != nil:
 		a.handleNothing(f.Nothing)
 	case f.Renewed != nil:
-		a.renewed(f.Renewed.Seq, f.Renewed.SoleVoter)
+		a.handleRenewed(f.Renewed.Seq, f.Renewed.SoleVoter)
 	case f.ValuesKeys != nil:
 		if err := a.useKeys(f.ValuesKeys); err != nil {
 			a.Log.Error("cannot use the mesh's new keys", "error", err)

@@ -26,10 +26,10 @@ func withFakeLeaders(t *testing.T, test func(t *testing.T, a *Agent, conns <-cha
 		a := New(Config{Open: scheduler.OpenSession{Node: "a", Slots: 1}, Runner: &slowRunner{bodies: map[string]pyexec.Caller{}}, Log: hclog.NewNullLogger(),
 			Clock: func() time.Duration { return time.Since(start) },
 			Dial: func(ctx context.Context) (wire.Conn, error) {
-				mine, theirs := wire.Pipe()
+				agentConn, leaderConn := wire.Pipe()
 				select {
-				case conns <- theirs:
-					return mine, nil
+				case conns <- leaderConn:
+					return agentConn, nil
 				case <-ctx.Done():
 					return nil, ctx.Err()
 				}
@@ -40,8 +40,8 @@ func withFakeLeaders(t *testing.T, test func(t *testing.T, a *Agent, conns <-cha
 	})
 }
 
-// A reader that advances while hello is in flight would wait forever if the leader were not
-// informed.
+// If a reader advances while the hello frame is in flight, the agent must report the new position
+// to the leader, or the reader would wait forever.
 func TestAgentReportsReaderProgressDuringHello(t *testing.T) {
 	withFakeLeaders(t, func(t *testing.T, a *Agent, conns <-chan wire.Conn) {
 		continuing, leaving, starting := &execution{}, &execution{}, &execution{}
@@ -103,8 +103,8 @@ type holdingStore struct {
 
 func (s holdingStore) Hold(_ context.Context, keys []string) error { s.held <- keys; return nil }
 
-// If a result waits for a connection until the leases of its blobs expire, they are renewed before
-// it is sent.
+// If the blob leases of a result expire while the agent is disconnected, they are renewed before
+// the result is sent.
 func TestAgentRenewsBlobLeasesOfDelayedResult(t *testing.T) {
 	withFakeLeaders(t, func(t *testing.T, a *Agent, conns <-chan wire.Conn) {
 		store := holdingStore{held: make(chan []string)}

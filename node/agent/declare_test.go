@@ -56,8 +56,7 @@ func (l *leaderEnd) nextRequests(n int) (out []scheduler.Request) {
 }
 
 // In each workspace that it starts to serve, the agent registers the manifests before it declares
-// the targets. A refused session is retried after a delay, for the workspace that was served
-// before.
+// the targets. A refused session is retried after a delay, for the previously served workspace.
 func TestAgentRegistersBeforeItDeclares(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -66,10 +65,10 @@ func TestAgentRegistersBeforeItDeclares(t *testing.T) {
 		a := New(Config{Runner: &slowRunner{bodies: map[string]pyexec.Caller{}}, Log: hclog.NewNullLogger(),
 			Clock: func() time.Duration { return time.Second + time.Since(start) },
 			Dial: func(ctx context.Context) (wire.Conn, error) {
-				mine, theirs := wire.Pipe()
+				agentConn, leaderConn := wire.Pipe()
 				select {
-				case l.streams <- theirs:
-					return mine, nil
+				case l.streams <- leaderConn:
+					return agentConn, nil
 				case <-ctx.Done():
 					return nil, ctx.Err()
 				}
@@ -110,9 +109,9 @@ func TestAgentRegistersBeforeItDeclares(t *testing.T) {
 			t.Errorf("after the loss a session is opened with %+v", second.Open)
 		}
 		l.conn.Send(&wire.Frame{Refused: &wire.Refused{Reason: "it was archived"}})
-		at := time.Now()
+		refusedAt := time.Now()
 		third := l.hello()
-		if waited := time.Since(at); waited < refusedRetryDelay || third.Open.Session != second.Open.Session {
+		if waited := time.Since(refusedAt); waited < refusedRetryDelay || third.Open.Session != second.Open.Session {
 			t.Errorf("after a refusal, session %s was requested after %s; the previous session was %s", third.Open.Session, waited, second.Open.Session)
 		}
 		l.conn.Send(&wire.Frame{Welcome: &wire.Welcome{Term: 1, Workspace: "W2", LeaseMS: 60_000}})

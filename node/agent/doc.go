@@ -2,21 +2,21 @@
 // at most one connection to the leader, with which it interacts only through frames.
 //
 // Leases: every execution has a lease, which limits how long it may run without contact. It starts
-// with the short lease of its session. After five seconds, the agent requests the longer lease of
-// its task, and relies on it only once the leader has answered. One renewal per second covers all
+// with the short lease of its session. After five seconds, the agent requests the extended lease of
+// its task, and relies on it only once the leader has responded. One renewal per second covers all
 // executions. The supervisor (pyexec/supervisor) has the same deadlines and kills the executions in
 // time if the node hangs.
 //
-// Requests stay pending until the leader answers, and are resent in order on each new connection. A
-// result that cannot be delivered for a second is written to disk, and a restarted node delivers it
-// before it opens a session. If a request has been pending for half an hour, the agent renews the
-// leases of its blobs before sending it.
+// Requests stay pending until the leader responds, and are resent in order on each new connection.
+// A result that cannot be delivered for a second is written to disk, and a restarted node delivers
+// it before it opens a session. If a request has been pending for half an hour, the agent renews
+// the leases of its blobs before sending it.
 //
-// Waits: the agent answers a wait from its cached outcomes, or queries the leader. A waiting
+// Waits: the agent resolves a wait from its cached outcomes, or queries the leader. A waiting
 // execution uses no slot. The agent also tracks a wait's timeout, so a leader change does not
 // affect it. When a wait that suspends the execution times out, it becomes a request, which is
-// decided on the outcomes that are final by then. Open waits are answered right before the process
-// is killed.
+// decided on the outcomes that are final by then. Pending waits get a reply right before the
+// process is killed.
 //
 // Checkpoints may be written faster than they can be committed. While a request with checkpoints is
 // in flight, the agent buffers later writes and keeps only the newest for each name. They are sent
@@ -33,6 +33,6 @@
 // for display, and encrypted in its original form. Files and pickled objects are stored unchanged.
 //
 // A drain suspends, without handles, the durable executions that are only waiting, so that their
-// next attempts start on other nodes immediately and wait there. It does not answer their open
+// next attempts start on other nodes immediately and wait there. It does not reply to their pending
 // waits first, so no "except" or "finally" block of the function runs before the process is killed.
 package agent

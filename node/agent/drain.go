@@ -38,12 +38,12 @@ func (a *Agent) Resume() {
 	if !a.draining || a.stopping {
 		return
 	}
-	a.draining, a.drained, a.ending = false, 0, false
+	a.draining, a.drainAckedAt, a.ending = false, 0, false
 	if !a.fresh {
 		a.sendRequestLocked(&scheduler.UpdateSession{Session: a.session, Targets: a.targets}, nil)
 	}
 	close(a.resumed)
-	a.gone, a.resumed = make(chan struct{}), make(chan struct{})
+	a.sessionLost, a.resumed = make(chan struct{}), make(chan struct{})
 }
 
 // Drain waits until no execution is running or ctx is done, then kills the remaining executions and
@@ -60,15 +60,15 @@ func (a *Agent) Drain(ctx context.Context, stopping bool) {
 	a.draining, a.stopping = true, a.stopping || stopping
 	a.sendRequestLocked(&scheduler.UpdateSession{Session: a.session, Targets: a.targets, Draining: true}, func(scheduler.Reply) {
 		a.mu.Lock()
-		a.drained = a.Clock()
+		a.drainAckedAt = a.Clock()
 		a.mu.Unlock()
 		close(acked)
 	})
-	connected, gone := a.conn != nil, a.gone
+	connected, sessionLost := a.conn != nil, a.sessionLost
 	a.mu.Unlock()
-	if connected { // earlier assignments arrive before this answer
-		short, cancel := context.WithTimeout(ctx, 3*time.Second)
-		a.awaitAnswer(short, acked, gone)
+	if connected { // earlier assignments arrive before this response
+		ackCtx, cancel := context.WithTimeout(ctx, 3*time.Second)
+		a.awaitResponse(ackCtx, acked, sessionLost)
 		cancel()
 	}
 	drainCtx, stop := context.WithCancel(ctx)
@@ -84,10 +84,10 @@ func (a *Agent) Drain(ctx context.Context, stopping bool) {
 	}
 	stop()
 	defer a.persistResults()
-	short, cancel := context.WithTimeout(context.WithoutCancel(ctx), 3*time.Second)
+	releaseCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 3*time.Second)
 	defer cancel()
 	if !a.leaderless() {
-		a.waitIdle(short)
+		a.waitIdle(releaseCtx)
 	}
 	released := make(chan struct{})
 	a.mu.Lock()
@@ -100,20 +100,20 @@ func (a *Agent) Drain(ctx context.Context, stopping bool) {
 	connected = a.conn != nil
 	a.mu.Unlock()
 	if connected {
-		a.awaitAnswer(short, released, gone) // the leader may report the session gone before it answers
+		a.awaitResponse(releaseCtx, released, sessionLost) // the leader may report the session lost before it responds
 	}
 }
 
-// awaitAnswer waits until the leader answers, the session is gone or ctx is done. It does not wait
-// if all other nodes have stopped, because then there is no leader.
-func (a *Agent) awaitAnswer(ctx context.Context, answer, gone <-chan struct{}) {
+// awaitResponse waits until the leader responds, the session is lost or ctx is done. It does not
+// wait if all other nodes have stopped, because then there is no leader.
+func (a *Agent) awaitResponse(ctx context.Context, response, sessionLost <-chan struct{}) {
 	ticker := time.NewTicker(100 * time.Millisecond)
 	defer ticker.Stop()
 	for {
 		select {
-		case <-answer:
+		case <-response:
 			return
-		case <-gone:
+		case <-sessionLost:
 			return
 		case <-ctx.Done():
 			return
@@ -128,7 +128,7 @@ func (a *Agent) awaitAnswer(ctx context.Context, answer, gone <-chan struct{}) {
 	}
 }
 
-// leaderless reports whether the node is stopping and no leader has answered for leaderTimeout.
+// leaderless reports whether the node is stopping and no leader has responded for leaderTimeout.
 func (a *Agent) leaderless() bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -183,8 +183,8 @@ func (a *Agent) evacuate(ctx context.Context) {
 
 // moveLocked suspends the durable executions that are only waiting, for a user, a timer or other
 // executions. Their next attempts start on other nodes and reuse the calls already made. It returns
-// descriptions of the executions that await the leader's answer (stuck) and of the others
-// (running), and reports whether any of the latter can finish without a leader. The caller must
+// descriptions of the executions that await the leader's response (stuck) and of the others
+// (running), and reports whether any running execution can finish without a leader. The caller must
 // hold mu.
 func (a *Agent) moveLocked() (running, stuck []string, computing bool) {
 	for _, id := range slices.Sorted(maps.Keys(a.executions)) {
@@ -201,11 +201,11 @@ func (a *Agent) moveLocked() (running, stuck []string, computing bool) {
 		case e.movableLocked():
 			e.moving = true
 			stuck = append(stuck, e.describeLocked()+" and will continue on another node")
-			var leave scheduler.Request = &scheduler.Suspend{Execution: id, Replays: true}
-			if len(e.sameNode) > 0 { // their files stay here, so the next attempt repeats them, as after a loss
-				leave = &scheduler.ReportResult{Execution: id, Result: state.Result{Type: state.ResultAbandoned, Reason: "node " + a.Open.NodeName + " was stopped"}}
+			var moveRequest scheduler.Request = &scheduler.Suspend{Execution: id, Replays: true}
+			if len(e.sameNode) > 0 { // the files of same-node calls stay here, so the next attempt repeats the calls, as after a loss
+				moveRequest = &scheduler.ReportResult{Execution: id, Result: state.Result{Type: state.ResultAbandoned, Reason: "node " + a.Open.NodeName + " was stopped"}}
 			}
-			e.sendRequestLocked(leave, func(r scheduler.Reply) {
+			e.sendRequestLocked(moveRequest, func(r scheduler.Reply) {
 				if r.Err == nil {
 					a.abort(id)
 					return
@@ -227,7 +227,7 @@ func (a *Agent) moveLocked() (running, stuck []string, computing bool) {
 // the drain can run nowhere else, and neither can calls with same_node=True. The caller must hold
 // mu.
 func (e *execution) movableLocked() bool {
-	if !e.assign.StepDurable || !e.blockedLocked() || len(e.writes) > 0 || e.a.drained > 0 && e.accepted >= e.a.drained {
+	if !e.assign.StepDurable || !e.blockedLocked() || len(e.writes) > 0 || e.a.drainAckedAt > 0 && e.acceptedAt >= e.a.drainAckedAt {
 		return false
 	}
 	for _, q := range e.selects {
@@ -255,7 +255,7 @@ func (e *execution) describeLocked() string {
 	}
 	var awaited []string
 	for _, h := range slices.Sorted(maps.Keys(handles)) {
-		if _, input := state.ParseInputID(h); input {
+		if _, isInput := state.ParseInputID(h); isInput {
 			h = "an answer to input " + h
 		}
 		awaited = append(awaited, h)

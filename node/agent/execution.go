@@ -31,15 +31,15 @@ type execution struct {
 	// effects keeps the process's requests in order while values are moved to and from blobs.
 	effects serial
 	// callCounts counts the calls of a durable run by scheduler.CallKey. It is accessed only from
-	// effects.
+	// the effects queue.
 	callCounts map[string]int
-	// promptCounts counts the prompts with reuse_answer=False by key. It is accessed only from
-	// effects.
+	// promptCounts counts the prompts with reuse_answer=False by key. It is accessed only from the
+	// effects queue.
 	promptCounts map[string]int
 	// history is nil unless its run is durable and the mesh records observations.
 	history *history
 	// saveErr records why checkpoints were not saved, and is cleared once the process has been
-	// notified. It is accessed only from effects.
+	// notified. It is accessed only from the effects queue.
 	saveErr error
 	ctx     context.Context // cancelled when the process exits or the agent stops
 	cancel  context.CancelFunc
@@ -54,18 +54,18 @@ type execution struct {
 	// The rest is guarded by a.mu.
 	selects map[int64]*pendingSelect
 	// suspending reports that a suspension has been requested.
-	suspending bool
-	moving     bool            // likewise, because the node is stopping
-	sameNode   map[string]bool // its calls that only this node may run
-	calls      int             // task calls that the leader has not answered
-	reported   bool            // a result was submitted to the leader
-	committed  bool            // the leader has committed that result
-	aborted    bool            // the leader needs no result
-	ended      bool            // the process has exited
-	void       bool            // the session is lost
-	// accepted is the time of the assignment. lease is the extended lease, or 0 if there is none.
+	suspending  bool
+	moving      bool            // a suspension has been requested because the node is stopping
+	sameNode    map[string]bool // its calls that only this node may run
+	calls       int             // task calls that are awaiting the leader's response
+	reported    bool            // a result was submitted to the leader
+	committed   bool            // the leader has committed that result
+	aborted     bool            // the leader needs no result
+	ended       bool            // the process has exited
+	sessionLost bool            // the session is lost
+	// acceptedAt is the time of the assignment. lease is the extended lease, or 0 if there is none.
 	// extended reports that the agent has requested it.
-	accepted, lease     time.Duration
+	acceptedAt, lease   time.Duration
 	extended            bool
 	overdue             bool                    // killed because its lease expired
 	writes              []*streamWriter         // streams, in the order in which they were opened
@@ -80,19 +80,19 @@ type execution struct {
 
 var _ pyexec.Caller = (*execution)(nil)
 
-// assigned accepts an assignment and ignores duplicates.
-func (a *Agent) assigned(w *wire.Assign) {
+// handleAssign accepts an assignment and ignores duplicates.
+func (a *Agent) handleAssign(w *wire.Assign) {
 	id, ok := state.ParseExecutionID(w.Execution)
 	a.mu.Lock()
 	if !ok || a.executions[w.Execution] != nil || a.recentlyEnded.Has(w.Execution) {
 		a.mu.Unlock()
 		return // a duplicate, whose result is already on its way (node/RULES.md 3)
 	}
-	e := &execution{a: a, id: w.Execution, run: id.Run, assign: w, selects: map[int64]*pendingSelect{}, files: newAssetFiles(), accepted: a.Clock(),
+	e := &execution{a: a, id: w.Execution, run: id.Run, assign: w, selects: map[int64]*pendingSelect{}, files: newAssetFiles(), acceptedAt: a.Clock(),
 		reads: map[int64]*subscription{}, idleWaits: map[int64]bool{}, backlog: semaphore.NewWeighted(maxBacklog)}
 	e.ctx, e.cancel = context.WithCancel(a.Ctx)
 	e.history = newHistory(w.History, w.Checkpoints)
-	e.series = newSeries(e.keepMetric, e.warnMetric)
+	e.series = newSeries(e.storeMetric, e.warnMetric)
 	a.executions[e.id] = e
 	a.signalBusy()
 	if a.runs[e.run] == nil {
@@ -127,7 +127,7 @@ const levelWarning = 4
 // start passes the execution to the runner.
 func (e *execution) start() {
 	job := pyexec.Job{ExecutionID: e.id, Items: e.assign.Items, Run: e.run, Memo: e.assign.Memo, Streams: json.RawMessage(e.assign.Streams), Code: e.assign.Code,
-		Module: e.assign.Module, Target: e.assign.Target, Outside: e.assign.Root || e.assign.Edited,
+		Module: e.assign.Module, Target: e.assign.Target, FromClient: e.assign.Root || e.assign.Edited,
 		Timeout: time.Duration(e.assign.TimeoutMS) * time.Millisecond, ScheduledAt: e.assign.ScheduledAt, Zone: e.assign.Zone,
 		ZoneOffset: zoneOffset(e.assign.Zone, e.assign.ScheduledAt), Environment: e.a.gpuEnvironment(e.assign.GPUs)}
 	for i, v := range e.assign.Arguments {
@@ -184,7 +184,7 @@ func (e *execution) WarnOnce(text string) {
 func (e *execution) obsolete() bool {
 	e.a.mu.Lock()
 	defer e.a.mu.Unlock()
-	return e.aborted || e.void
+	return e.aborted || e.sessionLost
 }
 
 // admitted reports whether the execution may start now. It waits for a runner that is being revived
@@ -192,10 +192,10 @@ func (e *execution) obsolete() bool {
 func (e *execution) admitted() bool {
 	for {
 		e.a.mu.Lock()
-		gone, fenced, reviving := e.aborted || e.void, e.a.ending || e.a.lease.expired(e, e.a.Clock()), e.a.lease.reviving
+		obsolete, fenced, reviving := e.aborted || e.sessionLost, e.a.ending || e.a.lease.expired(e, e.a.Clock()), e.a.lease.reviving
 		e.a.mu.Unlock()
 		switch {
-		case gone:
+		case obsolete:
 			e.Terminated()
 			return false
 		case fenced:
@@ -245,12 +245,12 @@ func (a *Agent) IdleNow() bool {
 // forgetLocked drops an execution whose process has exited and whose result is settled. The caller
 // must hold mu.
 func (a *Agent) forgetLocked(e *execution) {
-	if !e.ended || !(e.committed || e.aborted || e.void) || a.executions[e.id] != e {
+	if !e.ended || !(e.committed || e.aborted || e.sessionLost) || a.executions[e.id] != e {
 		return
 	}
 	delete(a.executions, e.id)
 	a.recentlyEnded.Add(e.id)
-	if unreported := e.unreportedUsageLocked(); (e.extended || len(e.writes) > 0 || unreported != nil) && !e.void {
+	if unreported := e.unreportedUsageLocked(); (e.extended || len(e.writes) > 0 || unreported != nil) && !e.sessionLost {
 		a.sendRequestLocked(&scheduler.EndLease{Session: a.session, Execution: e.id, Used: unreported}, nil)
 	}
 	if c := a.runs[e.run]; c != nil {
@@ -285,7 +285,7 @@ func (e *execution) Result(r pyexec.Result) {
 		e.a.mu.Lock()
 		e.failedItems = r.FailedItems
 		e.a.mu.Unlock()
-		if !result.Lost() { // else the next attempt may still make the recorded calls
+		if !result.Lost() { // otherwise the next attempt may still make the recorded calls
 			e.warnIfDiverged(result.Type == state.ResultValue)
 		}
 		e.report(result)
@@ -304,21 +304,21 @@ func (e *execution) result(r pyexec.Result) (state.Result, error) {
 
 // where identifies the execution in the tracebacks of its callers.
 func (e *execution) where() string {
-	place := "run " + e.run
+	location := "run " + e.run
 	if id, ok := state.ParseExecutionID(e.id); ok && id.Step > 1 {
-		place = fmt.Sprintf("step %s:%d", e.run, id.Step) // the form that commands accept
+		location = fmt.Sprintf("step %s:%d", e.run, id.Step) // the form that commands accept
 	}
 	call := e.assign.Target
 	if e.assign.Items == 0 {
 		call = e.mask.Load().Text(preview.Call(call, e.assign.Arguments))
 	}
-	return fmt.Sprintf("%s, %s, on node %s", call, place, e.a.Open.NodeName)
+	return fmt.Sprintf("%s, %s, on node %s", call, location, e.a.Open.NodeName)
 }
 
 func (e *execution) report(result state.Result) {
 	e.a.mu.Lock()
 	defer e.a.mu.Unlock()
-	if e.reported || e.aborted || e.void {
+	if e.reported || e.aborted || e.sessionLost {
 		return
 	}
 	e.reported, e.reportedUsage = true, e.used
@@ -326,14 +326,15 @@ func (e *execution) report(result state.Result) {
 	e.saveLocked()
 	e.releaseSlotLocked()
 	e.applyTimeoutLocked()
-	e.a.sendRequestLocked(&scheduler.ReportResult{Session: e.a.session, Execution: e.id, Result: result, Used: e.used, FailedItems: e.failedItems}, e.resultAnswered)
+	e.a.sendRequestLocked(&scheduler.ReportResult{Session: e.a.session, Execution: e.id, Result: result, Used: e.used, FailedItems: e.failedItems}, e.handleResultReply)
 }
 
-// resultAnswered is called when the result is committed, or permanently refused because the leader
-// has decided otherwise.
-func (e *execution) resultAnswered(reply scheduler.Reply) {
+// handleResultReply is called when the result is committed, or permanently refused because the
+// leader has decided otherwise.
+func (e *execution) handleResultReply(reply scheduler.Reply) {
 	if reply.Err != nil && reply.Err.Code != scheduler.CodeFenced {
-		// The result is too large, for example. The execution still needs one.
+		// For example, the result is too large. The execution still needs a result, so report an
+		// error instead.
 		e.a.mu.Lock()
 		e.reported = false
 		e.a.mu.Unlock()
@@ -366,11 +367,11 @@ func (e *execution) Lost() {
 	})
 }
 
-func (e *execution) end(lost string) {
+func (e *execution) end(lostReason string) {
 	reason := scheduler.StreamCrashed
-	if lost != "" {
+	if lostReason != "" {
 		reason = scheduler.StreamAbandoned
-		e.report(state.Result{Type: state.ResultAbandoned, Reason: lost})
+		e.report(state.Result{Type: state.ResultAbandoned, Reason: lostReason})
 	}
 	e.series.end()
 	e.cancel()
@@ -385,7 +386,7 @@ func (e *execution) end(lost string) {
 	if e.moving {
 		reason = scheduler.StreamAbandoned
 	}
-	e.abandonLocked(reason, lost)
+	e.abandonLocked(reason, lostReason)
 	if a.conn == nil {
 		a.endedOffline = append(a.endedOffline, e.id)
 	}

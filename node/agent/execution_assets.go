@@ -24,8 +24,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// maxParallelFiles is how many files of an execution are stored or written at once. Each of them
-// waits for disks.
+// maxParallelFiles is how many files of an execution are stored or written at once. Each transfer
+// blocks on disk I/O.
 const maxParallelFiles = 16
 
 // assetFiles tracks the files that an execution has stored or is storing.
@@ -37,8 +37,8 @@ type assetFiles struct {
 }
 
 type storedFile struct {
-	size int64
-	at   time.Time
+	size     int64
+	storedAt time.Time
 }
 
 func newAssetFiles() *assetFiles {
@@ -57,7 +57,7 @@ func (f *assetFiles) size(key string) (size int64, leased, ok bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	s, ok := f.stored[key]
-	return s.size, ok && time.Since(s.at) < blob.Lease/2, ok
+	return s.size, ok && time.Since(s.storedAt) < blob.Lease/2, ok
 }
 
 // transferAsync runs a file operation, subject to maxParallelFiles, in parallel with the process's
@@ -120,17 +120,17 @@ func (e *execution) download(key, target string, part pyexec.Part) error {
 	if err != nil {
 		return err
 	}
-	from, err := os.Open(source)
+	src, err := os.Open(source)
 	if err != nil {
 		return err
 	}
-	defer from.Close()
-	if _, err := from.Seek(part.Offset, io.SeekStart); err != nil {
+	defer src.Close()
+	if _, err := src.Seek(part.Offset, io.SeekStart); err != nil {
 		return err
 	}
-	var content io.Reader = from
+	var content io.Reader = src
 	if part.Length != nil {
-		content = io.LimitReader(from, *part.Length)
+		content = io.LimitReader(src, *part.Length)
 	}
 	if err := e.a.Values.User.Do(func() error { return writeCopy(content, target) }); err != nil {
 		return fmt.Errorf("cannot write %s: %w", target, err)
@@ -139,20 +139,20 @@ func (e *execution) download(key, target string, part pyexec.Part) error {
 }
 
 // writeCopy writes a file atomically, replacing any existing one.
-func writeCopy(from io.Reader, target string) error {
+func writeCopy(src io.Reader, target string) error {
 	dir := filepath.Dir(target)
 	if err := os.MkdirAll(dir, 0o777); err != nil {
 		return err
 	}
-	to, err := atomicfile.Create(target, atomicfile.Options{Perm: 0o666, Prefix: ".coflux-"})
+	dst, err := atomicfile.Create(target, atomicfile.Options{Perm: 0o666, Prefix: ".coflux-"})
 	if err != nil {
 		return err
 	}
-	defer to.Discard()
-	if _, err := io.Copy(to, from); err != nil {
+	defer dst.Discard()
+	if _, err := io.Copy(dst, src); err != nil {
 		return err
 	}
-	return to.Commit()
+	return dst.Commit()
 }
 
 // PersistAsset creates an asset: it stores the file list and requests the asset's row from the
@@ -187,7 +187,7 @@ func (e *execution) assetList(req pyexec.AssetRequest) (asset.List, error) {
 	if req.Name != nil && *req.Name == "" {
 		list.Name = nil
 	}
-	held := map[string]bool{}
+	toRenew := map[string]bool{}
 	for path, raw := range req.Entries {
 		var entry asset.Entry
 		if err := json.Unmarshal(raw, &entry); err != nil {
@@ -198,7 +198,7 @@ func (e *execution) assetList(req pyexec.AssetRequest) (asset.List, error) {
 			entry.Size = size
 		}
 		if !leased {
-			held[entry.BlobKey] = true
+			toRenew[entry.BlobKey] = true
 		}
 		list.Entries[path] = entry
 	}
@@ -216,18 +216,18 @@ func (e *execution) assetList(req pyexec.AssetRequest) (asset.List, error) {
 		size, _, _ := e.files.size(key)
 		list.Entries[name] = asset.Entry{BlobKey: key, Size: size, Metadata: fileMetadata(name)}
 	}
-	err := e.a.Values.Blobs.Hold(e.ctx, slices.Collect(maps.Keys(held)))
+	err := e.a.Values.Blobs.Hold(e.ctx, slices.Collect(maps.Keys(toRenew)))
 	return list, err
 }
 
 // fileMetadata returns the metadata of a file stored under name: its media type, if the name
 // implies one.
 func fileMetadata(name string) map[string]any {
-	kind, _, _ := strings.Cut(mime.TypeByExtension(filepath.Ext(name)), ";")
-	if kind == "" {
+	mediaType, _, _ := strings.Cut(mime.TypeByExtension(filepath.Ext(name)), ";")
+	if mediaType == "" {
 		return nil
 	}
-	return map[string]any{"type": kind}
+	return map[string]any{"type": mediaType}
 }
 
 // GetAsset reads an asset's file list. The execution depends on the asset from then on.

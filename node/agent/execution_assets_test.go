@@ -16,13 +16,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// newLoneExecution returns an execution whose blobs are stored in a directory.
-func newLoneExecution(t *testing.T) (*execution, string) {
+// newTestExecution returns an execution whose blobs are stored in a directory.
+func newTestExecution(t *testing.T) (*execution, string) {
 	t.Helper()
-	a, _ := newLoneAgent(t)
+	a, _ := newDisconnectedAgent(t)
 	dir := t.TempDir()
 	a.Values = Values{Blobs: dirBlobs(dir)}
-	a.assigned(&wire.Assign{Execution: "R:1:1"})
+	a.handleAssign(&wire.Assign{Execution: "R:1:1"})
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.executions["R:1:1"], dir
@@ -30,7 +30,7 @@ func newLoneExecution(t *testing.T) (*execution, string) {
 
 func TestFilesAreStoredAndWritten(t *testing.T) {
 	t.Parallel()
-	e, _ := newLoneExecution(t)
+	e, _ := newTestExecution(t)
 	dir := t.TempDir()
 	source, target := filepath.Join(dir, "source"), filepath.Join(dir, "new", "target")
 	if err := os.WriteFile(source, []byte("content"), 0o600); err != nil {
@@ -41,12 +41,12 @@ func TestFilesAreStoredAndWritten(t *testing.T) {
 		t.Fatal(err)
 	}
 	upload := func(path string) (string, error) {
-		type answer struct {
+		type uploadResult struct {
 			key string
 			err error
 		}
-		ch := make(chan answer, 1)
-		e.UploadBlob(path, func(key string, err error) { ch <- answer{key, err} })
+		ch := make(chan uploadResult, 1)
+		e.UploadBlob(path, func(key string, err error) { ch <- uploadResult{key, err} })
 		a := <-ch
 		return a.key, a.err
 	}
@@ -76,8 +76,8 @@ func TestFilesAreStoredAndWritten(t *testing.T) {
 			t.Errorf("%v: got %q %v, want %q", part, text, err, want)
 		}
 	}
-	if left, _ := filepath.Glob(filepath.Join(dir, "new", ".*")); len(left) > 0 {
-		t.Errorf("%v was left behind", left)
+	if leftovers, _ := filepath.Glob(filepath.Join(dir, "new", ".*")); len(leftovers) > 0 {
+		t.Errorf("%v was left behind", leftovers)
 	}
 	for path, want := range map[string]string{"source": "not an absolute path", dir: "is not a file", pipe: "is not a file", source + "x": "no such file"} {
 		if _, err := upload(path); err == nil || !strings.Contains(err.Error(), want) {
@@ -94,7 +94,7 @@ func TestFilesAreStoredAndWritten(t *testing.T) {
 
 func TestAssetList(t *testing.T) {
 	t.Parallel()
-	e, _ := newLoneExecution(t)
+	e, _ := newTestExecution(t)
 	dir := t.TempDir()
 	file := filepath.Join(dir, "one.txt")
 	if err := os.WriteFile(file, []byte("content"), 0o600); err != nil {
@@ -111,7 +111,7 @@ func TestAssetList(t *testing.T) {
 		t.Errorf("%+v %v: want the sizes of the stored blobs", list, err)
 	}
 	for name, c := range map[string]struct {
-		q    pyexec.AssetRequest
+		req  pyexec.AssetRequest
 		want string
 	}{
 		"the same name twice": {pyexec.AssetRequest{Files: map[string]string{"x": file}, Entries: map[string]json.RawMessage{"x": entry(key, 1)}}, "two files with the path x"},
@@ -119,7 +119,7 @@ func TestAssetList(t *testing.T) {
 		"no entry":            {pyexec.AssetRequest{Entries: map[string]json.RawMessage{"x": []byte(`{}`)}}, "x: an asset entry must be"},
 		"no file":             {pyexec.AssetRequest{Files: map[string]string{"x": file + "x"}}, "no such file"},
 	} {
-		if _, err := e.assetList(c.q); err == nil || !strings.Contains(err.Error(), c.want) {
+		if _, err := e.assetList(c.req); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
@@ -132,7 +132,7 @@ func TestAssetList(t *testing.T) {
 // The lease of a blob stored long ago is renewed, because it may expire before the asset has a row.
 func TestLeasesOfOldAssetFilesAreRenewed(t *testing.T) {
 	t.Parallel()
-	e, dir := newLoneExecution(t)
+	e, dir := newTestExecution(t)
 	key := blob.KeyOf([]byte("content"))
 	entries := map[string]json.RawMessage{"x": fmt.Appendf(nil, `[%q,1,{}]`, key)}
 	e.files.stored[key] = storedFile{7, time.Now().Add(-blob.Lease)}

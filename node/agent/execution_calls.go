@@ -42,7 +42,7 @@ func (e *execution) Submit(req pyexec.SubmitRequest, reply func(pyexec.SubmitRep
 		defer e.a.mu.Unlock()
 		e.calls++
 		e.callLocked(&call{r, hints, func(p scheduler.Reply) {
-			e.callAnswered()
+			e.callCompleted()
 			if p.Err != nil {
 				reply(pyexec.SubmitReply{}, &pyexec.RequestError{Code: "submit_error", Message: p.Err.Message})
 				return
@@ -66,8 +66,8 @@ func (e *execution) markSameNode(id string) {
 	e.sameNode[id] = true
 }
 
-// callAnswered decrements the number of calls that are waiting for the leader.
-func (e *execution) callAnswered() {
+// callCompleted decrements the number of calls that are waiting for the leader.
+func (e *execution) callCompleted() {
 	e.a.mu.Lock()
 	defer e.a.mu.Unlock()
 	e.calls--
@@ -75,10 +75,10 @@ func (e *execution) callAnswered() {
 
 // numberCall numbers the equal calls of an execution in a durable run, so that each of them matches
 // its own earlier result.
-func (e *execution) numberCall(r *scheduler.SubmitStep, turn pyexec.Iteration) {
+func (e *execution) numberCall(r *scheduler.SubmitStep, iteration pyexec.Iteration) {
 	if r.Type == scheduler.TypeItem && r.Item != nil && e.history != nil { // identified by its position in its batch
 		r.Replay.Call = fmt.Sprintf("item %s %d", r.Item.Batch, r.Item.Index)
-		r.Replay.Answer = e.history.answers[r.Replay.Call]
+		r.Replay.Answer = e.history.resolvedTo[r.Replay.Call]
 	}
 	if !e.assign.RunDurable || r.Type == scheduler.TypeItem {
 		return
@@ -90,8 +90,8 @@ func (e *execution) numberCall(r *scheduler.SubmitStep, turn pyexec.Iteration) {
 	stable := cmp.Or(scheduler.CanonicalCallKey(r), key) // the same in every attempt
 	ordinal := e.callCounts[stable]
 	if e.history != nil {
-		r.Replay.Call = e.identify(r.Number, "The call to "+r.Target, stable[:20], &ordinal, turn)
-		r.Replay.Answer = e.history.answers[r.Replay.Call]
+		r.Replay.Call = e.identify(r.Number, "The call to "+r.Target, stable[:20], &ordinal, iteration)
+		r.Replay.Answer = e.history.resolvedTo[r.Replay.Call]
 	}
 	skipped := ordinal - e.callCounts[stable] // calls of completed iterations
 	r.Equal = e.callCounts[key] + skipped
@@ -109,7 +109,7 @@ func (e *execution) sendRequest(r scheduler.Request, done func(scheduler.Reply))
 }
 
 func (e *execution) sendRequestLocked(r scheduler.Request, done func(scheduler.Reply)) {
-	if e.void || e.aborted {
+	if e.sessionLost || e.aborted {
 		return // the process is being killed
 	}
 	if session := scheduler.SessionOf(r); session != nil {
@@ -118,7 +118,7 @@ func (e *execution) sendRequestLocked(r scheduler.Request, done func(scheduler.R
 	e.a.sendRequestLocked(r, done)
 }
 
-// Cancel cancels other executions with their descendants, and inputs.
+// Cancel cancels inputs, and other executions together with their descendants.
 func (e *execution) Cancel(req pyexec.CancelRequest, reply func(error)) {
 	e.do(func() {
 		handles := cancelHandles(req.Handles)
@@ -127,7 +127,7 @@ func (e *execution) Cancel(req pyexec.CancelRequest, reply func(error)) {
 }
 
 // cancelHandles cancels executions, several hundred per request, and reports the first refusal once
-// all requests are answered.
+// all requests have completed.
 func (e *execution) cancelHandles(handles []string, done func(error)) {
 	parts := slices.Collect(slices.Chunk(handles, wire.HandlesPerRequest))
 	if len(parts) == 0 {
@@ -136,23 +136,23 @@ func (e *execution) cancelHandles(handles []string, done func(error)) {
 	}
 	var mu sync.Mutex // guards the next two
 	remaining := len(parts)
-	var first error
+	var firstErr error
 	for _, part := range parts {
 		e.cancelPart(part, func(err error) {
 			mu.Lock()
 			defer mu.Unlock()
-			if first == nil {
-				first = err
+			if firstErr == nil {
+				firstErr = err
 			}
 			if remaining--; remaining == 0 {
-				done(first)
+				done(firstErr)
 			}
 		})
 	}
 }
 
-// cancelPart cancels executions and inputs in one request. If the changes do not fit in an entry,
-// because inputs may be large, it cancels one half after the other.
+// cancelPart cancels executions and inputs in one request. Inputs may be large, so if the changes
+// do not fit in an entry, it splits the request in half and sends the halves in turn.
 func (e *execution) cancelPart(handles []string, done func(error)) {
 	e.sendRequest(&scheduler.CancelHandles{Execution: e.id, Handles: handles}, func(p scheduler.Reply) {
 		switch half := len(handles) / 2; {
@@ -233,8 +233,8 @@ func (e *execution) DefineMetric(key string, d pyexec.MetricDefinition) {
 	m := e.mask.Load()
 	for _, text := range []**string{&d.Group, &d.GroupUnits, &d.Scale, &d.Units} {
 		if m != nil && *text != nil {
-			hidden := m.Text(**text)
-			*text = &hidden
+			redacted := m.Text(**text)
+			*text = &redacted
 		}
 	}
 	e.series.define(m.Text(key), d)
@@ -245,7 +245,7 @@ func (e *execution) Metric(key string, value float64, at *float64) {
 	e.series.record(e.mask.Load().Text(key), value, at)
 }
 
-func (e *execution) keepMetric(m journal.Metric) {
+func (e *execution) storeMetric(m journal.Metric) {
 	e.a.Points.Add(journal.Entry{RunID: e.run, ExecutionID: e.id, WorkspaceID: e.assign.Workspace, Timestamp: time.Now().UnixMilli(), Metric: &m})
 }
 

@@ -24,7 +24,7 @@ type checkpointWrites struct {
 	observed []state.Observation
 }
 
-// add buffers writes that belong together. The newest write to each checkpoint wins.
+// add buffers a group of related writes. The newest write to each checkpoint wins.
 func (c *checkpointWrites) add(writes ...scheduler.CheckpointWrite) {
 	for _, w := range writes {
 		c.list = slices.DeleteFunc(c.list, func(old scheduler.CheckpointWrite) bool { return old.Name == w.Name })
@@ -116,7 +116,7 @@ func (e *execution) saveLocked() {
 }
 
 // saveFailed logs that checkpoints were not saved and makes the next flush fail. It is called only
-// from effects.
+// from the effects queue.
 func (e *execution) saveFailed(reason string) {
 	reason = e.mask.Load().Text("checkpoints were not saved: " + reason)
 	e.saveErr = &pyexec.RequestError{Code: "flush_error", Message: reason}

@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// holdTimeout is how long a strict execution may hold a new call without repeating a recorded
-	// one.
+	// holdTimeout is how long a strict execution may hold back a new call without repeating a
+	// recorded call.
 	holdTimeout = 30 * time.Second
 	// readTimeout is how long the leader may take to describe a recorded call.
 	readTimeout = 10 * time.Second
@@ -30,7 +30,7 @@ type divergence struct {
 	// suspect reports that a new call was made while recorded ones were unmatched.
 	suspect  bool
 	held     []*call
-	inflight int // calls that the leader has not answered
+	inflight int // calls that are awaiting the leader's response
 	timer    *time.Timer
 }
 
@@ -38,10 +38,11 @@ type divergence struct {
 type callHints struct {
 	// Ahead lists the targets of parallel maps. How far ahead they submit depends on timing.
 	Ahead []string `json:"ahead"`
-	// ContinuesMap reports that the call is for later items of such a map. A replay may get further
-	// with these than the earlier attempt did, so only calls of the same target can hold them back.
+	// ContinuesMap reports that the call is for later items of such a map. A replay may submit more
+	// items than the earlier attempt did, so only recorded calls of the same target can hold these
+	// calls back.
 	ContinuesMap bool `json:"continues_map"`
-	// Blocks reports that the process can do nothing else until the call is answered.
+	// Blocks reports that the process can do nothing else until the call gets a response.
 	Blocks bool `json:"blocks"`
 }
 
@@ -92,7 +93,8 @@ func (d *divergence) firstUnmatched(filter func(target string) bool) (first int)
 	return first
 }
 
-// callLocked sends a call. In a strict run, a new call is held until all recorded calls were made.
+// callLocked sends a call. In a strict run, a new call is held back until all recorded calls have
+// been made.
 func (e *execution) callLocked(c *call) {
 	h := e.history
 	if h == nil {
@@ -152,8 +154,8 @@ func (e *execution) releaseLocked() {
 	h.timer = time.AfterFunc(wait, func() { e.do(func() { e.failIfHeld() }) })
 }
 
-// failIfHeld fails the execution if it holds a call, and reports whether it did. It is called only
-// from effects.
+// failIfHeld fails the execution if it is holding back a call, and reports whether it did so. It is
+// called only from the effects queue.
 func (e *execution) failIfHeld() bool {
 	e.a.mu.Lock()
 	h := e.history
@@ -165,12 +167,12 @@ func (e *execution) failIfHeld() bool {
 	step := h.firstUnmatched(func(target string) bool {
 		return c.ContinuesMap && target == c.Target || !c.ContinuesMap && !slices.Contains(c.Ahead, target)
 	})
-	before := scheduler.Call{Target: h.unmatched[step]}
+	recorded := scheduler.Call{Target: h.unmatched[step]}
 	e.a.mu.Unlock()
-	if read := e.readCalls(step); read != nil {
-		before = read.Before
+	if calls := e.readCalls(step); calls != nil {
+		recorded = calls.Before
 	}
-	e.failStrict(e.describeDivergence(before, scheduler.Call{Target: c.Target, Arguments: c.Arguments}) + " The new call was not started.")
+	e.failStrict(e.describeDivergence(recorded, scheduler.Call{Target: c.Target, Arguments: c.Arguments}) + " The new call was not started.")
 	return true
 }
 
@@ -182,8 +184,8 @@ func (e *execution) failStrict(message string) {
 }
 
 // warnIfDiverged warns if a new call has replaced a recorded one. complete reports that the
-// function has returned and so can no longer make the recorded call. It is called only from
-// effects.
+// function has returned and so can no longer make the recorded call. It is called only from the
+// effects queue.
 func (e *execution) warnIfDiverged(complete bool) {
 	e.a.mu.Lock()
 	step := 0
@@ -194,17 +196,17 @@ func (e *execution) warnIfDiverged(complete bool) {
 	if step == 0 {
 		return
 	}
-	if read := e.readCalls(step); read != nil && read.Instead != nil {
-		e.warn(e.describeDivergence(read.Before, *read.Instead) + " With strict=True, the run fails before such a call starts.")
+	if calls := e.readCalls(step); calls != nil && calls.Instead != nil {
+		e.warn(e.describeDivergence(calls.Before, *calls.Instead) + " With strict=True, the run fails before such a call starts.")
 	}
 }
 
-// readCalls fetches a recorded call from the leader. It returns nil if there is no answer.
+// readCalls fetches a recorded call from the leader. It returns nil if there is no response.
 func (e *execution) readCalls(step int) *scheduler.Calls {
-	answer := make(chan *scheduler.Calls, 1)
-	e.sendRequest(&scheduler.ReadCalls{Execution: e.id, Step: step}, func(p scheduler.Reply) { answer <- p.Answer.Calls })
+	response := make(chan *scheduler.Calls, 1)
+	e.sendRequest(&scheduler.ReadCalls{Execution: e.id, Step: step}, func(p scheduler.Reply) { response <- p.Answer.Calls })
 	select {
-	case calls := <-answer:
+	case calls := <-response:
 		return calls
 	case <-time.After(readTimeout):
 	case <-e.ctx.Done():
@@ -213,16 +215,16 @@ func (e *execution) readCalls(step int) *scheduler.Calls {
 }
 
 // describeDivergence shows two calls side by side.
-func (e *execution) describeDivergence(before, now scheduler.Call) string {
+func (e *execution) describeDivergence(recorded, actual scheduler.Call) string {
 	text := fmt.Sprintf("%s is not deterministic: on replay, it made a new call in place of an earlier one.\n  before: %s\n  now:    %s\n",
-		e.assign.Target, preview.Call(before.Target, before.Arguments), preview.Call(now.Target, now.Arguments))
-	if before.Target == now.Target {
+		e.assign.Target, preview.Call(recorded.Target, recorded.Arguments), preview.Call(actual.Target, actual.Arguments))
+	if recorded.Target == actual.Target {
 		key := func(v state.Value) string {
 			return cmp.Or(v.Canonical, scheduler.CallKey(&scheduler.SubmitStep{Arguments: []state.Value{v}}))
 		}
-		for i := range min(len(before.Arguments), len(now.Arguments)) {
-			if key(before.Arguments[i]) != key(now.Arguments[i]) {
-				text += fmt.Sprintf("Argument %d differs: it was %s, and is now %s.\n", i+1, preview.Arguments(before.Arguments[i:i+1]), preview.Arguments(now.Arguments[i:i+1]))
+		for i := range min(len(recorded.Arguments), len(actual.Arguments)) {
+			if key(recorded.Arguments[i]) != key(actual.Arguments[i]) {
+				text += fmt.Sprintf("Argument %d differs: it was %s, and is now %s.\n", i+1, preview.Arguments(recorded.Arguments[i:i+1]), preview.Arguments(actual.Arguments[i:i+1]))
 				break
 			}
 		}

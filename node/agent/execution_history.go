@@ -20,22 +20,23 @@ const (
 )
 
 // history is what an execution of a durable run replays and records. It is guarded by a.mu, except
-// that effects may read what only it writes: done, answers, callOf, current, former and strict.
+// that the effects queue may read, without the lock, the fields that only it writes: done,
+// resolvedTo, callOf, current, previous and strict.
 type history struct {
 	// done holds the records of calls that preceded a checkpoint, by call.
 	done map[string]state.Observation
-	// answers maps calls to the executions that must answer them.
-	answers map[string]string
+	// resolvedTo maps calls to the executions that they must resolve to.
+	resolvedTo map[string]string
 	// callOf maps the request numbers of this attempt to calls, and callsOf maps execution IDs to
 	// calls.
 	callOf  map[int64]string
 	callsOf map[string][]string
-	// current and former hold the current and the saved previous values of checkpoints. nil means
+	// current and previous hold the current and the saved previous values of checkpoints. nil means
 	// not set.
-	current, former map[string]*state.Value
-	size            int   // observations of all attempts
-	batches         int64 // sent by this attempt
-	strict          bool
+	current, previous map[string]*state.Value
+	size              int   // observations of all attempts
+	batches           int64 // sent by this attempt
+	strict            bool
 	divergence
 }
 
@@ -44,9 +45,9 @@ func newHistory(h *scheduler.History, checkpoints []scheduler.CheckpointWrite) *
 	if h == nil || h.Unavailable != "" {
 		return nil
 	}
-	result := &history{done: map[string]state.Observation{}, answers: map[string]string{}, callOf: map[int64]string{}, callsOf: map[string][]string{},
+	result := &history{done: map[string]state.Observation{}, resolvedTo: map[string]string{}, callOf: map[int64]string{}, callsOf: map[string][]string{},
 		size: len(h.Observations), strict: h.Strict, divergence: newDivergence(h.Calls)}
-	result.current, result.former = map[string]*state.Value{}, map[string]*state.Value{}
+	result.current, result.previous = map[string]*state.Value{}, map[string]*state.Value{}
 	for _, c := range checkpoints {
 		result.current[c.Name] = c.Value
 	}
@@ -57,7 +58,7 @@ func newHistory(h *scheduler.History, checkpoints []scheduler.CheckpointWrite) *
 				result.done[o.Call] = o
 			}
 		case o.Call != "":
-			result.answers[o.Call] = o.Key
+			result.resolvedTo[o.Call] = o.Key
 		}
 	}
 	return result
@@ -69,11 +70,11 @@ func (h *history) track(writes []scheduler.CheckpointWrite, update *pyexec.Check
 		return writes
 	}
 	for _, name := range update.Revert {
-		writes = append(writes, scheduler.CheckpointWrite{Name: name, Value: h.former[name]})
+		writes = append(writes, scheduler.CheckpointWrite{Name: name, Value: h.previous[name]})
 	}
 	for _, w := range writes {
 		if update.Remember || len(update.Revert) > 0 {
-			h.former[w.Name] = h.current[w.Name]
+			h.previous[w.Name] = h.current[w.Name]
 		}
 		h.current[w.Name] = w.Value
 	}
@@ -110,9 +111,9 @@ func (e *execution) historyForPython() *pyexec.History {
 }
 
 // identify advances the ordinal of a call or prompt past identical ones in completed iterations,
-// and returns its Call. If it is ambiguous whether a checkpoint completed that call, it warns, or
-// fails a strict execution. It is called only from effects.
-func (e *execution) identify(request int64, what, key string, ordinal *int, turn pyexec.Iteration) (call string) {
+// and returns its Observation.Call. If it is ambiguous whether a checkpoint completed that call,
+// identify warns, or fails a strict execution. It is called only from the effects queue.
+func (e *execution) identify(request int64, subject, key string, ordinal *int, iteration pyexec.Iteration) (call string) {
 	h := e.history
 	for ; ; *ordinal++ {
 		call = key + "#" + strconv.Itoa(*ordinal)
@@ -120,25 +121,25 @@ func (e *execution) identify(request int64, what, key string, ordinal *int, turn
 		if !done {
 			break
 		}
-		if known.Key != "" && known.Key == turn.Site {
+		if known.Key != "" && known.Key == iteration.Site {
 			if known.Kind == state.ObservedDone {
-				e.warnAmbiguous(what)
+				e.warnAmbiguous(subject)
 			}
 			break
 		}
 	}
 	h.callOf[request] = call
-	if turn.Done != "" {
+	if iteration.Done != "" {
 		e.a.mu.Lock()
 		defer e.a.mu.Unlock()
-		e.unsaved.observed = append(e.unsaved.observed, state.Observation{Kind: state.ObservedDone, Call: call, Checkpoint: turn.Done})
+		e.unsaved.observed = append(e.unsaved.observed, state.Observation{Kind: state.ObservedDone, Call: call, Checkpoint: iteration.Done})
 		e.saveLocked()
 	}
 	return call
 }
 
-func (e *execution) warnAmbiguous(what string) {
-	text := what + " preceded a checkpoint in an earlier attempt, and the function has reached it again with the same arguments. " +
+func (e *execution) warnAmbiguous(subject string) {
+	text := subject + " preceded a checkpoint in an earlier attempt, and the function has reached it again with the same arguments. " +
 		"This may be a replay or the next iteration of a loop. If each iteration needs its own call, wrap it in a 'while' loop on the checkpoint, " +
 		"or pass the checkpoint's value as an argument."
 	if e.history.strict {
@@ -178,7 +179,7 @@ func (e *execution) observedLocked(update *pyexec.CheckpointUpdate) (list []stat
 			list = append(list, o)
 		}
 	}
-	before := h.size
+	oldSize := h.size
 	for _, o := range list {
 		switch o.Kind {
 		case state.ObservedSkip:
@@ -188,8 +189,8 @@ func (e *execution) observedLocked(update *pyexec.CheckpointUpdate) (list []stat
 			h.size++
 		}
 	}
-	if before > maxHistory {
-		h.size = before
+	if oldSize > maxHistory {
+		h.size = oldSize
 		// A sleep that releases its process would never end without its record.
 		return slices.DeleteFunc(list, func(o state.Observation) bool { return o.Kind != state.ObservedSleep && o.Kind != state.ObservedSkip }), nil
 	}

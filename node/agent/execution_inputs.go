@@ -23,7 +23,7 @@ func (e *execution) Input(req pyexec.InputRequest, reply func(pyexec.InputReply,
 		}
 		err := checkInput(&req)
 		for errors.Is(err, schema.ErrBusy) && e.ctx.Err() == nil {
-			err = checkInput(&req) // blocks until it is its turn
+			err = checkInput(&req) // blocks until the validator is free
 		}
 		if err != nil {
 			fail(inputError(err.Error()))
@@ -139,15 +139,15 @@ func cancelHandles(handles []pyexec.Handle) (ids []string) {
 
 // validHandle reports whether a handle's ID matches its type.
 func validHandle(h pyexec.Handle) bool {
-	_, input := state.ParseInputID(h.ID)
-	_, execution := state.ParseExecutionID(h.ID)
-	return h.Type == "input" && input || h.Type == "execution" && execution
+	_, isInput := state.ParseInputID(h.ID)
+	_, isExecution := state.ParseExecutionID(h.ID)
+	return h.Type == "input" && isInput || h.Type == "execution" && isExecution
 }
 
 // unknownHandle returns the error for a wait on an execution or input that does not exist.
-func unknownHandle(id string, input bool) error {
+func unknownHandle(id string, isInput bool) error {
 	message := fmt.Sprintf("not_found: execution %s does not exist", id)
-	if input {
+	if isInput {
 		message = fmt.Sprintf("input_not_found: input %s does not exist", id)
 	}
 	return &pyexec.RequestError{Code: "select_error", Message: message}

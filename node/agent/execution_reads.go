@@ -14,13 +14,13 @@ import (
 // subscription is a stream that an execution reads.
 type subscription struct {
 	e       *execution
-	to      pyexec.Streams
+	sink    pyexec.Streams
 	request pyexec.ReadRequest
 	part    part
 	cancel  context.CancelFunc
 
-	// next is the first item of the part that the execution has not finished. It is guarded by
-	// a.mu, and acked signals that it has changed.
+	// next is the first item of the part that the execution has not finished processing. It is
+	// guarded by a.mu, and acked signals that it has changed.
 	next  int64
 	acked chan struct{}
 }
@@ -28,8 +28,8 @@ type subscription struct {
 // part is the subset of a stream that a subscription reads.
 type part pyexec.Stride
 
-// from returns the first item of the part at or after item, and false if there is none.
-func (p part) from(item int64) (int64, bool) {
+// firstFrom returns the first item of the part at or after item, and false if there is none.
+func (p part) firstFrom(item int64) (int64, bool) {
 	item = max(item, p.Start)
 	if offset := (item - p.Start) % p.Step; offset > 0 {
 		if p.Step-offset > math.MaxInt64-item {
@@ -52,33 +52,33 @@ func (p part) span(items int64) int {
 }
 
 // ReadStream sends the items of a stream to the process as they are committed.
-func (e *execution) ReadStream(req pyexec.ReadRequest, to pyexec.Streams) {
+func (e *execution) ReadStream(req pyexec.ReadRequest, sink pyexec.Streams) {
 	e.do(func() {
 		ctx, cancel := context.WithCancel(e.ctx)
-		r := &subscription{e: e, to: to, request: req, part: part(req.Stride), cancel: cancel, acked: make(chan struct{}, 1)}
+		r := &subscription{e: e, sink: sink, request: req, part: part(req.Stride), cancel: cancel, acked: make(chan struct{}, 1)}
 		e.a.mu.Lock()
 		_, exists := e.reads[req.Subscription]
 		if !exists {
 			e.reads[req.Subscription] = r
-			r.doneLocked(-1)
+			r.ackLocked(-1)
 		}
 		e.a.mu.Unlock()
 		if exists {
 			cancel()
-			to.Closed(req.Subscription, "already_subscribed", nil)
+			sink.Closed(req.Subscription, "already_subscribed", nil)
 			return
 		}
 		go r.follow(ctx)
 	})
 }
 
-// AckStream is called when the function has finished an item and those before it.
+// AckStream is called when the function has finished processing an item and all earlier items.
 func (e *execution) AckStream(subscription, item int64) {
 	e.do(func() {
 		e.a.mu.Lock()
 		defer e.a.mu.Unlock()
 		if r := e.reads[subscription]; r != nil {
-			r.doneLocked(item)
+			r.ackLocked(item)
 		}
 	})
 }
@@ -89,14 +89,15 @@ func (e *execution) LeaveStream(subscription int64) {
 		e.a.mu.Lock()
 		defer e.a.mu.Unlock()
 		if r := e.reads[subscription]; r != nil {
-			r.leaveLocked()
+			r.unsubscribeLocked()
 		}
 	})
 }
 
-// doneLocked records the last item that the function has finished. The caller must hold a.mu.
-func (r *subscription) doneLocked(item int64) {
-	r.next, _ = r.part.from(item + 1)
+// ackLocked records the last item that the function has finished processing. The caller must hold
+// a.mu.
+func (r *subscription) ackLocked(item int64) {
+	r.next, _ = r.part.firstFrom(item + 1)
 	r.e.updateWantLocked(r.request.Stream)
 	select {
 	case r.acked <- struct{}{}:
@@ -104,8 +105,8 @@ func (r *subscription) doneLocked(item int64) {
 	}
 }
 
-// leaveLocked ends the subscription. The caller must hold a.mu.
-func (r *subscription) leaveLocked() {
+// unsubscribeLocked ends the subscription. The caller must hold a.mu.
+func (r *subscription) unsubscribeLocked() {
 	r.cancel()
 	delete(r.e.reads, r.request.Subscription)
 	r.e.updateWantLocked(r.request.Stream)
@@ -117,7 +118,7 @@ func (r *subscription) leaveLocked() {
 func (e *execution) updateWantLocked(stream string) {
 	furthest := int64(-1)
 	for _, r := range e.reads {
-		if next, more := r.part.from(r.next); more && r.request.Stream == stream {
+		if next, more := r.part.firstFrom(r.next); more && r.request.Stream == stream {
 			furthest = max(furthest, next)
 		}
 	}
@@ -128,7 +129,7 @@ func (e *execution) updateWantLocked(stream string) {
 // follow sends items to the process until the stream or the part ends.
 func (r *subscription) follow(ctx context.Context) {
 	defer r.cancel()
-	next, more := r.part.from(0)
+	next, more := r.part.firstFrom(0)
 	for more {
 		capacity := r.awaitCapacity(ctx, next)
 		endWait := r.yieldSlot(next)
@@ -138,24 +139,24 @@ func (r *subscription) follow(ctx context.Context) {
 			return // the function has stopped reading
 		}
 		if ending != nil {
-			r.to.Closed(r.request.Subscription, ending.Reason, errorToPython(ending.Error))
+			r.sink.Closed(r.request.Subscription, ending.Reason, errorToPython(ending.Error))
 			return
 		}
 		var items []pyexec.StreamItem
-		for first := next; more && next < first+int64(len(found)); next, more = r.part.from(next + 1) {
+		for first := next; more && next < first+int64(len(found)); next, more = r.part.firstFrom(next + 1) {
 			value, err := r.e.loadValue(ctx, &found[next-first])
 			if err != nil {
-				r.to.Closed(r.request.Subscription, scheduler.StreamErrored, &pyexec.Error{Type: pyexec.TypeInternal, Message: err.Error()})
+				r.sink.Closed(r.request.Subscription, scheduler.StreamErrored, &pyexec.Error{Type: pyexec.TypeInternal, Message: err.Error()})
 				return
 			}
 			items = append(items, pyexec.StreamItem{Number: next, Value: value})
 		}
-		if err := r.to.Items(r.request.Subscription, items); err != nil {
-			r.to.Closed(r.request.Subscription, scheduler.StreamErrored, &pyexec.Error{Type: pyexec.TypeInternal, Message: err.Error()})
+		if err := r.sink.Items(r.request.Subscription, items); err != nil {
+			r.sink.Closed(r.request.Subscription, scheduler.StreamErrored, &pyexec.Error{Type: pyexec.TypeInternal, Message: err.Error()})
 			return
 		}
 	}
-	r.to.Closed(r.request.Subscription, scheduler.StreamComplete, nil)
+	r.sink.Closed(r.request.Subscription, scheduler.StreamComplete, nil)
 }
 
 // awaitCapacity waits until the process can accept more items, and returns how many.
@@ -192,7 +193,7 @@ func (r *subscription) yieldSlot(next int64) (done func()) {
 		defer a.mu.Unlock()
 		switch {
 		case ended:
-		case r.next >= next: // it has finished all the items it received
+		case r.next >= next: // the function has processed all the items it received
 			r.e.setIdleLocked(number, true)
 		default:
 			timer.Reset(releaseSlotAfter)
@@ -209,11 +210,11 @@ func (r *subscription) yieldSlot(next int64) (done func()) {
 
 // setIdleLocked notifies the leader that the execution has started or stopped waiting for a stream.
 // The caller must hold a.mu.
-func (e *execution) setIdleLocked(number int64, on bool) {
-	if on == e.idleWaits[number] || on && e.ended {
+func (e *execution) setIdleLocked(number int64, idle bool) {
+	if idle == e.idleWaits[number] || idle && e.ended {
 		return
 	}
-	if on {
+	if idle {
 		e.idleWaits[number] = true
 		e.a.sendLocked(&wire.Frame{Select: e.idleWaitLocked(number)})
 	} else {
@@ -260,13 +261,13 @@ func (a *Agent) resendWantsLocked() {
 // endReadsLocked ends all subscriptions of an execution. The caller must hold a.mu.
 func (e *execution) endReadsLocked() {
 	for _, r := range e.reads {
-		r.leaveLocked()
+		r.unsubscribeLocked()
 	}
 }
 
 // MinItemWait is the minimum time that an execution waits for an item before it is suspended.
-// Waiting for an item in flight costs less than a suspension, and a worker far from its node would
-// be suspended repeatedly if it did not wait for an answer.
+// Waiting for an item in flight costs less than a suspension, and a worker with high latency to its
+// node would be suspended repeatedly if it did not wait for a response.
 const MinItemWait = time.Second
 
 // selectItem waits until a stream has the requested item or has ended.
@@ -278,7 +279,7 @@ func (e *execution) selectItem(req pyexec.SelectRequest, reply func(*pyexec.Outc
 	e.a.mu.Lock()
 	pastEnd := false // set for a reader of a part that is about to end
 	for _, r := range e.reads {
-		_, more := r.part.from(h.Item)
+		_, more := r.part.firstFrom(h.Item)
 		pastEnd = pastEnd || r.request.Stream == h.ID && !more
 	}
 	e.a.mu.Unlock()

@@ -13,14 +13,14 @@ type pendingSelect struct {
 	e       *execution
 	request pyexec.SelectRequest
 	handles []string
-	// polling reports that the leader has not yet answered which handles are final. Until then,
+	// polling reports that the leader has not yet reported which handles are final. Until then,
 	// only the first handle can win.
 	polling bool
 	// suspending reports that the wait has timed out and the execution is being suspended.
 	suspending bool
 	found      map[int]*wire.Outcome // by index of the handle
 	timer      *time.Timer
-	reply      func(*pyexec.Outcome, error) // nil once answered
+	reply      func(*pyexec.Outcome, error) // nil once the wait has ended
 }
 
 // Select waits for the first of several executions and inputs to become final. Among final handles,
@@ -86,7 +86,7 @@ func (e *execution) resendSelectsLocked() {
 // blockedLocked reports whether the execution is only waiting. The caller must hold a.mu.
 func (e *execution) blockedLocked() bool { return len(e.selects)+len(e.idleWaits) > 0 }
 
-// resolveLocked answers the wait if the winning handle is known. The caller must hold a.mu.
+// resolveLocked completes the wait if the winning handle is known. The caller must hold a.mu.
 func (q *pendingSelect) resolveLocked() bool {
 	if q.suspending {
 		return false
@@ -122,20 +122,20 @@ func (q *pendingSelect) deliver(winner int, o *wire.Outcome, reply func(*pyexec.
 	if q.request.CancelRemaining && len(q.handles) > 1 && !o.Unknown {
 		var rest []string
 		for i, h := range q.handles {
-			if _, input := state.ParseInputID(h); i != winner && !input { // inputs stay open
+			if _, isInput := state.ParseInputID(h); i != winner && !isInput { // inputs stay open
 				rest = append(rest, h)
 			}
 		}
-		q.e.cancelHandles(rest, func(error) { q.answer(winner, o, reply) }) // the function sees both at once
+		q.e.cancelHandles(rest, func(error) { q.respond(winner, o, reply) }) // the function sees both at once
 		return
 	}
-	q.answer(winner, o, reply)
+	q.respond(winner, o, reply)
 }
 
-func (q *pendingSelect) answer(winner int, o *wire.Outcome, reply func(*pyexec.Outcome, error)) {
+func (q *pendingSelect) respond(winner int, o *wire.Outcome, reply func(*pyexec.Outcome, error)) {
 	if o.Unknown {
-		_, input := state.ParseInputID(o.Execution)
-		reply(nil, unknownHandle(o.Execution, input))
+		_, isInput := state.ParseInputID(o.Execution)
+		reply(nil, unknownHandle(o.Execution, isInput))
 		return
 	}
 	var out *pyexec.Outcome
@@ -184,7 +184,7 @@ func (q *pendingSelect) expire() {
 	switch {
 	case reply == nil:
 	case q.request.Suspend:
-		reply = nil // answered once the suspension is decided
+		reply = nil // the reply is sent once the suspension is decided
 		q.suspendLocked()
 	default:
 		q.e.withdrawLocked(q)
@@ -196,9 +196,9 @@ func (q *pendingSelect) expire() {
 	}
 }
 
-// outcome caches the final result of an execution or input. It resolves current waits for it and
-// answers later ones.
-func (a *Agent) outcome(o *wire.Outcome) {
+// handleOutcome caches the final result of an execution or input. It resolves the current waits for
+// that result, and the cache serves later ones.
+func (a *Agent) handleOutcome(o *wire.Outcome) {
 	id, ok := state.ParseExecutionID(o.Execution)
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -236,8 +236,8 @@ func (q *pendingSelect) recordOutcomeLocked(o *wire.Outcome) {
 	q.resolveLocked()
 }
 
-// handleNothing is called when the leader has sent all outcomes that were final. A poll then ends,
-// a wait that suspends does so, and any other wait starts blocking.
+// handleNothing is called when the leader has sent all outcomes that were final. A non-blocking
+// wait then ends, or suspends the execution if it has that option. Any other wait starts blocking.
 func (a *Agent) handleNothing(n *wire.Nothing) {
 	a.mu.Lock()
 	var reply func(*pyexec.Outcome, error)

@@ -19,7 +19,7 @@ func (e *execution) Suspend(req pyexec.SuspendRequest, reply func(error)) {
 		e.warnIfDiverged(false)
 		r := &scheduler.Suspend{Execution: e.id, Delay: int64(req.Delay), ExecuteAfter: int64(req.ExecuteAfter), Replays: req.Replays}
 		if r.Delay > 0 {
-			r.ExecuteAfter = 0 // it was computed with another clock
+			r.ExecuteAfter = 0 // it was computed with a different clock
 		}
 		if w := req.Stream; w != nil {
 			r.Stream, r.Item = w.ID, w.Item
@@ -36,9 +36,9 @@ func (e *execution) Suspend(req pyexec.SuspendRequest, reply func(error)) {
 	})
 }
 
-// suspendLocked requests the suspension. answer is called with the reason if it is refused, or with
-// nil right before the process is killed. The caller must hold mu.
-func (e *execution) suspendLocked(r *scheduler.Suspend, answer func(refusal *scheduler.Error)) {
+// suspendLocked requests the suspension. done is called with the reason if the request is refused,
+// or with nil right before the process is killed. The caller must hold mu.
+func (e *execution) suspendLocked(r *scheduler.Suspend, done func(refusal *scheduler.Error)) {
 	e.suspending = true
 	e.flushStreamsLocked()
 	e.saveLocked()
@@ -47,10 +47,10 @@ func (e *execution) suspendLocked(r *scheduler.Suspend, answer func(refusal *sch
 			e.a.mu.Lock()
 			e.suspending = false
 			e.a.mu.Unlock()
-			answer(p.Err) // if the leader has ended the execution, it also sends an abort
+			done(p.Err) // if the leader has ended the execution, it also sends an abort
 			return
 		}
-		answer(nil)
+		done(nil)
 		e.a.abort(e.id)
 	})
 }
@@ -63,14 +63,14 @@ func (q *pendingSelect) suspendLocked() {
 	r := &scheduler.Suspend{Execution: q.e.id}
 	for _, h := range q.handles {
 		kind := state.KindExecution
-		if _, input := state.ParseInputID(h); input {
+		if _, isInput := state.ParseInputID(h); isInput {
 			kind = state.KindInput
 		}
 		r.Handles = append(r.Handles, state.Reference{Kind: kind, ID: h})
 	}
 	q.e.suspendLocked(r, func(refusal *scheduler.Error) {
 		if refusal == nil {
-			return // abandonWaitsLocked answers it along with all other waits
+			return // abandonWaitsLocked completes this wait along with all others
 		}
 		a := q.e.a
 		a.mu.Lock()

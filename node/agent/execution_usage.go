@@ -18,18 +18,18 @@ func (e *execution) Used(u pyexec.Usage) {
 	e.used = used
 }
 
-// lateCPU is the CPU time, in microseconds, after the result that justifies another request.
-// Process exit always takes some.
+// lateCPU is how much CPU time, in microseconds, must be used after the result to justify another
+// request. Process exit always uses a little.
 const lateCPU = 250_000
 
-// unreportedUsageLocked returns the execution's usage if the leader has received none or much less
-// of it. That happens when the execution was cancelled or suspended, or kept running after its
-// result, as a stream's writer does. The caller must hold mu.
+// unreportedUsageLocked returns the execution's usage if none has been reported to the leader, or
+// the reported usage is much lower. That happens when the execution was cancelled or suspended, or
+// kept running after its result, as a stream's writer does. The caller must hold mu.
 func (e *execution) unreportedUsageLocked() *state.Usage {
 	if e.used == nil || e.reportedUsage != nil && e.used.CPU < e.reportedUsage.CPU+lateCPU && e.used.Memory < e.reportedUsage.Memory+state.NotableMemory {
 		return nil
 	}
 	late := *e.used
-	late.Took = (e.a.Clock() - e.accepted).Milliseconds()
+	late.Took = (e.a.Clock() - e.acceptedAt).Milliseconds()
 	return &late
 }

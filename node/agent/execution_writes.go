@@ -24,7 +24,7 @@ const (
 // streamWriter is a stream that an execution writes. All fields are guarded by a.mu.
 type streamWriter struct {
 	e     *execution
-	to    pyexec.Streams
+	sink  pyexec.Streams
 	id    string
 	index int
 	// items have not been sent yet. next is the number of the first one, and bytes is their share
@@ -33,18 +33,18 @@ type streamWriter struct {
 	items    []state.Value
 	bytes    int
 	ending   *state.Ending // to be sent after the items
-	inflight int           // unanswered requests
+	inflight int           // requests awaiting a response
 	closed   bool          // the ending was sent, or the leader accepts no more items
 	credit   wire.Credit
-	// unreadSince is when the stream last lost its readers, on the agent's clock, or 0 if it has
-	// one.
+	// unreadSince is when the stream last lost its readers, on the agent's clock, or 0 if it has a
+	// reader.
 	unreadSince time.Duration
 	timer       *time.Timer // timeout for the next item; nil if there is none
 	timeout     time.Duration
 }
 
 // OpenStream opens a stream, to which the function writes items while it runs.
-func (e *execution) OpenStream(req pyexec.StreamRequest, to pyexec.Streams, reply func(pyexec.StreamReply, error)) {
+func (e *execution) OpenStream(req pyexec.StreamRequest, sink pyexec.Streams, reply func(pyexec.StreamReply, error)) {
 	e.do(func() {
 		e.sendRequest(&scheduler.OpenStream{Execution: e.id, Position: req.Position}, func(p scheduler.Reply) {
 			if p.Err != nil {
@@ -52,7 +52,7 @@ func (e *execution) OpenStream(req pyexec.StreamRequest, to pyexec.Streams, repl
 				return
 			}
 			id, _ := state.ParseStreamID(p.Answer.Stream)
-			w := &streamWriter{e: e, to: to, id: p.Answer.Stream, index: id.Index, next: p.Answer.Length, closed: p.Answer.Ended,
+			w := &streamWriter{e: e, sink: sink, id: p.Answer.Stream, index: id.Index, next: p.Answer.Length, closed: p.Answer.Ended,
 				credit: wire.Credit{Buffer: req.Buffer, Granted: p.Answer.Length}}
 			e.a.mu.Lock()
 			e.writes = append(e.writes, w)
@@ -60,22 +60,22 @@ func (e *execution) OpenStream(req pyexec.StreamRequest, to pyexec.Streams, repl
 				w.timer = time.AfterFunc(w.timeout, func() { w.end(scheduler.StreamTimeout) })
 			}
 			e.a.mu.Unlock()
-			head := p.Answer.Length - 1 // items may follow as soon as the process has the answer
+			head := p.Answer.Length - 1 // items may follow as soon as the process has the reply
 			reply(pyexec.StreamReply{ID: w.id, Index: w.index, Head: head}, nil)
 			switch {
 			case p.Answer.Ended: // by an earlier attempt
-				to.Close(w.index, scheduler.StreamComplete)
+				sink.Close(w.index, scheduler.StreamComplete)
 			case req.Buffer != nil:
-				w.wanted(head) // as for a stream without readers
+				w.grantCredit(head) // as for a stream without readers
 				e.a.send(&wire.Frame{Wanted: &wire.Wanted{Stream: w.id, Query: true}})
 			}
 		})
 	})
 }
 
-// wanted grants the function credit for more items, given the item that its slowest reader needs
-// next.
-func (w *streamWriter) wanted(item int64) {
+// grantCredit grants the function credit for more items, given the item that its slowest reader
+// needs next.
+func (w *streamWriter) grantCredit(item int64) {
 	w.e.a.mu.Lock()
 	if item >= 0 {
 		w.unreadSince = 0
@@ -89,7 +89,7 @@ func (w *streamWriter) wanted(item int64) {
 	w.e.releaseSlotLocked()
 	w.e.a.mu.Unlock()
 	if more > 0 {
-		w.to.Demand(w.index, more)
+		w.sink.Demand(w.index, more)
 	}
 }
 
@@ -114,9 +114,9 @@ func (e *execution) StreamItem(index int, item pyexec.StreamItem, done func()) {
 		value, err := e.storeValue(e.ctx, &item.Value)
 		e.a.mu.Lock()
 		w := e.writerAt(index)
-		late := w == nil || w.closed || w.ending != nil
+		alreadyEnded := w == nil || w.closed || w.ending != nil
 		switch {
-		case late:
+		case alreadyEnded:
 		case err != nil:
 			w.ending = &state.Ending{Reason: scheduler.StreamErrored, Error: &state.Error{Type: pyexec.TypeInternal, Message: fmt.Sprintf("item %d: %v", item.Number, err)}}
 			w.sendLocked()
@@ -131,11 +131,11 @@ func (e *execution) StreamItem(index int, item pyexec.StreamItem, done func()) {
 		}
 		e.releaseSlotLocked()
 		e.a.mu.Unlock()
-		if late || err != nil {
+		if alreadyEnded || err != nil {
 			e.backlog.Release(int64(size))
 		}
-		if !late && err != nil {
-			w.to.Close(index, scheduler.StreamErrored)
+		if !alreadyEnded && err != nil {
+			w.sink.Close(index, scheduler.StreamErrored)
 		}
 	})
 }
@@ -172,14 +172,14 @@ func (e *execution) CloseStream(index int, failure *pyexec.Error) {
 // end ends a stream before its generator has finished.
 func (w *streamWriter) end(reason string) {
 	w.e.a.mu.Lock()
-	late := w.closed || w.ending != nil
-	if !late {
+	alreadyEnded := w.closed || w.ending != nil
+	if !alreadyEnded {
 		w.ending = &state.Ending{Reason: reason}
 		w.sendLocked()
 	}
 	w.e.a.mu.Unlock()
-	if !late {
-		w.to.Close(w.index, reason)
+	if !alreadyEnded {
+		w.sink.Close(w.index, reason)
 	}
 }
 
@@ -209,7 +209,7 @@ func (w *streamWriter) sendLocked() {
 		}
 		e.a.mu.Unlock()
 		if refused {
-			w.to.Close(w.index, scheduler.StreamErrored)
+			w.sink.Close(w.index, scheduler.StreamErrored)
 		}
 	})
 }
@@ -233,14 +233,14 @@ func (e *execution) flushStreamsLocked() {
 	}
 }
 
-// abandonLocked ends the streams that are still open when the process has exited. lost describes
-// what happened to its node, or is "". The caller must hold a.mu.
-func (e *execution) abandonLocked(reason, lost string) {
+// abandonLocked ends the streams that are still open when the process has exited. lostReason
+// describes what happened to its node, or is "". The caller must hold a.mu.
+func (e *execution) abandonLocked(reason, lostReason string) {
 	for _, w := range e.writes {
 		if w.ending == nil {
 			w.ending = &state.Ending{Reason: reason}
-			if lost != "" {
-				w.ending.Error = &state.Error{Type: pyexec.TypeInternal, Message: lost}
+			if lostReason != "" {
+				w.ending.Error = &state.Error{Type: pyexec.TypeInternal, Message: lostReason}
 			}
 		}
 		w.sendLocked()
@@ -290,7 +290,7 @@ func (e *execution) applyTimeoutLocked() {
 	if e.assign.TimeoutMS == 0 {
 		return
 	}
-	remaining := time.Duration(e.assign.TimeoutMS)*time.Millisecond - (e.a.Clock() - e.accepted)
+	remaining := time.Duration(e.assign.TimeoutMS)*time.Millisecond - (e.a.Clock() - e.acceptedAt)
 	for _, w := range e.writes {
 		time.AfterFunc(max(remaining, 0), func() { w.end(scheduler.StreamTimeout) }) // no effect on streams that have ended by then
 	}
@@ -309,8 +309,8 @@ func (e *execution) waitsForReadersLocked() bool {
 	return open && e.reported
 }
 
-// wanted handles a frame with the item that a stream's slowest reader needs next.
-func (a *Agent) wanted(f *wire.Wanted) {
+// handleWanted handles a frame with the item that a stream's slowest reader needs next.
+func (a *Agent) handleWanted(f *wire.Wanted) {
 	id, _ := state.ParseStreamID(f.Stream)
 	var writers []*streamWriter
 	a.mu.Lock()
@@ -323,7 +323,7 @@ func (a *Agent) wanted(f *wire.Wanted) {
 	for _, w := range writers {
 		switch {
 		case !f.NoReaders:
-			w.wanted(f.Item)
+			w.grantCredit(f.Item)
 		case w.credit.Buffer != nil: // other streams do not depend on readers
 			w.end(scheduler.StreamCancelled)
 		}

@@ -20,42 +20,44 @@ const (
 )
 
 // lease is the agent's side of the leases (node/RULES.md 4). An execution may live for its lease,
-// less a margin, from the time that the agent sent the latest answered renewal.
+// minus a margin, from the time that the agent sent the latest acknowledged renewal.
 type lease struct {
-	seq     uint64
-	sent    map[uint64]time.Duration // unanswered renewals on the current connection
-	short   time.Duration            // lease of executions without a longer one; 0 = no contact yet
-	contact time.Duration            // when the latest answered renewal was sent
-	free    bool                     // leases do not expire: this node is the only voter
-	fenced  uint64                   // renewals up to this one predate other voters and cannot set free
+	seq       uint64
+	sent      map[uint64]time.Duration // unacknowledged renewals on the current connection
+	short     time.Duration            // lease of executions without an extended lease; 0 = no contact yet
+	contact   time.Duration            // when the latest acknowledged renewal was sent
+	soleVoter bool                     // leases do not expire: this node is the only voter
+	fenced    uint64                   // renewals up to this one predate other voters and cannot set soleVoter
 	// reviving is closed when the runner is back in service after a fence; nil at other times.
 	reviving chan struct{}
 }
 
-// fenceOf returns the portion of a lease after which the agent kills its executions, so that all
+// fenceAfter returns the portion of a lease after which the agent kills its executions, so that all
 // processes are dead by the time the leader stops waiting.
-func fenceOf(lease time.Duration) time.Duration { return lease / 10 * 7 }
+func fenceAfter(lease time.Duration) time.Duration { return lease / 10 * 7 }
 
 // until returns when the short leases expire, or 0 before the first contact and while leases do not
 // expire.
 func (l *lease) until() time.Duration {
-	if l.short == 0 || l.free {
+	if l.short == 0 || l.soleVoter {
 		return 0
 	}
-	return l.contact + fenceOf(l.short)
+	return l.contact + fenceAfter(l.short)
 }
 
 // expiry returns when an execution is killed unless there is contact first.
-func (l *lease) expiry(e *execution) time.Duration { return l.contact + fenceOf(max(e.lease, l.short)) }
+func (l *lease) expiry(e *execution) time.Duration {
+	return l.contact + fenceAfter(max(e.lease, l.short))
+}
 
 // expired reports whether an execution's lease has expired.
 func (l *lease) expired(e *execution, now time.Duration) bool {
 	return l.until() > 0 && now >= l.expiry(e)
 }
 
-// renew renews the lease for as long as the connection lasts. It closes a connection on which the
-// leader does not answer.
-func (a *Agent) renew(ctx context.Context, s wire.Conn) {
+// renew renews the lease for as long as the connection lasts. It closes the connection if the
+// leader does not respond.
+func (a *Agent) renew(ctx context.Context, conn wire.Conn) {
 	ticker := time.NewTicker(RenewInterval)
 	defer ticker.Stop()
 	a.mu.Lock()
@@ -65,7 +67,7 @@ func (a *Agent) renew(ctx context.Context, s wire.Conn) {
 	for {
 		select {
 		case <-ticker.C:
-		case <-s.Done():
+		case <-conn.Done():
 			return
 		case <-ctx.Done():
 			return
@@ -75,37 +77,37 @@ func (a *Agent) renew(ctx context.Context, s wire.Conn) {
 			a.mu.Unlock()
 			return
 		}
-		now, limit := a.Clock(), min(wire.StallTimeout, fenceOf(a.lease.short)/2)
-		silent := false
-		for _, at := range a.lease.sent {
-			silent = silent || now-at >= limit
+		now, limit := a.Clock(), min(wire.StallTimeout, fenceAfter(a.lease.short)/2)
+		stalled := false
+		for _, sentAt := range a.lease.sent {
+			stalled = stalled || now-sentAt >= limit
 		}
 		a.lease.seq++
 		seq := a.lease.seq
 		a.lease.sent[seq] = now
 		a.extendLocked(now)
 		a.mu.Unlock()
-		if silent {
+		if stalled {
 			a.Log.Debug("the leader is not responding on this connection")
-			s.Close()
+			conn.Close()
 			return
 		}
-		s.Send(&wire.Frame{Renew: &wire.Renew{Seq: seq, Memory: memory.next()}})
+		conn.Send(&wire.Frame{Renew: &wire.Renew{Seq: seq, Memory: memory.next()}})
 	}
 }
 
-func (a *Agent) renewed(seq uint64, free bool) {
+func (a *Agent) handleRenewed(seq uint64, soleVoter bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if at, ok := a.lease.sent[seq]; ok {
+	if sentAt, ok := a.lease.sent[seq]; ok {
 		delete(a.lease.sent, seq)
-		a.lease.free = free && seq > a.lease.fenced
-		a.confirmLocked(at)
+		a.lease.soleVoter = soleVoter && seq > a.lease.fenced
+		a.confirmLocked(sentAt)
 	}
 }
 
-// confirmLocked records that a renewal sent at the given time has been answered. The caller must
-// hold mu.
+// confirmLocked records that a renewal sent at the given time has been acknowledged. The caller
+// must hold mu.
 func (a *Agent) confirmLocked(sent time.Duration) {
 	if sent >= a.lease.contact {
 		a.lease.contact = sent
@@ -118,19 +120,19 @@ func (a *Agent) confirmLocked(sent time.Duration) {
 func (a *Agent) FenceFrom(from time.Duration) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.lease.free, a.lease.fenced = false, a.lease.seq
+	a.lease.soleVoter, a.lease.fenced = false, a.lease.seq
 	a.confirmLocked(max(from, a.lease.contact))
 }
 
-// extendAfter is how long an execution runs before it requests the longer lease that it may be
+// extendAfter is how long an execution runs before it requests the extended lease that it may be
 // entitled to.
 const extendAfter = 5 * time.Second
 
-// extendLocked requests longer leases. A longer lease applies only after the leader's answer,
+// extendLocked requests extended leases. An extension applies only after the leader's response,
 // because the leader must not wait for less time than the agent. The caller must hold mu.
 func (a *Agent) extendLocked(now time.Duration) {
 	for _, id := range slices.Sorted(maps.Keys(a.executions)) {
-		if e := a.executions[id]; !e.extended && !e.ended && now-e.accepted >= extendAfter {
+		if e := a.executions[id]; !e.extended && !e.ended && now-e.acceptedAt >= extendAfter {
 			e.extended = true
 			a.sendRequestLocked(&scheduler.ExtendLease{Session: a.session, Execution: id}, e.extend)
 		}
@@ -141,9 +143,9 @@ func (e *execution) extend(reply scheduler.Reply) {
 	a := e.a
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if lease := wire.Millis(reply.Answer.Lease); reply.Err == nil && lease > a.lease.short && !e.ended && !e.void {
+	if lease := wire.Millis(reply.Answer.Lease); reply.Err == nil && lease > a.lease.short && !e.ended && !e.sessionLost {
 		e.lease = lease
-		a.Runner.Extend(e.id, fenceOf(lease)-fenceOf(a.lease.short))
+		a.Runner.Extend(e.id, fenceAfter(lease)-fenceAfter(a.lease.short))
 	}
 }
 
@@ -196,8 +198,8 @@ func (a *Agent) runnerFenced() {
 // work, because timers stop while the machine is suspended.
 const leaseTick = 50 * time.Millisecond
 
-// waitBusy waits until the agent has an execution or an unanswered request. It returns false if ctx
-// is done first.
+// waitBusy waits until the agent has an execution or a pending request. It returns false if ctx is
+// done first.
 func (a *Agent) waitBusy(ctx context.Context) bool {
 	for {
 		a.mu.Lock()
@@ -245,15 +247,15 @@ func (a *Agent) watchLeases(ctx context.Context) {
 	}
 }
 
-// fenced ends a lost session: it kills all its executions and then starts a new session.
-func (a *Agent) fenced(ctx context.Context, reason string) error {
+// handleFenced ends a lost session: it kills all its executions and then starts a new session.
+func (a *Agent) handleFenced(ctx context.Context, reason string) error {
 	a.mu.Lock()
 	if !a.draining {
 		a.Log.Warn("session lost", "session", a.session, "reason", reason)
 	}
 	for _, e := range a.executions {
-		e.void = true // its further reports are ignored
-		e.cancel()    // values in transfer are no longer needed
+		e.sessionLost = true // its further reports are ignored
+		e.cancel()           // values in transfer are no longer needed
 		a.forgetLocked(e)
 	}
 	for id, q := range a.requests {
@@ -269,11 +271,11 @@ func (a *Agent) fenced(ctx context.Context, reason string) error {
 		return ctx.Err()
 	}
 	a.mu.Lock()
-	leaving, gone, resumed := a.draining, a.gone, a.resumed
+	draining, sessionLost, resumed := a.draining, a.sessionLost, a.resumed
 	a.reset()
 	a.mu.Unlock()
-	if leaving { // the session was released, so do not open another yet
-		close(gone)
+	if draining { // the session was released, so do not open another yet
+		close(sessionLost)
 		select {
 		case <-resumed:
 		case <-ctx.Done():
@@ -288,8 +290,8 @@ const refusedRetryDelay = 2 * time.Second
 
 var errSessionRefused = errors.New("the leader refused the session")
 
-// refusedSession logs why the session was refused, unless the reason is unchanged.
-func (a *Agent) refusedSession(reason string) {
+// logRefusal logs why the session was refused, unless the reason is unchanged.
+func (a *Agent) logRefusal(reason string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.refusalReason != reason {

@@ -18,10 +18,10 @@ const (
 	defaultThrottle = 10
 )
 
-// series holds the metrics of one execution. keep receives the points that are not dropped.
+// series holds the metrics of one execution. emit receives the points that are not dropped.
 type series struct {
 	start time.Time
-	keep  func(journal.Metric) // may block to apply backpressure
+	emit  func(journal.Metric) // may block to apply backpressure
 	warn  func(text, key string)
 
 	mu    sync.Mutex // guards the rest
@@ -44,8 +44,8 @@ type metricSeries struct {
 	warned    bool
 }
 
-func newSeries(keep func(journal.Metric), warn func(text, key string)) *series {
-	return &series{start: time.Now(), keep: keep, warn: warn, byKey: map[string]*metricSeries{}}
+func newSeries(emit func(journal.Metric), warn func(text, key string)) *series {
+	return &series{start: time.Now(), emit: emit, warn: warn, byKey: map[string]*metricSeries{}}
 }
 
 // getLocked finds or creates a series. It returns nil if there are too many.
@@ -77,7 +77,7 @@ func (s *series) define(key string, d pyexec.MetricDefinition) {
 	text, err := json.Marshal(apitype.MetricDefinition{Group: d.Group, GroupUnits: d.GroupUnits, GroupLower: d.GroupLower, GroupUpper: d.GroupUpper,
 		Scale: d.Scale, Units: d.Units, Progress: d.Progress, Lower: d.Lower, Upper: d.Upper}) // same form as in the run document
 	if err == nil { // cannot fail: only strings and numbers
-		s.keep(journal.Metric{Key: key, Definition: text})
+		s.emit(journal.Metric{Key: key, Definition: text})
 	}
 }
 
@@ -105,44 +105,44 @@ func (s *series) record(key string, value float64, at *float64) {
 		*metric.pending = p
 	case now.Before(metric.nextAllowed):
 		metric.pending = &p
-		metric.timer = time.AfterFunc(metric.nextAllowed.Sub(now), func() { s.close(metric) })
+		metric.timer = time.AfterFunc(metric.nextAllowed.Sub(now), func() { s.flush(metric) })
 	default:
 		metric.nextAllowed = now.Add(metric.window)
-		s.keep(p)
+		s.emit(p)
 	}
 }
 
 // position returns the x of a point. The first point determines whether x is the elapsed time or
 // explicit. Explicit values must increase, and ok is false for one that does not.
-func (o *metricSeries) position(elapsed float64, at *float64) (x float64, ok bool) {
-	first := !o.recorded
-	o.recorded = true
-	if at == nil || o.automatic {
-		o.automatic = true
+func (m *metricSeries) position(elapsed float64, at *float64) (x float64, ok bool) {
+	first := !m.recorded
+	m.recorded = true
+	if at == nil || m.automatic {
+		m.automatic = true
 		return elapsed, true
 	}
-	if !first && *at <= o.last {
+	if !first && *at <= m.last {
 		return 0, false
 	}
-	o.last = *at
+	m.last = *at
 	return *at, true
 }
 
-// close sends the point that was waiting for the end of its window.
-func (s *series) close(metric *metricSeries) {
+// flush sends the point that was waiting for the end of its window.
+func (s *series) flush(metric *metricSeries) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.closeLocked(metric)
+	s.flushLocked(metric)
 }
 
-func (s *series) closeLocked(metric *metricSeries) {
+func (s *series) flushLocked(metric *metricSeries) {
 	if metric.pending == nil {
 		return
 	}
 	p := *metric.pending
 	metric.pending = nil
 	metric.nextAllowed = time.Now().Add(metric.window)
-	s.keep(p)
+	s.emit(p)
 }
 
 // end sends the pending points when the execution has finished.
@@ -154,6 +154,6 @@ func (s *series) end() {
 		if metric.timer != nil {
 			metric.timer.Stop()
 		}
-		s.closeLocked(metric)
+		s.flushLocked(metric)
 	}
 }

@@ -30,7 +30,7 @@ type options struct {
 	Streams   json.RawMessage     `json:"streams"` // how the streams of the target are written: {"buffer": n or null, "timeout_ms"?: ms}
 }
 
-// readOptions decodes the options of a call into r. They are decoded nowhere else.
+// readOptions decodes the options of a call into r. This is the only place where they are decoded.
 func readOptions(r *scheduler.SubmitStep, text json.RawMessage) (callHints, error) {
 	var o options
 	if len(text) > 0 {

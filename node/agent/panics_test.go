@@ -12,7 +12,7 @@ import (
 // the execution's requests. The agent keeps running.
 func TestPanicFailsExecution(t *testing.T) {
 	t.Parallel()
-	a, r := newLoneAgent(t)
+	a, r := newDisconnectedAgent(t)
 	r.during = func(id string) {
 		if id == "R1:1:1" {
 			panic("planted")
@@ -23,9 +23,9 @@ func TestPanicFailsExecution(t *testing.T) {
 		defer a.mu.Unlock()
 		return a.executions[id] != nil && a.executions[id].reported
 	}
-	a.assigned(&wire.Assign{Execution: "R1:1:1"})
+	a.handleAssign(&wire.Assign{Execution: "R1:1:1"})
 	testkit.Eventually(t, time.Minute, "the first execution has a result", func() bool { return reported("R1:1:1") })
-	a.assigned(&wire.Assign{Execution: "R2:1:1"})
+	a.handleAssign(&wire.Assign{Execution: "R2:1:1"})
 	testkit.Eventually(t, time.Minute, "the second execution is running", func() bool {
 		r.mu.Lock()
 		defer r.mu.Unlock()

@@ -24,12 +24,12 @@ func (f Values) redact(m *mask.Masker, v pyexec.Value) (redacted pyexec.Value, f
 	if err != nil {
 		return v, false, err
 	}
-	hidden := m.JSON(text)
-	exact := pickleHasSecret(m, v.Exact)
-	if string(hidden) == string(text) && !exact {
+	masked := m.JSON(text)
+	secretInPickle := pickleHasSecret(m, v.Exact)
+	if string(masked) == string(text) && !secretInPickle {
 		return v, false, nil
 	}
-	redacted = pyexec.Inline(hidden)
+	redacted = pyexec.Inline(masked)
 	redacted.References = slices.Clone(v.References)
 	if last, ok := exactFragment(&v); ok && last.Path != "" {
 		redacted.References = redacted.References[:len(redacted.References)-1]
@@ -142,15 +142,15 @@ func (e *execution) storeValue(ctx context.Context, v *pyexec.Value) (state.Valu
 	if err != nil {
 		return state.Value{}, err
 	}
-	whole := sealed{Text: text, Exact: v.Exact, Secrets: m.Secrets()}
+	payload := sealed{Text: text, Exact: v.Exact, Secrets: m.Secrets()}
 	if f, ok := exactFragment(v); ok {
 		pickled, err := e.a.Values.read(f.Path)
 		if err != nil {
 			return state.Value{}, err
 		}
-		whole.Exact = base64.StdEncoding.EncodeToString(pickled)
+		payload.Exact = base64.StdEncoding.EncodeToString(pickled)
 	}
-	data, err := json.Marshal(whole)
+	data, err := json.Marshal(payload)
 	if err != nil {
 		return state.Value{}, err
 	}
@@ -188,14 +188,14 @@ func (e *execution) loadValue(ctx context.Context, v *state.Value) (pyexec.Value
 	if err != nil {
 		return out, fmt.Errorf("cannot read a value that contains a secret: %w", err)
 	}
-	var whole sealed
-	if err := json.Unmarshal([]byte(text), &whole); err != nil {
+	var payload sealed
+	if err := json.Unmarshal([]byte(text), &payload); err != nil {
 		return out, fmt.Errorf("cannot read a value that contains a secret: %w", err)
 	}
-	e.addSecrets(whole.Secrets...)
+	e.addSecrets(payload.Secrets...)
 	references := out.References
-	out = pyexec.Inline(whole.Text)
-	out.Exact, out.References = whole.Exact, references
+	out = pyexec.Inline(payload.Text)
+	out.Exact, out.References = payload.Exact, references
 	return out, nil
 }
 

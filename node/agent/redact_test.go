@@ -89,7 +89,7 @@ func TestValuesWithSecrets(t *testing.T) {
 func TestValuesInForeignFiles(t *testing.T) {
 	t.Parallel()
 	e := executionWithSecrets(t, "canary-7391")
-	refused := func(path string) {
+	checkRefused := func(path string) {
 		t.Helper()
 		fragment, _ := json.Marshal([]any{"fragment", state.FormatExact, path, 1, nil})
 		for _, v := range []pyexec.Value{{Type: "file", Path: path}, {Type: "inline", Value: json.RawMessage(`"canary-7391"`), References: []json.RawMessage{fragment}}} {
@@ -98,7 +98,7 @@ func TestValuesInForeignFiles(t *testing.T) {
 			}
 		}
 	}
-	refused(os.DevNull)
+	checkRefused(os.DevNull)
 	if os.Getuid() != 0 {
 		return // only root can act as another user
 	}
@@ -107,7 +107,7 @@ func TestValuesInForeignFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	e.a.Values.User = &confine.User{Name: "nobody", UID: 65534, GID: 65534}
-	refused(file)
+	checkRefused(file)
 }
 
 func TestErrorsWithSecrets(t *testing.T) {

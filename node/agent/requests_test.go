@@ -20,7 +20,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// slowRunner is a runner that calls during while it starts an execution.
+// slowRunner is a fake runner that calls the during hook while starting an execution.
 type slowRunner struct {
 	during func(id string)
 
@@ -56,7 +56,7 @@ func (r *slowRunner) Memory(string, bool) (int64, bool) { return 0, false }
 func (r *slowRunner) Lose([]string)                     {}
 func (r *slowRunner) Revive(context.Context) error      { return nil }
 
-func newLoneAgent(t *testing.T) (*Agent, *slowRunner) {
+func newDisconnectedAgent(t *testing.T) (*Agent, *slowRunner) {
 	t.Helper()
 	r := &slowRunner{bodies: map[string]pyexec.Caller{}}
 	a := New(Config{Runner: r, Log: hclog.NewNullLogger(), Clock: clock.Boot,
@@ -66,34 +66,34 @@ func newLoneAgent(t *testing.T) (*Agent, *slowRunner) {
 	return a, r
 }
 
-// If more calls wait for a leader than a stream can queue, the next stream delivers them all, in
-// order.
+// If more requests are pending than a stream can queue, the next stream to a leader still delivers
+// them all, in order.
 func TestManyRequestsReachNextLeader(t *testing.T) {
 	t.Parallel()
-	const many = 3 * wire.MaxQueuedFrames
-	a, _ := newLoneAgent(t)
+	const numRequests = 3 * wire.MaxQueuedFrames
+	a, _ := newDisconnectedAgent(t)
 	a.mu.Lock()
-	for i := range many {
+	for i := range numRequests {
 		a.sendRequestLocked(&scheduler.RegisterGroup{Execution: "R:1:1", ID: i}, nil)
 	}
 	a.mu.Unlock()
-	mine, leader := wire.Pipe()
-	if err := a.welcome(mine, &wire.Welcome{Term: 1, LeaseMS: 10_000}, clock.Boot()); err != nil {
+	agentConn, leader := wire.Pipe()
+	if err := a.welcome(agentConn, &wire.Welcome{Term: 1, LeaseMS: 10_000}, clock.Boot()); err != nil {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
-	for next := uint64(1); next <= many; {
+	for next := uint64(1); next <= numRequests; {
 		frames, err := leader.Recv(ctx)
 		if err != nil {
-			t.Fatalf("the stream ended before request %d of %d: %v", next, many, err)
+			t.Fatalf("the stream ended before request %d of %d: %v", next, numRequests, err)
 		}
 		for _, f := range frames {
 			if f.Request.ID != next {
 				t.Fatalf("got request %d, want %d", f.Request.ID, next)
 			}
 			next++
-			a.answered(&wire.Answer{ID: f.Request.ID})
+			a.handleResponse(&wire.Answer{ID: f.Request.ID})
 		}
 	}
 }
@@ -101,9 +101,9 @@ func TestManyRequestsReachNextLeader(t *testing.T) {
 // If an execution is cancelled while its process is still starting, the process is killed anyway.
 func TestAbortWhileStarting(t *testing.T) {
 	t.Parallel()
-	a, r := newLoneAgent(t)
+	a, r := newDisconnectedAgent(t)
 	r.during = a.abort
-	a.assigned(&wire.Assign{Execution: "R:1:1"})
+	a.handleAssign(&wire.Assign{Execution: "R:1:1"})
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
 	if !a.waitIdle(ctx) {
@@ -111,11 +111,12 @@ func TestAbortWhileStarting(t *testing.T) {
 	}
 }
 
-// If the process exits before its result is handled, the result file is not released until then.
+// If the process exits before its result is handled, the result file is kept until the result has
+// been handled.
 func TestResultFileOutlivesTheProcess(t *testing.T) {
 	t.Parallel()
-	a, r := newLoneAgent(t)
-	a.assigned(&wire.Assign{Execution: "R:1:1"})
+	a, r := newDisconnectedAgent(t)
+	a.handleAssign(&wire.Assign{Execution: "R:1:1"})
 	var e *execution
 	for deadline := time.Now().Add(10 * time.Second); e == nil; time.Sleep(time.Millisecond) {
 		r.mu.Lock()
@@ -160,14 +161,14 @@ func TestResultFileOutlivesTheProcess(t *testing.T) {
 	}
 }
 
-// Memory stays bounded in a run with very many executions, because unrequested outcomes are
-// dropped.
+// Memory stays bounded in a run with a very large number of executions, because unrequested
+// outcomes are dropped.
 func TestOutcomesAreBounded(t *testing.T) {
 	t.Parallel()
-	a, _ := newLoneAgent(t)
-	a.assigned(&wire.Assign{Execution: "R:1:1"})
+	a, _ := newDisconnectedAgent(t)
+	a.handleAssign(&wire.Assign{Execution: "R:1:1"})
 	for i := range maxOutcomes + 100 {
-		a.outcome(&wire.Outcome{Execution: state.ExecutionID{Run: "R", Step: i + 2, Attempt: 1}.String(), Result: &state.Result{}})
+		a.handleOutcome(&wire.Outcome{Execution: state.ExecutionID{Run: "R", Step: i + 2, Attempt: 1}.String(), Result: &state.Result{}})
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -184,25 +185,25 @@ func (blockingBlobs) Path(ctx context.Context, _ string) (string, error) {
 	return "", ctx.Err()
 }
 
-// A lost session does not wait for values that its executions were still waiting for.
+// Fencing a session does not block on values that its executions are still waiting for.
 func TestFencedWhileValuesAreUnavailable(t *testing.T) {
 	t.Parallel()
-	a, _ := newLoneAgent(t)
+	a, _ := newDisconnectedAgent(t)
 	a.Values = Values{Blobs: blockingBlobs{}}
-	a.assigned(&wire.Assign{Execution: "R:1:1", Arguments: []state.Value{{BlobKey: "away"}}})
+	a.handleAssign(&wire.Assign{Execution: "R:1:1", Arguments: []state.Value{{BlobKey: "away"}}})
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 	defer cancel()
-	if err := a.fenced(ctx, "test"); err != nil {
+	if err := a.handleFenced(ctx, "test"); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// An item that waits for the leader does not keep a node from stopping. Its process counts as
+// A stream item that is waiting for the leader does not block node shutdown. Its process counts as
 // exited only when all its messages have been handled.
 func TestStopWhileItemsWait(t *testing.T) {
 	t.Parallel()
-	a, _ := newLoneAgent(t)
-	a.assigned(&wire.Assign{Execution: "R:1:1"})
+	a, _ := newDisconnectedAgent(t)
+	a.handleAssign(&wire.Assign{Execution: "R:1:1"})
 	a.mu.Lock()
 	e := a.executions["R:1:1"]
 	a.mu.Unlock()
@@ -223,8 +224,8 @@ func TestStopWhileItemsWait(t *testing.T) {
 // execution.
 func TestRunWarningsAreLoggedOnce(t *testing.T) {
 	t.Parallel()
-	a, _ := newLoneAgent(t)
-	logged := &entries{}
+	a, _ := newDisconnectedAgent(t)
+	logged := &logRecorder{}
 	a.Lines = logged
 	a.mu.Lock()
 	a.runs = map[string]*runCache{"R1": {}, "R2": {}}
@@ -238,6 +239,8 @@ func TestRunWarningsAreLoggedOnce(t *testing.T) {
 	}
 }
 
-type entries struct{ texts []string }
+type logRecorder struct{ texts []string }
 
-func (e *entries) Add(line journal.Entry) { e.texts = append(e.texts, line.RunID+":"+*line.Template) }
+func (e *logRecorder) Add(line journal.Entry) {
+	e.texts = append(e.texts, line.RunID+":"+*line.Template)
+}

@@ -11,7 +11,7 @@ import (
 
 func TestFindGPUs(t *testing.T) {
 	t.Parallel()
-	machine := func(files ...string) string {
+	fakeRoot := func(files ...string) string {
 		root := t.TempDir()
 		for _, f := range files {
 			if err := os.MkdirAll(filepath.Join(root, f), 0o755); err != nil {
@@ -20,8 +20,8 @@ func TestFindGPUs(t *testing.T) {
 		}
 		return root
 	}
-	none, four := machine("dev/nvidiactl"), machine("dev/nvidia0", "dev/nvidia1", "dev/nvidia2", "dev/nvidia3", "dev/nvidiactl", "dev/nvidia-uvm")
-	unused := machine("proc/driver/nvidia/gpus/0000:01:00.0", "proc/driver/nvidia/gpus/0000:02:00.0")
+	none, four := fakeRoot("dev/nvidiactl"), fakeRoot("dev/nvidia0", "dev/nvidia1", "dev/nvidia2", "dev/nvidia3", "dev/nvidiactl", "dev/nvidia-uvm")
+	unused := fakeRoot("proc/driver/nvidia/gpus/0000:01:00.0", "proc/driver/nvidia/gpus/0000:02:00.0")
 	for name, c := range map[string]struct {
 		root string
 		list *string
@@ -32,7 +32,7 @@ func TestFindGPUs(t *testing.T) {
 		"devices are created later": {unused, nil, []string{"0", "1"}},
 		"some":                      {four, new("3, 1"), []string{"3", "1"}},
 		"ids":                       {four, new("GPU-8d1f,GPU-77aa"), []string{"GPU-8d1f", "GPU-77aa"}},
-		"parts of one GPU":          {machine("dev/nvidia0"), new("MIG-1a,MIG-2b,MIG-3c"), []string{"MIG-1a", "MIG-2b", "MIG-3c"}},
+		"parts of one GPU":          {fakeRoot("dev/nvidia0"), new("MIG-1a,MIG-2b,MIG-3c"), []string{"MIG-1a", "MIG-2b", "MIG-3c"}},
 		"none from a scheduler":     {four, new("NoDevFiles"), nil},
 		"none by name":              {four, new("none"), nil},
 		"hidden":                    {four, new(string), nil},

@@ -57,8 +57,9 @@ func (r *results) flush() {
 	<-done
 }
 
-// Deliver sends the results left by an earlier start. It runs before this start opens a session,
-// which ends the earlier sessions. It returns when all results are decided or ctx is done.
+// Deliver sends the results left over from before a restart. It runs before the agent opens a new
+// session, because opening one ends the earlier sessions. It returns when all results are decided
+// or ctx is done.
 func (r *results) Deliver(ctx context.Context, blobs BlobStore, submit func(context.Context, scheduler.Request) error) {
 	entries, err := os.ReadDir(r.dir)
 	if err != nil {
@@ -90,8 +91,8 @@ func (r *results) Deliver(ctx context.Context, blobs BlobStore, submit func(cont
 	}
 }
 
-// hold leases the blobs of a request, which may have waited longer than their leases last. It
-// retries until it succeeds or ctx is done.
+// hold renews the leases of a request's blobs, because the request may have been queued for longer
+// than the leases last. It retries until it succeeds or ctx is done.
 func hold(ctx context.Context, blobs BlobStore, q scheduler.Request, log hclog.Logger) {
 	keys := slices.Collect(state.BlobKeys(q))
 	if len(keys) == 0 || blobs == nil {

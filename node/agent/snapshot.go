@@ -15,7 +15,7 @@ func (a *Agent) Snapshot() Snapshot {
 	defer a.mu.Unlock()
 	return Snapshot{
 		Idle:  a.conn != nil && len(a.executions)+len(a.requests)+len(a.runs)+len(a.waiting) == 0,
-		Free:  a.lease.free,
+		Free:  a.lease.soleVoter,
 		Fence: a.lease.until(),
 	}
 }

@@ -18,25 +18,25 @@ type streamSource interface {
 type workerStreams struct {
 	a *Agent
 	// The rest is guarded by a.mu.
-	last    uint64
-	pending map[uint64]*pendingRead
+	lastNumber uint64
+	pending    map[uint64]*pendingRead
 }
 
 type pendingRead struct {
-	request *wire.ReadStream
-	answer  chan *wire.StreamPart
+	request  *wire.ReadStream
+	response chan *wire.StreamPart
 }
 
 // Next implements streamSource. The node derives the workspace from the session.
 func (w *workerStreams) Next(ctx context.Context, _, stream string, item int64, limit int) ([]state.Value, *state.Ending, error) {
 	w.a.mu.Lock()
-	w.last++
-	q := &pendingRead{&wire.ReadStream{Number: w.last, Stream: stream, Item: item, Limit: limit}, make(chan *wire.StreamPart, 1)}
+	w.lastNumber++
+	q := &pendingRead{&wire.ReadStream{Number: w.lastNumber, Stream: stream, Item: item, Limit: limit}, make(chan *wire.StreamPart, 1)}
 	w.pending[q.request.Number] = q
 	w.a.sendLocked(&wire.Frame{ReadStream: q.request})
 	w.a.mu.Unlock()
 	select {
-	case part := <-q.answer:
+	case part := <-q.response:
 		return part.Items, part.Ending, nil
 	case <-ctx.Done():
 	}
@@ -54,11 +54,11 @@ func (w *workerStreams) resendLocked() {
 	}
 }
 
-func (w *workerStreams) answered(part *wire.StreamPart) {
+func (w *workerStreams) handlePart(part *wire.StreamPart) {
 	w.a.mu.Lock()
 	defer w.a.mu.Unlock()
 	if q := w.pending[part.Number]; q != nil {
 		delete(w.pending, part.Number)
-		q.answer <- part
+		q.response <- part
 	}
 }

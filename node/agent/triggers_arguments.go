@@ -20,15 +20,15 @@ import (
 )
 
 const (
-	// A poll copies about copiedFiles or copiedBytes, and leaves the rest to the next one, so that
-	// the first runs can start.
+	// A poll copies about copiedFiles files or copiedBytes bytes, and leaves the rest to the next
+	// poll, so that the first runs can start.
 	copiedFiles, copiedBytes = 200, 1 << 30
 	// maxCopied is the maximum number of copied files per run, because the references to them must
 	// fit in a row.
 	maxCopied = 500
 )
 
-// runsOf splits groups into the files of single runs.
+// runsOf splits groups of files so that each resulting group is the input of one run.
 func (f *filesPoll) runsOf(groups []filescan.Group) (runs []filescan.Group) {
 	perRun := max(f.source.Batch, 1)
 	if f.source.Batch == state.BatchAll {
@@ -68,8 +68,8 @@ type fileArgument struct {
 }
 
 // arguments copies the files, if runs receive copies. It omits files that have changed in the
-// meantime and files that cannot be copied, one of which is named in the error. A marked tree is
-// omitted as a whole.
+// meantime and files that cannot be copied; the error names one of the latter. A directory tree
+// with a marker file is omitted as a whole.
 func (f *filesPoll) arguments(runs []filescan.Group) ([][]fileArgument, error) {
 	all := make([][]fileArgument, len(runs))
 	var copies errgroup.Group
@@ -138,15 +138,15 @@ func (f *filesPoll) open(file filescan.File) (content io.ReadCloser, unchanged f
 }
 
 // addAsset stores an asset's file list. Its row is written with the poll's findings.
-func (l *triggerPoll) addAsset(list asset.List) (state.Reference, error) {
-	r, err := l.a.Values.storeAssetList(l.ctx, list)
+func (tp *triggerPoll) addAsset(list asset.List) (state.Reference, error) {
+	r, err := tp.a.Values.storeAssetList(tp.ctx, list)
 	if err != nil {
 		return state.Reference{}, err
 	}
 	id, _ := scheduler.AssetID(r.BlobKey)
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.assets[id] = *r
+	tp.mu.Lock()
+	defer tp.mu.Unlock()
+	tp.assets[id] = *r
 	return state.Reference{Kind: state.KindAsset, ID: id, Name: r.Name, Count: r.Count, Size: r.Size}, nil
 }
 

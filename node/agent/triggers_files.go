@@ -23,8 +23,8 @@ const (
 	listTimeout = 2 * time.Minute
 )
 
-// watched holds the state shared by file polls. The zero value is ready to use.
-type watched struct {
+// filePollState holds the state shared by file polls. The zero value is ready to use.
+type filePollState struct {
 	// hung holds the triggers with an abandoned poll that is still blocked on a directory. No new
 	// poll starts for them, because each would block a thread.
 	hung    sync.Map
@@ -33,12 +33,12 @@ type watched struct {
 }
 
 // pollFiles polls for new files.
-func (l *triggerPoll) pollFiles(secrets map[string]string) error {
-	name := l.request.Module + "/" + l.request.Target
-	if _, hung := l.a.watched.hung.Load(name); hung {
+func (tp *triggerPoll) pollFiles(secrets map[string]string) error {
+	name := tp.request.Module + "/" + tp.request.Target
+	if _, hung := tp.a.watched.hung.Load(name); hung {
 		return errors.New("the previous poll is still waiting for the folder to respond")
 	}
-	f := &filesPoll{triggerPoll: l, source: &l.request.Source, secrets: secrets, listed: make(chan struct{})}
+	f := &filesPoll{triggerPoll: tp, source: &tp.request.Source, secrets: secrets, listed: make(chan struct{})}
 	done := make(chan error, 1)
 	go func() { done <- f.runRecovered() }()
 	timer := time.NewTimer(listTimeout)
@@ -51,10 +51,10 @@ func (l *triggerPoll) pollFiles(secrets map[string]string) error {
 			listed, timeout = nil, nil
 			continue
 		case <-timeout:
-		case <-l.ctx.Done():
+		case <-tp.ctx.Done():
 		}
-		l.a.watched.hung.Store(name, true)
-		go func() { <-done; l.a.watched.hung.Delete(name) }()
+		tp.a.watched.hung.Store(name, true)
+		go func() { <-done; tp.a.watched.hung.Delete(name) }()
 		return fmt.Errorf("%s is not responding or is too slow", strings.Join(f.source.What, " or "))
 	}
 }
@@ -68,8 +68,8 @@ type filesPoll struct {
 }
 
 func (f *filesPoll) runRecovered() (err error) {
-	if bug := panics.Call(f.a.Log, "a file poll", func() { err = f.run() }); bug != nil {
-		return errors.New(bugMessage + bug.Error())
+	if panicErr := panics.Call(f.a.Log, "a file poll", func() { err = f.run() }); panicErr != nil {
+		return errors.New(bugMessage + panicErr.Error())
 	}
 	return err
 }

@@ -23,45 +23,45 @@ const maxOutputLines, maxLineBytes = 60, 500
 // agent until the function has returned.
 type functionPoll struct {
 	*triggerPoll
-	failure error // accessed only from effects
+	failure error // accessed only from the effects queue
 	ended   chan error
 }
 
 // pollFunction runs the trigger's function.
-func (l *triggerPoll) pollFunction(secrets map[string]string) error {
-	job := pyexec.Job{ExecutionID: l.id, Look: true, Code: l.request.Code, Module: l.request.Module, Target: l.request.Target, Timeout: wire.Millis(l.request.Source.Timeout),
+func (tp *triggerPoll) pollFunction(secrets map[string]string) error {
+	job := pyexec.Job{ExecutionID: tp.id, Poll: true, Code: tp.request.Code, Module: tp.request.Module, Target: tp.request.Target, Timeout: wire.Millis(tp.request.Source.Timeout),
 		Secrets: secrets, Checkpoints: map[string]pyexec.Value{}}
-	for _, m := range l.request.State {
+	for _, m := range tp.request.State {
 		if filescan.IsPart(m.Name) {
 			continue
 		}
-		value, err := l.loadValue(l.ctx, &m.Value)
+		value, err := tp.loadValue(tp.ctx, &m.Value)
 		if err != nil {
 			return fmt.Errorf("cannot read the trigger state: %w", err)
 		}
 		job.Checkpoints[m.Name] = value
 	}
-	f := &functionPoll{triggerPoll: l, failure: errors.New("the poll process was killed because the node is stopping or was out of contact"), ended: make(chan error, 1)}
-	if err := l.a.Runner.Run(job, f); err != nil {
+	f := &functionPoll{triggerPoll: tp, failure: errors.New("the poll process was killed because the node is stopping or was out of contact"), ended: make(chan error, 1)}
+	if err := tp.a.Runner.Run(job, f); err != nil {
 		if errors.Is(err, pyexec.ErrFenced) {
-			l.a.runnerFenced()
+			tp.a.runnerFenced()
 		}
 		return err
 	}
 	select {
 	case err := <-f.ended:
 		return err
-	case <-l.ctx.Done():
-		l.a.Runner.Kill(l.id)
-		return l.ctx.Err()
+	case <-tp.ctx.Done():
+		tp.a.Runner.Kill(tp.id)
+		return tp.ctx.Err()
 	}
 }
 
 // do queues a request from the process. If it panics, only this poll fails.
 func (f *functionPoll) do(request func()) {
 	f.effects.do(func() {
-		if bug := panics.Call(f.a.Log, "a function poll", request); bug != nil {
-			f.saveErr = errors.New(bugMessage + bug.Error())
+		if panicErr := panics.Call(f.a.Log, "a function poll", request); panicErr != nil {
+			f.saveErr = errors.New(bugMessage + panicErr.Error())
 			f.failure = f.saveErr
 			f.a.Runner.Kill(f.id)
 		}
@@ -145,9 +145,9 @@ func (f *functionPoll) Result(r pyexec.Result) {
 			f.failure = fmt.Errorf("%s took longer than its timeout of %s", f.request.Source.What[0], wire.Millis(f.request.Source.Timeout))
 		case r.Error != nil:
 			raised := resultToState(r).Error
-			for _, at := range raised.Frames {
-				if at.File != "" {
-					f.print(fmt.Sprintf("  File %q, line %d, in %s\n    %s", at.File, at.Line, at.Name, at.Code))
+			for _, frame := range raised.Frames {
+				if frame.File != "" {
+					f.print(fmt.Sprintf("  File %q, line %d, in %s\n    %s", frame.File, frame.Line, frame.Name, frame.Code))
 				}
 			}
 			f.failure = errors.New(raised.Summary())

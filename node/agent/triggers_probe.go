@@ -18,20 +18,20 @@ func (a *Agent) probe(request *wire.Probe) {
 	if conn == nil {
 		return
 	}
-	answer := &wire.Probed{ID: request.ID, Workspace: request.Workspace, Trigger: request.Trigger}
+	response := &wire.Probed{ID: request.ID, Workspace: request.Workspace, Trigger: request.Trigger}
 	if _, busy := a.watched.probing.LoadOrStore(request.Trigger, true); busy {
-		answer.Error = "the folder is not responding"
-		conn.Send(&wire.Frame{Probed: answer})
+		response.Error = "the folder is not responding"
+		conn.Send(&wire.Frame{Probed: response})
 		return
 	}
 	go func() { // not in a.wg, because a file server that hangs must not keep the node from stopping
 		var err error
-		bug := panics.Call(a.Log, "a probe of trigger "+request.Trigger, func() { answer.Samples, err = a.samples(request) })
-		if err = errors.Join(err, bug); err != nil {
-			answer.Samples, answer.Error = nil, err.Error()
+		panicErr := panics.Call(a.Log, "a probe of trigger "+request.Trigger, func() { response.Samples, err = a.samples(request) })
+		if err = errors.Join(err, panicErr); err != nil {
+			response.Samples, response.Error = nil, err.Error()
 		}
 		a.watched.probing.Delete(request.Trigger)
-		conn.Send(&wire.Frame{Probed: answer})
+		conn.Send(&wire.Frame{Probed: response})
 	}()
 }
 

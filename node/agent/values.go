@@ -220,8 +220,8 @@ func encodeReference(r state.Reference) (json.RawMessage, error) {
 	return json.Marshal([]string{r.Kind, r.ID, r.Module, r.Target})
 }
 
-// toJournal stores a value of a log line. References remain arrays, and a fragment's has its blob
-// key in place of its file.
+// toJournal stores a value of a log line. References remain arrays, and a fragment's reference has
+// the blob key in place of the file path.
 func (v Values) toJournal(ctx context.Context, in *pyexec.Value) (journal.Value, error) {
 	stored, err := v.toState(ctx, in)
 	if err != nil {

@@ -15,8 +15,8 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec"
 )
 
-// The Python package's test vectors round-trip through the state, with the same text and the same
-// accompanying bytes.
+// The Python package's test vectors round-trip through the state with their JSON text and fragment
+// contents unchanged.
 func TestVectorsRoundTripThroughState(t *testing.T) {
 	t.Parallel()
 	text, err := os.ReadFile("../../pyexec/sdk/tests/vectors.json")
@@ -37,7 +37,7 @@ func TestVectorsRoundTripThroughState(t *testing.T) {
 		in := pyexec.Inline(c.Value)
 		in.Key, in.Exact = c.Key, "gASILg=="
 		for _, ref := range c.References {
-			in.References = append(in.References, swap(t, ref, func(content string) string {
+			in.References = append(in.References, mapFragment(t, ref, func(content string) string {
 				data, err := hex.DecodeString(content)
 				if err != nil {
 					t.Fatal(err)
@@ -64,7 +64,7 @@ func TestVectorsRoundTripThroughState(t *testing.T) {
 			t.Errorf("%s: %s became %s", c.Python, c.Value, out.Value)
 		}
 		for i, ref := range out.References {
-			got := swap(t, ref, func(path string) string {
+			got := mapFragment(t, ref, func(path string) string {
 				data, err := os.ReadFile(path)
 				if err != nil {
 					t.Fatal(err)
@@ -85,15 +85,16 @@ func TestVectorsRoundTripThroughState(t *testing.T) {
 	}
 }
 
-// swap replaces the third part of a fragment.
-func swap(t *testing.T, ref json.RawMessage, by func(string) string) json.RawMessage {
+// mapFragment applies fn to the third element of a fragment reference. Other references keep their
+// elements.
+func mapFragment(t *testing.T, ref json.RawMessage, fn func(string) string) json.RawMessage {
 	t.Helper()
 	var parts []any
 	if err := json.Unmarshal(ref, &parts); err != nil {
 		t.Fatal(err)
 	}
 	if parts[0] == "fragment" {
-		parts[2] = by(parts[2].(string))
+		parts[2] = fn(parts[2].(string))
 	}
 	out, err := json.Marshal(parts)
 	if err != nil {

@@ -21,7 +21,7 @@ func TestStreamParts(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		part part
-		want string // of the first 10 items
+		want string // the selection from the first 10 items
 	}{
 		{partOf(0, -1, 1), "[0 1 2 3 4 5 6 7 8 9]"},
 		{partOf(2, 5, 1), "[2 3 4]"},
@@ -32,7 +32,7 @@ func TestStreamParts(t *testing.T) {
 		{partOf(5, -1, math.MaxInt64), "[5]"},
 	} {
 		got := []int64{}
-		for item, more := c.part.from(0); more && item < 10; item, more = c.part.from(item + 1) {
+		for item, more := c.part.firstFrom(0); more && item < 10; item, more = c.part.firstFrom(item + 1) {
 			got = append(got, item)
 		}
 		if fmt.Sprint(got) != c.want {
@@ -63,11 +63,11 @@ func TestCreditFlowControl(t *testing.T) {
 			}
 			next := make([]int64, len(parts))
 			for i, p := range parts {
-				next[i], _ = p.from(0)
+				next[i], _ = p.firstFrom(0)
 				w.Set("s", i, next[i])
 			}
-			for moved := true; moved; {
-				moved = false
+			for progressed := true; progressed; {
+				progressed = false
 				if lowest := w.Lowest("s"); lowest >= 0 {
 					allowed += c.Grant(lowest)
 					if allowed > lowest+1+buffer && allowed > buffer {
@@ -75,17 +75,17 @@ func TestCreditFlowControl(t *testing.T) {
 					}
 				}
 				for ; produced < min(allowed, items); produced++ {
-					moved = true
+					progressed = true
 				}
 				for i, p := range parts {
-					if item, more := p.from(next[i]); more && item < produced {
-						if next[i], more = p.from(item + 1); !more {
+					if item, more := p.firstFrom(next[i]); more && item < produced {
+						if next[i], more = p.firstFrom(item + 1); !more {
 							next[i] = items
 							w.Set("s", i, -1)
 						} else {
 							w.Set("s", i, next[i])
 						}
-						moved = true
+						progressed = true
 					}
 				}
 			}

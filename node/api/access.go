@@ -62,41 +62,41 @@ func forwarded(r *http.Request) bool {
 
 // authorize checks that the caller has the required permission, and returns the request with the
 // caller's principal in its context.
-func (s *Server) authorize(r *http.Request, needs permission) (*http.Request, error) {
-	if needs == permOpen {
+func (s *Server) authorize(r *http.Request, required permission) (*http.Request, error) {
+	if required == permOpen {
 		return r, nil
 	}
-	if needs == permSuper && !s.isSuperToken(s.bearer(r)) {
+	if required == permSuper && !s.isSuperToken(s.bearer(r)) {
 		return nil, &apitype.Error{Code: scheduler.CodeForbidden, Message: "this requires the super token",
 			Hint: "send it as Authorization: Bearer TOKEN; a node recognizes it by --super-token-hash"}
 	}
-	by, err := s.authenticate(r)
+	principal, err := s.authenticate(r)
 	if err != nil {
 		return nil, err
 	}
-	auditRecordOf(r).setPrincipal(by)
-	if needs != permSuper {
-		err = by.CheckRole(needs.role)
+	auditRecordOf(r).setPrincipal(principal)
+	if required != permSuper {
+		err = principal.CheckRole(required.role)
 	}
-	if err == nil && needs.meshWide && !by.CanAccessAll("") {
-		err = by.OutOfScope("the whole mesh")
+	if err == nil && required.meshWide && !principal.CanAccessAll("") {
+		err = principal.OutOfScope("the whole mesh")
 	}
 	if err != nil {
 		return nil, err
 	}
-	return r.WithContext(context.WithValue(r.Context(), principalKey{}, by)), nil
+	return r.WithContext(context.WithValue(r.Context(), principalKey{}, principal)), nil
 }
 
 // authenticate identifies the client that makes a request. An invalid token is refused even if no
 // token is required.
-func (s *Server) authenticate(r *http.Request) (by scheduler.Principal, err error) {
+func (s *Server) authenticate(r *http.Request) (principal scheduler.Principal, err error) {
 	text := s.bearer(r)
-	open := !s.NeedsToken || forwarded(r) && r.Header.Get(anonymousHeader) != ""
+	allowAnonymous := !s.NeedsToken || forwarded(r) && r.Header.Get(anonymousHeader) != ""
 	switch {
-	case text == "" && r.Header.Get("Authorization") == "" && open:
+	case text == "" && r.Header.Get("Authorization") == "" && allowAnonymous:
 		return scheduler.Unlimited("anonymous"), nil
 	case text == "":
-		return by, &apitype.Error{Code: scheduler.CodeUnauthorized, Message: "this mesh needs a token", Hint: "log in with 'coflux login', or set COFLUX_TOKEN; programs send it as Authorization: Bearer TOKEN. Administrators create tokens with 'coflux tokens create', and the first one on a node with 'coflux-node admin-token'"}
+		return principal, &apitype.Error{Code: scheduler.CodeUnauthorized, Message: "this mesh needs a token", Hint: "log in with 'coflux login', or set COFLUX_TOKEN; programs send it as Authorization: Bearer TOKEN. Administrators create tokens with 'coflux tokens create', and the first one on a node with 'coflux-node admin-token'"}
 	case s.isSuperToken(text):
 		return scheduler.Unlimited("the super token"), nil
 	case openid.IsJWT(text):
@@ -105,12 +105,12 @@ func (s *Server) authenticate(r *http.Request) (by scheduler.Principal, err erro
 	text, visitor, _ := strings.Cut(text, visitorSeparator)
 	token, err := trust.ParseToken(trust.APIPrefix, text)
 	if err != nil {
-		return by, &apitype.Error{Code: scheduler.CodeUnauthorized, Message: "the token cannot be used: " + err.Error(), Hint: "copy the whole token again"}
+		return principal, &apitype.Error{Code: scheduler.CodeUnauthorized, Message: "the token cannot be used: " + err.Error(), Hint: "copy the whole token again"}
 	}
 	if s.Signed != nil && s.Signed(token) {
-		by = scheduler.Unlimited("the administrator of a node")
-		by.Signed = true
-		return by, nil
+		principal = scheduler.Unlimited("the administrator of a node")
+		principal.Signed = true
+		return principal, nil
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), readTimeout)
 	defer cancel()
@@ -119,7 +119,7 @@ func (s *Server) authenticate(r *http.Request) (by scheduler.Principal, err erro
 	for _, stale := range []bool{true, false} { // the token may have just been created on another node
 		reading, err := s.State.Read(ctx, stale)
 		if err != nil {
-			return by, err
+			return principal, err
 		}
 		now = reading.View.Time()
 		if row = reading.View.TokenByHash(token.Hash()); row != nil {
@@ -130,32 +130,33 @@ func (s *Server) authenticate(r *http.Request) (by scheduler.Principal, err erro
 		if row != nil {
 			auditRecordOf(r).setPrincipal(scheduler.Holder(row))
 		}
-		return by, scheduler.Unauthorized(row)
+		return principal, scheduler.Unauthorized(row)
 	}
-	if by = scheduler.Holder(row); by.IsLink() {
-		if by.Visitor = visitor; visitor == "" { // all such callers would share one identity
-			auditRecordOf(r).setPrincipal(by)
+	if principal = scheduler.Holder(row); principal.IsLink() {
+		if principal.Visitor = visitor; visitor == "" { // all such callers would share one identity
+			auditRecordOf(r).setPrincipal(principal)
 			return scheduler.Principal{}, linkTokenError()
 		}
 	}
-	return by, nil
+	return principal, nil
 }
 
-// watchToken calls end when the principal's token stops granting access. It runs until ctx is done.
-func (s *Server) watchToken(ctx context.Context, by scheduler.Principal, end func()) {
+// watchToken calls onInvalid when the principal's token stops granting access. It runs until ctx is
+// done.
+func (s *Server) watchToken(ctx context.Context, principal scheduler.Principal, onInvalid func()) {
 	for ctx.Err() == nil {
-		wait, cancel := context.WithTimeout(ctx, recheckInterval)
-		reading, err := s.State.Read(wait, true)
+		waitCtx, cancel := context.WithTimeout(ctx, recheckInterval)
+		reading, err := s.State.Read(waitCtx, true)
 		if err != nil {
-			<-wait.Done()
+			<-waitCtx.Done()
 			cancel()
 			continue
 		}
 		v := reading.View.Watching()
-		if _, err := by.Current(v, time.Now().UnixMilli()); err != nil {
-			end()
+		if _, err := principal.Current(v, time.Now().UnixMilli()); err != nil {
+			onInvalid()
 		} else {
-			_ = v.Changed().Wait(wait)
+			_ = v.Changed().Wait(waitCtx)
 		}
 		cancel()
 	}
@@ -163,12 +164,12 @@ func (s *Server) watchToken(ctx context.Context, by scheduler.Principal, end fun
 
 // watchSignedToken is like watchToken for a token that is verified by its signature. Such a token
 // becomes invalid when it expires or the mesh secret changes.
-func (s *Server) watchSignedToken(ctx context.Context, text string, end func()) {
+func (s *Server) watchSignedToken(ctx context.Context, text string, onInvalid func()) {
 	ticker := time.NewTicker(recheckInterval)
 	defer ticker.Stop()
 	for {
 		if token, err := trust.ParseToken(trust.APIPrefix, text); err != nil || !s.Signed(token) {
-			end()
+			onInvalid()
 			return
 		}
 		select {

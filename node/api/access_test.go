@@ -19,14 +19,14 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// unscopedRoutes lists the routes that concern no workspace, other than the mesh-wide ones. A token
-// for any workspace may use them, and sees nothing of other workspaces.
+// unscopedRoutes lists the routes that are not scoped to a workspace, excluding the mesh-wide ones.
+// A token for any workspace may use them, but sees no data from other workspaces.
 var unscopedRoutes = []string{
 	"GET /api/discover", "GET /api/nodes", "GET /api/diagnostics", "GET /topics/workspaces", "GET /api/history", "POST /api/create_token", "GET /topics/tokens",
 	"GET /blobs/{key...}", "HEAD /blobs/{key...}", "PUT /blobs/{key...}", "POST /api/hold_blobs", // knowing a blob's hash grants access to it
 	"GET /api/desk", "GET /api/desk/run", "GET /api/desk/file", "POST /api/desk/stop", "POST /api/desk/mail", // limited to the caller's own runs
 	"GET /api/worker",       // checks the workspace in the first frame: TestRelayRefuses, TestRequestsNeedTheirWorkspace
-	"GET /topics/calendars", // schedules of all workspaces may name them
+	"GET /topics/calendars", // schedules in any workspace may reference calendars
 }
 
 // token creates a token and returns its text and ID.
@@ -37,8 +37,8 @@ func (m *memoryNode) token(role string, expiresAt int64, workspaces ...string) (
 	return token.Text(), id
 }
 
-// caller is a row of the access matrix: the header that it sends, and its role where the token is
-// valid.
+// caller is a row of the access matrix: the Authorization header to send and, if the token is
+// valid, its role.
 type caller struct {
 	name, header, role string
 	otherWorkspace     bool
@@ -48,32 +48,32 @@ func callers(m *memoryNode) (all []caller) {
 	other := trust.NewToken(trust.APIPrefix, trust.Fingerprint{}).Text()
 	revoked, id := m.token(scheduler.RoleAdmin, 0, "*")
 	m.must(&scheduler.RevokeToken{Token: id})
-	expired, _ := m.token(scheduler.RoleAdmin, m.now()+3, "*") // the others take longer
+	expired, _ := m.token(scheduler.RoleAdmin, m.now()+3, "*") // expires while the remaining tokens are created
 	all = []caller{{name: "no token"}, {name: "empty", header: "Bearer "}, {name: "malformed", header: "Bearer cflx_x"}, {name: "another scheme", header: "Basic " + other},
 		{name: "another mesh", header: "Bearer " + other}, {name: "revoked", header: "Bearer " + revoked}, {name: "expired", header: "Bearer " + expired},
 		{name: "join token", header: "Bearer " + trust.NewToken(trust.JoinPrefix, trust.Fingerprint{}).Text()}}
-	var here []caller // last, because they change the state
+	var inWorkspace []caller // these go last, because their requests change the state
 	for _, role := range []string{scheduler.RoleRead, scheduler.RoleSubmit, scheduler.RoleWorker, scheduler.RoleOperate, scheduler.RoleAdmin} {
 		token, _ := m.token(role, 0, "*")
 		other, _ := m.token(role, 0, "elsewhere", "default/*", "defaul")
-		here = append(here, caller{role, "Bearer " + token, role, false})
+		inWorkspace = append(inWorkspace, caller{role, "Bearer " + token, role, false})
 		all = append(all, caller{role + " elsewhere", "Bearer " + other, role, true})
 	}
-	return append(all, here...)
+	return append(all, inWorkspace...)
 }
 
 // want returns the status that the route table implies for the caller: 401, 403, or 0 if allowed.
-func (c caller) want(to route) int {
-	name := to.method + " " + to.path
-	anywhere := slices.Contains(unscopedRoutes, name)
+func (c caller) want(rt route) int {
+	name := rt.method + " " + rt.path
+	unscoped := slices.Contains(unscopedRoutes, name)
 	switch {
-	case to.needs == permOpen:
+	case rt.needs == permOpen:
 		return 0
-	case to.needs == permSuper:
+	case rt.needs == permSuper:
 		return 403
 	case c.role == "":
 		return 401
-	case !scheduler.Principal{Role: c.role}.Allows(to.needs.role), c.otherWorkspace && (to.needs.meshWide || !anywhere):
+	case !scheduler.Principal{Role: c.role}.Allows(rt.needs.role), c.otherWorkspace && (rt.needs.meshWide || !unscoped):
 		return 403
 	}
 	return 0
@@ -83,31 +83,31 @@ func (c caller) want(to route) int {
 // the request.
 func TestAccess(t *testing.T) {
 	t.Parallel()
-	for _, to := range routes {
-		name := to.method + " " + to.path
+	for _, rt := range routes {
+		name := rt.method + " " + rt.path
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) { // some routes block
-				m, open, all := newPopulatedNode(t, "shop")
+				m, open, fixtures := newPopulatedNode(t, "shop")
 				leader, lagging := twoNodes(m, open)
-				q := (&requestBuilder{route: to, value: all.value}).build()
+				q := (&requestBuilder{route: rt, value: fixtures.value}).build()
 				for _, c := range callers(m) {
-					for at, s := range map[string]*Server{"the leader": leader, "a node that is behind": lagging} {
-						before := m.store.Index()
+					for nodeName, s := range map[string]*Server{"the leader": leader, "a node that is behind": lagging} {
+						indexBefore := m.store.Index()
 						var header []string
 						if c.header != "" {
 							header = []string{"Authorization", c.header}
 						}
-						rep := ask(s, q.method, q.path, q.body, header...)
-						want := c.want(to)
-						if got := rep.Code; want != 0 && got != want || want == 0 && (got == 401 || got == 403) {
-							t.Errorf("%s at %s: %d %s, want %d", c.name, at, got, rep.Body, want)
+						resp := doRequest(s, q.method, q.path, q.body, header...)
+						want := c.want(rt)
+						if got := resp.Code; want != 0 && got != want || want == 0 && (got == 401 || got == 403) {
+							t.Errorf("%s at %s: %d %s, want %d", c.name, nodeName, got, resp.Body, want)
 						}
-						if want != 0 && m.store.Index() != before {
-							t.Errorf("%s at %s was refused but changed the state", c.name, at)
+						if want != 0 && m.store.Index() != indexBefore {
+							t.Errorf("%s at %s was refused but changed the state", c.name, nodeName)
 						}
-						if want != 0 && to.method != http.MethodHead && !strings.Contains(rep.Body.String(), `"message":"`) {
-							t.Errorf("%s at %s: the response has no message: %s", c.name, at, rep.Body)
+						if want != 0 && rt.method != http.MethodHead && !strings.Contains(resp.Body.String(), `"message":"`) {
+							t.Errorf("%s at %s: the response has no message: %s", c.name, nodeName, resp.Body)
 						}
 					}
 				}
@@ -134,31 +134,31 @@ func TestOtherWorkspacesStayHidden(t *testing.T) {
 	t.Parallel()
 	var seen atomic.Int32
 	t.Run("routes", func(t *testing.T) {
-		for _, to := range routes {
-			t.Run(to.method+" "+to.path, func(t *testing.T) {
+		for _, rt := range routes {
+			t.Run(rt.method+" "+rt.path, func(t *testing.T) {
 				t.Parallel()
 				synctest.Test(t, func(t *testing.T) { // streams stay open until the client disconnects
-					m, open, theirs := newPopulatedNode(t, "shop")
-					ours := m.populate("staging", "mine")
+					m, open, foreign := newPopulatedNode(t, "shop")
+					own := m.populate("staging", "mine")
 					token, _ := m.token(scheduler.RoleAdmin, 0, "staging")
 					leader, lagging := twoNodes(m, open)
-					if strings.Contains(listen(open, (&requestBuilder{route: to, value: theirs.value}).build(), "", false), "shop") {
+					if strings.Contains(captureResponse(open, (&requestBuilder{route: rt, value: foreign.value}).build(), "", false), "shop") {
 						seen.Add(1)
 					}
-					for _, q := range mixedRequests(to, ours, theirs) {
-						for at, s := range map[string]*Server{"the leader": leader, "a node that is behind": lagging} {
+					for _, q := range mixedRequests(rt, own, foreign) {
+						for nodeName, s := range map[string]*Server{"the leader": leader, "a node that is behind": lagging} {
 							for _, live := range []bool{false, true} {
-								if live && to.events == nil {
+								if live && rt.events == nil {
 									continue
 								}
-								response := listen(s, q, token, live)
-								for _, named := range theirs {
+								response := captureResponse(s, q, token, live)
+								for _, named := range foreign {
 									if text, _ := named.(string); strings.Contains(text, "shop") && (strings.Contains(q.path, url.PathEscape(text)) || strings.Contains(q.path, url.QueryEscape(text)) || strings.Contains(q.body, text)) {
 										response = strings.ReplaceAll(response, text, "")
 									}
 								}
 								if strings.Contains(response, "shop") {
-									t.Errorf("%s %s, requested with a token for another workspace, leaks at %s: %s", q.path, q.body, at, response)
+									t.Errorf("%s %s, requested with a token for another workspace, leaks at %s: %s", q.path, q.body, nodeName, response)
 								}
 							}
 						}
@@ -172,8 +172,8 @@ func TestOtherWorkspacesStayHidden(t *testing.T) {
 	}
 }
 
-// listen returns everything that the server responds with within one second.
-func listen(s *Server, q routeRequest, token string, live bool) string {
+// captureResponse returns everything that the server sends within one second.
+func captureResponse(s *Server, q routeRequest, token string, live bool) string {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
 	r := httptest.NewRequestWithContext(ctx, q.method, "http://localhost"+q.path, strings.NewReader(q.body))
@@ -205,27 +205,28 @@ func TestAccessWhenNoTokenIsRequired(t *testing.T) {
 		if c.header != "" {
 			header = []string{"Authorization", c.header}
 		}
-		if rep := ask(s, "GET", "/topics/workspaces/"+w+"/queue", "", header...); rep.Code != want {
-			t.Errorf("%s: %d %s", c.name, rep.Code, rep.Body)
+		if resp := doRequest(s, "GET", "/topics/workspaces/"+w+"/queue", "", header...); resp.Code != want {
+			t.Errorf("%s: %d %s", c.name, resp.Code, resp.Body)
 		}
 	}
 }
 
-// A token is created, used, listed and revoked. Listings omit what it may not see.
+// A token is created, used, listed and revoked. Listings omit the tokens that the caller may not
+// see.
 func TestTokensOverHTTP(t *testing.T) {
 	t.Parallel()
 	m := newMemoryNode(t)
 	plain, w := m.server(nil)
 	s := m.serve(Config{Logger: plain.Logger, NeedsToken: true, Meshes: func() []trust.Fingerprint { return []trust.Fingerprint{{7}} }})
 	root, rootID := m.token(scheduler.RoleAdmin, 0, "*")
-	as := func(token string) []string { return []string{"Authorization", "Bearer " + token} }
-	created := decodeReply[struct{ Token, TokenID, ExternalID string }](t, ask(s, "POST", "/api/create_token", `{"name":"ci","workspaces":["default"],"expiresAt":4000000000}`, as(root)...))
+	authHeader := func(token string) []string { return []string{"Authorization", "Bearer " + token} }
+	created := decodeReply[struct{ Token, TokenID, ExternalID string }](t, doRequest(s, "POST", "/api/create_token", `{"name":"ci","workspaces":["default"],"expiresAt":4000000000}`, authHeader(root)...))
 	parsed, err := trust.ParseToken(trust.APIPrefix, created.Token)
 	if err != nil || parsed.Mesh != (trust.Fingerprint{7}) || created.TokenID != created.ExternalID {
 		t.Fatalf("%+v %v", created, err)
 	}
-	if rep := ask(s, "POST", "/api/submit_workflow", `{"workspaceId":"`+w+`","module":"m","target":"t","arguments":[]}`, as(created.Token)...); rep.Code != 200 {
-		t.Errorf("the new token is refused: %s", rep.Body)
+	if resp := doRequest(s, "POST", "/api/submit_workflow", `{"workspaceId":"`+w+`","module":"m","target":"t","arguments":[]}`, authHeader(created.Token)...); resp.Code != 200 {
+		t.Errorf("the new token is refused: %s", resp.Body)
 	}
 	for run := range m.store.View().RunsByWorkspace(w, 0, "") {
 		if run.CreatedBy != created.TokenID {
@@ -233,33 +234,33 @@ func TestTokensOverHTTP(t *testing.T) {
 		}
 	}
 	exact := `{"workspaceId":"` + w + `","module":"m","target":"t","arguments":[["value","{\"data\":1,\"exact\":\"gASILg==\"}"]]}`
-	checkRefusal(t, ask(s, "POST", "/api/submit_workflow", exact, as(created.Token)...), 403, "forbidden", nil)
+	checkRefusal(t, doRequest(s, "POST", "/api/submit_workflow", exact, authHeader(created.Token)...), 403, "forbidden", nil)
 	fragment := `\"references\":[{\"type\":\"fragment\",\"format\":\"json\",\"blobKey\":\"` + strings.Repeat("ab", 32) + `\",\"metadata\":{\"model\":\"script.X\"}}]`
 	imports := strings.Replace(exact, `\"exact\":\"gASILg==\"`, fragment, 1)
-	checkRefusal(t, ask(s, "POST", "/api/submit_workflow", imports, as(created.Token)...), 403, "forbidden", nil)
-	if rep := ask(s, "POST", "/api/submit_workflow", exact, as(root)...); rep.Code != 200 {
-		t.Errorf("an administrator cannot send an object: %s", rep.Body)
+	checkRefusal(t, doRequest(s, "POST", "/api/submit_workflow", imports, authHeader(created.Token)...), 403, "forbidden", nil)
+	if resp := doRequest(s, "POST", "/api/submit_workflow", exact, authHeader(root)...); resp.Code != 200 {
+		t.Errorf("an administrator cannot send an object: %s", resp.Body)
 	}
 	result := `{"workspaceId":"` + w + `","stepId":"R:1","resultValue":"{\"data\":1,\"exact\":\"gASILg==\"}"}`
-	if rep := ask(s, "POST", "/api/repair_step", result, as(created.Token)...); rep.Code != 403 || !strings.Contains(rep.Body.String(), "Python object") {
-		t.Errorf("an object as the result of a repair: %s", rep.Body)
+	if resp := doRequest(s, "POST", "/api/repair_step", result, authHeader(created.Token)...); resp.Code != 403 || !strings.Contains(resp.Body.String(), "Python object") {
+		t.Errorf("an object as the result of a repair: %s", resp.Body)
 	}
-	list := decodeReply[map[string]apitype.Token](t, ask(s, "GET", "/topics/tokens", "", as(root)...))
+	list := decodeReply[map[string]apitype.Token](t, doRequest(s, "GET", "/topics/tokens", "", authHeader(root)...))
 	ci := list[created.TokenID]
 	if len(list) != 2 || *ci.Name != "ci" || ci.Role != "submit" || !slices.Equal(ci.Workspaces, []string{"default"}) || *ci.ExpiresAt != 4000000000 || ci.CreatedBy.ExternalID != rootID {
 		t.Errorf("%+v", list)
 	}
 	team, _ := m.token(scheduler.RoleAdmin, 0, "default")
-	if list := decodeReply[map[string]apitype.Token](t, ask(s, "GET", "/topics/tokens", "", as(team)...)); len(list) != 2 || list[rootID].ID != "" {
+	if list := decodeReply[map[string]apitype.Token](t, doRequest(s, "GET", "/topics/tokens", "", authHeader(team)...)); len(list) != 2 || list[rootID].ID != "" {
 		t.Errorf("an administrator of one workspace sees %+v", list)
 	}
-	if strings.Contains(fmt.Sprint(ask(s, "GET", "/topics/tokens", "", as(root)...).Body), parsed.Hash()) {
+	if strings.Contains(fmt.Sprint(doRequest(s, "GET", "/topics/tokens", "", authHeader(root)...).Body), parsed.Hash()) {
 		t.Error("the list shows hashes")
 	}
-	if rep := ask(s, "POST", "/api/revoke_token", `{"externalId":"`+created.TokenID+`"}`, as(root)...); rep.Code != 204 {
-		t.Errorf("%d %s", rep.Code, rep.Body)
+	if resp := doRequest(s, "POST", "/api/revoke_token", `{"externalId":"`+created.TokenID+`"}`, authHeader(root)...); resp.Code != 204 {
+		t.Errorf("%d %s", resp.Code, resp.Body)
 	}
-	checkRefusal(t, ask(s, "GET", "/api/discover", "", as(created.Token)...), 401, "unauthorized", nil)
+	checkRefusal(t, doRequest(s, "GET", "/api/discover", "", authHeader(created.Token)...), 401, "unauthorized", nil)
 }
 
 // Steps of a run may have been rerun in a workspace that the token does not cover.
@@ -268,12 +269,12 @@ func TestLogsOfOtherWorkspaces(t *testing.T) {
 	m, s, w, run := nodeWithInputs(t)
 	other := m.must(&scheduler.CreateWorkspace{Project: "default", Name: "other", Base: w}).WorkspaceID
 	token, _ := m.token(scheduler.RoleRead, 0, "default")
-	if rep := ask(s, "GET", "/logs?run="+run, "", "Authorization", "Bearer "+token); rep.Code != 200 || !slices.Equal(m.logs.lastQuery.Workspaces, []string{w}) {
-		t.Errorf("%d %s, with the lines of %v", rep.Code, rep.Body, m.logs.lastQuery.Workspaces)
+	if resp := doRequest(s, "GET", "/logs?run="+run, "", "Authorization", "Bearer "+token); resp.Code != 200 || !slices.Equal(m.logs.lastQuery.Workspaces, []string{w}) {
+		t.Errorf("%d %s, with the lines of %v", resp.Code, resp.Body, m.logs.lastQuery.Workspaces)
 	}
-	checkRefusal(t, ask(s, "GET", "/logs?run="+run+"&workspaces="+other, "", "Authorization", "Bearer "+token), 403, "forbidden", nil)
-	if rep := ask(s, "GET", "/logs?run="+run, ""); rep.Code != 200 || len(m.logs.lastQuery.Workspaces) > 0 {
-		t.Errorf("%d %s, with only the lines of %v", rep.Code, rep.Body, m.logs.lastQuery.Workspaces)
+	checkRefusal(t, doRequest(s, "GET", "/logs?run="+run+"&workspaces="+other, "", "Authorization", "Bearer "+token), 403, "forbidden", nil)
+	if resp := doRequest(s, "GET", "/logs?run="+run, ""); resp.Code != 200 || len(m.logs.lastQuery.Workspaces) > 0 {
+		t.Errorf("%d %s, with only the lines of %v", resp.Code, resp.Body, m.logs.lastQuery.Workspaces)
 	}
 }
 
@@ -283,10 +284,10 @@ func TestSignedToken(t *testing.T) {
 	m := newMemoryNode(t)
 	open, _ := m.server(nil)
 	s := m.serve(Config{Logger: open.Logger, NeedsToken: true, Signed: func(t trust.Token) bool { return t.SignedBy([]byte("key"), time.Now()) }})
-	for until, want := range map[time.Duration]int{time.Hour: 200, -time.Hour: 401} {
-		token := trust.Signed([]byte("key"), trust.Fingerprint{}, time.Now().Add(until)).Text()
-		if rep := ask(s, "GET", "/topics/tokens", "", "Authorization", "Bearer "+token); rep.Code != want {
-			t.Errorf("expiring in %s: %d %s", until, rep.Code, rep.Body)
+	for ttl, want := range map[time.Duration]int{time.Hour: 200, -time.Hour: 401} {
+		token := trust.Signed([]byte("key"), trust.Fingerprint{}, time.Now().Add(ttl)).Text()
+		if resp := doRequest(s, "GET", "/topics/tokens", "", "Authorization", "Bearer "+token); resp.Code != want {
+			t.Errorf("expiring in %s: %d %s", ttl, resp.Code, resp.Body)
 		}
 	}
 }
@@ -302,44 +303,44 @@ func TestLogin(t *testing.T) {
 	follower.behind, follower.nodes.leader = true, s
 	lagging := follower.serve(Config{Logger: open.Logger, NeedsToken: true})
 	token, id := m.token(scheduler.RoleRead, 0, "*")
-	checkRefusal(t, ask(s, "POST", "/api/login", `{"token":"cflx_x"}`), 401, "unauthorized", nil)
-	checkRefusal(t, ask(s, "POST", "/api/login", `{"token":"`+token+`"}`, "Origin", "http://evil.test"), 403, "forbidden_origin", nil)
-	for name, at := range map[string]*Server{"the leader": s, "a node that is behind": lagging} {
-		rep := ask(at, "POST", "/api/login", `{"token":"`+token+`"}`)
-		cookie := rep.Header().Get("Set-Cookie")
+	checkRefusal(t, doRequest(s, "POST", "/api/login", `{"token":"cflx_x"}`), 401, "unauthorized", nil)
+	checkRefusal(t, doRequest(s, "POST", "/api/login", `{"token":"`+token+`"}`, "Origin", "http://evil.test"), 403, "forbidden_origin", nil)
+	for name, srv := range map[string]*Server{"the leader": s, "a node that is behind": lagging} {
+		resp := doRequest(srv, "POST", "/api/login", `{"token":"`+token+`"}`)
+		cookie := resp.Header().Get("Set-Cookie")
 		for _, want := range []string{"HttpOnly", "Secure", "SameSite=Strict", "Path=/"} {
-			if rep.Code != 200 || !strings.Contains(cookie, want) {
-				t.Fatalf("%s: %d %s %q lacks %s", name, rep.Code, rep.Body, cookie, want)
+			if resp.Code != 200 || !strings.Contains(cookie, want) {
+				t.Fatalf("%s: %d %s %q lacks %s", name, resp.Code, resp.Body, cookie, want)
 			}
 		}
 		cookie, _, _ = strings.Cut(cookie, ";")
-		if rep := ask(at, "GET", "/topics/workspaces", "", "Cookie", cookie); rep.Code != 200 {
-			t.Errorf("%s refuses the cookie: %s", name, rep.Body)
+		if resp := doRequest(srv, "GET", "/topics/workspaces", "", "Cookie", cookie); resp.Code != 200 {
+			t.Errorf("%s refuses the cookie: %s", name, resp.Body)
 		}
-		if rep := ask(open, "GET", "/topics/workspaces", "", "Cookie", strings.Replace(cookie, token, "old", 1)); rep.Code != 200 {
-			t.Errorf("a node that needs no token checks cookies: %s", rep.Body)
+		if resp := doRequest(open, "GET", "/topics/workspaces", "", "Cookie", strings.Replace(cookie, token, "old", 1)); resp.Code != 200 {
+			t.Errorf("a node that needs no token checks cookies: %s", resp.Body)
 		}
 	}
-	if rep := ask(s, "POST", "/api/logout", ""); rep.Code != 204 || !strings.Contains(rep.Header().Get("Set-Cookie"), "Max-Age=0") {
-		t.Errorf("%d %v", rep.Code, rep.Header())
+	if resp := doRequest(s, "POST", "/api/logout", ""); resp.Code != 204 || !strings.Contains(resp.Header().Get("Set-Cookie"), "Max-Age=0") {
+		t.Errorf("%d %v", resp.Code, resp.Header())
 	}
 	m.must(&scheduler.RevokeToken{Token: id})
-	checkRefusal(t, ask(s, "POST", "/api/login", `{"token":"`+token+`"}`), 401, "unauthorized", nil)
+	checkRefusal(t, doRequest(s, "POST", "/api/login", `{"token":"`+token+`"}`), 401, "unauthorized", nil)
 }
 
-// A token is bound to the project that it was created for, if one was named.
+// A token that was created for a specific project is restricted to that project.
 func TestProjectScopedTokens(t *testing.T) {
 	t.Parallel()
 	m := newMemoryNode(t)
 	s, _ := m.server(nil)
-	created := decodeReply[struct{ Token, TokenID string }](t, ask(s, "POST", "/api/create_token", `{"role":"admin"}`, "X-Project", "acme"))
-	as := []string{"Authorization", "Bearer " + created.Token}
-	if doc := ask(s, "GET", "/topics/workspaces", "", as...); doc.Body.String() != "{}\n" {
+	created := decodeReply[struct{ Token, TokenID string }](t, doRequest(s, "POST", "/api/create_token", `{"role":"admin"}`, "X-Project", "acme"))
+	auth := []string{"Authorization", "Bearer " + created.Token}
+	if doc := doRequest(s, "GET", "/topics/workspaces", "", auth...); doc.Body.String() != "{}\n" {
 		t.Errorf("without a project name, the token sees %s", doc.Body)
 	}
-	checkRefusal(t, ask(s, "GET", "/topics/workspaces", "", append(as, "X-Project", "default")...), 403, "forbidden", nil)
-	checkRefusal(t, ask(s, "POST", "/api/set_lease", `{"lease":60000}`, as...), 403, "forbidden", nil)
-	checkRefusal(t, ask(s, "POST", "/api/create_token", `{}`, append(as, "X-Project", "default")...), 403, "forbidden", nil)
+	checkRefusal(t, doRequest(s, "GET", "/topics/workspaces", "", append(auth, "X-Project", "default")...), 403, "forbidden", nil)
+	checkRefusal(t, doRequest(s, "POST", "/api/set_lease", `{"lease":60000}`, auth...), 403, "forbidden", nil)
+	checkRefusal(t, doRequest(s, "POST", "/api/create_token", `{}`, append(auth, "X-Project", "default")...), 403, "forbidden", nil)
 }
 
 // Open streams end when their token is revoked.
@@ -350,7 +351,7 @@ func TestStreamsEndWithTheirToken(t *testing.T) {
 		token, id := m.token(scheduler.RoleRead, 0, "*")
 		ended := make(chan int, 1)
 		go func() {
-			ended <- ask(s, "GET", "/api/await_run?timeoutMs=300000&workspaceId="+w+"&runId="+run, "", "Authorization", "Bearer "+token).Code
+			ended <- doRequest(s, "GET", "/api/await_run?timeoutMs=300000&workspaceId="+w+"&runId="+run, "", "Authorization", "Bearer "+token).Code
 		}()
 		synctest.Wait()
 		start := time.Now()
@@ -361,8 +362,7 @@ func TestStreamsEndWithTheirToken(t *testing.T) {
 	})
 }
 
-// The token of a node's administrator becomes invalid when it expires or the mesh secret is
-// rotated.
+// Open streams end when a node administrator's signed token expires or the mesh secret is rotated.
 func TestStreamsEndWithTheirSignature(t *testing.T) {
 	t.Parallel()
 	for name, tt := range map[string]struct {
@@ -379,7 +379,7 @@ func TestStreamsEndWithTheirSignature(t *testing.T) {
 				token := trust.Signed([]byte("key"), trust.Fingerprint{}, time.Now().Add(tt.lifetime)).Text()
 				ended := make(chan int, 1)
 				go func() {
-					ended <- ask(s, "GET", "/api/await_run?timeoutMs=300000&workspaceId="+w+"&runId="+run, "", "Authorization", "Bearer "+token).Code
+					ended <- doRequest(s, "GET", "/api/await_run?timeoutMs=300000&workspaceId="+w+"&runId="+run, "", "Authorization", "Bearer "+token).Code
 				}()
 				synctest.Wait()
 				start := time.Now()
@@ -394,10 +394,10 @@ func TestStreamsEndWithTheirSignature(t *testing.T) {
 	}
 }
 
-func decodeReply[T any](t *testing.T, rep *httptest.ResponseRecorder) (doc T) {
+func decodeReply[T any](t *testing.T, resp *httptest.ResponseRecorder) (doc T) {
 	t.Helper()
-	if err := json.Unmarshal(rep.Body.Bytes(), &doc); err != nil || rep.Code != 200 {
-		t.Fatalf("%d %s", rep.Code, rep.Body)
+	if err := json.Unmarshal(resp.Body.Bytes(), &doc); err != nil || resp.Code != 200 {
+		t.Fatalf("%d %s", resp.Code, resp.Body)
 	}
 	return doc
 }

@@ -40,11 +40,11 @@ func (s *Server) displayDestination(a *state.Alert) string {
 	if err != nil {
 		return "(cannot be read: " + err.Error() + ")"
 	}
-	address, err := notify.Parse(text)
+	destination, err := notify.Parse(text)
 	if err != nil {
 		return "cannot be used"
 	}
-	return address.String()
+	return destination.String()
 }
 
 // AlertSecret returns the name under which the destination of an alert is encrypted.
@@ -108,13 +108,13 @@ func (s *Server) testAlert(w http.ResponseWriter, r *http.Request, req *apitype.
 	if err := s.checkAlertScope(r, q.Workspace); err != nil {
 		return nil, err
 	}
-	answer, err := s.decideFor(w, r, q)
+	reply, err := s.decideFor(w, r, q)
 	if err != nil {
 		return nil, err
 	}
 	var doc apitype.Tested
-	if answer.Notice != "" && timeout > 0 { // older leaders do not return the notification id
-		doc = s.awaitNotification(r, answer.Notice, time.Duration(timeout)*time.Millisecond)
+	if reply.Notice != "" && timeout > 0 { // older leaders do not return the notification id
+		doc = s.awaitNotification(r, reply.Notice, time.Duration(timeout)*time.Millisecond)
 	}
 	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(replyTimeout))
 	return &doc, nil

@@ -19,23 +19,23 @@ func TestAlerts(t *testing.T) {
 	}
 	mustChange(t, s, "create_alert", create(`,"workspaceId":"`+w+`","workflow":"m/t","after":1000`))
 	mustChange(t, s, "create_alert", create(""))
-	if res := ask(s, "POST", "/api/test_alert", `{"name":"ops"}`); res.Code != 200 || strings.TrimSpace(res.Body.String()) != `{"delivered":false,"trouble":null}` {
+	if res := doRequest(s, "POST", "/api/test_alert", `{"name":"ops"}`); res.Code != 200 || strings.TrimSpace(res.Body.String()) != `{"delivered":false,"trouble":null}` {
 		t.Errorf("%d %s", res.Code, res.Body)
 	}
-	list := ask(s, "GET", "/topics/workspaces/"+w+"/alerts", "").Body.String()
+	list := doRequest(s, "GET", "/topics/workspaces/"+w+"/alerts", "").Body.String()
 	if strings.Count(list, `"to":"slack at hooks.slack.com"`) != 2 || !strings.Contains(list, `"workflow":"m/t","on":["failed"],"after":1000`) || strings.Contains(list, "secret") {
 		t.Errorf("the list is %s", list)
 	}
-	checkRefusal(t, ask(s, "POST", "/api/create_alert", create(`,"workspaceId":"`+w+`","workflow":"m/typo"`)), 404, "not_found", nil)
+	checkRefusal(t, doRequest(s, "POST", "/api/create_alert", create(`,"workspaceId":"`+w+`","workflow":"m/typo"`)), 404, "not_found", nil)
 	for name, body := range map[string]string{
-		"taken": create(""), "no such event": create(`,"on":["x"]`), "no address": `{"name":"b","on":["failed"],"to":"ops"}`,
+		"taken": create(""), "no such event": create(`,"on":["x"]`), "invalid destination": `{"name":"b","on":["failed"],"to":"ops"}`,
 	} {
-		if res := ask(s, "POST", "/api/create_alert", body); res.Code != 400 {
+		if res := doRequest(s, "POST", "/api/create_alert", body); res.Code != 400 {
 			t.Errorf("%s: %d %s", name, res.Code, res.Body)
 		}
 	}
 	mustChange(t, s, "delete_alert", `{"name":"ops"}`)
-	checkRefusal(t, ask(s, "POST", "/api/delete_alert", `{"name":"ops"}`), 404, "not_found", nil)
+	checkRefusal(t, doRequest(s, "POST", "/api/delete_alert", `{"name":"ops"}`), 404, "not_found", nil)
 }
 
 func TestAlertTestReportsOutcome(t *testing.T) {
@@ -43,7 +43,7 @@ func TestAlertTestReportsOutcome(t *testing.T) {
 	m := newMemoryNode(t)
 	s, _ := m.server(nil)
 	m.must(&scheduler.PutAlert{Name: "ops", On: []string{scheduler.AlertFailed}, To: []byte("x")})
-	for problem, want := range map[string]string{"": `{"delivered":true,"trouble":null}`, "it answered 500": `{"delivered":false,"trouble":"it answered 500"}`} {
+	for problem, want := range map[string]string{"": `{"delivered":true,"trouble":null}`, "the server returned 500": `{"delivered":false,"trouble":"the server returned 500"}`} {
 		done := make(chan struct{})
 		go func() {
 			defer close(done)
@@ -54,7 +54,7 @@ func TestAlertTestReportsOutcome(t *testing.T) {
 				}
 			}
 		}()
-		if res := ask(s, "POST", "/api/test_alert", `{"name":"ops","timeoutMs":20000}`); res.Code != 200 || strings.TrimSpace(res.Body.String()) != want {
+		if res := doRequest(s, "POST", "/api/test_alert", `{"name":"ops","timeoutMs":20000}`); res.Code != 200 || strings.TrimSpace(res.Body.String()) != want {
 			t.Errorf("%d %s, want %s", res.Code, res.Body, want)
 		}
 		<-done
@@ -62,5 +62,5 @@ func TestAlertTestReportsOutcome(t *testing.T) {
 			m.must(&scheduler.SettleNotification{ID: n.ID})
 		}
 	}
-	checkRefusal(t, ask(s, "POST", "/api/test_alert", `{"name":"typo","timeoutMs":20000}`), 404, "not_found", nil)
+	checkRefusal(t, doRequest(s, "POST", "/api/test_alert", `{"name":"typo","timeoutMs":20000}`), 404, "not_found", nil)
 }

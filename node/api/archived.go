@@ -8,9 +8,9 @@ import (
 )
 
 // summaryOf returns the list entry for a live or archived run.
-func summaryOf(p archive.Run) apitype.RunSummary {
-	return apitype.RunSummary{RunID: p.Run, Parent: p.Parent, Module: p.Module, Target: p.Target, CreatedAt: p.CreatedAt, CompletedAt: timeOrNil(p.CompletedAt),
-		Status: statusOf(p.Outcome), Steps: p.Steps, Arguments: p.Arguments, Error: p.Error, Call: p.Call, RerunAt: p.RerunAt, By: p.By, Schedule: p.Schedule, Labels: p.Labels, WaitedMs: p.Waited}
+func summaryOf(run archive.Run) apitype.RunSummary {
+	return apitype.RunSummary{RunID: run.Run, Parent: run.Parent, Module: run.Module, Target: run.Target, CreatedAt: run.CreatedAt, CompletedAt: timeOrNil(run.CompletedAt),
+		Status: statusOf(run.Outcome), Steps: run.Steps, Arguments: run.Arguments, Error: run.Error, Call: run.Call, RerunAt: run.RerunAt, By: run.By, Schedule: run.Schedule, Labels: run.Labels, WaitedMs: run.Waited}
 }
 
 // runNotFound returns the error for a run that is not visible from a workspace.

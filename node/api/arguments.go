@@ -11,14 +11,14 @@ import (
 // bindSubmission returns the validated arguments in the order of the workflow's parameters. The
 // local replica may have an old definition, so it rereads with a quorum before it refuses.
 func (s *Server) bindSubmission(ctx context.Context, sub *submission) ([]bind.Argument, error) {
-	for _, stale := range []bool{!sub.renewed, false} {
+	for _, stale := range []bool{!sub.reloaded, false} {
 		reading, err := s.State.Read(ctx, stale)
 		if err != nil {
 			return nil, err
 		}
 		f, known := definition.Lookup(reading.View, sub.Workspace, sub.Module, sub.Target)
 		if !known && sub.named == nil {
-			return sub.given, nil // whether it may start is decided elsewhere
+			return sub.positional, nil // the scheduler decides whether the run may start
 		}
 		if !known && !stale {
 			return nil, s.noWorkflow(reading.View, sub.Workspace, sub.Module, sub.Target)
@@ -26,7 +26,7 @@ func (s *Server) bindSubmission(ctx context.Context, sub *submission) ([]bind.Ar
 		if sub.limited {
 			bind.ApplyLimits(f.Parameters)
 		}
-		bound, err := bind.Arguments(sub.Target, f.Parameters, sub.given, sub.named)
+		bound, err := bind.Arguments(sub.Target, f.Parameters, sub.positional, sub.named)
 		if known && err == nil || !stale {
 			return bound, err
 		}

@@ -25,12 +25,13 @@ func TestNamedArgumentsAreSubmitted(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if w := ask(s, "POST", "/api/submit_workflow", string(text)); w.Code != 400 || !strings.Contains(w.Body.String(), `"hint":"the signature is ship(item, who = None)"`) {
+	if w := doRequest(s, "POST", "/api/submit_workflow", string(text)); w.Code != 400 || !strings.Contains(w.Body.String(), `"hint":"the signature is ship(item, who = None)"`) {
 		t.Errorf("%d %s", w.Code, w.Body)
 	}
 }
 
-// Submits as the CLI does: with the workspace name, and with the arguments as they were typed.
+// This test submits a workflow as the CLI does: with the workspace name, and with the arguments
+// exactly as the user typed them.
 func TestTypedArgumentsAreSubmitted(t *testing.T) {
 	t.Parallel()
 	m := newMemoryNode(t)
@@ -43,15 +44,15 @@ func TestTypedArgumentsAreSubmitted(t *testing.T) {
 	if step := m.store.View().Step(state.StepID{Run: got.RunID, Number: 1}); len(step.Arguments) != 2 || string(step.Arguments[0].Data) != "7" || string(step.Arguments[1].Data) != `"42"` {
 		t.Errorf("%+v", step.Arguments)
 	}
-	for change, want := range map[string]string{"seven": "must be", "[7": "not_json"} {
-		body["arguments"] = [][]string{{"typed", change}}
+	for arg, want := range map[string]string{"seven": "must be", "[7": "not_json"} {
+		body["arguments"] = [][]string{{"typed", arg}}
 		text, err := json.Marshal(body)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if w := ask(s, "POST", "/api/submit_workflow", string(text)); w.Code != 400 || !strings.Contains(w.Body.String(), want) {
-			t.Errorf("%s: %d %s", change, w.Code, w.Body)
+		if w := doRequest(s, "POST", "/api/submit_workflow", string(text)); w.Code != 400 || !strings.Contains(w.Body.String(), want) {
+			t.Errorf("%s: %d %s", arg, w.Code, w.Body)
 		}
 	}
-	checkRefusal(t, ask(s, "POST", "/api/submit_workflow", `{"workspace":"nobodys","module":"shop","target":"ship","arguments":[]}`), 404, "not_found", nil)
+	checkRefusal(t, doRequest(s, "POST", "/api/submit_workflow", `{"workspace":"nobodys","module":"shop","target":"ship","arguments":[]}`), 404, "not_found", nil)
 }

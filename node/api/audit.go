@@ -50,8 +50,8 @@ type auditRecord struct {
 }
 
 func auditRecordOf(r *http.Request) *auditRecord {
-	n, _ := r.Context().Value(auditRecordKey{}).(*auditRecord)
-	return n
+	rec, _ := r.Context().Value(auditRecordKey{}).(*auditRecord)
+	return rec
 }
 
 // withAudit wraps next so that each request is audited once, by the node that the client is
@@ -65,13 +65,13 @@ func (s *Server) withAudit(next http.Handler) http.Handler {
 			next.ServeHTTP(w, r)
 			return
 		}
-		from, _, err := net.SplitHostPort(r.RemoteAddr)
+		remoteHost, _, err := net.SplitHostPort(r.RemoteAddr)
 		if err != nil {
-			from = r.RemoteAddr
+			remoteHost = r.RemoteAddr
 		}
-		n := &auditRecord{Entry: audit.Entry{Who: "nobody", From: from, Request: r.Method + " " + truncatePath(r.URL.Path), Outcome: audit.Allowed, About: map[string]string{}}}
-		defer s.writeAudit(n) // also runs if a panic aborts the connection
-		inner := r.WithContext(context.WithValue(r.Context(), auditRecordKey{}, n))
+		rec := &auditRecord{Entry: audit.Entry{Who: "nobody", From: remoteHost, Request: r.Method + " " + truncatePath(r.URL.Path), Outcome: audit.Allowed, About: map[string]string{}}}
+		defer s.writeAudit(rec) // also runs if a panic aborts the connection
+		inner := r.WithContext(context.WithValue(r.Context(), auditRecordKey{}, rec))
 		next.ServeHTTP(w, inner)
 		r.Pattern = inner.Pattern // the mux set it on the copy, but callers read it from r
 	})
@@ -81,66 +81,66 @@ func (s *Server) withAudit(next http.Handler) http.Handler {
 func truncatePath(path string) string { return strings.ToValidUTF8(path[:min(len(path), 200)], "") }
 
 // writeAudit appends the record to the audit log if the request is subject to auditing.
-func (s *Server) writeAudit(n *auditRecord) {
-	if n == nil || n.done {
+func (s *Server) writeAudit(rec *auditRecord) {
+	if rec == nil || rec.done {
 		return
 	}
-	n.done = true
-	method, _, _ := strings.Cut(n.Request, " ")
-	reads := method == http.MethodGet || method == http.MethodHead || method == http.MethodOptions
-	if !denials[n.Outcome] && (reads && !audited[n.route] || unaudited[n.route]) {
+	rec.done = true
+	method, _, _ := strings.Cut(rec.Request, " ")
+	isRead := method == http.MethodGet || method == http.MethodHead || method == http.MethodOptions
+	if !denials[rec.Outcome] && (isRead && !audited[rec.route] || unaudited[rec.route]) {
 		return
 	}
-	n.Time = time.Now().UnixMilli()
-	if err := s.Audit.Append(n.Entry); err != nil {
-		s.Logger.Error("failed to write a request to the audit log", "request", n.Request, "who", n.Who, "error", err)
+	rec.Time = time.Now().UnixMilli()
+	if err := s.Audit.Append(rec.Entry); err != nil {
+		s.Logger.Error("failed to write a request to the audit log", "request", rec.Request, "who", rec.Who, "error", err)
 	}
 }
 
 // setRoute records the matched route.
-func (n *auditRecord) setRoute(to route) {
-	if n != nil {
-		n.route = to.name()
-		n.Request = n.route
+func (rec *auditRecord) setRoute(matched route) {
+	if rec != nil {
+		rec.route = matched.name()
+		rec.Request = rec.route
 	}
 }
 
 // setPrincipal records the caller.
-func (n *auditRecord) setPrincipal(p scheduler.Principal) {
-	if n != nil {
-		n.Who, n.Token, n.Role = cmp.Or(p.Name, p.Token), p.Token, p.Role
+func (rec *auditRecord) setPrincipal(p scheduler.Principal) {
+	if rec != nil {
+		rec.Who, rec.Token, rec.Role = cmp.Or(p.Name, p.Token), p.Token, p.Role
 	}
 }
 
 // setErrorCode records an error code as the outcome.
-func (n *auditRecord) setErrorCode(code string) {
-	if n != nil && code != "" {
-		n.Outcome = code
+func (rec *auditRecord) setErrorCode(code string) {
+	if rec != nil && code != "" {
+		rec.Outcome = code
 	}
 }
 
 // addSubject records a subject of the request.
-func (n *auditRecord) addSubject(name, value string) {
-	if n != nil && value != "" && fields.PlainText.MatchString(value) {
-		n.About[name] = value
+func (rec *auditRecord) addSubject(name, value string) {
+	if rec != nil && value != "" && fields.PlainText.MatchString(value) {
+		rec.About[name] = value
 	}
 }
 
 // addBodySubjects records the subjects named in a request body.
-func (n *auditRecord) addBodySubjects(b *fields.Object) {
+func (rec *auditRecord) addBodySubjects(b *fields.Object) {
 	for _, name := range subjects {
 		var text string
-		if n != nil && b.Has(name) && json.Unmarshal(b.Raw(name), &text) == nil {
-			n.addSubject(name, text)
+		if rec != nil && b.Has(name) && json.Unmarshal(b.Raw(name), &text) == nil {
+			rec.addSubject(name, text)
 		}
 	}
 }
 
-// addAnswerSubjects records the ids of what the request created or found.
-func (n *auditRecord) addAnswerSubjects(a scheduler.Answer) {
-	n.addSubject("runId", a.RunID)
-	n.addSubject("executionId", a.ExecutionID)
-	n.addSubject("workspaceId", a.WorkspaceID)
+// addReplySubjects records the ids of what the request created or found.
+func (rec *auditRecord) addReplySubjects(a scheduler.Answer) {
+	rec.addSubject("runId", a.RunID)
+	rec.addSubject("executionId", a.ExecutionID)
+	rec.addSubject("workspaceId", a.WorkspaceID)
 }
 
 // auditLog serves the audit entries of all nodes, oldest first.

@@ -30,11 +30,11 @@ func auditLines(t *testing.T, l *audit.Log) (lines []string) {
 		t.Fatal(err)
 	}
 	for _, e := range entries {
-		about := fmt.Sprint(e.About["name"], e.About["module"])
+		subject := fmt.Sprint(e.About["name"], e.About["module"])
 		if e.Time == 0 || e.From != "192.0.2.1" {
 			t.Errorf("an entry has no time or source address: %+v", e)
 		}
-		lines = append(lines, strings.TrimSpace(fmt.Sprintf("%s %s %s %s %s", e.Who, e.Role, e.Request, e.Outcome, about)))
+		lines = append(lines, strings.TrimSpace(fmt.Sprintf("%s %s %s %s %s", e.Who, e.Role, e.Request, e.Outcome, subject)))
 	}
 	return lines
 }
@@ -48,12 +48,12 @@ func TestAudit(t *testing.T) {
 	admin, _ := m.token(scheduler.RoleAdmin, 0, "*")
 	revoked, id := m.token(scheduler.RoleAdmin, 0, "*")
 	m.must(&scheduler.RevokeToken{Token: id})
-	atLeader, atLagging := openAudit(t), openAudit(t)
-	m.nodes.audit = atLeader
-	leader := m.serve(Config{Logger: open.Logger, NeedsToken: true, Audit: atLeader})
+	leaderLog, laggingLog := openAudit(t), openAudit(t)
+	m.nodes.audit = leaderLog
+	leader := m.serve(Config{Logger: open.Logger, NeedsToken: true, Audit: leaderLog})
 	follower := newMemoryNode(t)
 	follower.behind, follower.nodes.leader = true, leader
-	lagging := follower.serve(Config{Logger: open.Logger, NeedsToken: true, Audit: atLagging})
+	lagging := follower.serve(Config{Logger: open.Logger, NeedsToken: true, Audit: laggingLog})
 
 	for _, c := range []struct{ token, method, path, body, want string }{
 		{admin, "POST", "/api/create_workspace", `{"name":"fresh-$at"}`, "admin POST /api/create_workspace allowed fresh-$at"},
@@ -68,33 +68,33 @@ func TestAudit(t *testing.T) {
 		{reader, "POST", "/api/get_input", `{"inputId":"` + run + `/i1"}`, ""},
 		{admin, "POST", "/api/nonsense", `{}`, "POST /api/nonsense not_found"},
 	} {
-		for at, s := range map[string]*Server{"leader": leader, "late": lagging} {
-			before := [2][]string{auditLines(t, atLeader), auditLines(t, atLagging)}
+		for nodeName, s := range map[string]*Server{"leader": leader, "late": lagging} {
+			before := [2][]string{auditLines(t, leaderLog), auditLines(t, laggingLog)}
 			var header []string
 			if c.token != "" {
 				header = []string{"Authorization", "Bearer " + c.token}
 			}
-			ask(s, c.method, c.path, strings.ReplaceAll(c.body, "$at", at), header...)
-			added := [2][]string{auditLines(t, atLeader)[len(before[0]):], auditLines(t, atLagging)[len(before[1]):]}
-			here, there := added[0], added[1]
+			doRequest(s, c.method, c.path, strings.ReplaceAll(c.body, "$at", nodeName), header...)
+			added := [2][]string{auditLines(t, leaderLog)[len(before[0]):], auditLines(t, laggingLog)[len(before[1]):]}
+			local, remote := added[0], added[1]
 			if s == lagging {
-				here, there = there, here
+				local, remote = remote, local
 			}
 			var want []string
 			if c.want != "" {
-				want = []string{strings.ReplaceAll(c.want, "$at", at)}
+				want = []string{strings.ReplaceAll(c.want, "$at", nodeName)}
 			}
-			for i := range here { // an unnamed token is identified by its ID
-				_, here[i], _ = strings.Cut(here[i], " ")
-				here[i] = strings.TrimSpace(here[i])
+			for i := range local { // an unnamed token is identified by its ID
+				_, local[i], _ = strings.Cut(local[i], " ")
+				local[i] = strings.TrimSpace(local[i])
 			}
-			if !slices.Equal(here, want) || len(there) > 0 {
-				t.Errorf("%s %s %s at %s: recorded %q there and %q at the other node", c.method, c.path, c.body, at, here, there)
+			if !slices.Equal(local, want) || len(remote) > 0 {
+				t.Errorf("%s %s %s at %s: recorded %q there and %q at the other node", c.method, c.path, c.body, nodeName, local, remote)
 			}
 		}
 	}
 
-	text := ask(leader, "GET", "/api/audit?limit=3&since=1", "", "Authorization", "Bearer "+admin).Body.String()
+	text := doRequest(leader, "GET", "/api/audit?limit=3&since=1", "", "Authorization", "Bearer "+admin).Body.String()
 	var doc apitype.Audit
 	if err := json.Unmarshal([]byte(text), &doc); err != nil || len(doc.Entries) != 3 || doc.Missing == nil {
 		t.Errorf("%v: %s", err, text)
@@ -102,7 +102,7 @@ func TestAudit(t *testing.T) {
 	if strings.Contains(text, admin) {
 		t.Error("a token is in the audit log")
 	}
-	if r := ask(leader, "GET", "/api/audit", "", "Authorization", "Bearer "+reader); r.Code != 403 {
+	if r := doRequest(leader, "GET", "/api/audit", "", "Authorization", "Bearer "+reader); r.Code != 403 {
 		t.Errorf("a reader gets %d", r.Code)
 	}
 }
@@ -110,16 +110,16 @@ func TestAudit(t *testing.T) {
 // Every name that is excluded from or added to the audit log is an existing route.
 func TestAuditedRoutes(t *testing.T) {
 	t.Parallel()
-	left := map[string]bool{}
+	unmatched := map[string]bool{}
 	for _, set := range []map[string]bool{unaudited, audited} {
 		for name := range set {
-			left[name] = true
+			unmatched[name] = true
 		}
 	}
 	for _, r := range routes {
-		delete(left, r.method+" "+r.path)
+		delete(unmatched, r.method+" "+r.path)
 	}
-	if len(left) > 0 {
-		t.Errorf("these routes do not exist: %v", left)
+	if len(unmatched) > 0 {
+		t.Errorf("these routes do not exist: %v", unmatched)
 	}
 }

@@ -30,9 +30,9 @@ type awaitedRun struct {
 // maxAwaited is the maximum number of runs that one request can wait for.
 const maxAwaited = 1000
 
-// awaitRuns responds as soon as any of the runs is finished or missing, and lists all that are. If
-// none is when the timeout expires, it reports the status of each. This lets a client wait for any
-// number of runs with one request.
+// awaitRuns responds as soon as any of the runs is finished or missing, and lists all such runs. If
+// there are none when the timeout expires, it reports the status of each run. This lets a client
+// wait for any number of runs with one request.
 func (s *Server) awaitRuns(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.AwaitRunsRequest) (*awaitedRunsDoc, error) {
 	workspace, ids := req.WorkspaceID, req.RunIDs
 	if len(ids) == 0 || len(ids) > maxAwaited {
@@ -66,7 +66,7 @@ func (s *Server) awaitRuns(w http.ResponseWriter, r *http.Request, b *fields.Obj
 }
 
 // addPendingRuns adds the status of runs that have no outcome yet.
-func addPendingRuns(v *state.View, workspace string, ids []string, to map[string]awaitedRun) {
+func addPendingRuns(v *state.View, workspace string, ids []string, runs map[string]awaitedRun) {
 	reasons := newReasons(v)
 	for _, id := range ids {
 		run, ok := findVisibleRun(v, workspace, id)
@@ -75,7 +75,7 @@ func addPendingRuns(v *state.View, workspace string, ids []string, to map[string
 		}
 		if root := run.latest(v, 1); root != nil {
 			last := scheduler.Last(v, root.ID())
-			to[id] = awaitedRun{Status: runStatus(last), ExecutionID: root.ID().String(), Reasons: reasons.ofRun(id)}
+			runs[id] = awaitedRun{Status: runStatus(last), ExecutionID: root.ID().String(), Reasons: reasons.ofRun(id)}
 		}
 	}
 }

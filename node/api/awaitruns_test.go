@@ -20,7 +20,7 @@ func awaitRuns(t *testing.T, s *Server, body map[string]any) map[string]awaitedR
 		t.Fatal(err)
 	}
 	var doc struct{ Runs map[string]awaitedRun }
-	if w := ask(s, "POST", "/api/await_runs", string(text)); w.Code != 200 || json.Unmarshal(w.Body.Bytes(), &doc) != nil {
+	if w := doRequest(s, "POST", "/api/await_runs", string(text)); w.Code != 200 || json.Unmarshal(w.Body.Bytes(), &doc) != nil {
 		t.Fatal(w.Code, w.Body)
 	}
 	return doc.Runs
@@ -59,7 +59,7 @@ func TestAwaitRuns(t *testing.T) {
 	}
 	for _, bad := range []any{[]string{}, make([]string, maxAwaited+1), 1} {
 		text, _ := json.Marshal(map[string]any{"workspaceId": w, "runIds": bad})
-		checkRefusal(t, ask(s, "POST", "/api/await_runs", string(text)), 400, "bad_request", details{"runIds": "invalid"})
+		checkRefusal(t, doRequest(s, "POST", "/api/await_runs", string(text)), 400, "bad_request", details{"runIds": "invalid"})
 	}
 }
 
@@ -85,26 +85,26 @@ func TestArgumentsFromPython(t *testing.T) {
 		t.Error(diff)
 	}
 
-	runs := m.store.Index()
+	indexBefore := m.store.Index()
 	missing := strings.Replace(fragment, key, strings.Repeat("ab", 32), 1)
 	for _, bad := range []string{``, `{}`, `{"data":1,"key":"` + key + `"}`, `{"key":"x"}`, `{"data":1,"references":[{"type":"execution"}]}`,
 		`{"data":1,"references":[{"type":"fragment","blobKey":"../x"}]}`, `{"data":1,"exact":"` + strings.Repeat("x", 5000) + `"}`} {
 		text, _ := json.Marshal(body("{\"data\":1}", bad))
-		checkRefusal(t, ask(s, "POST", "/api/submit_workflow", string(text)), 400, "bad_request", details{"arguments.1": "invalid"})
+		checkRefusal(t, doRequest(s, "POST", "/api/submit_workflow", string(text)), 400, "bad_request", details{"arguments.1": "invalid"})
 	}
 	text, _ := json.Marshal(body(`{"data":1}`, `{"data":1,"references":[`+missing+`]}`))
-	checkRefusal(t, ask(s, "POST", "/api/submit_workflow", string(text)), 404, "not_found", nil)
-	if m.store.Index() != runs {
+	checkRefusal(t, doRequest(s, "POST", "/api/submit_workflow", string(text)), 404, "not_found", nil)
+	if m.store.Index() != indexBefore {
 		t.Error("a refused request changed the state")
 	}
 }
 
-// Named arguments need a definition even if there are none, so that a client learns immediately
-// that a workflow does not exist.
+// A request with namedArguments needs a workflow definition even if the map is empty, so that a
+// client learns immediately that a workflow does not exist.
 func TestNamedArgumentsNeedADefinition(t *testing.T) {
 	t.Parallel()
 	m := newMemoryNode(t)
 	s, w := m.server(nil)
 	body := `{"workspaceId":"` + w + `","module":"m","target":"none","arguments":[],"namedArguments":{}}`
-	checkRefusal(t, ask(s, "POST", "/api/submit_workflow", body), 404, "not_found", nil)
+	checkRefusal(t, doRequest(s, "POST", "/api/submit_workflow", body), 404, "not_found", nil)
 }

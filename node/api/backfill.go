@@ -37,7 +37,7 @@ func (s *Server) bindEach(ctx context.Context, b *fields.Object, q *scheduler.Pu
 		if sub.named[in.Argument], err = bind.FromJSON(value); err != nil {
 			return err
 		}
-		bound, err := bind.Arguments(q.Plan.Target, f.Parameters, sub.given, sub.named)
+		bound, err := bind.Arguments(q.Plan.Target, f.Parameters, sub.positional, sub.named)
 		if err != nil {
 			return err
 		}

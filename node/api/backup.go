@@ -42,6 +42,6 @@ func (w *backupWriter) Write(p []byte) (int, error) {
 		w.Header().Set("Content-Type", "application/zstd")
 		w.WriteHeader(http.StatusOK)
 	}
-	m := idleTimeoutWriter{w.ResponseWriter, w.control}
-	return m.Write(p)
+	out := idleTimeoutWriter{w.ResponseWriter, w.control}
+	return out.Write(p)
 }

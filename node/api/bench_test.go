@@ -51,8 +51,8 @@ func BenchmarkSubmit(b *testing.B) {
 	s, w := m.server(nil)
 	body := `{"workspaceId":"` + w + `","module":"m","target":"t","arguments":[["json","{\"a\":[1,2,3]}"]]}`
 	for b.Loop() {
-		if rep := ask(s, "POST", "/api/submit_workflow", body); rep.Code != 200 {
-			b.Fatal(rep.Body)
+		if resp := doRequest(s, "POST", "/api/submit_workflow", body); resp.Code != 200 {
+			b.Fatal(resp.Body)
 		}
 	}
 }

@@ -116,11 +116,11 @@ type idleTimeoutReader struct {
 	control *http.ResponseController
 }
 
-func (m *idleTimeoutReader) Read(p []byte) (int, error) {
-	_ = m.control.SetReadDeadline(time.Now().Add(blobIdleTimeout)) // some test writers do not support deadlines
-	n, err := m.r.Read(p)
+func (t *idleTimeoutReader) Read(p []byte) (int, error) {
+	_ = t.control.SetReadDeadline(time.Now().Add(blobIdleTimeout)) // some test writers do not support deadlines
+	n, err := t.r.Read(p)
 	if err == io.EOF {
-		_ = m.control.SetReadDeadline(time.Time{})
+		_ = t.control.SetReadDeadline(time.Time{})
 	}
 	return n, err
 }
@@ -131,7 +131,7 @@ type idleTimeoutWriter struct {
 	control *http.ResponseController
 }
 
-func (m *idleTimeoutWriter) Write(p []byte) (int, error) {
-	_ = m.control.SetWriteDeadline(time.Now().Add(blobIdleTimeout))
-	return m.w.Write(p)
+func (t *idleTimeoutWriter) Write(p []byte) (int, error) {
+	_ = t.control.SetWriteDeadline(time.Now().Add(blobIdleTimeout))
+	return t.w.Write(p)
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/oklog/ulid/v2"
 )
 
-// Covers the blockers that the state alone does not show: modules that fail to import, and a lost
-// quorum.
+// This test covers the blockers that are not visible in the state alone: modules that fail to
+// import, and a lost quorum.
 func TestWhyOverHTTP(t *testing.T) {
 	t.Parallel()
 	m := newMemoryNode(t)
@@ -24,9 +24,9 @@ func TestWhyOverHTTP(t *testing.T) {
 	check := func(kind string, parts ...string) {
 		t.Helper()
 		var doc apitype.Why
-		answer := ask(s, "GET", path, "")
-		if err := json.Unmarshal(answer.Body.Bytes(), &doc); err != nil || len(doc.Causes) == 0 || doc.Causes[0].Kind != kind {
-			t.Fatalf("want %s: %d %s", kind, answer.Code, answer.Body)
+		resp := doRequest(s, "GET", path, "")
+		if err := json.Unmarshal(resp.Body.Bytes(), &doc); err != nil || len(doc.Causes) == 0 || doc.Causes[0].Kind != kind {
+			t.Fatalf("want %s: %d %s", kind, resp.Code, resp.Body)
 		}
 		for _, part := range parts {
 			if !strings.Contains(doc.Causes[len(doc.Causes)-1].Sentence, part) {
@@ -38,7 +38,7 @@ func TestWhyOverHTTP(t *testing.T) {
 	m.noQuorum = true
 	check("quorum", "is queued")
 	m.noQuorum = false
-	checkRefusal(t, ask(s, "GET", path+"&step=7", ""), 404, "not_found", nil)
+	checkRefusal(t, doRequest(s, "GET", path+"&step=7", ""), 404, "not_found", nil)
 	m.must(&scheduler.Cancel{Workspace: w, Execution: run + ":1:1"})
 	m.openSession("S1", "n1", "alpha", workflowTarget("shop.flows", "t"))
 	m.soft.Sessions["S1"] = scheduler.SoftSession{Serves: m.soft.Sessions["S1"].Serves, Running: 4}
@@ -48,7 +48,7 @@ func TestWhyOverHTTP(t *testing.T) {
 	finishedPath := path
 	path = "/api/why?workspaceId=" + w + "&runId=" + run
 	check("slot", "it will start when a slot is free on alpha. Its position in the queue for a slot there is 3.")
-	if answer := ask(s, "GET", finishedPath, ""); !strings.Contains(answer.Body.String(), `{"over":true,"causes":[]}`) {
-		t.Error(answer.Body)
+	if resp := doRequest(s, "GET", finishedPath, ""); !strings.Contains(resp.Body.String(), `{"over":true,"causes":[]}`) {
+		t.Error(resp.Body)
 	}
 }

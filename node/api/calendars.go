@@ -79,8 +79,8 @@ func (s *Server) setCalendar(w http.ResponseWriter, r *http.Request, b *fields.O
 	return err
 }
 
-func calendarDays(given []apitype.CalendarDay) (days []state.CalendarDay) {
-	for _, day := range given {
+func calendarDays(requested []apitype.CalendarDay) (days []state.CalendarDay) {
+	for _, day := range requested {
 		days = append(days, state.CalendarDay{Date: day.Date, Name: day.Name, Working: day.Working})
 	}
 	return days

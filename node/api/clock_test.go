@@ -7,22 +7,22 @@ import (
 	"time"
 )
 
-// Log time may be hours off this machine's clock after an earlier leader's clock was corrected. A
-// request whose ID the node generates must not be refused for that. One with a client-chosen ID is
-// refused, with the mesh's time in the response.
+// Log time may differ from this machine's clock by hours after an earlier leader's clock was
+// corrected. A request whose ID the node generates must not be refused because of this skew. A
+// request with a client-chosen ID is refused, with the mesh's time in the response.
 func TestRequestsWhileLogTimeIsFarAhead(t *testing.T) {
 	t.Parallel()
 	m := newMemoryNode(t)
 	ahead := time.Now().Add(3 * time.Hour).UnixMilli()
 	m.now = func() int64 { return ahead }
 	s, w := m.server(nil)
-	submit := func(more string) string {
-		return `{"workspaceId":"` + w + `","module":"m","target":"t","arguments":[]` + more + `}`
+	submitBody := func(extraFields string) string {
+		return `{"workspaceId":"` + w + `","module":"m","target":"t","arguments":[]` + extraFields + `}`
 	}
-	if r := ask(s, "POST", "/api/submit_workflow", submit("")); r.Code != 200 {
+	if r := doRequest(s, "POST", "/api/submit_workflow", submitBody("")); r.Code != 200 {
 		t.Errorf("%d %s", r.Code, r.Body)
 	}
-	old := ask(s, "POST", "/api/submit_workflow", submit(`,"requestId":"01ARZ3NDEKTSV4RRFFQ69G5FAV"`))
+	old := doRequest(s, "POST", "/api/submit_workflow", submitBody(`,"requestId":"01ARZ3NDEKTSV4RRFFQ69G5FAV"`))
 	checkRefusal(t, old, 409, "expired", details{"logTime": strconv.FormatInt(ahead, 10)})
 	runs := 0
 	for range m.store.View().RunsByWorkspace(w, 0, "") {

@@ -14,12 +14,12 @@ func TestRequiredFieldsAreChecked(t *testing.T) {
 	s, w := m.server(nil)
 	body := `{"workspaceId":"` + w + `","module":"m","target":"t","arguments":[],"priority":7}`
 	submit := func(version string) (status int, reply string, changed bool) {
-		before := m.store.Index()
-		rep := ask(s, "POST", "/api/submit_workflow", body, "X-API-Version", version)
-		if rep.Header().Get("Coflux-Checks-Fields") == "" {
+		indexBefore := m.store.Index()
+		resp := doRequest(s, "POST", "/api/submit_workflow", body, "X-API-Version", version)
+		if resp.Header().Get("Coflux-Checks-Fields") == "" {
 			t.Errorf("%s: the reply has no Coflux-Checks-Fields header", version)
 		}
-		return rep.Code, rep.Body.String(), m.store.Index() != before
+		return resp.Code, resp.Body.String(), m.store.Index() != indexBefore
 	}
 	if status, reply, changed := submit("0.11; requires=priority"); status != 200 || !changed {
 		t.Errorf("a known field: %d %s", status, reply)
@@ -33,7 +33,8 @@ func TestRequiredFieldsAreChecked(t *testing.T) {
 	}
 }
 
-// A client that requires nothing, such as the web UI, is protected when its request is forwarded.
+// A forwarded request is checked for unsupported fields even if the client, such as the web UI,
+// declares no required fields.
 func TestForwardingToOlderNode(t *testing.T) {
 	t.Parallel()
 	leader := newMemoryNode(t)
@@ -41,7 +42,7 @@ func TestForwardingToOlderNode(t *testing.T) {
 	follower := newMemoryNode(t)
 	follower.behind = true
 	follower.nodes.doc.Nodes = []apitype.Node{{ID: "n1", Name: "alpha", Role: "voter"}, {ID: "n2", Name: "beta", Role: "leader"}}
-	follower.nodes.older = http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) { // as 4ed3e10
+	follower.nodes.oldLeader = http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) { // behaves like commit 4ed3e10
 		switch version := r.Header.Get("X-API-Version"); {
 		case version != "" && version != APIVersion:
 			rw.WriteHeader(http.StatusConflict)
@@ -55,12 +56,12 @@ func TestForwardingToOlderNode(t *testing.T) {
 	})
 	lagging := follower.serve(Config{Logger: s.Logger})
 	body := `{"workspaceId":"` + w + `","module":"m","target":"t","arguments":[],`
-	before := leader.store.Index()
-	rep := ask(lagging, "POST", "/api/submit_workflow", body+`"labels":{"a":"b"}}`)
-	if rep.Code != 409 || !strings.Contains(rep.Body.String(), "node beta, which runs an older version that does not support labels") || leader.store.Index() != before {
-		t.Errorf("a field that the leader lacks: %d %s", rep.Code, rep.Body)
+	indexBefore := leader.store.Index()
+	resp := doRequest(lagging, "POST", "/api/submit_workflow", body+`"labels":{"a":"b"}}`)
+	if resp.Code != 409 || !strings.Contains(resp.Body.String(), "node beta, which runs an older version that does not support labels") || leader.store.Index() != indexBefore {
+		t.Errorf("a field that the leader lacks: %d %s", resp.Code, resp.Body)
 	}
-	if rep := ask(lagging, "POST", "/api/submit_workflow", body+`"priority":7}`); rep.Code != 200 || leader.store.Index() != before+1 {
-		t.Errorf("a field that the leader supports: %d %s", rep.Code, rep.Body)
+	if resp := doRequest(lagging, "POST", "/api/submit_workflow", body+`"priority":7}`); resp.Code != 200 || leader.store.Index() != indexBefore+1 {
+		t.Errorf("a field that the leader supports: %d %s", resp.Code, resp.Body)
 	}
 }

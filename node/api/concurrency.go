@@ -115,11 +115,11 @@ func (s *Server) setConcurrency(w http.ResponseWriter, r *http.Request, req *api
 }
 
 func (s *Server) clearConcurrency(w http.ResponseWriter, r *http.Request, b *fields.Object, _ *apitype.ClearConcurrencyRequest) error {
-	var all apitype.SetConcurrencyRequest // a limit or rate has no effect, but must be valid
-	if b.Decode(&all); b.Err() != nil {
+	var req apitype.SetConcurrencyRequest // a limit or rate has no effect, but must be valid
+	if b.Decode(&req); b.Err() != nil {
 		return b.Err()
 	}
-	return s.changeLimit(w, r, &all, true)
+	return s.changeLimit(w, r, &req, true)
 }
 
 func (s *Server) changeLimit(w http.ResponseWriter, r *http.Request, req *apitype.SetConcurrencyRequest, clearing bool) (err error) {

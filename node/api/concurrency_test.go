@@ -21,13 +21,13 @@ func TestConcurrency(t *testing.T) {
 	for range 3 {
 		m.must(&scheduler.SubmitRun{RequestID: ulid.Make().String(), Workspace: w, Module: "m", Target: "t"})
 	}
-	show := func() (limit, running, waiting int) {
+	readLimit := func() (limit, running, waiting int) {
 		l := newLimitsDoc(m.store.View(), w)["db"]
 		return *l.Limit, len(l.Running), l.Waiting
 	}
 	check := func(want ...int) {
 		t.Helper()
-		limit, running, waiting := show()
+		limit, running, waiting := readLimit()
 		if diff := cmp.Diff(want, []int{limit, running, waiting}); diff != "" {
 			t.Error(diff)
 		}
@@ -40,13 +40,13 @@ func TestConcurrency(t *testing.T) {
 	check(2, 2, 1)
 	mustChange(t, s, "clear_concurrency", `{"workspaceId":"`+w+`","name":"db"}`)
 	check(1, 2, 1)
-	checkRefusal(t, ask(s, "POST", "/api/clear_concurrency", `{"workspaceId":"`+w+`","name":"db"}`), 404, "not_found", nil)
-	checkRefusal(t, ask(s, "POST", "/api/set_concurrency", `{"workspaceId":"`+w+`","name":"db"}`), 400, "bad_request", map[string]any{"limit": "invalid"})
+	checkRefusal(t, doRequest(s, "POST", "/api/clear_concurrency", `{"workspaceId":"`+w+`","name":"db"}`), 404, "not_found", nil)
+	checkRefusal(t, doRequest(s, "POST", "/api/set_concurrency", `{"workspaceId":"`+w+`","name":"db"}`), 400, "bad_request", map[string]any{"limit": "invalid"})
 	mustChange(t, s, "set_concurrency", `{"workspaceId":"`+w+`","name":"db","rate":"3/h"}`)
 	if l := newLimitsDoc(m.store.View(), w)["db"]; *l.Rate != "3/h" || *l.Limit != 1 || l.Set.Limit != nil || l.Declared[0].Rate != nil {
 		t.Errorf("after setting a rate: %+v", l)
 	}
-	checkRefusal(t, ask(s, "POST", "/api/set_concurrency", `{"workspaceId":"`+w+`","name":"db","rate":"3 a day"}`), 400, "bad_request", nil)
-	checkRefusal(t, ask(s, "POST", "/api/set_concurrency", `{"workspaceId":"`+w+`","name":"db","rate":"3/h","limit":1}`), 400, "bad_request", map[string]any{"limit": "invalid"})
-	checkRefusal(t, ask(s, "POST", "/api/set_concurrency", `{"workspaceId":"`+w+`","name":"db","limit":-1}`), 400, "bad_request", nil)
+	checkRefusal(t, doRequest(s, "POST", "/api/set_concurrency", `{"workspaceId":"`+w+`","name":"db","rate":"3 a day"}`), 400, "bad_request", nil)
+	checkRefusal(t, doRequest(s, "POST", "/api/set_concurrency", `{"workspaceId":"`+w+`","name":"db","rate":"3/h","limit":1}`), 400, "bad_request", map[string]any{"limit": "invalid"})
+	checkRefusal(t, doRequest(s, "POST", "/api/set_concurrency", `{"workspaceId":"`+w+`","name":"db","limit":-1}`), 400, "bad_request", nil)
 }

@@ -29,12 +29,12 @@ func ValidOrigin(pattern string) bool {
 // originAllowed reports whether pages of an origin are allowed. The origin "null" never is.
 func (s *Server) originAllowed(origin string) bool {
 	for _, pattern := range s.AllowedOrigins {
-		before, after, wild := strings.Cut(strings.ToLower(pattern), "*")
+		prefix, suffix, hasWildcard := strings.Cut(strings.ToLower(pattern), "*")
 		switch {
-		case !wild && origin == before:
+		case !hasWildcard && origin == prefix:
 			return true
-		case wild && len(origin) > len(before)+len(after) && strings.HasPrefix(origin, before) && strings.HasSuffix(origin, after):
-			if middle := origin[len(before) : len(origin)-len(after)]; !strings.ContainsAny(middle, "/@?#") {
+		case hasWildcard && len(origin) > len(prefix)+len(suffix) && strings.HasPrefix(origin, prefix) && strings.HasSuffix(origin, suffix):
+			if middle := origin[len(prefix) : len(origin)-len(suffix)]; !strings.ContainsAny(middle, "/@?#") {
 				return true
 			}
 		}

@@ -75,7 +75,7 @@ func (s *Server) sumCosts(w http.ResponseWriter, r *http.Request, rows int64) (d
 func (s *Server) addRuns(ctx context.Context, v *state.View, filter runFilter, sum *costs.Sum) error {
 	waiting := newWaiting(v, filter.workspace)
 	for run := range filter.live(v) {
-		if status, _, _ := waiting.status(v, run); filter.wants(status) && (len(filter.search) == 0 || archive.MatchesSearch(archive.SearchText(v, v, run.ID), filter.search)) {
+		if status, _, _ := waiting.status(v, run); filter.matchesStatus(status) && (len(filter.search) == 0 || archive.MatchesSearch(archive.SearchText(v, v, run.ID), filter.search)) {
 			sum.Add(withCosts(v, run))
 		}
 	}

@@ -18,11 +18,11 @@ type daysDoc struct {
 	Workflows map[string][]map[string]int `json:"workflows"`
 }
 
-// dayBefore returns the start of the day that is back days before now. In some time zones, the
+// dayBefore returns the start of the day that is daysAgo days before now. In some time zones, the
 // clocks skip midnight on one day a year.
-func dayBefore(now time.Time, back int) time.Time {
-	day := time.Date(now.Year(), now.Month(), now.Day()-back, 0, 0, 0, 0, now.Location())
-	if noon := time.Date(now.Year(), now.Month(), now.Day()-back, 12, 0, 0, 0, now.Location()); day.Day() != noon.Day() {
+func dayBefore(now time.Time, daysAgo int) time.Time {
+	day := time.Date(now.Year(), now.Month(), now.Day()-daysAgo, 0, 0, 0, 0, now.Location())
+	if noon := time.Date(now.Year(), now.Month(), now.Day()-daysAgo, 12, 0, 0, 0, now.Location()); day.Day() != noon.Day() {
 		_, day = day.ZoneBounds()
 	}
 	return day
@@ -49,8 +49,8 @@ func (s *Server) days(w http.ResponseWriter, r *http.Request) (*daysDoc, error) 
 	now := time.UnixMilli(max(time.Now().UnixMilli(), reading.View.Time())).In(zone)
 	doc := daysDoc{Workflows: map[string][]map[string]int{}}
 	dayIndex := map[int]int{} // index in doc.Days, by year and day of year
-	for back := int(params.Days) - 1; back >= 0; back-- {
-		day := dayBefore(now, back)
+	for daysAgo := int(params.Days) - 1; daysAgo >= 0; daysAgo-- {
+		day := dayBefore(now, daysAgo)
 		dayIndex[day.Year()*1000+day.YearDay()] = len(doc.Days)
 		doc.Days = append(doc.Days, day.UnixMilli())
 	}

@@ -12,7 +12,7 @@ func TestDays(t *testing.T) {
 	t.Parallel()
 	m, s, w, names := severalRuns(t)
 	var doc daysDoc
-	if err := json.Unmarshal(ask(s, "GET", "/api/days?days=90&timezone=Pacific/Auckland&workspaceId="+w, "").Body.Bytes(), &doc); err != nil {
+	if err := json.Unmarshal(doRequest(s, "GET", "/api/days?days=90&timezone=Pacific/Auckland&workspaceId="+w, "").Body.Bytes(), &doc); err != nil {
 		t.Fatal(err)
 	}
 	zone, err := time.LoadLocation("Pacific/Auckland")
@@ -43,9 +43,9 @@ func TestDays(t *testing.T) {
 	if counted < live || live == 0 {
 		t.Errorf("%d runs are counted, and %d are not archived", counted, live)
 	}
-	for _, wrong := range []string{"Local", "Berlin"} {
-		if rep := ask(s, "GET", "/api/days?timezone="+wrong+"&workspaceId="+w, ""); rep.Code != 400 {
-			t.Errorf("time zone %s: %d %s", wrong, rep.Code, rep.Body)
+	for _, invalid := range []string{"Local", "Berlin"} {
+		if resp := doRequest(s, "GET", "/api/days?timezone="+invalid+"&workspaceId="+w, ""); resp.Code != 400 {
+			t.Errorf("time zone %s: %d %s", invalid, resp.Code, resp.Body)
 		}
 	}
 }

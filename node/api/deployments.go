@@ -25,10 +25,11 @@ type Modules interface {
 	// if any, that prevents it from serving the given code.
 	CodeHosts(workspace *state.Workspace, code string) []apitype.DeploymentHost
 	// Missing returns what the nodes report about a workflow that is not registered.
-	Missing(v *state.View, flow state.Class) apitype.MissingWorkflow
+	Missing(v *state.View, workflow state.Class) apitype.MissingWorkflow
 	// Changed reimports a module on this node if its files have changed; a submission waits for
-	// this. It reports whether newer code is now served, or else why older code still is.
-	Changed(ctx context.Context, v *state.View, workspace, module string) (reloaded bool, why string)
+	// this. It reports whether newer code is now served and, if not, the reason why the older code
+	// is still served.
+	Changed(ctx context.Context, v *state.View, workspace, module string) (reloaded bool, reason string)
 }
 
 func (s *Server) deployments(w http.ResponseWriter, r *http.Request) (map[string]apitype.Deployment, error) {
@@ -57,7 +58,7 @@ func newDeploymentDoc(v *state.View, d *state.Deployment, uses map[string]int, h
 		if version.From > 0 {
 			entry.From = &version.From
 		}
-		uses[version.Code] = 0 // count them only for the newest version with this code
+		uses[version.Code] = 0 // count executions only for the newest version with this code
 		doc.Versions = append(doc.Versions, entry)
 	}
 	if len(d.Serves) == 0 { // other deployments took over its modules, so new runs do not need it
@@ -169,12 +170,12 @@ func (s *Server) deployVersion(w http.ResponseWriter, r *http.Request, q *schedu
 	}
 	defer release()
 	q.Modules, q.Size = modules, size
-	answer, err := s.decideOnce(w, r, q, &q.RequestID)
+	reply, err := s.decideOnce(w, r, q, &q.RequestID)
 	if err != nil {
 		return nil, err
 	}
 	if err := s.waitApplied(r.Context(), w); err != nil {
 		return nil, err
 	}
-	return &apitype.Deployed{Name: q.Name, Version: answer.Version}, nil
+	return &apitype.Deployed{Name: q.Name, Version: reply.Version}, nil
 }

@@ -23,19 +23,19 @@ func TestDeployAndRollBack(t *testing.T) {
 		return `{"workspaceId":"` + w + `","name":"shop","bundle":"` + strings.Repeat(bundle, 64) + `","modules":["` + module + `"],"expects":` + strconv.Itoa(expects) + `}`
 	}
 	for i, bundle := range []string{"a", "b"} {
-		if got := ask(s, "POST", "/api/deploy", deploy(bundle, "m", i)); got.Code != 200 || !strings.Contains(got.Body.String(), `"version":`+strconv.Itoa(i+1)) {
+		if got := doRequest(s, "POST", "/api/deploy", deploy(bundle, "m", i)); got.Code != 200 || !strings.Contains(got.Body.String(), `"version":`+strconv.Itoa(i+1)) {
 			t.Fatalf("%d %s", got.Code, got.Body)
 		}
 	}
-	checkRefusal(t, ask(s, "POST", "/api/deploy", deploy("c", "m", 1)), 409, "deployed_meanwhile", map[string]any{"version": "2", "by": ""})
-	checkRefusal(t, ask(s, "POST", "/api/deploy", deploy("c", "broken", 2)), 422, "import_failed", nil)
-	checkRefusal(t, ask(s, "POST", "/api/rollback", `{"workspaceId":"`+w+`","name":"shop","version":2}`), 404, "not_found", nil)
-	checkRefusal(t, ask(s, "POST", "/api/rollback", `{"workspaceId":"`+w+`","name":"other"}`), 404, "not_found", nil)
+	checkRefusal(t, doRequest(s, "POST", "/api/deploy", deploy("c", "m", 1)), 409, "deployed_meanwhile", map[string]any{"version": "2", "by": ""})
+	checkRefusal(t, doRequest(s, "POST", "/api/deploy", deploy("c", "broken", 2)), 422, "import_failed", nil)
+	checkRefusal(t, doRequest(s, "POST", "/api/rollback", `{"workspaceId":"`+w+`","name":"shop","version":2}`), 404, "not_found", nil)
+	checkRefusal(t, doRequest(s, "POST", "/api/rollback", `{"workspaceId":"`+w+`","name":"other"}`), 404, "not_found", nil)
 
 	m.openSession("S1", "n1", "alpha", state.DeclaredTarget{Module: "m", Name: "flow", Type: state.TypeWorkflow, Code: m.store.View().CodeFor(w, "m")})
 	read := func() (doc map[string]apitype.Deployment) {
 		t.Helper()
-		if err := json.Unmarshal(ask(s, "GET", "/topics/workspaces/"+w+"/deployments", "").Body.Bytes(), &doc); err != nil {
+		if err := json.Unmarshal(doRequest(s, "GET", "/topics/workspaces/"+w+"/deployments", "").Body.Bytes(), &doc); err != nil {
 			t.Fatal(err)
 		}
 		return doc
@@ -47,19 +47,19 @@ func TestDeployAndRollBack(t *testing.T) {
 	if diff := cmp.Diff([]string{"no node that serves the task m/train has cpus=1, which it needs: beta has none"}, read()["shop"].Unmet); diff != "" {
 		t.Error(diff)
 	}
-	if got := ask(s, "POST", "/api/rollback", `{"workspaceId":"`+w+`","name":"shop"}`); got.Code != 200 {
+	if got := doRequest(s, "POST", "/api/rollback", `{"workspaceId":"`+w+`","name":"shop"}`); got.Code != 200 {
 		t.Fatalf("%d %s", got.Code, got.Body)
 	}
-	now := read()["shop"]
-	if v := now.Versions[0]; now.Version != 3 || v.From == nil || *v.From != 1 || v.Bundle != strings.Repeat("a", 64) || v.Size != 7 {
-		t.Errorf("after the rollback: %+v", now)
+	current := read()["shop"]
+	if v := current.Versions[0]; current.Version != 3 || v.From == nil || *v.From != 1 || v.Bundle != strings.Repeat("a", 64) || v.Size != 7 {
+		t.Errorf("after the rollback: %+v", current)
 	}
 	// A second rollback returns to the previously current version.
-	if got := ask(s, "POST", "/api/rollback", `{"workspaceId":"`+w+`","name":"shop"}`); got.Code != 200 || read()["shop"].Versions[0].Bundle != strings.Repeat("b", 64) {
+	if got := doRequest(s, "POST", "/api/rollback", `{"workspaceId":"`+w+`","name":"shop"}`); got.Code != 200 || read()["shop"].Versions[0].Bundle != strings.Repeat("b", 64) {
 		t.Errorf("%d %s", got.Code, got.Body)
 	}
 	// No node has to serve a deployment once another one has taken over its modules.
-	if got := ask(s, "POST", "/api/deploy", strings.Replace(deploy("d", "m", 0), `"name":"shop"`, `"replace":true,"name":"next"`, 1)); got.Code != 200 {
+	if got := doRequest(s, "POST", "/api/deploy", strings.Replace(deploy("d", "m", 0), `"name":"shop"`, `"replace":true,"name":"next"`, 1)); got.Code != 200 {
 		t.Fatalf("%d %s", got.Code, got.Body)
 	}
 	if all := read(); len(all["shop"].Nodes) != 0 || len(all["next"].Nodes) != 2 {
@@ -67,23 +67,23 @@ func TestDeployAndRollBack(t *testing.T) {
 	}
 }
 
-// Code runs only on nodes that serve its workspace. Any other node delegates the trial import to
-// one node, and never to a third.
+// Code runs only on nodes that serve its workspace. Any other node forwards the trial import to
+// such a node, and the request is never forwarded a second time.
 func TestTrialImportIsDelegated(t *testing.T) {
 	t.Parallel()
 	m := newMemoryNode(t)
 	s, w := m.server(nil)
-	m.nodes.leader, m.modules.other = s, "n2"
+	m.nodes.leader, m.modules.forwardTo = s, "n2"
 	body := `{"workspaceId":"` + w + `","name":"shop","bundle":"` + strings.Repeat("a", 64) + `","modules":["m"],"expects":0}`
-	if got := ask(s, "POST", "/api/deploy", body); got.Code != 200 || m.nodes.forwardedTo != "n2" {
+	if got := doRequest(s, "POST", "/api/deploy", body); got.Code != 200 || m.nodes.forwardedTo != "n2" {
 		t.Errorf("%d %s, forwarded to %q", got.Code, got.Body, m.nodes.forwardedTo)
 	}
-	m.modules.other = "n3"
-	checkRefusal(t, ask(s, "POST", "/api/deploy", strings.Replace(body, `:0}`, `:1}`, 1), forwardedHeader, "1"), 422, "import_failed", nil)
+	m.modules.forwardTo = "n3"
+	checkRefusal(t, doRequest(s, "POST", "/api/deploy", strings.Replace(body, `:0}`, `:1}`, 1), forwardedHeader, "1"), 422, "import_failed", nil)
 }
 
-// An import may take longer than other responses. If a failed one got no response, the client would
-// keep retrying.
+// An import may take longer than the normal response timeout. If a failed import produced no
+// response, the client would keep retrying.
 func TestSlowImportFailureReachesClient(t *testing.T) {
 	t.Parallel()
 	s, w := newMemoryNode(t).server(nil)
@@ -98,16 +98,16 @@ func TestSlowImportFailureReachesClient(t *testing.T) {
 
 // fakeModules finds one workflow in each deployed module.
 type fakeModules struct {
-	missing map[string]apitype.MissingWorkflow // by module
-	other   string                             // the node that has to try the next code
-	older   string                             // why older code runs
+	missing     map[string]apitype.MissingWorkflow // by module
+	forwardTo   string                             // the node that the next trial import is forwarded to
+	staleReason string                             // the reason why outdated code is running
 }
 
 // TryCode finds one workflow per module, regardless of the bundle. The module "broken" fails to
 // import.
 func (m *fakeModules) TryCode(_ context.Context, _ *state.Workspace, c apitype.DeploymentCode) (modules []scheduler.ModuleManifest, size int64, release func(), err error) {
-	if other := m.other; other != "" {
-		m.other = ""
+	if other := m.forwardTo; other != "" {
+		m.forwardTo = ""
 		return nil, 0, nil, &apitype.Error{Code: apitype.CodeImportFailed, Message: "it is no longer served on this node", ForwardTo: other}
 	}
 	for _, name := range c.Imports {
@@ -124,7 +124,7 @@ func (m *fakeModules) CodeHosts(*state.Workspace, string) []apitype.DeploymentHo
 }
 
 func (m *fakeModules) Changed(context.Context, *state.View, string, string) (bool, string) {
-	return false, m.older
+	return false, m.staleReason
 }
 
 func (m *fakeModules) Missing(_ *state.View, flow state.Class) apitype.MissingWorkflow {

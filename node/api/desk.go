@@ -39,10 +39,10 @@ func (s *Server) desk(w http.ResponseWriter, r *http.Request) (*apitype.Desk, er
 	if !access.principal.IsLink() {
 		doc.Who = access.principal.Label()
 	}
-	for in := range v.Workspaces(access.project) {
-		for row := range v.Workflows(in.ID) {
-			if f, ok := access.deskWorkflow(v, in.ID, row.Module, row.Name); ok {
-				doc.Workflows = append(doc.Workflows, apitype.DeskWorkflow{WorkspaceID: in.ID, Workspace: in.Name, Module: row.Module, Target: row.Name,
+	for workspace := range v.Workspaces(access.project) {
+		for row := range v.Workflows(workspace.ID) {
+			if f, ok := access.deskWorkflow(v, workspace.ID, row.Module, row.Name); ok {
+				doc.Workflows = append(doc.Workflows, apitype.DeskWorkflow{WorkspaceID: workspace.ID, Workspace: workspace.Name, Module: row.Module, Target: row.Name,
 					Help: f.Instruction, Parameters: apitype.OrEmpty(f.Parameters)})
 			}
 		}
@@ -110,11 +110,11 @@ func (s *Server) startAtDesk(w http.ResponseWriter, r *http.Request, b *fields.O
 		}
 		q.Arguments, q.Parameters = append(q.Arguments, v), append(q.Parameters, f.Parameters[i].Name)
 	}
-	answer, err := s.decideOnce(w, r, q, &q.RequestID)
+	reply, err := s.decideOnce(w, r, q, &q.RequestID)
 	if err != nil {
 		return nil, err
 	}
-	return &apitype.DeskStarted{RunID: answer.RunID}, nil
+	return &apitype.DeskStarted{RunID: reply.RunID}, nil
 }
 
 // deskDefinition returns the latest definition of the workflow to start. A workflow that is not
@@ -168,15 +168,15 @@ func (s *Server) stopAtDesk(w http.ResponseWriter, r *http.Request, req *apitype
 	return err
 }
 
-// requestMail requests an email for when a run ends.
+// requestMail requests an email notification when a run ends.
 func (s *Server) requestMail(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.DeskMailRequest) error {
 	q := &scheduler.RequestMail{Run: req.RunID}
 	to, parseErr := mail.ParseAddress(req.To)
 	if parseErr != nil && !b.Failed("to") {
 		b.Reject("to", "invalid", "this is not a valid email address: use the form ann@example.com")
 	}
-	at := valueOr(req.At, "/")
-	if len(at) > 200 || !uiPathPattern.MatchString(at) {
+	uiPath := valueOr(req.At, "/")
+	if len(uiPath) > 200 || !uiPathPattern.MatchString(uiPath) {
 		b.Invalid("at", "the path of the web UI, such as /flows/")
 	}
 	if err := b.Err(); err != nil {
@@ -189,7 +189,7 @@ func (s *Server) requestMail(w http.ResponseWriter, r *http.Request, b *fields.O
 	if _, err := MailServer(v, s.Secrets, row.Workspace); err != nil {
 		return &apitype.Error{Code: scheduler.CodeBadRequest, Message: "email cannot be sent from here", Hint: "tell the person who gave you the URL: " + err.Error()}
 	}
-	q.To, q.Link = to.Address, s.deskLink(r, at, row)
+	q.To, q.Link = to.Address, s.deskLink(r, uiPath, row)
 	_, err = s.decideFor(w, r, q)
 	return err
 }
@@ -197,8 +197,8 @@ func (s *Server) requestMail(w http.ResponseWriter, r *http.Request, b *fields.O
 // deskLink returns the URL of a run in the web UI, using the host that the client requested. It
 // returns "" if that host is not a name of this node, because an email from the mesh must not link
 // to an untrusted host.
-func (s *Server) deskLink(r *http.Request, at string, row *state.DeskRun) string {
-	link := url.URL{Scheme: "http", Host: s.verifiedHost(r), Path: at + "do/" + row.Target}
+func (s *Server) deskLink(r *http.Request, uiPath string, row *state.DeskRun) string {
+	link := url.URL{Scheme: "http", Host: s.verifiedHost(r), Path: uiPath + "do/" + row.Target}
 	if link.Host == "" {
 		return ""
 	}
@@ -206,8 +206,8 @@ func (s *Server) deskLink(r *http.Request, at string, row *state.DeskRun) string
 		link.Scheme = "https"
 	}
 	query := url.Values{"run": {row.Run}}
-	if by := PrincipalOf(r.Context()); by.IsLink() {
-		query.Set("link", by.Token)
+	if principal := PrincipalOf(r.Context()); principal.IsLink() {
+		query.Set("link", principal.Token)
 	}
 	link.RawQuery = query.Encode()
 	return link.String()

@@ -47,9 +47,9 @@ func (m *memoryNode) putDeskRun(row *state.DeskRun) {
 	}
 }
 
-// deskRoutes maps the routes that a desk user may call, other than those that need no token, to
-// their status for a request for another user's objects. A route added here must show users only
-// what they have started.
+// deskRoutes lists the authenticated routes that a desk user may call, with the status that each
+// returns when another user's objects are requested. A route added here must show users only what
+// they have started.
 var deskRoutes = map[string]int{
 	"GET /api/desk": 200, "PUT /api/upload_file": 200,
 	"POST /api/desk/start": 404, "GET /api/desk/run": 404, "GET /api/desk/file": 404, "POST /api/desk/stop": 404, "POST /api/desk/mail": 404,
@@ -59,17 +59,17 @@ var deskRoutes = map[string]int{
 // through a lagging node.
 func TestDeskUsersAreConfinedToDesk(t *testing.T) {
 	t.Parallel()
-	for _, to := range routes {
-		name := to.method + " " + to.path
-		if to.needs == permOpen {
+	for _, rt := range routes {
+		name := rt.method + " " + rt.path
+		if rt.needs == permOpen {
 			continue
 		}
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				m, open, all := newPopulatedNode(t, "shop")
+				m, open, fixtures := newPopulatedNode(t, "shop")
 				leader, lagging := twoNodes(m, open)
-				q := (&requestBuilder{route: to, value: all.value}).build()
+				q := (&requestBuilder{route: rt, value: fixtures.value}).build()
 				want, known := deskRoutes[name]
 				if !known {
 					want = 403
@@ -81,12 +81,12 @@ func TestDeskUsersAreConfinedToDesk(t *testing.T) {
 					}
 					for _, s := range []*Server{leader, lagging} {
 						for _, live := range []bool{false, true} {
-							before := m.store.Index()
-							response := listen(s, q, token, live)
+							indexBefore := m.store.Index()
+							response := captureResponse(s, q, token, live)
 							if !strings.HasPrefix(response, fmt.Sprint(want, " ")) || strings.Contains(strings.ReplaceAll(response, "no shop_flow", ""), "shop") {
 								t.Errorf("%s got %s, want %d and no data of other users", role, response, want)
 							}
-							if want != 200 && m.store.Index() != before {
+							if want != 200 && m.store.Index() != indexBefore {
 								t.Errorf("%s changed the state", role)
 							}
 						}
@@ -110,9 +110,9 @@ func TestDeskUsersSeeOnlyTheirOwnRuns(t *testing.T) {
 	}
 	link, id := m.token("link:m/report", m.now()+time.Hour.Milliseconds(), "default")
 	visitor := func() []string {
-		cookie := ask(s, "POST", "/api/open_link", `{"token":"`+link+`"}`).Result().Cookies()[0]
+		cookie := doRequest(s, "POST", "/api/open_link", `{"token":"`+link+`"}`).Result().Cookies()[0]
 		header := []string{"Cookie", cookie.Name + "=" + cookie.Value}
-		if again := ask(s, "POST", "/api/open_link", `{"token":"`+link+`"}`, header...).Result().Cookies()[0]; again.Value != cookie.Value {
+		if reopened := doRequest(s, "POST", "/api/open_link", `{"token":"`+link+`"}`, header...).Result().Cookies()[0]; reopened.Value != cookie.Value {
 			t.Error("a browser that reopens the link is treated as a new visitor")
 		}
 		return header
@@ -129,15 +129,15 @@ func TestDeskUsersSeeOnlyTheirOwnRuns(t *testing.T) {
 		return `{"workspaceId":"` + w + `","module":"m","target":"` + target + `","values":{"file":{"asset":"` + asset + `"}}}`
 	}
 	var runs, assets, keys []string
-	for i, as := range users {
+	for i, auth := range users {
 		content := fmt.Sprint("secret ", i)
-		file := decodeReply[apitype.File](t, ask(lagging, "PUT", path("/api/upload_file", "workspaceId", w, "name", "a.csv"), content, as...))
-		checkRefusal(t, ask(s, "POST", path("/api/desk/start"), start("payroll", file.Asset), as...), 404, "not_found", nil)
-		run := decodeReply[apitype.DeskStarted](t, ask(lagging, "POST", path("/api/desk/start"), start("report", file.Asset), as...))
+		file := decodeReply[apitype.File](t, doRequest(lagging, "PUT", path("/api/upload_file", "workspaceId", w, "name", "a.csv"), content, auth...))
+		checkRefusal(t, doRequest(s, "POST", path("/api/desk/start"), start("payroll", file.Asset), auth...), 404, "not_found", nil)
+		run := decodeReply[apitype.DeskStarted](t, doRequest(lagging, "POST", path("/api/desk/start"), start("report", file.Asset), auth...))
 		runs, assets, keys = append(runs, run.RunID), append(assets, file.Asset), append(keys, blob.KeyOf([]byte(content)))
 	}
-	for i, as := range users {
-		desk := decodeReply[apitype.Desk](t, ask(s, "GET", path("/api/desk"), "", as...))
+	for i, auth := range users {
+		desk := decodeReply[apitype.Desk](t, doRequest(s, "GET", path("/api/desk"), "", auth...))
 		if len(desk.Workflows) != 1 || desk.Workflows[0].Target != "report" || len(desk.Runs) != 1 || desk.Runs[0].RunID != runs[i] {
 			t.Errorf("user %d sees %+v", i, desk)
 		}
@@ -149,14 +149,14 @@ func TestDeskUsersSeeOnlyTheirOwnRuns(t *testing.T) {
 				{"POST", path("/api/desk/start"), start("report", assets[j])},
 				{"POST", path("/api/desk/stop"), `{"runId":"` + runs[j] + `"}`},
 			} {
-				if rep := ask(s, q.method, q.path, q.body, as...); i == j && rep.Code >= 300 || i != j && rep.Code != 404 {
-					t.Errorf("user %d requests an object of user %d, %s: %d %s", i, j, q.path, rep.Code, rep.Body)
+				if resp := doRequest(s, q.method, q.path, q.body, auth...); i == j && resp.Code >= 300 || i != j && resp.Code != 404 {
+					t.Errorf("user %d requests an object of user %d, %s: %d %s", i, j, q.path, resp.Code, resp.Body)
 				}
 			}
 		}
 	}
 	m.must(&scheduler.RevokeToken{Token: id})
-	checkRefusal(t, ask(s, "GET", path("/api/desk"), "", users[2]...), 401, "unauthorized", nil)
+	checkRefusal(t, doRequest(s, "GET", path("/api/desk"), "", users[2]...), 401, "unauthorized", nil)
 }
 
 func TestDeskShowsOnlyUserFacingErrors(t *testing.T) {
@@ -178,7 +178,7 @@ func TestDeskShowsOnlyWarningsForSender(t *testing.T) {
 			Values: map[string]journal.Value{"shown_to": {Type: "raw", Data: json.RawMessage(strconv.Quote(shownTo))}}})
 	}
 	warnings := func() []string { return s.deskWarnings(t.Context(), m.store.View(), run) }
-	m.logs.page = 2
+	m.logs.pageSize = 2
 	log(w, "a password, shown_to=sender", "")
 	log("another workspace", "a rerun elsewhere", "sender")
 	for _, text := range []string{"hidden rows", "hidden rows", "two sheets"} {
@@ -213,11 +213,11 @@ func TestLinkMustBeOpened(t *testing.T) {
 	s, _ := twoNodes(m, open)
 	link, _ := m.token("link:m/report", m.now()+time.Hour.Milliseconds(), "default")
 	for _, token := range []string{link, link + visitorSeparator} {
-		checkRefusal(t, ask(s, "GET", "/api/desk", "", "Authorization", "Bearer "+token), 401, "unauthorized", nil)
+		checkRefusal(t, doRequest(s, "GET", "/api/desk", "", "Authorization", "Bearer "+token), 401, "unauthorized", nil)
 	}
 	for _, token := range []string{link, link + visitorSeparator + "secret"} {
-		if rep := ask(s, "POST", "/api/login", `{"token":"`+token+`"}`); rep.Code != 401 || !strings.Contains(rep.Body.String(), "open the whole link") {
-			t.Errorf("a login with a link: %d %s", rep.Code, rep.Body)
+		if resp := doRequest(s, "POST", "/api/login", `{"token":"`+token+`"}`); resp.Code != 401 || !strings.Contains(resp.Body.String(), "open the whole link") {
+			t.Errorf("a login with a link: %d %s", resp.Code, resp.Body)
 		}
 	}
 }
@@ -237,11 +237,11 @@ func TestSchemaLimitsApplyOnlyToDeskAndWebhooks(t *testing.T) {
 		h := newWebhookFixture(t, "")
 		h.register(h.workspace, "shop", map[string]apitype.Definition{"order": {Parameters: []apitype.Parameter{{Name: "item", Schema: json.RawMessage(c.schema)}}}})
 		flow := `{"workspaceId":"` + h.workspace + `","module":"shop","target":"order",`
-		h.checkResponse(ask(h.s, "POST", "/api/desk/start", flow+`"values":{"item":`+c.valid+`}}`), 200, "runId")
-		h.checkResponse(ask(h.s, "POST", "/api/desk/start", flow+`"values":{"item":`+c.invalid+`}}`), 400, c.want)
+		h.checkResponse(doRequest(h.s, "POST", "/api/desk/start", flow+`"values":{"item":`+c.valid+`}}`), 200, "runId")
+		h.checkResponse(doRequest(h.s, "POST", "/api/desk/start", flow+`"values":{"item":`+c.invalid+`}}`), 400, c.want)
 		h.checkResponse(h.call(`{"item":`+c.valid+`}`), 202, "")
 		h.checkResponse(h.call(`{"item":`+c.invalid+`}`), 400, c.want)
-		h.checkResponse(ask(h.s, "POST", "/api/submit_workflow", flow+`"arguments":[["json",`+strconv.Quote(c.invalid)+`]]}`), 200, "runId")
+		h.checkResponse(doRequest(h.s, "POST", "/api/submit_workflow", flow+`"arguments":[["json",`+strconv.Quote(c.invalid)+`]]}`), 200, "runId")
 	}
 }
 
@@ -269,7 +269,9 @@ func TestDeskListsRunsFor90Days(t *testing.T) {
 		lost.Run, lost.CreatedAt = "Rlost", lost.CreatedAt-1
 		m.putDeskRun(&lost)
 		s.Archive = brokenArchive{s.Archive, lost.Run}
-		listed := func() []apitype.DeskRun { return decodeReply[apitype.Desk](t, ask(s, "GET", "/api/desk", "")).Runs }
+		listed := func() []apitype.DeskRun {
+			return decodeReply[apitype.Desk](t, doRequest(s, "GET", "/api/desk", "")).Runs
+		}
 		if runs := listed(); len(runs) != 2 || runs[0].Status != "queued" || runs[1].Status != statusUnavailable {
 			t.Errorf("%+v", runs)
 		}
@@ -277,7 +279,7 @@ func TestDeskListsRunsFor90Days(t *testing.T) {
 		if runs := listed(); len(runs) != 0 {
 			t.Errorf("after 90 days: %+v", runs)
 		}
-		checkRefusal(t, ask(s, "GET", "/api/desk/run?runId="+run, ""), 404, "not_found", nil)
+		checkRefusal(t, doRequest(s, "GET", "/api/desk/run?runId="+run, ""), 404, "not_found", nil)
 	})
 }
 
@@ -288,13 +290,13 @@ func TestPreviewsKeepCSPThroughLaggingNode(t *testing.T) {
 	s, lagging := twoNodes(m, open)
 	m.register(w, "m", map[string]apitype.Definition{"report": {Parameters: []apitype.Parameter{{Name: "file", Schema: json.RawMessage(fileSchema)}}}})
 	token, _ := m.token(scheduler.RoleSubmit, 0, "default")
-	as := []string{"Authorization", "Bearer " + token}
-	file := decodeReply[apitype.File](t, ask(s, "PUT", "/api/upload_file?name=a&workspaceId="+w, "content", as...))
-	run := decodeReply[apitype.DeskStarted](t, ask(s, "POST", "/api/desk/start", `{"workspaceId":"`+w+`","module":"m","target":"report","values":{"file":{"asset":"`+file.Asset+`"}}}`, as...))
-	for how, want := range map[string]string{"": plainPolicy, "&page": reportPolicy, "&pdf": "frame-ancestors 'self'"} {
-		rep := ask(lagging, "GET", "/api/desk/file?runId="+run.RunID+"&key="+blob.KeyOf([]byte("content"))+how, "", as...)
-		if got := rep.Header().Values("Content-Security-Policy"); rep.Code != 200 || !slices.Equal(got, []string{want}) {
-			t.Errorf("%s: %d with %q", how, rep.Code, got)
+	auth := []string{"Authorization", "Bearer " + token}
+	file := decodeReply[apitype.File](t, doRequest(s, "PUT", "/api/upload_file?name=a&workspaceId="+w, "content", auth...))
+	run := decodeReply[apitype.DeskStarted](t, doRequest(s, "POST", "/api/desk/start", `{"workspaceId":"`+w+`","module":"m","target":"report","values":{"file":{"asset":"`+file.Asset+`"}}}`, auth...))
+	for mode, want := range map[string]string{"": plainPolicy, "&page": reportPolicy, "&pdf": "frame-ancestors 'self'"} {
+		resp := doRequest(lagging, "GET", "/api/desk/file?runId="+run.RunID+"&key="+blob.KeyOf([]byte("content"))+mode, "", auth...)
+		if got := resp.Header().Values("Content-Security-Policy"); resp.Code != 200 || !slices.Equal(got, []string{want}) {
+			t.Errorf("%s: %d with %q", mode, resp.Code, got)
 		}
 	}
 }
@@ -302,7 +304,7 @@ func TestPreviewsKeepCSPThroughLaggingNode(t *testing.T) {
 func TestOtherUsersFileURLRedirectsToDesk(t *testing.T) {
 	t.Parallel()
 	s, _ := newMemoryNode(t).server(nil)
-	if rep := ask(s, "GET", "/api/desk/file?runId=R1&key=ab", "", "Sec-Fetch-Dest", "document"); rep.Code != 303 || rep.Header().Get("Location") != "../../do/result?run=R1" {
-		t.Errorf("%d %v %s", rep.Code, rep.Header(), rep.Body)
+	if resp := doRequest(s, "GET", "/api/desk/file?runId=R1&key=ab", "", "Sec-Fetch-Dest", "document"); resp.Code != 303 || resp.Header().Get("Location") != "../../do/result?run=R1" {
+		t.Errorf("%d %v %s", resp.Code, resp.Header(), resp.Body)
 	}
 }

@@ -29,19 +29,19 @@ func (s *Server) openLink(w http.ResponseWriter, r *http.Request, req *apitype.O
 	visitor := token + visitorSeparator + rand.Text()
 	authReq := r.Clone(r.Context())
 	authReq.Header.Set("Authorization", "Bearer "+visitor)
-	by, err := s.authenticate(authReq)
+	principal, err := s.authenticate(authReq)
 	if err != nil {
 		return nil, err
 	}
-	auditRecordOf(r).setPrincipal(by)
-	if !by.IsLink() {
+	auditRecordOf(r).setPrincipal(principal)
+	if !principal.IsLink() {
 		return nil, &apitype.Error{Code: scheduler.CodeBadRequest, Message: "this is not a link token", Hint: "create one with 'coflux links create'"}
 	}
 	stored := cookie(s.Meshes()[0], visitor, int(3*sessionTTL/time.Second))
-	stored.Name = linkCookie(by.Token)
+	stored.Name = linkCookie(principal.Token)
 	if old, err := r.Cookie(stored.Name); err == nil && strings.HasPrefix(old.Value, token+visitorSeparator) {
 		stored.Value = old.Value
 	}
 	http.SetCookie(w, stored)
-	return &apitype.OpenedLink{Link: by.Token}, nil
+	return &apitype.OpenedLink{Link: principal.Token}, nil
 }

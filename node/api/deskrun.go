@@ -78,12 +78,12 @@ func (s *Server) deskRunOf(w http.ResponseWriter, r *http.Request, withWarnings 
 	doc.Given = []apitype.DeskValue{}
 	if step := v.Step(state.StepID{Run: id, Number: 1}); step != nil {
 		for i := range min(len(step.Arguments), len(row.Parameters)) {
-			given, err := s.deskValue(r.Context(), v, &step.Arguments[i])
+			argument, err := s.deskValue(r.Context(), v, &step.Arguments[i])
 			if err != nil {
 				return doc, err
 			}
-			given.Name = row.Parameters[i]
-			doc.Given = append(doc.Given, given)
+			argument.Name = row.Parameters[i]
+			doc.Given = append(doc.Given, argument)
 		}
 	}
 	switch {

@@ -21,10 +21,10 @@ const (
 	unknownWarnings = "Could not check for warnings about your files. Reload this page to try again."
 )
 
-// deskWarnings returns the warnings of a run that are addressed to its sender, such as those of
-// File.rows(). They are log lines with the value shown_to=sender. The desk shows no other line.
-// As log lines, warnings need no new format, work with older nodes, and are kept as long as the
-// log.
+// deskWarnings returns the warnings of a run that are addressed to the user who submitted it, such
+// as those of File.rows(). They are log lines with the value shown_to=sender. The desk shows no
+// other log lines. Because warnings are log lines, they need no new format, work with older nodes,
+// and are kept as long as the log.
 func (s *Server) deskWarnings(ctx context.Context, v *state.View, run *state.DeskRun) []string {
 	ctx, cancel := context.WithTimeout(ctx, deskWarningsTimeout)
 	defer cancel()

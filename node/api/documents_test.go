@@ -136,7 +136,7 @@ func TestDocuments(t *testing.T) {
 		"logs": "/logs?run=" + run, "discover": "/api/discover", "trace": "/api/trace?execution=R:1:1",
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := ask(s, "GET", path, "")
+			w := doRequest(s, "GET", path, "")
 			if w.Code != 200 || w.Header().Get("Content-Type") != "application/json; charset=utf-8" {
 				t.Fatalf("%d %v %s", w.Code, w.Header(), w.Body)
 			}
@@ -157,9 +157,9 @@ func TestRunsNameTheFailedCall(t *testing.T) {
 	m.finish("s1", call.ExecutionID, broken)
 	m.finish("s1", root.ExecutionID, broken)
 	var page apitype.RunPage
-	rep := ask(s, "GET", "/api/runs?workspaceId="+w, "")
-	if err := json.Unmarshal(rep.Body.Bytes(), &page); err != nil || len(page.Runs) != 1 || page.Runs[0].Error != "ValueError: no store" || page.Runs[0].Call != `read("b.csv")` {
-		t.Errorf("%s %v", rep.Body, err)
+	resp := doRequest(s, "GET", "/api/runs?workspaceId="+w, "")
+	if err := json.Unmarshal(resp.Body.Bytes(), &page); err != nil || len(page.Runs) != 1 || page.Runs[0].Error != "ValueError: no store" || page.Runs[0].Call != `read("b.csv")` {
+		t.Errorf("%s %v", resp.Body, err)
 	}
 }
 
@@ -169,10 +169,10 @@ func TestRunSearch(t *testing.T) {
 	s, w := m.server(nil)
 	submit(t, s, map[string]any{"workspaceId": w, "module": "m", "target": "t", "arguments": [][]string{{"json", "4711"}}})
 	other := submit(t, s, map[string]any{"workspaceId": w, "module": "m", "target": "t", "arguments": [][]string{{"json", `"No Store"`}}})
-	rep := ask(s, "GET", "/api/runs?workspaceId="+w+"&search="+url.QueryEscape(`"no store" m/t`), "")
+	resp := doRequest(s, "GET", "/api/runs?workspaceId="+w+"&search="+url.QueryEscape(`"no store" m/t`), "")
 	var page apitype.RunPage
-	if err := json.Unmarshal(rep.Body.Bytes(), &page); err != nil || len(page.Runs) != 1 || page.Runs[0].RunID != other.RunID {
-		t.Errorf("%s %v", rep.Body, err)
+	if err := json.Unmarshal(resp.Body.Bytes(), &page); err != nil || len(page.Runs) != 1 || page.Runs[0].RunID != other.RunID {
+		t.Errorf("%s %v", resp.Body, err)
 	}
 }
 
@@ -187,10 +187,10 @@ func TestRunPagination(t *testing.T) {
 	var got []string
 	cursor := ""
 	for range 5 {
-		rep := ask(s, "GET", "/api/runs?limit=3&workspaceId="+w+"&before="+cursor, "")
+		resp := doRequest(s, "GET", "/api/runs?limit=3&workspaceId="+w+"&before="+cursor, "")
 		var page apitype.RunPage
-		if err := json.Unmarshal(rep.Body.Bytes(), &page); err != nil || rep.Code != 200 {
-			t.Fatal(rep.Body)
+		if err := json.Unmarshal(resp.Body.Bytes(), &page); err != nil || resp.Code != 200 {
+			t.Fatal(resp.Body)
 		}
 		for _, r := range page.Runs {
 			got = append(got, r.RunID)
@@ -212,10 +212,10 @@ func TestQueueIsBounded(t *testing.T) {
 	for range 5 {
 		m.submit(w, "m", "t")
 	}
-	rep := ask(s, "GET", "/topics/workspaces/"+w+"/queue?limit=2", "")
+	resp := doRequest(s, "GET", "/topics/workspaces/"+w+"/queue?limit=2", "")
 	var doc map[string]apitype.Queued
-	if err := json.Unmarshal(rep.Body.Bytes(), &doc); err != nil || len(doc) != 2 || rep.Header().Get("Coflux-Left-Off") != "3" {
-		t.Errorf("%v %v %s", err, rep.Header(), rep.Body)
+	if err := json.Unmarshal(resp.Body.Bytes(), &doc); err != nil || len(doc) != 2 || resp.Header().Get("Coflux-Left-Off") != "3" {
+		t.Errorf("%v %v %s", err, resp.Header(), resp.Body)
 	}
 }
 
@@ -251,9 +251,9 @@ func TestQueueShowsOpenDependencies(t *testing.T) {
 	m.must(&scheduler.AddDependency{Session: "s1", Execution: root, On: []string{first, second}})
 	m.finish("s1", first, state.Result{Type: state.ResultValue, Value: &state.Value{Data: []byte("1")}})
 	var doc map[string]apitype.Queued
-	rep := ask(s, "GET", "/topics/workspaces/"+w+"/queue", "")
-	if err := json.Unmarshal(rep.Body.Bytes(), &doc); err != nil {
-		t.Fatal(rep.Body)
+	resp := doRequest(s, "GET", "/topics/workspaces/"+w+"/queue", "")
+	if err := json.Unmarshal(resp.Body.Bytes(), &doc); err != nil {
+		t.Fatal(resp.Body)
 	}
 	if diff := cmp.Diff([]string{second}, doc[root].Dependencies); diff != "" {
 		t.Error(diff)

@@ -21,24 +21,24 @@ const maxDrainRuns = 5
 
 // Drains returns the drained nodes and workers by name.
 func Drains(v *state.View) map[string]apitype.Drain {
-	all, why := map[string]apitype.Drain{}, scheduler.NewWhy(v)
+	drains, explainer := map[string]apitype.Drain{}, scheduler.NewWhy(v)
 	for row := range v.Drains() {
-		busy := why.Busy(row.Name)
+		busy := explainer.Busy(row.Name)
 		d := apitype.Drain{At: row.At, By: row.By, Busy: len(busy)}
 		for _, e := range busy {
 			if len(d.Runs) < maxDrainRuns && !slices.Contains(d.Runs, e.Run) {
 				d.Runs = append(d.Runs, e.Run)
 			}
 		}
-		all[row.Name] = d
+		drains[row.Name] = d
 	}
 	for s := range v.Sessions() {
-		if d, ok := all[s.NodeName]; ok {
+		if d, ok := drains[s.NodeName]; ok {
 			if w := v.Workspace(s.Workspace); w != nil {
 				d.Project, d.Workspace = w.Project, w.Name
 			}
-			all[s.NodeName] = d
+			drains[s.NodeName] = d
 		}
 	}
-	return all
+	return drains
 }

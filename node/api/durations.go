@@ -64,9 +64,9 @@ func (s *Server) typicalDurations(w http.ResponseWriter, r *http.Request) (*dura
 		}
 	}
 	doc := durationsDoc{Runs: len(page.Runs), Tasks: map[string]taskDuration{}}
-	for name, all := range times {
-		slices.Sort(all)
-		doc.Tasks[name] = taskDuration{all[len(all)/2], len(all)}
+	for name, durations := range times {
+		slices.Sort(durations)
+		doc.Tasks[name] = taskDuration{durations[len(durations)/2], len(durations)}
 	}
 	return &doc, nil
 }

@@ -10,13 +10,13 @@ func TestTypicalDurations(t *testing.T) {
 	t.Parallel()
 	_, s, w, _ := severalRuns(t)
 	var doc durationsDoc
-	if err := json.Unmarshal(ask(s, "GET", "/api/usual?workflow=sales/forecast&workspaceId="+w, "").Body.Bytes(), &doc); err != nil {
+	if err := json.Unmarshal(doRequest(s, "GET", "/api/usual?workflow=sales/forecast&workspaceId="+w, "").Body.Bytes(), &doc); err != nil {
 		t.Fatal(err)
 	}
 	if task := doc.Tasks["sales/forecast"]; doc.Runs != 1 || task.Steps != 1 || task.MedianMs < 0 {
 		t.Errorf("%+v", doc)
 	}
-	if rep := ask(s, "GET", "/api/usual?workspaceId="+w, ""); rep.Code != 400 {
-		t.Errorf("without a workflow: %d %s", rep.Code, rep.Body)
+	if resp := doRequest(s, "GET", "/api/usual?workspaceId="+w, ""); resp.Code != 400 {
+		t.Errorf("without a workflow: %d %s", resp.Code, resp.Body)
 	}
 }

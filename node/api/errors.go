@@ -62,10 +62,10 @@ var statuses = map[string]int{
 }
 
 // Behind returns the error for a request that this node cannot serve because its replica lags
-// behind the others. disk is the reason its disk rejects writes, or nil if it accepts them.
-func Behind(disk error) *apitype.Error {
-	if disk != nil {
-		return &apitype.Error{Code: apitype.CodeBehind, Message: "this node is behind the others because " + disk.Error(), Hint: "free some disk space there; until then, use another node"}
+// behind the others. diskErr is the reason its disk rejects writes, or nil if it accepts them.
+func Behind(diskErr error) *apitype.Error {
+	if diskErr != nil {
+		return &apitype.Error{Code: apitype.CodeBehind, Message: "this node is behind the others because " + diskErr.Error(), Hint: "free some disk space there; until then, use another node"}
 	}
 	return &apitype.Error{Code: apitype.CodeBehind, Message: "this node is behind the others and is still catching up", Hint: "use another node, or try again in a moment"}
 }
@@ -75,8 +75,8 @@ func upgradeNeeded(node string, cause *compat.Error) *apitype.Error {
 	return &apitype.Error{Code: scheduler.CodeUpgradeNeeded, Message: cause.Message(node), Hint: compat.Hint, Details: cause.Details()}
 }
 
-func notFound(what, id string) *apitype.Error {
-	return &apitype.Error{Code: scheduler.CodeNotFound, Message: what + " " + fields.Quote(id) + " does not exist"}
+func notFound(kind, id string) *apitype.Error {
+	return &apitype.Error{Code: scheduler.CodeNotFound, Message: kind + " " + fields.Quote(id) + " does not exist"}
 }
 
 // invalid returns the error for an invalid request field.
@@ -89,10 +89,10 @@ func invalid(field, reason, message string) *apitype.Error {
 func asError(err error) *apitype.Error {
 	var e *apitype.Error
 	var refused *scheduler.Error
-	var large *http.MaxBytesError
-	var pattern *journal.BadPatternError
-	var code *bundle.FaultError
-	var packages *environment.FaultError
+	var tooLarge *http.MaxBytesError
+	var patternErr *journal.BadPatternError
+	var bundleErr *bundle.FaultError
+	var envErr *environment.FaultError
 	switch {
 	case errors.As(err, &e):
 		return e
@@ -102,9 +102,9 @@ func asError(err error) *apitype.Error {
 			out.Details = refused.Details
 		}
 		return out
-	case errors.As(err, &large):
+	case errors.As(err, &tooLarge):
 		return &apitype.Error{Code: scheduler.CodeTooLarge, Message: "the body is too large", Hint: "store large values as blobs",
-			Details: map[string]int64{"limit": large.Limit}}
+			Details: map[string]int64{"limit": tooLarge.Limit}}
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
 		return &apitype.Error{Code: apitype.CodeTimeout, Message: "the request took too long, so the node aborted it", Hint: "try again, or use another node"}
 	case errors.Is(err, syscall.ENOSPC):
@@ -119,13 +119,13 @@ func asError(err error) *apitype.Error {
 		return &apitype.Error{Code: apitype.CodeHashMismatch, Message: err.Error()}
 	case errors.Is(err, blob.ErrUnavailable), errors.Is(err, blob.ErrUnderReplicated):
 		return &apitype.Error{Code: scheduler.CodeUnavailable, Message: err.Error(), Hint: "try again when more nodes can be reached"}
-	case errors.As(err, &code):
-		return &apitype.Error{Code: apitype.CodeImportFailed, Message: code.Reason, Hint: "fix the bundle, store it, and deploy it with its new key"}
-	case errors.As(err, &packages):
-		return &apitype.Error{Code: apitype.CodeImportFailed, Message: packages.Reason}
+	case errors.As(err, &bundleErr):
+		return &apitype.Error{Code: apitype.CodeImportFailed, Message: bundleErr.Reason, Hint: "fix the bundle, store it, and deploy it with its new key"}
+	case errors.As(err, &envErr):
+		return &apitype.Error{Code: apitype.CodeImportFailed, Message: envErr.Reason}
 	case errors.Is(err, journal.ErrBadCursor):
 		return invalid("after", "invalid", err.Error())
-	case errors.As(err, &pattern):
+	case errors.As(err, &patternErr):
 		return invalid("grep", "invalid", err.Error())
 	}
 	return &apitype.Error{Code: scheduler.CodeInternal, Message: "internal error: see the node's log for the cause"}

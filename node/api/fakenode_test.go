@@ -58,7 +58,7 @@ func newMemoryNode(t testing.TB) *memoryNode {
 		t.Fatal(err)
 	}
 	return &memoryNode{t: t, store: state.New(), now: func() int64 { return time.Now().UnixMilli() },
-		archive: &fakeArchive{Reader: archive.NewReader(nil, "")}, nodes: &fakeNodes{t: t}, modules: &fakeModules{}, logs: &fakeEntries{page: 2}, metrics: &fakeEntries{page: 100},
+		archive: &fakeArchive{Reader: archive.NewReader(nil, "")}, nodes: &fakeNodes{t: t}, modules: &fakeModules{}, logs: &fakeEntries{pageSize: 2}, metrics: &fakeEntries{pageSize: 100},
 		blobs: &fakeBlobs{content: map[string][]byte{}}, secrets: secrets,
 		random: rand.New(rand.NewPCG(1, 2)), soft: scheduler.Soft{Sessions: map[string]scheduler.SoftSession{}}}
 }
@@ -67,7 +67,7 @@ func newMemoryNode(t testing.TB) *memoryNode {
 func (m *memoryNode) serve(c Config) *Server {
 	c.State, c.Archive, c.Nodes, c.Modules, c.Logs, c.Metrics, c.Blobs, c.Secrets = m, m.archive, m.nodes, m.modules, m.logs, m.metrics, m.blobs, m.secrets
 	c.Project, c.StoreValue, c.ReadsStream = "default", m.storeValue, m.readsStream
-	c.Looks = func() (Poller, error) { return emptyPoller{}, nil }
+	c.TriggerPoller = func() (Poller, error) { return emptyPoller{}, nil }
 	c.ReplaceSecret = func(context.Context) (string, error) { return "cflx_new", nil }
 	c.Trace = func(id string) []apitype.TraceEvent {
 		return []apitype.TraceEvent{{ExecutionID: id, Stage: "submit_received", Node: "alpha", At: 1}}
@@ -95,7 +95,7 @@ func (m *memoryNode) serve(c Config) *Server {
 // server returns the API of a node with the workspace "default", and that workspace's ID.
 func (m *memoryNode) server(page http.Handler) (*Server, string) {
 	a := m.must(&scheduler.CreateWorkspace{Project: "default", Name: "default", Ensure: true})
-	return m.serve(Config{Logger: hclog.NewNullLogger(), Version: "test", AllowedHosts: []string{"node1", "10.1.2.3", "", "0.0.0.0", "::"}, Page: page}), a.WorkspaceID
+	return m.serve(Config{Logger: hclog.NewNullLogger(), Version: "test", AllowedHosts: []string{"node1", "10.1.2.3", "", "0.0.0.0", "::"}, UI: page}), a.WorkspaceID
 }
 
 func (m *memoryNode) must(r scheduler.Request) scheduler.Answer {
@@ -192,8 +192,8 @@ func (m *memoryNode) openSession(id, node, name string, targets ...state.Declare
 	m.soft.Sessions[id] = scheduler.SoftSession{Serves: serves}
 }
 
-// ask sends a request to the handler and returns the response.
-func ask(s *Server, method, path, body string, header ...string) *httptest.ResponseRecorder {
+// doRequest sends a request to the handler and returns the response.
+func doRequest(s *Server, method, path, body string, header ...string) *httptest.ResponseRecorder {
 	r := httptest.NewRequest(method, "http://localhost:7777"+path, strings.NewReader(body))
 	if method == "POST" {
 		r.Header.Set("Content-Type", "application/json")

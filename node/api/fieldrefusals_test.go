@@ -32,11 +32,11 @@ func TestFieldRefusals(t *testing.T) {
 	sorted := slices.SortedFunc(slices.Values(routes), func(a, b route) int {
 		return strings.Compare(a.path+" "+a.method, b.path+" "+b.method)
 	})
-	for _, to := range sorted {
+	for _, rt := range sorted {
 		// Long polls return immediately in the synctest bubble, and its clock makes times
 		// reproducible.
-		t.Run(to.method+" "+to.path, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) { got += recordFieldRefusals(t, to) })
+		t.Run(rt.method+" "+rt.path, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) { got += recordFieldRefusals(t, rt) })
 		})
 	}
 	if *update {
@@ -56,31 +56,31 @@ func TestFieldRefusals(t *testing.T) {
 }
 
 // recordFieldRefusals returns the golden file's section for a route, or "" if it has no fields.
-func recordFieldRefusals(t *testing.T, to route) string {
-	name := to.method + " " + to.path
-	m, s, all := fieldRefusalsFixture(t)
-	if to.path == "/api/audit" {
+func recordFieldRefusals(t *testing.T, rt route) string {
+	name := rt.method + " " + rt.path
+	m, s, fixtures := fieldRefusalsFixture(t)
+	if rt.path == "/api/audit" {
 		m.nodes.audit = openAudit(t)
 	}
 	send := func(q routeRequest) (status int, response string) {
 		r, w := httptest.NewRequest(q.method, "http://localhost"+q.path, strings.NewReader(q.body)), httptest.NewRecorder()
 		r.Header.Set("Content-Type", "application/json")
-		before := m.store.Index()
-		s.Handler().ServeHTTP(w, r) // not ask, which rejects accepted requests that violate the schema
+		indexBefore := m.store.Index()
+		s.Handler().ServeHTTP(w, r) // not doRequest, which fails the test if an accepted request violates the schema
 		if w.Code >= 500 {
 			t.Errorf("%s %s: %d %s", q.path, q.body, w.Code, w.Body)
 		}
-		if m.store.Index() != before {
-			m, s, _ = fieldRefusalsFixture(t) // its IDs are the same every time
+		if m.store.Index() != indexBefore {
+			m, s, _ = fieldRefusalsFixture(t) // the fixture's IDs are deterministic
 		}
 		return w.Code, describeResponse(w)
 	}
 	// Without run, GET /metrics is the Prometheus endpoint and ignores its other parameters.
-	g := &faultGenerator{requestBuilder{route: to, value: all.value, also: []string{"run"}}}
+	g := &faultGenerator{requestBuilder{route: rt, value: fixtures.value, extraFields: []string{"run"}}}
 	valid := g.build()
 
 	var out strings.Builder
-	var last, lastResponse string
+	var lastPath, lastResponse string
 	record := func(f fault, q routeRequest) {
 		status, response := send(q)
 		switch {
@@ -90,15 +90,15 @@ func recordFieldRefusals(t *testing.T, to route) string {
 					name, f.path, q.body, response)
 			}
 			return
-		case f.path == last && response == lastResponse:
+		case f.path == lastPath && response == lastResponse:
 			fmt.Fprintf(&out, ", %s", f.change)
 		default:
-			if last != "" {
+			if lastPath != "" {
 				fmt.Fprintf(&out, " -> %s\n", lastResponse)
 			}
 			fmt.Fprintf(&out, "  %s: %s", f.path, f.change)
 		}
-		last, lastResponse = f.path, response
+		lastPath, lastResponse = f.path, response
 	}
 	e := routeNamed(name)
 	for _, f := range queryFaults(valid.path, fieldsOf(e.query)) {
@@ -106,13 +106,13 @@ func recordFieldRefusals(t *testing.T, to route) string {
 	}
 	if fields := fieldsOf(e.body); fields != nil {
 		for _, f := range g.objectFaults("", g.fields(fields), fields) {
-			if to.path == "/api/add_issuer" && f.value.(object)["keys"] == nil {
+			if rt.path == "/api/add_issuer" && f.value.(object)["keys"] == nil {
 				continue // valid, and would make the node contact the issuer
 			}
 			record(f, routeRequest{valid.method, valid.path, jsonText(f.value)})
 		}
 	}
-	if last == "" {
+	if lastPath == "" {
 		return ""
 	}
 	return fmt.Sprintf("\n%s\n%s -> %s\n", name, &out, lastResponse)
@@ -121,14 +121,14 @@ func recordFieldRefusals(t *testing.T, to route) string {
 // fieldRefusalsFixture returns a populated node whose workflow has the optional parameter x, the
 // name that the generated requests use as a map key.
 func fieldRefusalsFixture(t *testing.T) (*memoryNode, *Server, fieldValues) {
-	m, s, all := newPopulatedNode(t, "shop")
-	m.register(all["workspaceId"].(string), all["module"].(string), map[string]apitype.Definition{
-		all["target"].(string): {
+	m, s, fixtures := newPopulatedNode(t, "shop")
+	m.register(fixtures["workspaceId"].(string), fixtures["module"].(string), map[string]apitype.Definition{
+		fixtures["target"].(string): {
 			Parameters: []apitype.Parameter{{Name: "x", Optional: true}},
 			Trigger:    json.RawMessage(`{"kind":"function","what":["shop"],"every":1000}`),
 		},
 	})
-	return m, s, all
+	return m, s, fixtures
 }
 
 var anyULID = regexp.MustCompile(`\b[0-7][0-9A-HJKMNP-TV-Z]{25}\b`)
@@ -179,8 +179,8 @@ var wrongValues = map[string][]any{
 	"":        {7, "x", false, []any{}, object{}},
 }
 
-// nestedExamples has valid values for nested fields, by the last two elements of their path,
-// where the generic ones are refused.
+// nestedExamples holds valid values for the nested fields whose generic values would be refused,
+// keyed by the last two elements of the field's path.
 var nestedExamples = fieldValues{
 	"grants[0].role": "read",
 	"cache.params":   true,
@@ -236,7 +236,7 @@ func (g *faultGenerator) objectFaults(prefix string, valid object, fields []fiel
 	return out
 }
 
-// faults returns faulty values for a schema: null, wrong types, and faults in what it contains.
+// faults returns faulty values for a schema: null, wrong types, and faults in its nested values.
 func (g *faultGenerator) faults(path string, schema object) []fault {
 	forms := schemaForms(schema)
 	out := []fault{{path, "null", nil}}
@@ -285,9 +285,9 @@ func schemaForms(schema object) (forms []object) {
 	if !ok {
 		return []object{schema}
 	}
-	for _, one := range alternatives {
-		if one["type"] != "null" {
-			forms = append(forms, schemaForms(one)...)
+	for _, alternative := range alternatives {
+		if alternative["type"] != "null" {
+			forms = append(forms, schemaForms(alternative)...)
 		}
 	}
 	return forms

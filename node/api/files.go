@@ -45,8 +45,8 @@ func (s *Server) uploadFile(w http.ResponseWriter, r *http.Request) error {
 	}
 	_ = control.SetReadDeadline(time.Time{})
 	entry := asset.Entry{BlobKey: key, Size: size, Metadata: map[string]any{}}
-	if kind, _, _ := strings.Cut(mime.TypeByExtension(path.Ext(name)), ";"); kind != "" {
-		entry.Metadata["type"] = kind
+	if mediaType, _, _ := strings.Cut(mime.TypeByExtension(path.Ext(name)), ";"); mediaType != "" {
+		entry.Metadata["type"] = mediaType
 	}
 	list, err := asset.Encode(asset.List{Name: &name, Entries: map[string]asset.Entry{name: entry}})
 	if err != nil {
@@ -57,10 +57,10 @@ func (s *Server) uploadFile(w http.ResponseWriter, r *http.Request) error {
 	if request.BlobKey, _, err = s.Blobs.Put(r.Context(), bytes.NewReader(list)); err != nil {
 		return err
 	}
-	answer, err := s.decideFor(w, r, request)
+	reply, err := s.decideFor(w, r, request)
 	if err != nil {
 		return err
 	}
-	writeJSON(w, http.StatusOK, apitype.File{Asset: answer.Asset.ID})
+	writeJSON(w, http.StatusOK, apitype.File{Asset: reply.Asset.ID})
 	return nil
 }

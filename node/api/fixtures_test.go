@@ -31,7 +31,7 @@ func (m *memoryNode) populate(workspace, word string) fieldValues {
 	m.t.Helper()
 	w := m.must(&scheduler.CreateWorkspace{Project: "default", Name: workspace, Ensure: true}).WorkspaceID
 	base := m.must(&scheduler.CreateWorkspace{Project: "default", Name: workspace + "-base", Ensure: true}).WorkspaceID
-	text := func(of string) state.Value { return state.Value{Data: []byte(`"` + word + " " + of + `"`)} }
+	text := func(suffix string) state.Value { return state.Value{Data: []byte(`"` + word + " " + suffix + `"`)} }
 	name, module, session, worker := word+"_name", word+".flows", "S"+workspace, "Sworker"+workspace
 	tags := state.Tags{"customer": {word}}
 	targets := []state.DeclaredTarget{workflowTarget(module, word+"_flow"), taskTarget(module, word+"_task")}
@@ -65,11 +65,11 @@ func (m *memoryNode) populate(workspace, word string) fieldValues {
 	stream := m.must(&scheduler.OpenStream{Session: session, Execution: execution}).Stream
 	m.must(&scheduler.WriteStream{Session: session, Execution: execution, Items: []state.Value{text("item")}})
 
-	open(worker, scheduler.WorkerPrefix+workspace) // only now, or it would be assigned the runs above
+	open(worker, scheduler.WorkerPrefix+workspace) // opened late, so that the worker is not assigned the runs above
 	m.must(&scheduler.SetLimit{Workspace: w, Name: name, Most: 1})
 	m.must(&scheduler.SetCalendar{Name: "bank", Country: new("DE")})
-	for _, about := range []string{w, ""} {
-		m.must(&scheduler.PutAlert{Workspace: about, Name: name, On: []string{scheduler.AlertFailed}, To: m.secrets.Seal(about, AlertSecret(name), "https://localhost/"+word)})
+	for _, scope := range []string{w, ""} {
+		m.must(&scheduler.PutAlert{Workspace: scope, Name: name, On: []string{scheduler.AlertFailed}, To: m.secrets.Seal(scope, AlertSecret(name), "https://localhost/"+word)})
 	}
 	m.must(&scheduler.SetSecret{Workspace: w, Name: name, Sealed: m.secrets.Seal(w, name, word)})
 	hook := m.must(&scheduler.AddWebhook{Workspace: w, Name: name, Sealed: m.secrets.Seal(w, webhookSecretName(name), genericValues["secret"].(string)),
@@ -123,9 +123,9 @@ var genericValues = fieldValues{
 // issuerKey is an issuer's public key. Supplying it keeps the node from contacting the issuer.
 const issuerKey = `{"keys":[{"kty":"EC","crv":"P-256","x":"MKBCTNIcKUSDii11ySs3526iDZ8AiTo7Tu6KPAqv7D4","y":"4Etl6SRW2YiLUrN5vfvVHuhp7x8PxltmWWlbbM4IFyM","kid":"1"}]}`
 
-// routeOverrides holds, by route, fields of which the description requires one of several, names
-// that must not exist yet, and values with a special format. nil means the value that other
-// requests use.
+// routeOverrides holds field values by route. It covers fields of which at least one is required,
+// names that must not exist yet, and values with a special format. A nil value selects the default
+// fixture value.
 var routeOverrides = map[string]fieldValues{
 	"POST /api/submit_workflow":  {"workspaceId": nil},
 	"POST /api/create_schedule":  {"cron": "@daily", "name": "new"},
@@ -148,25 +148,25 @@ type routeRequest struct{ method, path, body string }
 // requestBuilder builds requests from the description of a route. They contain the required fields
 // and those in routeOverrides.
 type requestBuilder struct {
-	route route
-	value func(field string) any // returns nil if any value of the field's type will do
-	also  []string               // optional fields to include
-	form  int                    // which alternative to use, if there are several
-	forms int                    // the maximum number of alternatives
+	route       route
+	value       func(field string) any // returns nil if any value of the field's type will do
+	extraFields []string               // optional fields to include
+	form        int                    // which alternative to use, if there are several
+	forms       int                    // the maximum number of alternatives
 }
 
-func (a *requestBuilder) build() routeRequest {
-	e := a.route
-	path := wildcard.ReplaceAllStringFunc(a.route.path, func(place string) string {
-		name := strings.Trim(place, "{.}")
+func (b *requestBuilder) build() routeRequest {
+	e := b.route
+	path := wildcard.ReplaceAllStringFunc(b.route.path, func(placeholder string) string {
+		name := strings.Trim(placeholder, "{.}")
 		if name == "workspace" { // in bodies, this field holds the name
 			name = "workspaceId"
 		}
-		text, _ := a.value(name).(string)
+		text, _ := b.value(name).(string)
 		return url.PathEscape(cmp.Or(text, "heap"))
 	})
 	query := url.Values{}
-	for name, value := range a.fields(fieldsOf(e.query)) {
+	for name, value := range b.fields(fieldsOf(e.query)) {
 		text, ok := value.(string)
 		if !ok {
 			number, _ := json.Marshal(value)
@@ -178,47 +178,47 @@ func (a *requestBuilder) build() routeRequest {
 		path += "?" + query.Encode()
 	}
 	if kind, raw := e.body.(content); raw && kind != "" && kind != "*/*" {
-		text, _ := a.value("content").(string)
-		return routeRequest{a.route.method, path, text}
+		text, _ := b.value("content").(string)
+		return routeRequest{b.route.method, path, text}
 	}
 	if e.body == nil || e.body == content("*/*") {
-		return routeRequest{a.route.method, path, ""}
+		return routeRequest{b.route.method, path, ""}
 	}
-	body, err := json.Marshal(a.fields(fieldsOf(e.body)))
+	body, err := json.Marshal(b.fields(fieldsOf(e.body)))
 	if err != nil {
 		panic(err)
 	}
-	return routeRequest{a.route.method, path, string(body)}
+	return routeRequest{b.route.method, path, string(body)}
 }
 
-func (a *requestBuilder) fields(all []field) map[string]any {
+func (b *requestBuilder) fields(all []field) map[string]any {
 	out := map[string]any{}
-	needed := routeOverrides[a.route.method+" "+a.route.path]
+	needed := routeOverrides[b.route.method+" "+b.route.path]
 	for _, f := range all {
 		value, special := needed[f.name]
 		if value != nil {
 			out[f.name] = value
-		} else if special || f.required || slices.Contains(a.also, f.name) {
-			out[f.name] = a.minimalValue(f.name, f.schema)
+		} else if special || f.required || slices.Contains(b.extraFields, f.name) {
+			out[f.name] = b.minimalValue(f.name, f.schema)
 		}
 	}
 	return out
 }
 
 // minimalValue returns a minimal value that satisfies schema.
-func (a *requestBuilder) minimalValue(name string, schema object) any {
-	if name == "name" && strings.HasSuffix(a.route.path, "_trigger") { // a trigger is named after its workflow
+func (b *requestBuilder) minimalValue(name string, schema object) any {
+	if name == "name" && strings.HasSuffix(b.route.path, "_trigger") { // a trigger is named after its workflow
 		name = "workflow"
 	}
-	if value := a.value(name); value != nil {
+	if value := b.value(name); value != nil {
 		return value
 	}
 	if ref, ok := schema["$ref"].(string); ok {
-		return a.minimalValue("", openAPI().schemas.components[ref[strings.LastIndexByte(ref, '/')+1:]].(object))
+		return b.minimalValue("", openAPI().schemas.components[ref[strings.LastIndexByte(ref, '/')+1:]].(object))
 	}
 	if forms, ok := schema["anyOf"].([]object); ok {
-		a.forms = max(a.forms, len(forms))
-		return a.minimalValue("", forms[a.form%len(forms)])
+		b.forms = max(b.forms, len(forms))
+		return b.minimalValue("", forms[b.form%len(forms)])
 	}
 	kind, _ := schema["type"].(string)
 	if kinds, ok := schema["type"].([]string); ok {
@@ -226,12 +226,12 @@ func (a *requestBuilder) minimalValue(name string, schema object) any {
 	}
 	switch kind {
 	case "array":
-		return []any{a.minimalValue("", schema["items"].(object))}
+		return []any{b.minimalValue("", schema["items"].(object))}
 	case "object":
 		out := map[string]any{}
 		required, _ := schema["required"].([]string)
 		for _, name := range required {
-			out[name] = a.minimalValue(name, schema["properties"].(object)[name].(object))
+			out[name] = b.minimalValue(name, schema["properties"].(object)[name].(object))
 		}
 		return out
 	case "integer", "number":
@@ -244,33 +244,33 @@ func (a *requestBuilder) minimalValue(name string, schema object) any {
 	return object{}
 }
 
-// mixedRequests returns all requests to a route that refer to objects of one workspace, of the
-// other, or of both. Optional fields are added one at a time.
-func mixedRequests(to route, one, other fieldValues) (all []routeRequest) {
-	e := to
-	also := [][]string{nil}
+// mixedRequests returns all requests to a route that refer to objects in the first workspace, the
+// second, or both. Optional fields are added one at a time.
+func mixedRequests(rt route, first, second fieldValues) (all []routeRequest) {
+	e := rt
+	optionalSets := [][]string{nil}
 	for _, f := range slices.Concat(fieldsOf(e.query), fieldsOf(e.body)) {
-		if !f.required && one[f.name] != nil {
-			also = append(also, []string{f.name})
+		if !f.required && first[f.name] != nil {
+			optionalSets = append(optionalSets, []string{f.name})
 		}
 	}
-	for _, optional := range also {
+	for _, optional := range optionalSets {
 		var names []string // the fields of the request
 		record := func(name string) any {
-			if one[name] != nil && !slices.Contains(names, name) {
+			if first[name] != nil && !slices.Contains(names, name) {
 				names = append(names, name)
 			}
-			return cmp.Or(one[name], genericValues[name])
+			return cmp.Or(first[name], genericValues[name])
 		}
-		(&requestBuilder{route: to, value: record, also: optional}).build()
+		(&requestBuilder{route: rt, value: record, extraFields: optional}).build()
 		for choice := range 1 << len(names) {
 			pick := func(name string) any {
 				if i := slices.Index(names, name); i >= 0 && choice>>i&1 == 1 {
-					return other[name]
+					return second[name]
 				}
-				return cmp.Or(one[name], genericValues[name])
+				return cmp.Or(first[name], genericValues[name])
 			}
-			all = append(all, (&requestBuilder{route: to, value: pick, also: optional}).build())
+			all = append(all, (&requestBuilder{route: rt, value: pick, extraFields: optional}).build())
 		}
 	}
 	return all
@@ -289,7 +289,8 @@ func newPopulatedNode(t testing.TB, word string) (*memoryNode, *Server, fieldVal
 	return m, s, m.populate("default", word)
 }
 
-// notAccepted maps the routes that refuse a request matching their description to the reason.
+// notAccepted lists the routes that refuse a request that matches their description, with the
+// reason for each.
 var notAccepted = map[string]string{
 	"GET /login/start":           "there is no provider",
 	"GET /login/done":            "it sends nobody back",
@@ -305,19 +306,19 @@ var notAccepted = map[string]string{
 // Each route accepts a request with only the fields that its description requires.
 func TestMinimalRequests(t *testing.T) {
 	t.Parallel()
-	for _, to := range routes {
-		name := to.method + " " + to.path
+	for _, rt := range routes {
+		name := rt.method + " " + rt.path
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) { // some routes block
 				for form, forms := 0, 1; form < forms; form++ {
-					_, s, all := newPopulatedNode(t, "shop")
-					a := &requestBuilder{route: to, value: all.value, form: form}
-					q := a.build()
-					forms = a.forms
-					rep := ask(s, q.method, q.path, q.body)
-					if (rep.Code >= 300) != (notAccepted[name] != "") {
-						t.Errorf("%s %s returned %d %s", q.path, q.body, rep.Code, rep.Body)
+					_, s, fixtures := newPopulatedNode(t, "shop")
+					builder := &requestBuilder{route: rt, value: fixtures.value, form: form}
+					q := builder.build()
+					forms = builder.forms
+					resp := doRequest(s, q.method, q.path, q.body)
+					if (resp.Code >= 300) != (notAccepted[name] != "") {
+						t.Errorf("%s %s returned %d %s", q.path, q.body, resp.Code, resp.Body)
 					}
 				}
 			})

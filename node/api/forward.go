@@ -41,8 +41,8 @@ func needsForwarding(err error) bool {
 	return isBehind(err) || errors.As(err, &e) && e.ForwardTo != ""
 }
 
-// forward sends a request that this node cannot serve to another node. Nothing may have been done
-// or written yet. If forwarding fails, it returns cause.
+// forward sends a request that this node cannot serve to another node. It must be called before any
+// side effect or write to the response. If forwarding fails, it returns cause.
 func (s *Server) forward(w http.ResponseWriter, r *http.Request, cause error) error {
 	if HasForwardedHeader(r) {
 		return cause
@@ -126,7 +126,7 @@ func ProxyTo(host string, transport http.RoundTripper, w http.ResponseWriter, r 
 			}
 			return nil
 		},
-		ErrorHandler: func(_ http.ResponseWriter, _ *http.Request, failed error) { err = failed },
+		ErrorHandler: func(_ http.ResponseWriter, _ *http.Request, proxyErr error) { err = proxyErr },
 	}
 	proxy.ServeHTTP(w, r)
 	return err

@@ -10,8 +10,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// A lagging node forwards to the leader, once, every request that needs state that it lacks.
-// Changes are made once.
+// A lagging node forwards every request that needs missing state to the leader. A request is
+// forwarded at most once, and its changes are applied only once.
 func TestLaggingNodeForwardsRequests(t *testing.T) {
 	t.Parallel()
 	leader, s, w, run := nodeWithInputs(t)
@@ -19,33 +19,33 @@ func TestLaggingNodeForwardsRequests(t *testing.T) {
 	follower.behind, follower.nodes.leader = true, s
 	lagging := follower.serve(Config{Logger: s.Logger})
 	for _, path := range []string{"/topics/workspaces", "/topics/workspaces/" + w + "/runs/" + run, "/api/runs?workspaceId=" + w} {
-		want, got := ask(s, "GET", path, ""), ask(lagging, "GET", path, "", "Sec-Fetch-Site", "same-origin", "Origin", "http://localhost:7777")
+		want, got := doRequest(s, "GET", path, ""), doRequest(lagging, "GET", path, "", "Sec-Fetch-Site", "same-origin", "Origin", "http://localhost:7777")
 		if got.Code != 200 || got.Body.String() != want.Body.String() {
 			t.Errorf("%s: %d %s", path, got.Code, got.Body)
 		}
 	}
-	if got := ask(lagging, "POST", "/api/get_input", `{"inputId":"`+run+`/i1"}`); got.Code != 200 {
+	if got := doRequest(lagging, "POST", "/api/get_input", `{"inputId":"`+run+`/i1"}`); got.Code != 200 {
 		t.Errorf("a read with a body: %d %s", got.Code, got.Body)
 	}
-	before := leader.store.Index()
-	if got := ask(lagging, "POST", "/api/submit_workflow", `{"workspaceId":"`+w+`","module":"m","target":"t","arguments":[]}`); got.Code != 200 {
+	indexBefore := leader.store.Index()
+	if got := doRequest(lagging, "POST", "/api/submit_workflow", `{"workspaceId":"`+w+`","module":"m","target":"t","arguments":[]}`); got.Code != 200 {
 		t.Errorf("a submission: %d %s", got.Code, got.Body)
 	}
-	if leader.store.Index() != before+1 {
-		t.Errorf("the submission made %d changes", leader.store.Index()-before)
+	if leader.store.Index() != indexBefore+1 {
+		t.Errorf("the submission made %d changes", leader.store.Index()-indexBefore)
 	}
-	checkRefusal(t, ask(lagging, "GET", "/topics/workspaces", "", forwardedHeader, "1"), 503, "behind", nil) // never forwarded twice
-	checkRefusal(t, ask(lagging, "GET", "/topics/workspaces/"+w+"/queue", "", "X-Project", "acme"), 404, "not_found", nil)
+	checkRefusal(t, doRequest(lagging, "GET", "/topics/workspaces", "", forwardedHeader, "1"), 503, "behind", nil) // never forwarded twice
+	checkRefusal(t, doRequest(lagging, "GET", "/topics/workspaces/"+w+"/queue", "", "X-Project", "acme"), 404, "not_found", nil)
 	follower.nodes.leader = nil
-	refused := ask(lagging, "GET", "/topics/workspaces", "")
+	refused := doRequest(lagging, "GET", "/topics/workspaces", "")
 	checkRefusal(t, refused, 503, "behind", nil)
 	if refused.Header().Get("Retry-After") == "" {
 		t.Error("no Retry-After")
 	}
 }
 
-// A client can neither get its token dropped during forwarding nor claim that it needs none. A node
-// that requires no tokens can.
+// A client cannot make a node drop its token during forwarding, nor mark its own request as
+// anonymous. Only a node that requires no tokens can forward anonymous requests.
 func TestForwardingWithoutToken(t *testing.T) {
 	t.Parallel()
 	m, open, _, _ := nodeWithInputs(t)
@@ -55,20 +55,20 @@ func TestForwardingWithoutToken(t *testing.T) {
 	lagging := follower.serve(Config{Logger: open.Logger, NeedsToken: true})
 	unknown := trust.NewToken(trust.APIPrefix, trust.Fingerprint{}).Text()
 	for _, dropped := range []string{"Authorization", "Upgrade, authorization"} {
-		rep := ask(lagging, "POST", "/api/create_token", `{"role":"admin","workspaces":["*"]}`, "Authorization", "Bearer "+unknown, "Connection", dropped, anonymousHeader, "1")
-		checkRefusal(t, rep, 401, "unauthorized", nil)
+		resp := doRequest(lagging, "POST", "/api/create_token", `{"role":"admin","workspaces":["*"]}`, "Authorization", "Bearer "+unknown, "Connection", dropped, anonymousHeader, "1")
+		checkRefusal(t, resp, 401, "unauthorized", nil)
 	}
-	checkRefusal(t, ask(leader, "GET", "/topics/workspaces", "", anonymousHeader, "1", forwardedHeader, "1"), 401, "unauthorized", nil)
+	checkRefusal(t, doRequest(leader, "GET", "/topics/workspaces", "", anonymousHeader, "1", forwardedHeader, "1"), 401, "unauthorized", nil)
 	// A worker's handshake is forwarded intact. It fails only because the test's recorder has no
 	// connection to hijack.
 	worker, _ := m.token(scheduler.RoleWorker, 0, "*")
-	if rep := ask(lagging, "GET", "/api/worker", "", "Authorization", "Bearer "+worker, "Connection", "keep-alive, Upgrade", "Upgrade", "websocket",
-		"Sec-WebSocket-Version", "13", "Sec-WebSocket-Key", "dGhlIHNhbXBsZSBub25jZQ=="); rep.Code != http.StatusNotImplemented {
-		t.Errorf("a worker: %d %s", rep.Code, rep.Body)
+	if resp := doRequest(lagging, "GET", "/api/worker", "", "Authorization", "Bearer "+worker, "Connection", "keep-alive, Upgrade", "Upgrade", "websocket",
+		"Sec-WebSocket-Version", "13", "Sec-WebSocket-Key", "dGhlIHNhbXBsZSBub25jZQ=="); resp.Code != http.StatusNotImplemented {
+		t.Errorf("a worker: %d %s", resp.Code, resp.Body)
 	}
 	laggingOpen := follower.serve(Config{Logger: open.Logger})
-	if rep := ask(laggingOpen, "GET", "/topics/workspaces", ""); rep.Code != 200 {
-		t.Errorf("a node that requires no tokens: %d %s", rep.Code, rep.Body)
+	if resp := doRequest(laggingOpen, "GET", "/topics/workspaces", ""); resp.Code != 200 {
+		t.Errorf("a node that requires no tokens: %d %s", resp.Code, resp.Body)
 	}
 }
 

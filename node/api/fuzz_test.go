@@ -15,13 +15,13 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// FuzzStrangers sends complete requests without a valid token. They change nothing, and no handler
-// panics.
+// FuzzStrangers sends complete requests without a valid token. They must not change the state, and
+// no handler may panic.
 func FuzzStrangers(f *testing.F) {
 	m := newMemoryNode(f)
 	m.must(&scheduler.CreateWorkspace{Project: "default", Name: "default", Ensure: true})
 	s := m.serve(Config{Logger: hclog.NewNullLogger(), NeedsToken: true})
-	open := []string{"/healthz", "/readyz", "/ca.pem", "/api/logins", "/api/logout"}
+	publicPaths := []string{"/healthz", "/readyz", "/ca.pem", "/api/logins", "/api/logout"}
 	f.Add("POST /api/login HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: 13\r\n\r\n{\"token\":\"a\"}")
 	f.Add("GET /login/done?code=a&state=b HTTP/1.1\r\nHost: localhost\r\nCookie: __Host-coflux-signin=I1.secret\r\n\r\n")
 	f.Add("GET /login/start?issuer=I1 HTTP/1.1\r\nHost: localhost\r\n\r\n")
@@ -32,9 +32,9 @@ func FuzzStrangers(f *testing.F) {
 		if err != nil {
 			return
 		}
-		before, w := m.store.Index(), httptest.NewRecorder()
+		indexBefore, w := m.store.Index(), httptest.NewRecorder()
 		s.Handler().ServeHTTP(w, r)
-		if m.store.Index() != before || w.Code == 500 || w.Code < 300 && r.Method != http.MethodOptions && !slices.Contains(open, r.URL.Path) {
+		if m.store.Index() != indexBefore || w.Code == 500 || w.Code < 300 && r.Method != http.MethodOptions && !slices.Contains(publicPaths, r.URL.Path) {
 			t.Errorf("%q: %d %s", text, w.Code, w.Body)
 		}
 	})
@@ -45,33 +45,33 @@ func FuzzStrangers(f *testing.F) {
 // issuer over the network.
 func FuzzBodies(f *testing.F) {
 	var posts []route
-	for _, to := range routes {
-		if to.method == http.MethodPost && to.path != "/api/add_issuer" {
-			posts = append(posts, to)
+	for _, rt := range routes {
+		if rt.method == http.MethodPost && rt.path != "/api/add_issuer" {
+			posts = append(posts, rt)
 		}
 	}
-	_, _, all := newPopulatedNode(f, "shop")
-	for i, to := range posts {
-		f.Add(uint(i), (&requestBuilder{route: to, value: all.value}).build().body)
-		f.Add(uint(i), (&requestBuilder{route: to, value: all.value, also: optionalFields(to)}).build().body)
+	_, _, fixtures := newPopulatedNode(f, "shop")
+	for i, rt := range posts {
+		f.Add(uint(i), (&requestBuilder{route: rt, value: fixtures.value}).build().body)
+		f.Add(uint(i), (&requestBuilder{route: rt, value: fixtures.value, extraFields: optionalFields(rt)}).build().body)
 	}
-	f.Fuzz(func(t *testing.T, which uint, body string) {
+	f.Fuzz(func(t *testing.T, routeIndex uint, body string) {
 		_, s, _ := newPopulatedNode(t, "shop")
-		to := posts[which%uint(len(posts))]
-		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond) // some wait for runs
+		rt := posts[routeIndex%uint(len(posts))]
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond) // some routes block waiting for runs
 		defer cancel()
-		r, w := httptest.NewRequestWithContext(ctx, to.method, "http://localhost"+to.path, strings.NewReader(body)), httptest.NewRecorder()
+		r, w := httptest.NewRequestWithContext(ctx, rt.method, "http://localhost"+rt.path, strings.NewReader(body)), httptest.NewRecorder()
 		r.Header.Set("Content-Type", "application/json")
 		s.Handler().ServeHTTP(w, r)
 		if w.Code == http.StatusInternalServerError {
-			t.Errorf("%s %s: %d %s", to.path, body, w.Code, w.Body)
+			t.Errorf("%s %s: %d %s", rt.path, body, w.Code, w.Body)
 		}
 	})
 }
 
 // optionalFields returns the optional fields of a route's body.
-func optionalFields(to route) (names []string) {
-	for _, f := range fieldsOf(to.body) {
+func optionalFields(rt route) (names []string) {
+	for _, f := range fieldsOf(rt.body) {
 		if !f.required {
 			names = append(names, f.name)
 		}

@@ -9,8 +9,8 @@ import (
 	"github.com/klauspost/compress/gzip"
 )
 
-// minGzipSize is the size from which a document is compressed. A smaller one fits in one packet
-// anyway.
+// minGzipSize is the minimum size of a document that is compressed. A smaller one fits in one
+// packet anyway.
 const minGzipSize = 1400
 
 // gzipResponse marks the response to a client that accepts gzip. Only documents are compressed (see

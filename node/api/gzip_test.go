@@ -22,7 +22,7 @@ func TestCompression(t *testing.T) {
 	for _, c := range []struct{ path, accepts, want string }{
 		{long, "gzip, deflate, br", "gzip"}, {long, "", ""}, {long, "br", ""}, {short, "gzip", ""},
 	} {
-		plain := ask(s, "GET", c.path, "").Body.String()
+		plain := doRequest(s, "GET", c.path, "").Body.String()
 		r := httptest.NewRequest("GET", "http://localhost:7777"+c.path, nil)
 		r.Header.Set("Accept-Encoding", c.accepts)
 		w := httptest.NewRecorder()

@@ -21,12 +21,12 @@ func (s *Server) readyz(w http.ResponseWriter, r *http.Request) error {
 		}{false, reason})
 		return nil
 	}
-	standing := s.Nodes.Standing(r.Context())
+	health := s.Nodes.Standing(r.Context())
 	writeJSON(w, http.StatusOK, struct {
 		Ready    bool   `json:"ready"`
 		Survives int    `json:"survives"`
 		Standing string `json:"standing"`
-	}{true, standing.Survives, standing.Text})
+	}{true, health.Survives, health.Text})
 	return nil
 }
 

@@ -24,11 +24,11 @@ func (s *Server) history(w http.ResponseWriter, r *http.Request) (*apitype.Histo
 }
 
 func newHistoryDoc(v *state.View, access scope) *apitype.History {
-	keep := func(workspace string) apitype.Keep {
+	retention := func(workspace string) apitype.Keep {
 		return apitype.Keep{KeepMs: v.ScopedSetting(state.SettingKeepAge, workspace, "", archive.DefaultKeepAge), KeepRuns: v.ScopedSetting(state.SettingKeepRuns, workspace, "", archive.DefaultKeepRuns),
 			KeepBytes: v.ScopedSetting(state.SettingKeepBytes, workspace, "", archive.DefaultKeepBytes)}
 	}
-	doc := &apitype.History{ArchiveAfterMs: v.Setting(state.SettingArchiveAfter, 0), Keep: keep(""), Workspaces: map[string]*apitype.WorkspaceRecord{}}
+	doc := &apitype.History{ArchiveAfterMs: v.Setting(state.SettingArchiveAfter, 0), Keep: retention(""), Workspaces: map[string]*apitype.WorkspaceRecord{}}
 	for range v.OldestCachedValues() {
 		doc.Values++
 	}
@@ -36,7 +36,7 @@ func newHistoryDoc(v *state.View, access scope) *apitype.History {
 		if !access.principal.CanAccess(w.Project, w.Name) {
 			continue
 		}
-		rec := &apitype.WorkspaceRecord{Name: w.Name, Keep: keep(w.ID), Workflows: map[string]*apitype.WorkflowKeep{}}
+		rec := &apitype.WorkspaceRecord{Name: w.Name, Keep: retention(w.ID), Workflows: map[string]*apitype.WorkflowKeep{}}
 		for p := range v.PacksOf(w.ID) {
 			rec.Removed += len(p.RemovedRuns())
 			if p.Runs == "" {
@@ -49,12 +49,12 @@ func newHistoryDoc(v *state.View, access scope) *apitype.History {
 		}
 		for _, name := range []string{state.SettingKeepAge, state.SettingKeepRuns} {
 			prefix := state.Scoped(name, w.ID, "") + " "
-			for set := range v.SettingsOf(prefix) {
-				workflow := set.Name[len(prefix):]
+			for setting := range v.SettingsOf(prefix) {
+				workflow := setting.Name[len(prefix):]
 				if rec.Workflows[workflow] == nil {
 					rec.Workflows[workflow] = &apitype.WorkflowKeep{}
 				}
-				if value := set.Value; name == state.SettingKeepAge {
+				if value := setting.Value; name == state.SettingKeepAge {
 					rec.Workflows[workflow].KeepMs = &value
 				} else {
 					rec.Workflows[workflow].KeepRuns = &value

@@ -268,7 +268,7 @@ func (s *Server) respondInput(w http.ResponseWriter, r *http.Request, req *apity
 	if err != nil {
 		return nil, err
 	}
-	if in.Response == nil { // otherwise the request is refused or a retry, so needs no validation
+	if in.Response == nil { // otherwise the request is either refused or a retry, and needs no validation
 		text := req.Value
 		if text == nil {
 			text = json.RawMessage("null")

@@ -42,11 +42,11 @@ func TestInputDocuments(t *testing.T) {
 	m, s, w, run := nodeWithInputs(t)
 	show := func(name, method, path, body string) {
 		t.Helper()
-		rep := ask(s, method, path, body)
-		if rep.Code != 200 {
-			t.Fatal(path, rep.Code, rep.Body)
+		resp := doRequest(s, method, path, body)
+		if resp.Code != 200 {
+			t.Fatal(path, resp.Code, resp.Body)
 		}
-		golden(t, name, rep.Body.Bytes())
+		golden(t, name, resp.Body.Bytes())
 	}
 	get := func(name, id string) {
 		t.Helper()
@@ -76,55 +76,55 @@ func ulidAt(ms int64) string {
 func TestRespondToInput(t *testing.T) {
 	t.Parallel()
 	_, s, w, run := nodeWithInputs(t)
-	body := func(id, more string) string { return `{"inputId":"` + run + `/` + id + `"` + more + `}` }
+	body := func(id, extraFields string) string { return `{"inputId":"` + run + `/` + id + `"` + extraFields + `}` }
 	post := func(path, body string) int {
 		t.Helper()
-		rep := ask(s, "POST", path, body)
-		if rep.Code == 200 && strings.TrimSpace(rep.Body.String()) != "{}" {
-			t.Errorf("%s returned %s", path, rep.Body)
+		resp := doRequest(s, "POST", path, body)
+		if resp.Code == 200 && strings.TrimSpace(resp.Body.String()) != "{}" {
+			t.Errorf("%s returned %s", path, resp.Body)
 		}
-		return rep.Code
+		return resp.Code
 	}
-	wrong := ask(s, "POST", "/api/respond_input", body("i1", `,"value":{"a":"x"}`))
-	if wrong.Code != 422 || !strings.Contains(wrong.Body.String(), `"details":"/a: type; properties"`) || !strings.Contains(wrong.Body.String(), `"error":"validation_failed"`) {
-		t.Errorf("an invalid answer: %d %s", wrong.Code, wrong.Body)
+	invalid := doRequest(s, "POST", "/api/respond_input", body("i1", `,"value":{"a":"x"}`))
+	if invalid.Code != 422 || !strings.Contains(invalid.Body.String(), `"details":"/a: type; properties"`) || !strings.Contains(invalid.Body.String(), `"error":"validation_failed"`) {
+		t.Errorf("an invalid answer: %d %s", invalid.Code, invalid.Body)
 	}
-	if rep := ask(s, "POST", "/api/respond_input", body("i1", "")); rep.Code != 422 {
-		t.Errorf("null, which does not match the schema: %d %s", rep.Code, rep.Body)
+	if resp := doRequest(s, "POST", "/api/respond_input", body("i1", "")); resp.Code != 422 {
+		t.Errorf("null, which does not match the schema: %d %s", resp.Code, resp.Body)
 	}
 	long := `,"value":{"a":3,"b":"` + strings.Repeat("x", 10_000) + `"}`
 	if code := post("/api/respond_input", body("i1", long)); code != 200 {
 		t.Error("a large answer:", code)
 	}
-	if rep := ask(s, "POST", "/api/get_input", body("i1", "")); !strings.Contains(rep.Body.String(), `"value":{"a":3,"b":"xxx`) {
-		t.Errorf("the large answer is shown as %.300s", rep.Body)
+	if resp := doRequest(s, "POST", "/api/get_input", body("i1", "")); !strings.Contains(resp.Body.String(), `"value":{"a":3,"b":"xxx`) {
+		t.Errorf("the large answer is shown as %.300s", resp.Body)
 	}
 	for target, value := range map[string]string{"i2": "false", "i3": "null", "i4": "0"} { // answers that could be mistaken for no answer
 		if code := post("/api/respond_input", body(target, `,"value":`+value)); code != 200 {
 			t.Errorf("the answer %s: %d", value, code)
 		}
-		rep := ask(s, "POST", "/api/get_input", body(target, ""))
-		if got := strings.Contains(rep.Body.String(), `"value":`+value); got != (value != "null") || !strings.Contains(rep.Body.String(), `"type":"value"`) {
-			t.Errorf("the answer %s is shown as %s", value, rep.Body)
+		resp := doRequest(s, "POST", "/api/get_input", body(target, ""))
+		if got := strings.Contains(resp.Body.String(), `"value":`+value); got != (value != "null") || !strings.Contains(resp.Body.String(), `"type":"value"`) {
+			t.Errorf("the answer %s is shown as %s", value, resp.Body)
 		}
 	}
 	for _, target := range []string{"i1", "i2", "i3"} {
-		checkRefusal(t, ask(s, "POST", "/api/respond_input", body(target, `,"value":{"a":1}`)), 409, "already_responded", nil)
-		checkRefusal(t, ask(s, "POST", "/api/dismiss_input", body(target, "")), 409, "already_responded", nil)
+		checkRefusal(t, doRequest(s, "POST", "/api/respond_input", body(target, `,"value":{"a":1}`)), 409, "already_responded", nil)
+		checkRefusal(t, doRequest(s, "POST", "/api/dismiss_input", body(target, "")), 409, "already_responded", nil)
 	}
 	for _, bad := range []string{`{"inputId":"` + run + `/i99"}`, `{"inputId":"` + run + `"}`, `{"inputId":"x"}`} {
 		for _, path := range []string{"get_input", "respond_input", "dismiss_input"} {
-			checkRefusal(t, ask(s, "POST", "/api/"+path, bad), 404, "not_found", nil)
+			checkRefusal(t, doRequest(s, "POST", "/api/"+path, bad), 404, "not_found", nil)
 		}
 	}
 	for _, path := range []string{"get_input", "respond_input", "dismiss_input"} {
-		checkRefusal(t, ask(s, "POST", "/api/"+path, `{}`), 400, "bad_request", details{"inputId": "required"})
-		checkRefusal(t, ask(s, "POST", "/api/"+path, body("i1", ""), "X-Project", "other"), 404, "not_found", nil)
+		checkRefusal(t, doRequest(s, "POST", "/api/"+path, `{}`), 400, "bad_request", details{"inputId": "required"})
+		checkRefusal(t, doRequest(s, "POST", "/api/"+path, body("i1", ""), "X-Project", "other"), 404, "not_found", nil)
 	}
-	checkRefusal(t, ask(s, "GET", "/topics/inputs/"+url.PathEscape(run+"/i99"), ""), 404, "not_found", nil)
-	checkRefusal(t, ask(s, "GET", "/topics/workspaces/"+w+"/inputs", "", "X-Project", "other"), 404, "not_found", nil)
-	if rep := ask(s, "GET", "/topics/workspaces/"+w+"/inputs", ""); strings.TrimSpace(rep.Body.String()) != "{}" {
-		t.Errorf("still listed: %s", rep.Body)
+	checkRefusal(t, doRequest(s, "GET", "/topics/inputs/"+url.PathEscape(run+"/i99"), ""), 404, "not_found", nil)
+	checkRefusal(t, doRequest(s, "GET", "/topics/workspaces/"+w+"/inputs", "", "X-Project", "other"), 404, "not_found", nil)
+	if resp := doRequest(s, "GET", "/topics/workspaces/"+w+"/inputs", ""); strings.TrimSpace(resp.Body.String()) != "{}" {
+		t.Errorf("still listed: %s", resp.Body)
 	}
 }
 
@@ -135,14 +135,14 @@ func TestInputResponsesAreIdempotent(t *testing.T) {
 	for path, id := range map[string]string{"/api/respond_input": "i2", "/api/dismiss_input": "i3"} {
 		body := `{"inputId":"` + run + `/` + id + `","requestId":"` + ulidAt(m.now()) + `"}`
 		for range 2 {
-			if rep := ask(s, "POST", path, body); rep.Code != 200 {
-				t.Errorf("%s: %d %s", path, rep.Code, rep.Body)
+			if resp := doRequest(s, "POST", path, body); resp.Code != 200 {
+				t.Errorf("%s: %d %s", path, resp.Code, resp.Body)
 			}
 		}
 	}
-	late := `{"inputId":"` + run + `/i4","requestId":"` + ulidAt(m.now()-2*scheduler.RequestWindow) + `"}`
-	if rep := ask(s, "POST", "/api/respond_input", late); rep.Code != 409 || !strings.Contains(rep.Body.String(), `"error":"expired"`) {
-		t.Errorf("an expired request: %d %s", rep.Code, rep.Body)
+	expired := `{"inputId":"` + run + `/i4","requestId":"` + ulidAt(m.now()-2*scheduler.RequestWindow) + `"}`
+	if resp := doRequest(s, "POST", "/api/respond_input", expired); resp.Code != 409 || !strings.Contains(resp.Body.String(), `"error":"expired"`) {
+		t.Errorf("an expired request: %d %s", resp.Code, resp.Body)
 	}
 }
 
@@ -157,7 +157,7 @@ func TestQuestionsShowFiles(t *testing.T) {
 	}
 	files := func() (ids []string) {
 		var doc inputDoc
-		if err := json.Unmarshal(ask(s, "GET", "/topics/inputs/"+url.PathEscape(run+"/i2"), "").Body.Bytes(), &doc); err != nil {
+		if err := json.Unmarshal(doRequest(s, "GET", "/topics/inputs/"+url.PathEscape(run+"/i2"), "").Body.Bytes(), &doc); err != nil {
 			t.Fatal(err)
 		}
 		for _, f := range doc.Files {

@@ -16,20 +16,20 @@ import (
 )
 
 // authenticateOpenID returns the principal identified by a token from an OpenID provider.
-func (s *Server) authenticateOpenID(r *http.Request, text string) (by scheduler.Principal, err error) {
+func (s *Server) authenticateOpenID(r *http.Request, text string) (principal scheduler.Principal, err error) {
 	ctx, cancel := context.WithTimeout(r.Context(), readTimeout)
 	defer cancel()
 	url := openid.IssuerOf(text)
 	issuer, err := s.issuer(ctx, func(v *state.View) *state.Issuer { return v.IssuerByURL(url) })
 	if err != nil {
-		return by, err
+		return principal, err
 	}
 	if issuer == nil {
-		return by, openIDError(fmt.Sprintf("this mesh does not accept tokens from issuer %s", fields.Quote(url)), "log in with another issuer, or ask an administrator to add this one: coflux issuers add")
+		return principal, openIDError(fmt.Sprintf("this mesh does not accept tokens from issuer %s", fields.Quote(url)), "log in with another issuer, or ask an administrator to add this one: coflux issuers add")
 	}
 	claims, err := s.claims(ctx, issuer, text)
 	if err != nil {
-		return by, err
+		return principal, err
 	}
 	host := s.verifiedHost(r)
 	audiences, _ := claims.Values("aud")
@@ -44,7 +44,7 @@ func (s *Server) authenticateOpenID(r *http.Request, text string) (by scheduler.
 		if host == "" {
 			hint += "; {host} in an audience matches only the node's own names, and --allow-host adds another name"
 		}
-		return by, openIDError(fmt.Sprintf("the token is intended for %s, not for this mesh", fields.Quote(strings.Join(audiences, ", "))), hint)
+		return principal, openIDError(fmt.Sprintf("the token is intended for %s, not for this mesh", fields.Quote(strings.Join(audiences, ", "))), hint)
 	}
 	return principalFromClaims(issuer, claims)
 }
@@ -143,9 +143,9 @@ func (s *Server) renewKeys(ctx context.Context, i *state.Issuer) (openid.Keys, e
 func (s *Server) runInBackground(do func(context.Context)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.stop.Err() == nil {
-		s.open.Go(func() {
-			ctx, cancel := context.WithTimeout(s.stop, decideTimeout)
+	if s.stopCtx.Err() == nil {
+		s.longRequests.Go(func() {
+			ctx, cancel := context.WithTimeout(s.stopCtx, decideTimeout)
 			defer cancel()
 			do(ctx)
 		})
@@ -162,9 +162,9 @@ func principalFromClaims(i *state.Issuer, claims openid.Claims) (scheduler.Princ
 	if !fields.PlainText.MatchString(name) || len(name) > fields.MaxName {
 		name = user[:min(len(user), fields.MaxName)]
 	}
-	by, err := scheduler.PrincipalFromClaims(i, user, strings.ToValidUTF8(name, ""), claims.Values)
-	by.Until = claims.Expires().UnixMilli()
-	return by, err
+	principal, err := scheduler.PrincipalFromClaims(i, user, strings.ToValidUTF8(name, ""), claims.Values)
+	principal.Until = claims.Expires().UnixMilli()
+	return principal, err
 }
 
 func (s *Server) issuers(w http.ResponseWriter, r *http.Request) ([]apitype.Issuer, error) {

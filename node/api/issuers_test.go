@@ -101,8 +101,8 @@ func withTokens(t *testing.T) (m *memoryNode, s *Server, root string) {
 
 func (i *issuer) add(s *Server, root, rest string) {
 	i.t.Helper()
-	if rep := ask(s, "POST", "/api/add_issuer", `{"url":"`+i.url+`",`+rest+`}`, bearerHeader(root)...); rep.Code != 204 {
-		i.t.Fatalf("%d %s", rep.Code, rep.Body)
+	if resp := doRequest(s, "POST", "/api/add_issuer", `{"url":"`+i.url+`",`+rest+`}`, bearerHeader(root)...); resp.Code != 204 {
+		i.t.Fatalf("%d %s", resp.Code, resp.Body)
 	}
 }
 
@@ -119,7 +119,7 @@ func TestIssuerTokenValidation(t *testing.T) {
 	i := newIssuer(t, ed, jose.JSONWebKey{Key: private, KeyID: "r"})
 	i.add(s, root, `"audiences":["mesh","team:{host}"],"grants":[{"role":"read"}]`)
 	public := x509.MarshalPKCS1PublicKey(private.Public().(*rsa.PublicKey))
-	in := func(d time.Duration) int64 { return time.Now().Add(d).Unix() }
+	fromNow := func(d time.Duration) int64 { return time.Now().Add(d).Unix() }
 	valid := i.sign(ed.Key, "a", jose.EdDSA, nil)
 	unsigned := strings.Join([]string{"eyJhbGciOiJub25lIn0", strings.Split(valid, ".")[1], ""}, ".")
 	for _, tt := range []struct {
@@ -134,9 +134,9 @@ func TestIssuerTokenValidation(t *testing.T) {
 		{"another host", i.sign(ed.Key, "a", jose.EdDSA, map[string]any{"aud": "team:localhost:7778"}), 401},
 		{"another audience", i.sign(ed.Key, "a", jose.EdDSA, map[string]any{"aud": "mesh2"}), 401},
 		{"no audience", i.sign(ed.Key, "a", jose.EdDSA, map[string]any{"aud": nil}), 401},
-		{"expired", i.sign(ed.Key, "a", jose.EdDSA, map[string]any{"exp": in(-time.Second)}), 401},
+		{"expired", i.sign(ed.Key, "a", jose.EdDSA, map[string]any{"exp": fromNow(-time.Second)}), 401},
 		{"no expiry", i.sign(ed.Key, "a", jose.EdDSA, map[string]any{"exp": nil}), 401},
-		{"not yet valid", i.sign(ed.Key, "a", jose.EdDSA, map[string]any{"nbf": in(time.Hour)}), 401},
+		{"not yet valid", i.sign(ed.Key, "a", jose.EdDSA, map[string]any{"nbf": fromNow(time.Hour)}), 401},
 		{"another issuer", i.sign(ed.Key, "a", jose.EdDSA, map[string]any{"iss": "https://evil.test"}), 401},
 		{"no subject", i.sign(ed.Key, "a", jose.EdDSA, map[string]any{"sub": nil}), 401},
 		{"another key with that ID", i.sign(otherKey.Key, "a", jose.EdDSA, nil), 401},
@@ -148,9 +148,9 @@ func TestIssuerTokenValidation(t *testing.T) {
 		{"empty parts", "..", 401},
 		{"oversized", valid + strings.Repeat("A", 20<<10), 401},
 	} {
-		rep := ask(s, "GET", "/topics/workspaces", "", bearerHeader(tt.token)...)
-		if rep.Code != tt.want {
-			t.Errorf("%s: %d %s", tt.name, rep.Code, rep.Body)
+		resp := doRequest(s, "GET", "/topics/workspaces", "", bearerHeader(tt.token)...)
+		if resp.Code != tt.want {
+			t.Errorf("%s: %d %s", tt.name, resp.Code, resp.Body)
 		}
 	}
 }
@@ -163,21 +163,21 @@ func TestIssuerKeyRotation(t *testing.T) {
 	i := newIssuer(t, old)
 	i.add(s, root, `"audiences":["mesh"],"grants":[{"role":"read"}]`)
 	i.setKeys(next)
-	// Another node has not queried the issuer yet, and finds the new key. The first finds it in the
-	// state.
+	// A second node, which has not queried the issuer yet, fetches the new key. The first node then
+	// reads the key from the state.
 	other := m.serve(Config{Logger: s.Logger, NeedsToken: true})
-	for _, at := range []*Server{other, s} {
-		if rep := ask(at, "GET", "/topics/workspaces", "", bearerHeader(i.sign(next.Key, "next", jose.EdDSA, nil))...); rep.Code != 200 {
-			t.Fatalf("%d %s", rep.Code, rep.Body)
+	for _, srv := range []*Server{other, s} {
+		if resp := doRequest(srv, "GET", "/topics/workspaces", "", bearerHeader(i.sign(next.Key, "next", jose.EdDSA, nil))...); resp.Code != 200 {
+			t.Fatalf("%d %s", resp.Code, resp.Body)
 		}
 	}
-	checkRefusal(t, ask(s, "GET", "/topics/workspaces", "", bearerHeader(i.sign(old.Key, "old", jose.EdDSA, nil))...), 401, "unauthorized", nil)
-	before := i.requests.Load()
+	checkRefusal(t, doRequest(s, "GET", "/topics/workspaces", "", bearerHeader(i.sign(old.Key, "old", jose.EdDSA, nil))...), 401, "unauthorized", nil)
+	requestsBefore := i.requests.Load()
 	for range 20 {
-		checkRefusal(t, ask(other, "GET", "/topics/workspaces", "", bearerHeader(i.sign(old.Key, "any", jose.EdDSA, nil))...), 401, "unauthorized", nil)
+		checkRefusal(t, doRequest(other, "GET", "/topics/workspaces", "", bearerHeader(i.sign(old.Key, "any", jose.EdDSA, nil))...), 401, "unauthorized", nil)
 	}
-	if got := i.requests.Load(); got != before {
-		t.Errorf("unknown keys caused %d more requests to the issuer", got-before)
+	if got := i.requests.Load(); got != requestsBefore {
+		t.Errorf("unknown keys caused %d more requests to the issuer", got-requestsBefore)
 	}
 }
 
@@ -187,20 +187,20 @@ func TestIssuersWithoutNetwork(t *testing.T) {
 	_, s, root := withTokens(t)
 	key := edKey(t, "a")
 	i := newIssuer(t, key)
-	checkRefusal(t, ask(s, "POST", "/api/add_issuer", `{"url":"http://127.0.0.1:1","audiences":["mesh"],"grants":[{"role":"read"}]}`, bearerHeader(root)...), 400, "bad_request", map[string]any{"keys": "invalid"})
-	checkRefusal(t, ask(s, "POST", "/api/add_issuer", `{"url":"http://login.example.com","audiences":["mesh"],"grants":[{"role":"read"}]}`, bearerHeader(root)...), 400, "bad_request", map[string]any{"url": "invalid"})
+	checkRefusal(t, doRequest(s, "POST", "/api/add_issuer", `{"url":"http://127.0.0.1:1","audiences":["mesh"],"grants":[{"role":"read"}]}`, bearerHeader(root)...), 400, "bad_request", map[string]any{"keys": "invalid"})
+	checkRefusal(t, doRequest(s, "POST", "/api/add_issuer", `{"url":"http://login.example.com","audiences":["mesh"],"grants":[{"role":"read"}]}`, bearerHeader(root)...), 400, "bad_request", map[string]any{"url": "invalid"})
 	for _, bad := range []string{`[]`, `{"keys":[]}`, `{"keys":[{"kty":"oct","k":"c2VjcmV0"}]}`} {
-		checkRefusal(t, ask(s, "POST", "/api/add_issuer", `{"url":"`+i.url+`","audiences":["mesh"],"grants":[{"role":"read"}],"keys":`+bad+`}`, bearerHeader(root)...), 400, "bad_request", map[string]any{"keys": "invalid"})
+		checkRefusal(t, doRequest(s, "POST", "/api/add_issuer", `{"url":"`+i.url+`","audiences":["mesh"],"grants":[{"role":"read"}],"keys":`+bad+`}`, bearerHeader(root)...), 400, "bad_request", map[string]any{"keys": "invalid"})
 	}
 	keys, err := json.Marshal(i.keys.Load())
 	if err != nil {
 		t.Fatal(err)
 	}
 	i.add(s, root, `"audiences":["mesh"],"grants":[{"role":"read"}],"keys":`+string(keys))
-	if rep := ask(s, "GET", "/topics/workspaces", "", bearerHeader(i.sign(key.Key, "a", jose.EdDSA, nil))...); rep.Code != 200 {
-		t.Errorf("%d %s", rep.Code, rep.Body)
+	if resp := doRequest(s, "GET", "/topics/workspaces", "", bearerHeader(i.sign(key.Key, "a", jose.EdDSA, nil))...); resp.Code != 200 {
+		t.Errorf("%d %s", resp.Code, resp.Body)
 	}
-	checkRefusal(t, ask(s, "GET", "/topics/workspaces", "", bearerHeader(i.sign(key.Key, "b", jose.EdDSA, nil))...), 401, "unauthorized", nil)
+	checkRefusal(t, doRequest(s, "GET", "/topics/workspaces", "", bearerHeader(i.sign(key.Key, "b", jose.EdDSA, nil))...), 401, "unauthorized", nil)
 	if i.requests.Load() != 0 {
 		t.Error("the issuer was contacted")
 	}
@@ -229,31 +229,31 @@ func TestIssuerUserPermissions(t *testing.T) {
 		{map[string]any{"workspaces": []string{}}, "", nil},
 		{map[string]any{"groups": "other"}, "", nil},
 	} {
-		rep := ask(s, "GET", "/api/discover", "", user(tt.claims)...)
+		resp := doRequest(s, "GET", "/api/discover", "", user(tt.claims)...)
 		if tt.role == "" {
-			checkRefusal(t, rep, 403, "forbidden", nil)
+			checkRefusal(t, resp, 403, "forbidden", nil)
 			continue
 		}
 		doc := decodeReply[struct {
 			Role   string
 			Access map[string][]string
-		}](t, rep)
+		}](t, resp)
 		if doc.Role != tt.role || !slices.Equal(doc.Access["workspaces"], tt.workspaces) {
 			t.Errorf("%v: %+v", tt.claims, doc)
 		}
 	}
 	submit := `{"workspaceId":"` + w + `","module":"m","target":"t","arguments":[]}`
-	checkRefusal(t, ask(s, "POST", "/api/submit_workflow", submit, user(nil)...), 403, "forbidden", nil)
+	checkRefusal(t, doRequest(s, "POST", "/api/submit_workflow", submit, user(nil)...), 403, "forbidden", nil)
 	writer := user(map[string]any{"workspaces": []string{"default"}})
-	run := decodeReply[struct{ RunID string }](t, ask(s, "POST", "/api/submit_workflow", submit, writer...))
+	run := decodeReply[struct{ RunID string }](t, doRequest(s, "POST", "/api/submit_workflow", submit, writer...))
 	if got := newActor(m.store.View(), m.store.View().Run(run.RunID).CreatedBy); *got != (apitype.Actor{Type: "user", ExternalID: "ann", Name: "ann"}) {
 		t.Errorf("the run was created by %+v", got)
 	}
-	if rep := ask(s, "POST", "/api/remove_issuer", `{"url":"`+i.url+`"}`, bearerHeader(root)...); rep.Code != 204 {
-		t.Errorf("%d %s", rep.Code, rep.Body)
+	if resp := doRequest(s, "POST", "/api/remove_issuer", `{"url":"`+i.url+`"}`, bearerHeader(root)...); resp.Code != 204 {
+		t.Errorf("%d %s", resp.Code, resp.Body)
 	}
-	checkRefusal(t, ask(s, "GET", "/api/discover", "", writer...), 401, "unauthorized", nil)
-	checkRefusal(t, ask(s, "POST", "/api/remove_issuer", `{"url":"`+i.url+`"}`, bearerHeader(root)...), 404, "not_found", nil)
+	checkRefusal(t, doRequest(s, "GET", "/api/discover", "", writer...), 401, "unauthorized", nil)
+	checkRefusal(t, doRequest(s, "POST", "/api/remove_issuer", `{"url":"`+i.url+`"}`, bearerHeader(root)...), 404, "not_found", nil)
 }
 
 // Users of an issuer that was added for one project see no other project.
@@ -263,15 +263,15 @@ func TestIssuersOfProjects(t *testing.T) {
 	key := edKey(t, "a")
 	i := newIssuer(t, key)
 	body := `{"url":"` + i.url + `","audiences":["mesh"],"grants":[{"role":"admin"}]}`
-	if rep := ask(s, "POST", "/api/add_issuer", body, append(bearerHeader(root), "X-Project", "acme")...); rep.Code != 204 {
-		t.Fatalf("%d %s", rep.Code, rep.Body)
+	if resp := doRequest(s, "POST", "/api/add_issuer", body, append(bearerHeader(root), "X-Project", "acme")...); resp.Code != 204 {
+		t.Fatalf("%d %s", resp.Code, resp.Body)
 	}
 	user := bearerHeader(i.sign(key.Key, "a", jose.EdDSA, nil))
-	if doc := ask(s, "GET", "/topics/workspaces", "", user...); doc.Body.String() != "{}\n" {
+	if doc := doRequest(s, "GET", "/topics/workspaces", "", user...); doc.Body.String() != "{}\n" {
 		t.Errorf("the user sees %s", doc.Body)
 	}
-	checkRefusal(t, ask(s, "GET", "/topics/workspaces", "", append(user, "X-Project", "default")...), 403, "forbidden", nil)
-	checkRefusal(t, ask(s, "GET", "/topics/issuers", "", user...), 403, "forbidden", nil)
+	checkRefusal(t, doRequest(s, "GET", "/topics/workspaces", "", append(user, "X-Project", "default")...), 403, "forbidden", nil)
+	checkRefusal(t, doRequest(s, "GET", "/topics/issuers", "", user...), 403, "forbidden", nil)
 }
 
 // The leader verifies a forwarded token again, against the host that the client called.
@@ -285,16 +285,16 @@ func TestForwardedIssuerTokens(t *testing.T) {
 	follower.behind, follower.nodes.leader = true, leader
 	lagging := follower.serve(Config{Logger: leader.Logger, NeedsToken: true, AllowedHosts: []string{"node2"}})
 	token := bearerHeader(i.sign(key.Key, "a", jose.EdDSA, map[string]any{"aud": "team:node2:7777"}))
-	if rep := ask(lagging, "GET", "/topics/workspaces", "", append(token, "Host", "node2:7777")...); rep.Code != 200 {
-		t.Errorf("%d %s", rep.Code, rep.Body)
+	if resp := doRequest(lagging, "GET", "/topics/workspaces", "", append(token, "Host", "node2:7777")...); resp.Code != 200 {
+		t.Errorf("%d %s", resp.Code, resp.Body)
 	}
 	// A token issued for another machine is invalid here, whatever host the client names.
 	stolen := bearerHeader(i.sign(key.Key, "a", jose.EdDSA, map[string]any{"aud": "team:stranger:7777"}))
-	for _, at := range []*Server{leader, lagging} {
-		checkRefusal(t, ask(at, "GET", "/topics/workspaces", "", append(stolen, "Host", "stranger:7777", verifiedHostHeader, "stranger:7777")...), 401, "unauthorized", nil)
+	for _, srv := range []*Server{leader, lagging} {
+		checkRefusal(t, doRequest(srv, "GET", "/topics/workspaces", "", append(stolen, "Host", "stranger:7777", verifiedHostHeader, "stranger:7777")...), 401, "unauthorized", nil)
 	}
 	// A client cannot set the verified host itself.
-	checkRefusal(t, ask(leader, "GET", "/topics/workspaces", "", append(token, verifiedHostHeader, "node2:7777")...), 401, "unauthorized", nil)
+	checkRefusal(t, doRequest(leader, "GET", "/topics/workspaces", "", append(token, verifiedHostHeader, "node2:7777")...), 401, "unauthorized", nil)
 }
 
 // Logout invalidates the token of a provider login, but not other tokens.
@@ -304,19 +304,19 @@ func TestLogoutInvalidatesLoginToken(t *testing.T) {
 	key := edKey(t, "a")
 	i := newIssuer(t, key)
 	i.add(s, root, `"clientId":"mesh","grants":[{"role":"read"}]`)
-	checkRefusal(t, ask(s, "GET", "/api/discover", "", bearerHeader(i.sign(key.Key, "a", jose.EdDSA, nil))...), 401, "unauthorized", nil) // it is for logins only
+	checkRefusal(t, doRequest(s, "GET", "/api/discover", "", bearerHeader(i.sign(key.Key, "a", jose.EdDSA, nil))...), 401, "unauthorized", nil) // this issuer is configured for logins only
 	login := trust.NewToken(trust.APIPrefix, trust.Fingerprint{})
 	m.must(&scheduler.CreateToken{Hash: login.Hash(), Role: "read", Workspaces: []string{"*"}, Issuer: m.store.View().IssuerByURL(i.url).ID, User: "ann"})
 	for token, want := range map[string]int{login.Text(): 401, root: 200} {
 		cookie := cookieName(trust.Fingerprint{}) + "=" + token
-		if rep := ask(s, "GET", "/api/discover", "", "Cookie", cookie); rep.Code != 200 {
-			t.Errorf("%d %s", rep.Code, rep.Body)
+		if resp := doRequest(s, "GET", "/api/discover", "", "Cookie", cookie); resp.Code != 200 {
+			t.Errorf("%d %s", resp.Code, resp.Body)
 		}
-		if rep := ask(s, "POST", "/api/logout", "", "Cookie", cookie); rep.Code != 204 {
-			t.Errorf("%d %s", rep.Code, rep.Body)
+		if resp := doRequest(s, "POST", "/api/logout", "", "Cookie", cookie); resp.Code != 204 {
+			t.Errorf("%d %s", resp.Code, resp.Body)
 		}
-		if rep := ask(s, "GET", "/api/discover", "", "Cookie", cookie); rep.Code != want {
-			t.Errorf("after the logout: %d %s", rep.Code, rep.Body)
+		if resp := doRequest(s, "GET", "/api/discover", "", "Cookie", cookie); resp.Code != want {
+			t.Errorf("after the logout: %d %s", resp.Code, resp.Body)
 		}
 	}
 }

@@ -51,16 +51,16 @@ const searchTimeout = 10 * time.Second
 
 // entries serves or streams the log lines or metric points of a run's executions. A search checks
 // the request's context on each line, and stops when it is done.
-func (s *Server) entries(w http.ResponseWriter, r *http.Request, q journal.Query, from entrySource) error {
+func (s *Server) entries(w http.ResponseWriter, r *http.Request, q journal.Query, source entrySource) error {
 	if err := s.authorizeQuery(r, &q); err != nil {
 		return err
 	}
 	if wantsStream(r) {
-		return s.streamEntries(w, r, q, from)
+		return s.streamEntries(w, r, q, source)
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), searchTimeout)
 	defer cancel()
-	page, err := from.Query(ctx, q)
+	page, err := source.Query(ctx, q)
 	if errors.Is(err, context.DeadlineExceeded) {
 		return &apitype.Error{Code: apitype.CodeTimeout, Message: fmt.Sprintf("the search took longer than %s, so the node aborted it", searchTimeout),
 			Hint: "narrow the search: one execution, a higher level, a later start, or a simpler pattern"}
@@ -76,7 +76,7 @@ func (s *Server) entries(w http.ResponseWriter, r *http.Request, q journal.Query
 		text := string(page.Cursor)
 		cursor = &text
 	}
-	writeJSON(w, http.StatusOK, from.page(from.write(page.Entries), cursor, page))
+	writeJSON(w, http.StatusOK, source.page(source.write(page.Entries), cursor, page))
 	return nil
 }
 
@@ -107,24 +107,24 @@ func splitCommas(text string) (out []string) {
 // streamEntries sends the existing entries and then new ones, until the client disconnects or the
 // node stops. Our clients resume from an event's cursor, and page through the rest of a log once
 // its run has finished.
-func (s *Server) streamEntries(w http.ResponseWriter, r *http.Request, q journal.Query, from entrySource) error {
+func (s *Server) streamEntries(w http.ResponseWriter, r *http.Request, q journal.Query, source entrySource) error {
 	ctx, done, err := s.beginStream(r)
 	if err != nil {
 		return err
 	}
 	defer done()
-	signal, cancel := from.Signal(q.RunID) // subscribe before the first query, to miss nothing
+	signal, cancel := source.Signal(q.RunID) // subscribe before the first query, to miss nothing
 	defer cancel()
 	// A stream ignores "after", as in Coflux 0.11. Our clients use "cursor" to resume after a
 	// broken connection.
 	q.After, q.Bytes = journal.Cursor(r.URL.Query().Get("cursor")), eventBytes
-	page, err := from.Query(ctx, q)
+	page, err := source.Query(ctx, q)
 	if err != nil {
 		return err
 	}
 	out := newEventWriter(w)
-	err = out.sendWithCursor(string(page.Cursor), from.write(page.Entries))
-	for last := time.Now(); err == nil; {
+	err = out.sendWithCursor(string(page.Cursor), source.write(page.Entries))
+	for lastSent := time.Now(); err == nil; {
 		if page.Cursor != "" {
 			q.After = page.Cursor
 		}
@@ -134,17 +134,17 @@ func (s *Server) streamEntries(w http.ResponseWriter, r *http.Request, q journal
 		if ctx.Err() != nil {
 			return nil
 		}
-		if page, err = from.Query(ctx, q); err != nil {
+		if page, err = source.Query(ctx, q); err != nil {
 			break
 		}
 		switch {
 		case len(page.Entries) > 0:
-			err, last = out.sendWithCursor(string(page.Cursor), from.write(page.Entries)), time.Now()
-		case time.Since(last) >= keepAliveInterval:
-			err, last = out.keepAlive(), time.Now()
+			err, lastSent = out.sendWithCursor(string(page.Cursor), source.write(page.Entries)), time.Now()
+		case time.Since(lastSent) >= keepAliveInterval:
+			err, lastSent = out.keepAlive(), time.Now()
 		}
 	}
-	return nil // client gone or too slow, or logs unreadable; the client reconnects
+	return nil // the client disconnected or was too slow, or the logs are unreadable; the client reconnects
 }
 
 // waitSignal blocks until a signal arrives, a keep-alive is due, or ctx is done.

@@ -12,10 +12,10 @@ import (
 // fakeEntries holds log lines, or metric points and definitions.
 type fakeEntries struct {
 	mu        sync.Mutex // guards the rest
-	page      int        // entries per page
+	pageSize  int        // entries per page
 	list      []journal.Entry
 	lastQuery journal.Query // the last query
-	slow      bool          // queries take too long
+	slow      bool          // whether queries time out
 	signals   []chan struct{}
 }
 
@@ -38,7 +38,7 @@ func (f *fakeEntries) Query(_ context.Context, q journal.Query) (page journal.Pa
 			q.ExecutionID != "" && q.ExecutionID != e.ExecutionID || e.Metric != nil && len(e.Metric.Definition) > 0 {
 			continue
 		}
-		if len(page.Entries) == f.page {
+		if len(page.Entries) == f.pageSize {
 			page.More = true
 			break
 		}

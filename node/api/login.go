@@ -47,23 +47,23 @@ func (s *Server) bearer(r *http.Request) string {
 func (s *Server) login(w http.ResponseWriter, r *http.Request, req *apitype.LoginRequest) (*apitype.LoginResponse, error) {
 	authReq := r.Clone(r.Context())
 	authReq.Header.Set("Authorization", "Bearer "+req.Token)
-	by, err := s.authenticate(authReq)
+	principal, err := s.authenticate(authReq)
 	if err != nil {
 		return nil, err
 	}
-	auditRecordOf(r).setPrincipal(by)
-	if by.IsLink() {
+	auditRecordOf(r).setPrincipal(principal)
+	if principal.IsLink() {
 		return nil, linkTokenError()
 	}
 	http.SetCookie(w, cookie(s.Meshes()[0], req.Token, int(sessionTTL/time.Second)))
-	return &apitype.LoginResponse{Who: by.String(), Role: by.Role}, nil
+	return &apitype.LoginResponse{Who: principal.String(), Role: principal.Role}, nil
 }
 
 // logout clears the login cookie. A token created for a provider login is also revoked, since only
 // this browser has it.
 func (s *Server) logout(w http.ResponseWriter, r *http.Request) error {
-	if by, err := s.authenticate(r); err == nil && by.Issuer != "" && by.Token != "" {
-		if _, err := s.State.Decide(r.Context(), &scheduler.RevokeToken{Token: by.Token}); err != nil {
+	if principal, err := s.authenticate(r); err == nil && principal.Issuer != "" && principal.Token != "" {
+		if _, err := s.State.Decide(r.Context(), &scheduler.RevokeToken{Token: principal.Token}); err != nil {
 			return err
 		}
 	}

@@ -51,22 +51,22 @@ func (s *Server) logs(w http.ResponseWriter, r *http.Request) error {
 // logLines returns the source of the requested log lines, restricted to certain steps if the
 // request names them.
 func (s *Server) logLines(r *http.Request) entrySource {
-	from := entrySource{Entries: s.Logs,
+	source := entrySource{Entries: s.Logs,
 		write: func(entries []journal.Entry) any { return newLogEntries(entries) },
 		page: func(entries any, cursor *string, page journal.Page) any {
 			return newLogsPage(entries.([]logEntry), cursor, page)
 		}}
 	if steps := r.URL.Query().Get("steps"); steps != "" {
-		from.narrow = func(ctx context.Context, q *journal.Query) (err error) {
+		source.narrow = func(ctx context.Context, q *journal.Query) (err error) {
 			q.Steps, err = s.stepsUnder(ctx, q.RunID, steps)
 			return err
 		}
 	}
-	return from
+	return source
 }
 
 func newLogsPage(entries []logEntry, cursor *string, page journal.Page) logsPage {
-	doc := logsPage{Logs: entries, Cursor: cursor, More: page.More, Silent: page.Silent}
+	doc := logsPage{Logs: entries, Cursor: cursor, More: page.More, Silent: page.Unresponsive}
 	if page.More {
 		doc.Reached = page.Reached
 	}

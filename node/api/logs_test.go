@@ -29,46 +29,45 @@ func TestLogQueries(t *testing.T) {
 		"execution=" + run + ":2:1&grep=a%20b": {ExecutionID: run + ":2:1", Grep: "a b"},
 	} {
 		want.RunID = run
-		if rep := ask(s, "GET", "/logs?run="+run+"&"+query, ""); rep.Code != 200 {
-			t.Errorf("%s: %d %s", query, rep.Code, rep.Body)
+		if resp := doRequest(s, "GET", "/logs?run="+run+"&"+query, ""); resp.Code != 200 {
+			t.Errorf("%s: %d %s", query, resp.Code, resp.Body)
 		} else if diff := cmp.Diff(want, m.logs.lastQuery); diff != "" {
 			t.Errorf("%s: %s", query, diff)
 		}
 	}
 	for query, field := range map[string]string{"steps=x": "steps", "steps=1/pay": "steps", "last=0": "last", "last=1001": "last", "before=7": "last", "last=5&after=7": "after",
 		"until=x": "until", "patience=60000": "patience"} {
-		rep := ask(s, "GET", "/logs?run="+run+"&"+query, "")
-		if rep.Code != 400 || !strings.Contains(rep.Body.String(), `"`+field+`":"`) {
-			t.Errorf("%s: %d %s", query, rep.Code, rep.Body)
+		resp := doRequest(s, "GET", "/logs?run="+run+"&"+query, "")
+		if resp.Code != 400 || !strings.Contains(resp.Body.String(), `"`+field+`":"`) {
+			t.Errorf("%s: %d %s", query, resp.Code, resp.Body)
 		}
 	}
 }
 
-// The plain-text log is complete across several pages, and nothing in it can control the program
-// that displays it.
+// The plain-text log is complete across several pages, and contains no terminal control sequences.
 func TestLogAsText(t *testing.T) {
 	t.Parallel()
 	m, s, _, run := nodeWithInputs(t)
-	m.logs.page = 1
+	m.logs.pageSize = 1
 	for i, text := range []string{"\x1b[36msales\x1b[0m low\n", "two\nlines \x1b[2J", "100 %"} {
 		m.logs.list = append(m.logs.list, journal.Entry{RunID: run, ExecutionID: run + ":2:1", Timestamp: testStart + int64(i), Level: 1 + 2*i, Template: &text})
 	}
-	rep := ask(s, "GET", "/logs/text?run="+run, "")
+	resp := doRequest(s, "GET", "/logs/text?run="+run, "")
 	want := `2026-11-23T07:05:23.000Z stdout  pay 2:1 │ sales low
 2026-11-23T07:05:23.001Z stderr  pay 2:1 │ two
 2026-11-23T07:05:23.001Z stderr  pay 2:1 │ lines \x1b[2J
 2026-11-23T07:05:23.002Z error   pay 2:1 │ 100 %
 `
-	if diff := cmp.Diff(want, rep.Body.String()); diff != "" || rep.Header().Get("Content-Disposition") != `attachment; filename="`+run+`.log"` {
-		t.Errorf("%v %s", rep.Header(), diff)
+	if diff := cmp.Diff(want, resp.Body.String()); diff != "" || resp.Header().Get("Content-Disposition") != `attachment; filename="`+run+`.log"` {
+		t.Errorf("%v %s", resp.Header(), diff)
 	}
 	m.finish("sess1", run+":1:1", state.Result{Type: state.ResultError, Error: &state.Error{Type: "builtins.ValueError", Message: "no \x1b store",
 		Frames: []state.Frame{{File: "shop.py", Line: 7, Name: "checkout"}}}})
 	want += "Traceback (most recent call last):\n  File \"shop.py\", line 7, in checkout\nValueError: no \\x1b store\n"
-	if diff := cmp.Diff(want, ask(s, "GET", "/logs/text?run="+run, "").Body.String()); diff != "" {
+	if diff := cmp.Diff(want, doRequest(s, "GET", "/logs/text?run="+run, "").Body.String()); diff != "" {
 		t.Error("log of a failed run:", diff)
 	}
-	if rep := ask(s, "GET", "/logs/text?run="+run+"&last=5", ""); rep.Code != 400 {
-		t.Errorf("the last lines as plain text: %d", rep.Code)
+	if resp := doRequest(s, "GET", "/logs/text?run="+run+"&last=5", ""); resp.Code != 400 {
+		t.Errorf("the last lines as plain text: %d", resp.Code)
 	}
 }

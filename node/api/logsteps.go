@@ -13,9 +13,9 @@ import (
 // stepsUnder returns the step with a given number and all of its descendants. The form
 // NUMBER/MODULE/TARGET selects only that step's calls to one target, and their descendants.
 func (s *Server) stepsUnder(ctx context.Context, run, selector string) (journal.Steps, error) {
-	text, target, calls := strings.Cut(selector, "/")
-	top, err := strconv.Atoi(text)
-	if err != nil || top < 1 || calls && !strings.Contains(target, "/") {
+	text, target, byTarget := strings.Cut(selector, "/")
+	root, err := strconv.Atoi(text)
+	if err != nil || root < 1 || byTarget && !strings.Contains(target, "/") {
 		return nil, invalid("steps", "invalid", "parameter steps takes a step number, or NUMBER/MODULE/TARGET for that step's calls to one target")
 	}
 	reading, err := s.State.Read(ctx, true)
@@ -26,20 +26,20 @@ func (s *Server) stepsUnder(ctx context.Context, run, selector string) (journal.
 	if err != nil {
 		return nil, err
 	}
-	wanted := func(step *state.Step, parent int) bool {
-		if calls {
-			return parent == top && step.Module+"/"+step.Target == target
+	matches := func(step *state.Step, parent int) bool {
+		if byTarget {
+			return parent == root && step.Module+"/"+step.Target == target
 		}
-		return step.Number == top
+		return step.Number == root
 	}
-	under := map[int]bool{}
+	selected := map[int]bool{}
 	found := journal.Steps{}
 	for step := range v.Steps(run) { // a step always follows its caller
 		parent, _ := state.ParseExecutionID(step.Parent)
-		if !wanted(step, parent.Step) && !under[parent.Step] {
+		if !matches(step, parent.Step) && !selected[parent.Step] {
 			continue
 		}
-		under[step.Number] = true
+		selected[step.Number] = true
 		if n := len(found); n > 0 && found[n-1][1] == step.Number-1 {
 			found[n-1][1]++
 		} else {

@@ -35,8 +35,8 @@ func (s *Server) logText(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	defer done()
-	from := s.logLines(r)
-	page, err := from.Query(ctx, q)
+	source := s.logLines(r)
+	page, err := source.Query(ctx, q)
 	if err != nil {
 		return err
 	}
@@ -56,7 +56,7 @@ func (s *Server) logText(w http.ResponseWriter, r *http.Request) error {
 			return nil
 		}
 		q.After = page.Cursor
-		if page, err = from.Query(ctx, q); err != nil {
+		if page, err = source.Query(ctx, q); err != nil {
 			panic(http.ErrAbortHandler)
 		}
 	}
@@ -68,29 +68,29 @@ type logWriter struct {
 	names map[string]string // display names by execution id
 }
 
-func (s *Server) writeLines(ctx context.Context, to *logWriter, entries []journal.Entry) error {
+func (s *Server) writeLines(ctx context.Context, lw *logWriter, entries []journal.Entry) error {
 	for _, e := range entries {
-		name, known := to.names[e.ExecutionID]
+		name, known := lw.names[e.ExecutionID]
 		if !known {
 			name = s.executionName(ctx, e.ExecutionID)
-			to.names[e.ExecutionID] = name
+			lw.names[e.ExecutionID] = name
 		}
 		level := "?"
 		if e.Level >= 0 && e.Level < len(levelNames) {
 			level = levelNames[e.Level]
 		}
-		head := fmt.Sprintf("%s %-7s %s │ ", time.UnixMilli(e.Timestamp).UTC().Format("2006-01-02T15:04:05.000Z"), level, name)
+		prefix := fmt.Sprintf("%s %-7s %s │ ", time.UnixMilli(e.Timestamp).UTC().Format("2006-01-02T15:04:05.000Z"), level, name)
 		for line := range strings.SplitSeq(strings.TrimSuffix(escape.Text(escape.Plain(journal.Text(e))), "\n"), "\n") {
-			if _, err := to.out.WriteString(head + line + "\n"); err != nil {
+			if _, err := lw.out.WriteString(prefix + line + "\n"); err != nil {
 				return err
 			}
 		}
 	}
-	return to.out.Flush()
+	return lw.out.Flush()
 }
 
 // writeFailure writes the cause of the run's failure, if it failed.
-func (s *Server) writeFailure(ctx context.Context, to *logWriter, run string) {
+func (s *Server) writeFailure(ctx context.Context, lw *logWriter, run string) {
 	reading, err := s.State.Read(ctx, true)
 	if err != nil {
 		return
@@ -108,11 +108,11 @@ func (s *Server) writeFailure(ctx context.Context, to *logWriter, run string) {
 		return
 	case result.Error != nil:
 		failure := newErrorDoc(result.Error)
-		fmt.Fprintln(to.out, escape.Text(failure.Traceback()))
+		fmt.Fprintln(lw.out, escape.Text(failure.Traceback()))
 	default:
-		fmt.Fprintln(to.out, strings.TrimSuffix(result.Type.String()+": "+escape.Text(result.Reason), ": "))
+		fmt.Fprintln(lw.out, strings.TrimSuffix(result.Type.String()+": "+escape.Text(result.Reason), ": "))
 	}
-	_ = to.out.Flush() // fails only if the client disconnected
+	_ = lw.out.Flush() // fails only if the client disconnected
 }
 
 // executionName returns "target STEP:ATTEMPT".

@@ -57,11 +57,11 @@ func newWorkflowDoc(v *state.View, workspace, module, target string, archived []
 		}
 		doc.Runs[run.ID] = apitype.RunBrief{ID: run.ID, CreatedAt: run.CreatedAt, CreatedBy: newActor(v, run.CreatedBy)}
 	}
-	for _, p := range archived {
+	for _, run := range archived {
 		if len(doc.Runs) == maxWorkflowRuns {
 			break // with few exceptions, archived runs are older
 		}
-		doc.Runs[p.Run] = apitype.RunBrief{ID: p.Run, CreatedAt: p.CreatedAt}
+		doc.Runs[run.Run] = apitype.RunBrief{ID: run.Run, CreatedAt: run.CreatedAt}
 	}
 	if f, ok := definition.Lookup(v, workspace, module, target); ok {
 		doc.Parameters, doc.Instruction = apitype.OrEmpty(f.Parameters), f.Instruction

@@ -53,8 +53,8 @@ func (s *Server) removeNode(w http.ResponseWriter, r *http.Request, b *fields.Ob
 		if err := checkRemoval(reading.View, m, destroyed && i >= 0 && doc.Nodes[i].State != "gone"); err != nil {
 			return nil, err
 		}
-		off := i < 0 || doc.Nodes[i].State == "gone" // removing a dead node asserts that it is dead
-		if _, err := s.decideFor(w, r, &scheduler.RetireMember{ID: m.ID, Off: off, Destroyed: destroyed}); err != nil {
+		poweredOff := i < 0 || doc.Nodes[i].State == "gone" // removing an unreachable node asserts that its machine is off
+		if _, err := s.decideFor(w, r, &scheduler.RetireMember{ID: m.ID, Off: poweredOff, Destroyed: destroyed}); err != nil {
 			return nil, err
 		}
 		stays = false
@@ -83,8 +83,8 @@ func checkRemoval(v *state.View, m *state.Member, aliveButDestroyed bool) error 
 		Hint: "start another node with --join first; to shut down the mesh, stop its nodes"}
 }
 
-// nameReuseWindow is how long after a node's removal its name alone does not identify a new node
-// with the same name.
+// nameReuseWindow is how long a name stays ambiguous after a node is removed and a new node takes
+// the same name.
 const nameReuseWindow = time.Hour
 
 // findMember looks up a node by id or name. A name that several nodes have had must be unambiguous.

@@ -15,9 +15,9 @@ func TestRemoveNode(t *testing.T) {
 	now := int64(1_800_000_000_000)
 	m.now = func() int64 { now++; return now }
 	s, _ := m.server(nil)
-	see := func(id, name string) { m.must(&scheduler.SeeMember{ID: id, Name: name}) }
+	addMember := func(id, name string) { m.must(&scheduler.SeeMember{ID: id, Name: name}) }
 	remove := func(body string) (int, string) {
-		w := ask(s, "POST", "/api/remove_node", body)
+		w := doRequest(s, "POST", "/api/remove_node", body)
 		return w.Code, w.Body.String()
 	}
 	check := func(body string, code int, parts ...string) {
@@ -32,9 +32,9 @@ func TestRemoveNode(t *testing.T) {
 			t.Errorf("%s: status %d, want %d: %s", body, got, code, text)
 		}
 	}
-	see("N1", "a")
+	addMember("N1", "a")
 	check(`{"node":"a"}`, 400, "no other node would be left")
-	see("N2", "b")
+	addMember("N2", "b")
 	m.nodes.doc = apitype.Nodes{Standing: "survives the loss of any one node", Nodes: []apitype.Node{
 		{ID: "N1", Name: "a", Role: "leader", State: "alive"}, {ID: "N2", Name: "b", Role: "voter", State: "gone", Leaving: "because"}}}
 	check(`{}`, 400, "node")
@@ -55,7 +55,7 @@ func TestRemoveNode(t *testing.T) {
 	check(`{"node":"b","action":"look"}`, 200, `"waitsFor":"because"`)
 
 	// Another machine joins under the same name, so the request must specify which one it means.
-	see("N3", "b")
+	addMember("N3", "b")
 	check(`{"node":"b"}`, 409, "ambiguous_node", "N2", "N3")
 	m.must(&scheduler.RemoveMember{ID: "N2"})
 	check(`{"node":"N2","action":"cancel"}`, 400, "has already left the mesh")
@@ -63,8 +63,8 @@ func TestRemoveNode(t *testing.T) {
 	check(`{"node":"b"}`, 409, "was removed recently", "N3")
 	check(`{"node":"N2"}`, 200, `"removed":true`)
 	now += nameReuseWindow.Milliseconds()
-	see("N3", "b2")
-	see("N3", "b")
+	addMember("N3", "b2")
+	addMember("N3", "b")
 	check(`{"node":"b"}`, 200, `"id":"N3"`)
 	m.must(&scheduler.RemoveMember{ID: "N3"})
 	var doc apitype.Removal

@@ -26,11 +26,11 @@ func TestMemoInTheRunDocument(t *testing.T) {
 			Type: state.TypeTask, Arguments: []state.Value{{Data: []byte(argument)}}, Memo: memo, CallOptions: scheduler.CallOptions{Group: group}})
 	}
 	first := call("1", nil, nil)
-	again := m.must(&scheduler.RerunStep{RequestID: ulid.Make().String(), Workspace: w, Step: first.StepID})
+	rerun := m.must(&scheduler.RerunStep{RequestID: ulid.Make().String(), Workspace: w, Step: first.StepID})
 	watch := newRunWatch(visibleRun{Run: m.store.View().Run(got.RunID)})
 	watch.scan(m.store.View())
 	for range 3 { // the re-run, three times
-		if a := call("1", nil, &group); a.ExecutionID != again.ExecutionID {
+		if a := call("1", nil, &group); a.ExecutionID != rerun.ExecutionID {
 			t.Fatalf("found %+v", a)
 		}
 	}
@@ -38,9 +38,9 @@ func TestMemoInTheRunDocument(t *testing.T) {
 		t.Errorf("the stream received %v, want the calling step", steps)
 	}
 	last := call("1", &scheduler.Memo{Off: true}, nil)
-	rep := ask(s, "GET", "/topics/workspaces/"+w+"/runs/"+got.RunID, "")
+	resp := doRequest(s, "GET", "/topics/workspaces/"+w+"/runs/"+got.RunID, "")
 	var doc runDoc
-	if err := json.Unmarshal(rep.Body.Bytes(), &doc); err != nil {
+	if err := json.Unmarshal(resp.Body.Bytes(), &doc); err != nil {
 		t.Fatal(err)
 	}
 	want := []apitype.Child{{StepID: first.StepID, Attempt: 1, GroupID: nil}, {StepID: first.StepID, Attempt: 2, GroupID: &group}, {StepID: last.StepID, Attempt: 1, GroupID: nil}}
@@ -49,6 +49,6 @@ func TestMemoInTheRunDocument(t *testing.T) {
 	}
 	key := doc.Steps[first.StepID].MemoKey
 	if key == nil || len(*key) != 10 || doc.Steps[got.StepID].MemoKey == nil || doc.Steps[last.StepID].MemoKey != nil {
-		t.Errorf("keys: %s", rep.Body)
+		t.Errorf("keys: %s", resp.Body)
 	}
 }

@@ -26,9 +26,9 @@ type Metrics interface {
 // which names neither a run nor an execution, gets the metrics of the node and the mesh.
 func (s *Server) metrics(w http.ResponseWriter, r *http.Request) error {
 	if q := r.URL.Query(); !q.Has("run") && !q.Has("execution") && !wantsStream(r) && s.Prometheus != nil {
-		by := PrincipalOf(r.Context())
-		if !by.CanAccessAll("") {
-			return by.OutOfScope("the whole mesh")
+		principal := PrincipalOf(r.Context())
+		if !principal.CanAccessAll("") {
+			return principal.OutOfScope("the whole mesh")
 		}
 		s.Prometheus.ServeHTTP(w, r)
 		return nil

@@ -18,31 +18,31 @@ func TestMetrics(t *testing.T) {
 		return `{"runId":"` + a.RunID + `","executionId":"` + execution + `","workspaceId":"` + w + `","key":` + key + `,"value":` + value + `,"at":` + at + `}`
 	}
 	good := `{"entries":[` + point(a.ExecutionID, `"loss"`, "0.5", "2") + `,` + point(a.ExecutionID, `"loss"`, "0.9", "1") + `]}`
-	if r := ask(s, "POST", "/metrics", good); r.Code != 200 || r.Body.String() != "{\"ok\":true}\n" {
+	if r := doRequest(s, "POST", "/metrics", good); r.Code != 200 || r.Body.String() != "{\"ok\":true}\n" {
 		t.Fatalf("%d %s", r.Code, r.Body)
 	}
-	checkRefusal(t, ask(s, "POST", "/metrics", good, "X-Project", "acme"), 404, "not_found", nil)
+	checkRefusal(t, doRequest(s, "POST", "/metrics", good, "X-Project", "acme"), 404, "not_found", nil)
 	for body, details := range map[string]any{
 		`{}`: map[string]any{"entries": "required"},
 		`{"entries":[` + point(a.ExecutionID, `""`, "1", "1") + `]}`:     map[string]any{"entries.0": "invalid"},
 		`{"entries":[` + point(a.ExecutionID, `"k"`, "null", "1") + `]}`: map[string]any{"entries.0": "invalid"},
 		`{"entries":[` + point("Rother:1:1", `"k"`, "1", "1") + `]}`:     map[string]any{"entries.0.executionId": "invalid"},
 	} {
-		checkRefusal(t, ask(s, "POST", "/metrics", body), 400, "bad_request", details)
+		checkRefusal(t, doRequest(s, "POST", "/metrics", body), 400, "bad_request", details)
 	}
 	want := `{"metrics":[{"executionId":"` + a.ExecutionID + `","workspaceId":"` + w + `","key":"loss","value":0.9,"at":1},` +
 		`{"executionId":"` + a.ExecutionID + `","workspaceId":"` + w + `","key":"loss","value":0.5,"at":2}],"cursor":"2"}`
 	for _, path := range []string{"/metrics?run=" + a.RunID, "/metrics?execution=" + a.ExecutionID, "/metrics?run=Rother&execution=" + a.ExecutionID + "&keys=loss,x"} {
-		if r := ask(s, "GET", path, ""); r.Code != 200 || strings.TrimSpace(r.Body.String()) != want {
+		if r := doRequest(s, "GET", path, ""); r.Code != 200 || strings.TrimSpace(r.Body.String()) != want {
 			t.Errorf("%s: %d %s", path, r.Code, r.Body)
 		}
 	}
-	if r := ask(s, "GET", "/metrics?run="+a.RunID+"&after=2", ""); strings.TrimSpace(r.Body.String()) != `{"metrics":[],"cursor":null}` {
+	if r := doRequest(s, "GET", "/metrics?run="+a.RunID+"&after=2", ""); strings.TrimSpace(r.Body.String()) != `{"metrics":[],"cursor":null}` {
 		t.Errorf("the next page: %s", r.Body)
 	}
-	checkRefusal(t, ask(s, "GET", "/metrics", ""), 400, "run_or_execution_required", nil)
-	checkRefusal(t, ask(s, "GET", "/metrics?execution=x", ""), 404, "not_found", nil)
-	checkRefusal(t, ask(s, "GET", "/metrics?run="+a.RunID, "", "X-Project", "acme"), 404, "not_found", nil)
+	checkRefusal(t, doRequest(s, "GET", "/metrics", ""), 400, "run_or_execution_required", nil)
+	checkRefusal(t, doRequest(s, "GET", "/metrics?execution=x", ""), 404, "not_found", nil)
+	checkRefusal(t, doRequest(s, "GET", "/metrics?run="+a.RunID, "", "X-Project", "acme"), 404, "not_found", nil)
 }
 
 // Each execution shows the first definition of each metric key.
@@ -63,7 +63,7 @@ func TestRunsShowMetricDefinitions(t *testing.T) {
 			}
 		}
 	}
-	r := ask(s, "GET", "/topics/workspaces/"+w+"/runs/"+a.RunID, "")
+	r := doRequest(s, "GET", "/topics/workspaces/"+w+"/runs/"+a.RunID, "")
 	if err := json.Unmarshal(r.Body.Bytes(), &doc); err != nil {
 		t.Fatal(err, r.Body)
 	}

@@ -51,7 +51,7 @@ func (s *Server) withGuards(next http.Handler) http.Handler {
 		h.Set("X-Content-Type-Options", "nosniff")
 		h.Set("Referrer-Policy", "no-referrer")
 		h.Set("Content-Security-Policy", plainPolicy)
-		if s.Page != nil && !isRoute(r.URL.Path) {
+		if s.UI != nil && !isRoute(r.URL.Path) {
 			h.Set("Content-Security-Policy", uiPolicy)
 		}
 		control := http.NewResponseController(w)
@@ -109,7 +109,7 @@ func isCrossOrigin(r *http.Request, origins *http.CrossOriginProtection) bool {
 // admit returns an error if a request must be rejected before routing. trusted indicates that pages
 // of the request's origin may use this node.
 func (s *Server) admit(r *http.Request, origins *http.CrossOriginProtection, trusted bool) error {
-	if isHook(r) { // authenticated by a secret that no foreign page has, not by token or cookie
+	if isHook(r) { // authenticated by a secret that no cross-origin page has, not by token or cookie
 		return nil
 	}
 	if !s.hostAllowed(r) {
@@ -128,7 +128,7 @@ func (s *Server) admit(r *http.Request, origins *http.CrossOriginProtection, tru
 			Details: map[string]string{"server": fullVersion, "expected": requested}}
 	}
 	if r.Method == http.MethodPost && r.ContentLength != 0 {
-		if kind, _, err := mime.ParseMediaType(r.Header.Get("Content-Type")); err != nil || kind != "application/json" {
+		if mediaType, _, err := mime.ParseMediaType(r.Header.Get("Content-Type")); err != nil || mediaType != "application/json" {
 			return &apitype.Error{Code: scheduler.CodeBadRequest, Message: "the body must be JSON and be declared as such",
 				Hint: "send the header Content-Type: application/json", Details: map[string]string{"contentType": "invalid"}}
 		}
@@ -137,8 +137,8 @@ func (s *Server) admit(r *http.Request, origins *http.CrossOriginProtection, tru
 }
 
 // hostAllowed defends against DNS rebinding by rejecting host names that an attacker could point at
-// this node. A client that sends a token in the header is not a foreign page, so it may use any
-// name.
+// this node. A client that sends a token in the header is not a cross-origin page, so it may use
+// any name.
 func (s *Server) hostAllowed(r *http.Request) bool {
 	if s.NeedsToken && strings.HasPrefix(r.Header.Get("Authorization"), "Bearer ") {
 		return true

@@ -27,7 +27,7 @@ func TestHosts(t *testing.T) {
 	}
 	for _, tt := range tests {
 		for _, path := range []string{"/healthz", "/topics/workspaces", "/"} {
-			w := ask(s, "GET", path, "", "Host", tt.host)
+			w := doRequest(s, "GET", path, "", "Host", tt.host)
 			if (w.Code != 421) != tt.ok {
 				t.Errorf("host %q, path %s: %d", tt.host, path, w.Code)
 			}
@@ -38,8 +38,8 @@ func TestHosts(t *testing.T) {
 	}
 }
 
-// A client with a token may use a host name that the node does not know. Credentials that a browser
-// stores are not enough.
+// A client with a bearer token may use a host name that the node does not know. Credentials stored
+// by a browser, such as cookies, are not enough.
 func TestAnyHostIsAllowedWithToken(t *testing.T) {
 	t.Parallel()
 	m := newMemoryNode(t)
@@ -54,7 +54,7 @@ func TestAnyHostIsAllowedWithToken(t *testing.T) {
 		{s, []string{"Authorization", "Bearer " + token}, 200}, {s, []string{"Authorization", "Bearer wrong"}, 401}, {s, nil, 421},
 		{s, []string{"Cookie", cookieName(trust.Fingerprint{}) + "=" + token}, 421}, {plain, []string{"Authorization", "Bearer " + token}, 421},
 	} {
-		if w := ask(tt.server, "GET", "/api/discover", "", append([]string{"Host", "evil.test"}, tt.header...)...); w.Code != tt.want {
+		if w := doRequest(tt.server, "GET", "/api/discover", "", append([]string{"Host", "evil.test"}, tt.header...)...); w.Code != tt.want {
 			t.Errorf("%v: %d, want %d", tt.header, w.Code, tt.want)
 		}
 	}
@@ -112,12 +112,12 @@ func TestOrigins(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			before := m.store.Index()
-			w := ask(s, tt.method, tt.path, body, tt.header...)
+			indexBefore := m.store.Index()
+			w := doRequest(s, tt.method, tt.path, body, tt.header...)
 			if w.Code != tt.status || !strings.Contains(w.Body.String(), tt.code) {
 				t.Errorf("%d %s", w.Code, w.Body)
 			}
-			if changed := m.store.Index() != before; changed != (tt.method == "POST" && tt.status == 200) {
+			if changed := m.store.Index() != indexBefore; changed != (tt.method == "POST" && tt.status == 200) {
 				t.Errorf("changed %v", changed)
 			}
 			if w.Header().Get("Access-Control-Allow-Origin") != "" {
@@ -132,13 +132,13 @@ func TestHeaders(t *testing.T) {
 	page := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write([]byte("page")) })
 	s, _ := newMemoryNode(t).server(page)
 	for path, policy := range map[string]string{"/": uiPolicy, "/app.js": uiPolicy, "/api/nodes": plainPolicy, "/logs?run=R": plainPolicy} {
-		w := ask(s, "GET", path, "")
+		w := doRequest(s, "GET", path, "")
 		if w.Code != 200 || w.Header().Get("Content-Security-Policy") != policy || w.Header().Get("X-Content-Type-Options") != "nosniff" {
 			t.Errorf("%s: %d %v", path, w.Code, w.Header())
 		}
 	}
 	for _, path := range []string{"/", "/app.js"} {
-		if w := ask(s, "GET", path, "", "Sec-Fetch-Site", "cross-site"); w.Body.String() != "page" {
+		if w := doRequest(s, "GET", path, "", "Sec-Fetch-Site", "cross-site"); w.Body.String() != "page" {
 			t.Errorf("%s does not open from a link: %s", path, w.Body)
 		}
 	}
@@ -152,10 +152,13 @@ func TestHeaders(t *testing.T) {
 // deadlineRecorder is a ResponseWriter that records its read deadlines.
 type deadlineRecorder struct {
 	*httptest.ResponseRecorder
-	read []time.Time
+	readDeadlines []time.Time
 }
 
-func (d *deadlineRecorder) SetReadDeadline(t time.Time) error  { d.read = append(d.read, t); return nil }
+func (d *deadlineRecorder) SetReadDeadline(t time.Time) error {
+	d.readDeadlines = append(d.readDeadlines, t)
+	return nil
+}
 func (d *deadlineRecorder) SetWriteDeadline(t time.Time) error { return nil }
 
 // A body must arrive in time, and no deadline is left set that would abort the request later.
@@ -164,22 +167,22 @@ func TestReadDeadlines(t *testing.T) {
 	s, _ := newMemoryNode(t).server(nil)
 	get := &deadlineRecorder{ResponseRecorder: httptest.NewRecorder()}
 	s.Handler().ServeHTTP(get, httptest.NewRequest("GET", "http://localhost/healthz", nil))
-	if len(get.read) != 0 {
-		t.Errorf("a request without a body got %v", get.read)
+	if len(get.readDeadlines) != 0 {
+		t.Errorf("a request without a body got %v", get.readDeadlines)
 	}
 	post := &deadlineRecorder{ResponseRecorder: httptest.NewRecorder()}
 	r := httptest.NewRequest("POST", "http://localhost/api/create_workspace", strings.NewReader(`{"name":"x"}`))
 	r.Header.Set("Content-Type", "application/json")
 	s.Handler().ServeHTTP(post, r)
-	if len(post.read) != 2 || post.read[0].IsZero() || !post.read[1].IsZero() {
-		t.Errorf("deadlines %v (%s)", post.read, post.Body)
+	if len(post.readDeadlines) != 2 || post.readDeadlines[0].IsZero() || !post.readDeadlines[1].IsZero() {
+		t.Errorf("deadlines %v (%s)", post.readDeadlines, post.Body)
 	}
 	broken := &deadlineRecorder{ResponseRecorder: httptest.NewRecorder()}
 	r = httptest.NewRequest("POST", "http://localhost/api/create_workspace", iotest.ErrReader(os.ErrDeadlineExceeded))
 	r.Header.Set("Content-Type", "application/json")
 	s.Handler().ServeHTTP(broken, r)
-	if len(broken.read) != 1 || broken.Header().Get("Connection") != "close" {
-		t.Errorf("the server waits again for a body that timed out: %v %v", broken.read, broken.Header())
+	if len(broken.readDeadlines) != 1 || broken.Header().Get("Connection") != "close" {
+		t.Errorf("the server waits again for a body that timed out: %v %v", broken.readDeadlines, broken.Header())
 	}
 	checkRefusal(t, broken.ResponseRecorder, 400, "bad_request", nil)
 }
@@ -188,7 +191,7 @@ func TestPanicReturnsInternalError(t *testing.T) {
 	t.Parallel()
 	page := http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic("bug") })
 	s, _ := newMemoryNode(t).server(page)
-	checkRefusal(t, ask(s, "GET", "/", ""), 500, "internal", nil)
+	checkRefusal(t, doRequest(s, "GET", "/", ""), 500, "internal", nil)
 }
 
 func TestRoutes(t *testing.T) {
@@ -225,8 +228,8 @@ func TestValidOrigin(t *testing.T) {
 	}
 }
 
-// CORS allows pages from the configured origins to use the node. All others can read nothing from
-// it.
+// CORS allows pages from the configured origins to use the node. Pages from other origins cannot
+// read anything.
 func TestCORS(t *testing.T) {
 	t.Parallel()
 	m := newMemoryNode(t)
@@ -245,7 +248,7 @@ func TestCORS(t *testing.T) {
 			allowed = origin
 		}
 		for _, method := range []string{"OPTIONS", "GET", "POST"} {
-			w := ask(s, method, map[bool]string{true: "/api/submit_workflow", false: "/topics/workspaces"}[method == "POST"], body, header...)
+			w := doRequest(s, method, map[bool]string{true: "/api/submit_workflow", false: "/topics/workspaces"}[method == "POST"], body, header...)
 			want := map[string]int{"OPTIONS": 204, "GET": 200, "POST": 200}[method]
 			if method != "OPTIONS" && !ok {
 				want = 403
@@ -260,5 +263,5 @@ func TestCORS(t *testing.T) {
 			}
 		}
 	}
-	checkRefusal(t, ask(s, "OPTIONS", "/api/submit_workflow", "", "Host", "evil.test", "Origin", "http://localhost:1"), 421, "misdirected", nil)
+	checkRefusal(t, doRequest(s, "OPTIONS", "/api/submit_workflow", "", "Host", "evil.test", "Origin", "http://localhost:1"), 421, "misdirected", nil)
 }

@@ -34,10 +34,10 @@ func newModulesDoc(v *state.View, workspace string) map[string]moduleDoc {
 		doc[f.Module].Workflows[f.Name] = moduleWorkflowDoc{ActiveRuns: []string{}}
 	}
 	for e := range v.Unfinished(workspace) {
-		flow, known := doc[e.Module].Workflows[e.Target]
+		workflow, known := doc[e.Module].Workflows[e.Target]
 		if known && e.Step == 1 && e.Type == state.TypeWorkflow {
-			flow.ActiveRuns = append(flow.ActiveRuns, e.Run)
-			doc[e.Module].Workflows[e.Target] = flow
+			workflow.ActiveRuns = append(workflow.ActiveRuns, e.Run)
+			doc[e.Module].Workflows[e.Target] = workflow
 		}
 	}
 	return doc

@@ -26,8 +26,8 @@ func (s *Server) mux() http.Handler {
 	for _, prefix := range []string{"/api/", "/topics/", "/debug/", hookPath} {
 		mux.Handle(prefix, s.serve(unknownPath))
 	}
-	if s.Page != nil {
-		mux.Handle("/", s.Page)
+	if s.UI != nil {
+		mux.Handle("/", s.UI)
 	} else {
 		mux.Handle("/", s.serve(unknownPath))
 	}
@@ -35,15 +35,15 @@ func (s *Server) mux() http.Handler {
 }
 
 // withAuthorization wraps the handler of a route with its permission check.
-func withAuthorization(to route) handler {
-	if to.needs.role == "" {
-		panic("route " + to.path + " does not specify who may use it") // a bug that every test would hit
+func withAuthorization(rt route) handler {
+	if rt.needs.role == "" {
+		panic("route " + rt.path + " does not specify who may use it") // a bug that every test would hit
 	}
 	return func(s *Server, w http.ResponseWriter, r *http.Request) error {
-		auditRecordOf(r).setRoute(to)
-		authorized, err := s.authorize(r, to.needs)
+		auditRecordOf(r).setRoute(rt)
+		authorized, err := s.authorize(r, rt.needs)
 		if err == nil {
-			err = to.handle(s, w, authorized)
+			err = rt.handle(s, w, authorized)
 			r.Body = authorized.Body // lets forward reread a consumed body
 		}
 		return err

@@ -13,20 +13,20 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// A node whose workspace the token does not cover is listed without what it serves, and is marked
-// as such.
+// If the token does not cover a node's workspace, the node is listed as hidden, without details of
+// what it serves.
 func TestNodesOfOtherWorkspaces(t *testing.T) {
 	t.Parallel()
 	m := newMemoryNode(t)
 	s, _ := m.server(nil)
-	why := "RuntimeError: postgres://joe:pw@db"
+	importError := "RuntimeError: postgres://joe:pw@db"
 	m.nodes.doc = apitype.Nodes{Nodes: []apitype.Node{
-		{ID: "n1", Project: "default", Workspace: "default", Modules: []apitype.NodeModule{{Name: "shop", Error: &why}}, Provides: map[string][]string{"customer": {"acme"}}},
+		{ID: "n1", Project: "default", Workspace: "default", Modules: []apitype.NodeModule{{Name: "shop", Error: &importError}}, Provides: map[string][]string{"customer": {"acme"}}},
 		{ID: "n2", State: "gone"},
 	}}
 	for workspace, served := range map[string]int{"default": 1, "staging": 0} {
 		token, _ := m.token(scheduler.RoleAdmin, 0, workspace)
-		doc := decodeReply[apitype.Nodes](t, ask(s, "GET", "/api/nodes", "", "Authorization", "Bearer "+token))
+		doc := decodeReply[apitype.Nodes](t, doRequest(s, "GET", "/api/nodes", "", "Authorization", "Bearer "+token))
 		if n := doc.Nodes[0]; len(n.Modules) != served || len(n.Provides) != served || n.Hidden != (served == 0) || (n.Workspace == "") != n.Hidden {
 			t.Errorf("a token for %s sees %+v", workspace, n)
 		}
@@ -38,13 +38,13 @@ func TestNodesOfOtherWorkspaces(t *testing.T) {
 
 // fakeNodes is a mesh in which only the leader responds.
 type fakeNodes struct {
-	t           testing.TB
-	doc         apitype.Nodes
-	unready     string
-	audit       *audit.Log
-	leader      *Server      // nil if it cannot be reached
-	older       http.Handler // if set, it answers in place of leader
-	forwardedTo string       // the node that a request was forwarded to
+	t              testing.TB
+	doc            apitype.Nodes
+	notReadyReason string
+	audit          *audit.Log
+	leader         *Server      // nil if it cannot be reached
+	oldLeader      http.Handler // if set, it responds in place of leader
+	forwardedTo    string       // the node that a request was forwarded to
 }
 
 func (n *fakeNodes) List(context.Context) apitype.Nodes {
@@ -57,7 +57,9 @@ func (n *fakeNodes) Standing(context.Context) apitype.Standing {
 	return apitype.Standing{Survives: n.doc.Survives, Text: n.doc.Standing}
 }
 
-func (n *fakeNodes) Ready(context.Context) (bool, string) { return n.unready == "", n.unready }
+func (n *fakeNodes) Ready(context.Context) (bool, string) {
+	return n.notReadyReason == "", n.notReadyReason
+}
 
 func (n *fakeNodes) Diagnostics(context.Context) []apitype.NodeDiagnostics { return nil }
 
@@ -73,8 +75,8 @@ func (n *fakeNodes) AuditLog(_ context.Context, q audit.Query) ([]audit.Entry, [
 
 func (n *fakeNodes) Forward(w http.ResponseWriter, r *http.Request, node string) error {
 	n.forwardedTo = node
-	if n.older != nil {
-		return ProxyTo("leader", leaderTransport{n.older}, w, r)
+	if n.oldLeader != nil {
+		return ProxyTo("leader", leaderTransport{n.oldLeader}, w, r)
 	}
 	if n.leader == nil {
 		return errors.New("not reached")
@@ -87,7 +89,7 @@ type leaderTransport struct{ leader http.Handler }
 
 func (t leaderTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	r.Host = "localhost"
-	rep := httptest.NewRecorder()
-	t.leader.ServeHTTP(rep, Forwarded(r))
-	return rep.Result(), nil
+	rec := httptest.NewRecorder()
+	t.leader.ServeHTTP(rec, Forwarded(r))
+	return rec.Result(), nil
 }

@@ -23,14 +23,14 @@ func (s *Server) stepObservations(w http.ResponseWriter, r *http.Request) (*apit
 	h := scheduler.HistorySoFar(v, latest)
 	doc := apitype.StepObservations{Observations: []apitype.Observation{}, HandledFailure: h.Forgotten, Strict: h.Strict}
 	for _, o := range h.Observations {
-		shown := apitype.Observation{Kind: string(o.Kind), Subject: o.Key}
+		entry := apitype.Observation{Kind: string(o.Kind), Subject: o.Key}
 		switch o.Kind {
 		case state.ObservedNow, state.ObservedSleep:
-			shown.At = o.Value / 1000
+			entry.At = o.Value / 1000
 		case state.ObservedEmpty, state.ObservedTimer:
-			shown.Count = o.Value
+			entry.Count = o.Value
 		}
-		doc.Observations = append(doc.Observations, shown)
+		doc.Observations = append(doc.Observations, entry)
 	}
 	return &doc, nil
 }

@@ -50,8 +50,8 @@ func (s *Server) logins(w http.ResponseWriter, r *http.Request) ([]providerDoc, 
 	}
 	doc := []providerDoc{}
 	for i := range reading.View.Issuers() {
-		if at, err := url.Parse(i.URL); err == nil && i.ClientID != "" && s.NeedsToken {
-			doc = append(doc, providerDoc{i.ID, at.Host})
+		if issuerURL, err := url.Parse(i.URL); err == nil && i.ClientID != "" && s.NeedsToken {
+			doc = append(doc, providerDoc{i.ID, issuerURL.Host})
 		}
 	}
 	return doc, nil
@@ -62,27 +62,27 @@ func (s *Server) logins(w http.ResponseWriter, r *http.Request) ([]providerDoc, 
 func (s *Server) startLogin(w http.ResponseWriter, r *http.Request) error {
 	ctx, cancel := context.WithTimeout(r.Context(), decideTimeout)
 	defer cancel()
-	id, secret, at := r.URL.Query().Get("issuer"), rand.Text(), cmp.Or(r.URL.Query().Get("at"), "/")
-	_, login, err := s.signin(ctx, r, id, secret, at)
+	id, secret, uiPath := r.URL.Query().Get("issuer"), rand.Text(), cmp.Or(r.URL.Query().Get("at"), "/")
+	_, login, err := s.signin(ctx, r, id, secret, uiPath)
 	if err != nil {
 		return writeLoginError(w, r, err)
 	}
-	page, err := s.providers.AuthURL(ctx, login)
+	authURL, err := s.providers.AuthURL(ctx, login)
 	if err != nil {
 		return writeLoginError(w, r, &apitype.Error{Code: scheduler.CodeUnavailable, Message: "the login cannot start: " + err.Error(), Hint: "try again, or use another node"})
 	}
-	http.SetCookie(w, signinCookie(id+"."+secret+"."+at, int(signinTimeout/time.Second)))
-	http.Redirect(w, r, page, http.StatusSeeOther)
+	http.SetCookie(w, signinCookie(id+"."+secret+"."+uiPath, int(signinTimeout/time.Second)))
+	http.Redirect(w, r, authURL, http.StatusSeeOther)
 	return nil
 }
 
 // uiPathPattern matches the base path of the web UI, which a proxy may serve under a prefix.
 var uiPathPattern = regexp.MustCompile(`^/([A-Za-z0-9_~-][A-Za-z0-9._~-]*/)*$`)
 
-// signin returns an issuer that supports logins, and the login that corresponds to secret. at is
-// the base path of the web UI that started the login.
-func (s *Server) signin(ctx context.Context, r *http.Request, id, secret, at string) (i *state.Issuer, login openid.Login, err error) {
-	if len(at) > 200 || !uiPathPattern.MatchString(at) {
+// signin returns an issuer that supports logins, and the login that corresponds to secret. uiPath
+// is the base path of the web UI that started the login.
+func (s *Server) signin(ctx context.Context, r *http.Request, id, secret, uiPath string) (i *state.Issuer, login openid.Login, err error) {
+	if len(uiPath) > 200 || !uiPathPattern.MatchString(uiPath) {
 		return nil, login, invalid("at", "invalid", "at must be the path of the web UI, such as /flows/")
 	}
 	i, err = s.issuer(ctx, func(v *state.View) *state.Issuer { return v.Issuer(id) })
@@ -92,7 +92,7 @@ func (s *Server) signin(ctx context.Context, r *http.Request, id, secret, at str
 	case i == nil || i.ClientID == "" || !s.NeedsToken:
 		return nil, login, &apitype.Error{Code: scheduler.CodeNotFound, Message: "this login method is not available", Hint: "start again from this node's web UI"}
 	}
-	login = openid.Login{Issuer: i.URL, ClientID: i.ClientID, RedirectURL: "https://" + r.Host + strings.TrimSuffix(at, "/") + loginCallbackPath, Secret: secret}
+	login = openid.Login{Issuer: i.URL, ClientID: i.ClientID, RedirectURL: "https://" + r.Host + strings.TrimSuffix(uiPath, "/") + loginCallbackPath, Secret: secret}
 	if len(i.ClientSecret) > 0 {
 		login.ClientSecret, err = s.Secrets.Open("", issuerSecret(i.URL), i.ClientSecret)
 	}
@@ -111,14 +111,14 @@ func signinCookie(value string, maxAge int) *http.Cookie {
 func (s *Server) finishLogin(w http.ResponseWriter, r *http.Request) error {
 	ctx, cancel := context.WithTimeout(r.Context(), decideTimeout)
 	defer cancel()
-	issuer, by, at, err := s.verifyLoginCallback(ctx, r)
+	issuer, principal, uiPath, err := s.verifyLoginCallback(ctx, r)
 	if err != nil {
 		return writeLoginError(w, r, err)
 	}
-	auditRecordOf(r).setPrincipal(by)
+	auditRecordOf(r).setPrincipal(principal)
 	token := trust.NewToken(trust.APIPrefix, s.Meshes()[0])
-	reply, err := s.State.Decide(ctx, &scheduler.CreateToken{Name: by.Name, Hash: token.Hash(), Role: by.Role, Project: by.Project, Workspaces: by.Workspaces,
-		ExpiresAt: time.Now().Add(providerLoginTTL).UnixMilli(), Issuer: issuer.ID, User: by.User})
+	reply, err := s.State.Decide(ctx, &scheduler.CreateToken{Name: principal.Name, Hash: token.Hash(), Role: principal.Role, Project: principal.Project, Workspaces: principal.Workspaces,
+		ExpiresAt: time.Now().Add(providerLoginTTL).UnixMilli(), Issuer: issuer.ID, User: principal.User})
 	if err == nil && reply.Err != nil {
 		err = reply.Err
 	}
@@ -127,49 +127,49 @@ func (s *Server) finishLogin(w http.ResponseWriter, r *http.Request) error {
 	}
 	http.SetCookie(w, signinCookie("", -1))
 	http.SetCookie(w, cookie(s.Meshes()[0], token.Text(), int(providerLoginTTL/time.Second)))
-	http.Redirect(w, r, at, http.StatusSeeOther)
+	http.Redirect(w, r, uiPath, http.StatusSeeOther)
 	return nil
 }
 
 // verifyLoginCallback verifies the redirect from a provider. It returns the issuer, the user and
 // the base path of the web UI.
-func (s *Server) verifyLoginCallback(ctx context.Context, r *http.Request) (i *state.Issuer, by scheduler.Principal, at string, err error) {
+func (s *Server) verifyLoginCallback(ctx context.Context, r *http.Request) (i *state.Issuer, principal scheduler.Principal, uiPath string, err error) {
 	refuse := func(format string, args ...any) error {
 		return &apitype.Error{Code: scheduler.CodeBadRequest, Message: "the login failed: " + fmt.Sprintf(format, args...), Hint: "start again from this node's web UI"}
 	}
 	cookie, err := r.Cookie(signinCookie("", 0).Name)
 	if err != nil {
-		return nil, by, "", refuse("it was started in another browser, or more than %d minutes ago", signinTimeout/time.Minute)
+		return nil, principal, "", refuse("it was started in another browser, or more than %d minutes ago", signinTimeout/time.Minute)
 	}
 	id, rest, _ := strings.Cut(cookie.Value, ".")
-	secret, at, _ := strings.Cut(rest, ".")
-	at = cmp.Or(at, "/") // an older node may have started the login
-	i, login, err := s.signin(ctx, r, id, secret, at)
+	secret, uiPath, _ := strings.Cut(rest, ".")
+	uiPath = cmp.Or(uiPath, "/") // an older node may have started the login
+	i, login, err := s.signin(ctx, r, id, secret, uiPath)
 	if err != nil {
-		return nil, by, "", err
+		return nil, principal, "", err
 	}
 	params := r.URL.Query()
 	if secret == "" || subtle.ConstantTimeCompare([]byte(params.Get("state")), []byte(login.State())) != 1 {
-		return nil, by, "", refuse("the response belongs to another login")
+		return nil, principal, "", refuse("the response belongs to another login")
 	}
 	if params.Get("code") == "" {
-		return nil, by, "", refuse("%s reported %s", i.URL, fields.Quote(cmp.Or(params.Get("error_description"), params.Get("error"))))
+		return nil, principal, "", refuse("%s reported %s", i.URL, fields.Quote(cmp.Or(params.Get("error_description"), params.Get("error"))))
 	}
-	text, more, err := s.providers.Token(ctx, login, params.Get("code"))
+	idToken, extraClaims, err := s.providers.Token(ctx, login, params.Get("code"))
 	if err != nil {
-		return nil, by, "", refuse("%s", err)
+		return nil, principal, "", refuse("%s", err)
 	}
-	claims, err := s.claims(ctx, i, text)
+	claims, err := s.claims(ctx, i, idToken)
 	if err != nil {
-		return nil, by, "", err
+		return nil, principal, "", err
 	}
 	audiences, _ := claims.Values("aud")
 	if party := cmp.Or(claims.Value("azp"), i.ClientID); !login.MatchesNonce(claims) || !slices.Contains(audiences, i.ClientID) || party != i.ClientID {
-		return nil, by, "", refuse("%s issued the token for something else", i.URL)
+		return nil, principal, "", refuse("%s issued the token for something else", i.URL)
 	}
-	claims.Add(more)
-	by, err = principalFromClaims(i, claims)
-	return i, by, at, err
+	claims.Add(extraClaims)
+	principal, err = principalFromClaims(i, claims)
+	return i, principal, uiPath, err
 }
 
 // writeLoginError renders a login error as HTML, because no script of the web UI is running to
@@ -182,8 +182,8 @@ func writeLoginError(w http.ResponseWriter, r *http.Request, err error) error {
 	text := ""
 	for _, sentence := range []string{e.Message, e.Hint} {
 		if sentence != "" {
-			_, first := utf8.DecodeRuneInString(sentence)
-			text += strings.ToTitle(sentence[:first]) + sentence[first:] + ". "
+			_, firstRuneLen := utf8.DecodeRuneInString(sentence)
+			text += strings.ToTitle(sentence[:firstRuneLen]) + sentence[firstRuneLen:] + ". "
 		}
 	}
 	_, _ = fmt.Fprintf(w, "<!doctype html><title>Log in - Coflux</title><h1>Log in</h1><p>%s</p><p><a href=\"../\">Back to the web UI</a></p>", html.EscapeString(text))

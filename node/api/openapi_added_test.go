@@ -63,7 +63,7 @@ func TestTableProblems(t *testing.T) {
 		name, route string
 		added       []string
 		row         compat.Field
-		want        string // in the only problem; "" for none
+		want        string // a substring of the only expected problem, or "" for none
 	}{
 		{"new field", submit, []string{"color"}, compat.Field{}, `"color" is new`},
 		{"new parameter", submit, []string{"?color"}, compat.Field{}, `"?color" is new`},
@@ -87,7 +87,7 @@ func TestTableProblems(t *testing.T) {
 	}
 }
 
-// tableProblems compares a table with the fields that were known before and the current ones.
+// tableProblems checks a table against the previously known fields and the current ones.
 func tableProblems(table compat.Table, known, current map[string][]string) (problems []string) {
 	for route, rows := range table {
 		for _, row := range rows {
@@ -103,13 +103,13 @@ func tableProblems(table compat.Table, known, current map[string][]string) (prob
 		}
 	}
 	for route, names := range current {
-		before, exists := known[route]
+		knownFields, exists := known[route]
 		for _, name := range names {
 			covers := func(row compat.Field) bool { // the row of a new object covers its fields
 				parent := strings.TrimSuffix(row.Name, ".*")
-				return name == parent || strings.HasPrefix(name, parent+".") && !slices.Contains(before, parent)
+				return name == parent || strings.HasPrefix(name, parent+".") && !slices.Contains(knownFields, parent)
 			}
-			if exists && !slices.Contains(before, name) && !slices.ContainsFunc(table[route], covers) {
+			if exists && !slices.Contains(knownFields, name) && !slices.ContainsFunc(table[route], covers) {
 				problems = append(problems, fmt.Sprintf("%s: %q is new, and older nodes would ignore it: add {Name: %[2]q} to Added in node/api/compat/added.go", route, name))
 			}
 		}

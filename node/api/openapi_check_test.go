@@ -15,11 +15,11 @@ import (
 	"github.com/santhosh-tekuri/jsonschema/v6"
 )
 
-// commonParameters apply to many routes, whether or not the description of each repeats them.
+// commonParameters are accepted by many routes, whether or not a route's description lists them.
 var commonParameters = []string{"project", "consistency", "link"}
 
 // checkDescribed validates a request and its response against the OpenAPI document. It is called
-// for every request that ask sends.
+// for every request that doRequest sends.
 func checkDescribed(t testing.TB, r *http.Request, body string, w *httptest.ResponseRecorder) {
 	t.Helper()
 	e := routeNamed(r.Method + " " + r.Pattern)
@@ -55,11 +55,11 @@ func checkDescribed(t testing.TB, r *http.Request, body string, w *httptest.Resp
 }
 
 // checkSchema validates a JSON string against the schema at a JSON pointer in the document.
-func checkSchema(t testing.TB, pointer, what, text string) {
+func checkSchema(t testing.TB, pointer, subject, text string) {
 	t.Helper()
 	schema, err := strictCompiler()(pointer)
 	if err != nil {
-		t.Errorf("%s is not described: %v", what, err)
+		t.Errorf("%s is not described: %v", subject, err)
 		return
 	}
 	value, err := jsonschema.UnmarshalJSON(strings.NewReader(text))
@@ -67,7 +67,7 @@ func checkSchema(t testing.TB, pointer, what, text string) {
 		err = schema.Validate(value)
 	}
 	if err != nil {
-		t.Errorf("%s differs from its description: %v\n%.1000s", what, err, text)
+		t.Errorf("%s differs from its description: %v\n%.1000s", subject, err, text)
 	}
 }
 
@@ -101,12 +101,12 @@ func closeObjects(v any) {
 		if _, isObject := v["properties"].(object); isObject && v["type"] == "object" && v["additionalProperties"] == nil {
 			v["additionalProperties"] = false
 		}
-		for _, each := range v {
-			closeObjects(each)
+		for _, child := range v {
+			closeObjects(child)
 		}
 	case []any:
-		for _, each := range v {
-			closeObjects(each)
+		for _, child := range v {
+			closeObjects(child)
 		}
 	}
 }
@@ -151,8 +151,8 @@ func TestFieldsAreDescribed(t *testing.T) {
 	}
 }
 
-// TestRequiredFields checks that a request without a field that is described as required is
-// refused. (set_history needs any one of its fields.)
+// TestRequiredFields checks that a request is refused if it omits a field that the OpenAPI document
+// marks as required. (set_history requires any one of its fields.)
 func TestRequiredFields(t *testing.T) {
 	t.Parallel()
 	s, _ := newMemoryNode(t).server(nil)
@@ -161,7 +161,7 @@ func TestRequiredFields(t *testing.T) {
 			if _, raw := e.body.(content); raw || e.body == nil || e.name() == "POST /api/set_history" || !strings.HasPrefix(e.name(), "POST ") {
 				continue
 			}
-			w := ask(s, "POST", strings.TrimPrefix(e.name(), "POST "), "{}")
+			w := doRequest(s, "POST", strings.TrimPrefix(e.name(), "POST "), "{}")
 			var refusal struct{ Details map[string]string }
 			_ = json.Unmarshal(w.Body.Bytes(), &refusal)
 			for _, f := range fieldsOf(e.body) {

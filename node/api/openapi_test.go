@@ -324,8 +324,7 @@ func (s *schemas) of(t reflect.Type) object {
 	panic("no schema for " + t.String())
 }
 
-// element returns the schema for the elements of a list or a map. Documents in those are never
-// null.
+// element returns the schema for the elements of a list or a map. Struct elements are never null.
 func (s *schemas) element(t reflect.Type) object {
 	if t.Kind() == reflect.Pointer && t.Elem().Kind() == reflect.Struct {
 		t = t.Elem()
@@ -356,7 +355,7 @@ func (s *schemas) component(t reflect.Type) object {
 		panic(fmt.Sprintf("%s and %s have the same name in the interface: rename one", other, t))
 	}
 	if s.types[name] == nil {
-		s.types[name] = t // before its fields, which may refer to it
+		s.types[name] = t // registered before its fields, which may refer to it
 		s.components[name] = s.structure(t)
 	}
 	if !s.complete {
@@ -390,7 +389,7 @@ func (s *schemas) union(t reflect.Type, u union) object {
 		return object{"type": "object", "additionalProperties": s.union(t.Elem(), u)}
 	}
 	if s.components[u.name] == nil {
-		s.components[u.name] = object{} // before its forms, which may refer to it
+		s.components[u.name] = object{} // registered before its alternatives, which may refer to it
 		var forms []object
 		for _, f := range u.forms {
 			forms = append(forms, s.of(reflect.TypeOf(f)))

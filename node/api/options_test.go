@@ -17,10 +17,10 @@ func TestRegisteredOptions(t *testing.T) {
 	mustChange(t, s, "register_manifests", `{"workspaceId":"`+w+`","manifests":{"m":{"t":{"parameters":[{"name":"x"}],"waitFor":[0],"delay":5000,
 		"cache":{"params":[0],"maxAge":60000},"defer":{"params":true},"retries":{"limit":3,"backoffMin":1,"backoffMax":2},"recurrent":true,"timeout":7000,
 		"requires":{"gpu":true},"memo":true,"durable":true}}}}`)
-	options := func(given map[string]string) map[string]any {
+	options := func(overrides map[string]string) map[string]any {
 		t.Helper()
 		body := map[string]any{"workspaceId": w, "module": "m", "target": "t", "arguments": [][]string{{"json", "1"}}}
-		for name, text := range given {
+		for name, text := range overrides {
 			body[name] = json.RawMessage(text)
 		}
 		got := submit(t, s, body)

@@ -18,16 +18,16 @@ var projectName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_.-]{0,99}$`)
 // else the node's own.
 func (s *Server) project(r *http.Request) (string, error) {
 	name, err := s.namedProject(r)
-	by := PrincipalOf(r.Context())
+	principal := PrincipalOf(r.Context())
 	switch {
 	case err != nil:
 		return "", err
-	case name == "" && by.Project != "":
-		return by.Project, nil
+	case name == "" && principal.Project != "":
+		return principal.Project, nil
 	case name == "":
 		return cmp.Or(r.Header.Get(defaultProjectHeader), s.Project), nil
-	case by.Project != "" && by.Project != name:
-		return "", by.OutOfScope("project " + name)
+	case principal.Project != "" && principal.Project != name:
+		return "", principal.OutOfScope("project " + name)
 	}
 	return name, nil
 }
@@ -36,19 +36,19 @@ func (s *Server) project(r *http.Request) (string, error) {
 // the query parameter, or "" if it names none.
 func (s *Server) namedProject(r *http.Request) (string, error) {
 	host := hostName(r.Host)
-	bySubdomain, found := strings.CutSuffix(host, ".localhost")
+	fromSubdomain, found := strings.CutSuffix(host, ".localhost")
 	if !found || s.hosts[host] {
-		bySubdomain = ""
+		fromSubdomain = ""
 	}
-	byHeader := r.Header.Get("X-Project")
-	if byHeader == "" {
-		byHeader = r.URL.Query().Get("project")
+	fromHeader := r.Header.Get("X-Project")
+	if fromHeader == "" {
+		fromHeader = r.URL.Query().Get("project")
 	}
-	if bySubdomain != "" && byHeader != "" && bySubdomain != byHeader {
+	if fromSubdomain != "" && fromHeader != "" && fromSubdomain != fromHeader {
 		return "", &apitype.Error{Code: apitype.CodeProjectMismatch, Message: "the host and the header name different projects",
 			Hint: "specify the project in only one place"}
 	}
-	name := cmp.Or(byHeader, bySubdomain)
+	name := cmp.Or(fromHeader, fromSubdomain)
 	if name != "" && !projectName.MatchString(name) {
 		return "", invalid("project", "invalid", fmt.Sprintf("a project cannot be named %.100q", name))
 	}

@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 )
 
-// projectlessRoutes maps the routes that expose no project data to the reason.
+// projectlessRoutes lists the routes that expose no project data, with the reason for each.
 var projectlessRoutes = map[string]string{
 	"GET /healthz": "concerns the process", "GET /readyz": "concerns the node", "GET /ca.pem": "concerns the mesh", "GET /api/discover": "concerns the program", "POST /api/login": "tokens belong to the whole mesh", "POST /api/logout": "likewise",
 	"GET /debug/pprof/{name...}": "concerns the process", "GET /api/backup": "the whole mesh, for its administrators",
@@ -40,18 +40,18 @@ func TestRoutesIsolateProjects(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) { // some routes block
-				m, s, all := newPopulatedNode(t, "shop")
-				q := (&requestBuilder{route: route, value: all.value, also: []string{"workspaceId", "baseId"}}).build()
-				before := m.store.Index()
+				m, s, fixtures := newPopulatedNode(t, "shop")
+				q := (&requestBuilder{route: route, value: fixtures.value, extraFields: []string{"workspaceId", "baseId"}}).build()
+				indexBefore := m.store.Index()
 				entries, points := len(m.logs.list), len(m.metrics.list)
-				foreign := ask(s, q.method, q.path, q.body, "X-Project", "acme")
-				if foreign.Code >= 500 || foreign.Code < 400 && (strings.Contains(foreign.Body.String(), "shop") || strings.Contains(foreign.Body.String(), all["workspaceId"].(string))) {
+				foreign := doRequest(s, q.method, q.path, q.body, "X-Project", "acme")
+				if foreign.Code >= 500 || foreign.Code < 400 && (strings.Contains(foreign.Body.String(), "shop") || strings.Contains(foreign.Body.String(), fixtures["workspaceId"].(string))) {
 					t.Errorf("another project sees %d %s", foreign.Code, foreign.Body)
 				}
-				if m.store.Index() != before || len(m.logs.list) != entries || len(m.metrics.list) != points {
+				if m.store.Index() != indexBefore || len(m.logs.list) != entries || len(m.metrics.list) != points {
 					t.Error("another project changed the state")
 				}
-				if own := ask(s, q.method, q.path, q.body); own.Code >= 300 {
+				if own := doRequest(s, q.method, q.path, q.body); own.Code >= 300 {
 					t.Errorf("its own project got %d %s", own.Code, own.Body)
 				}
 			})
@@ -62,5 +62,5 @@ func TestRoutesIsolateProjects(t *testing.T) {
 func TestHistoryOfOtherProjects(t *testing.T) {
 	t.Parallel()
 	_, s, w, _ := nodeWithInputs(t)
-	checkRefusal(t, ask(s, "POST", "/api/set_history", `{"workspaceId":"`+w+`","keepRuns":1}`, "X-Project", "acme"), 404, "not_found", nil)
+	checkRefusal(t, doRequest(s, "POST", "/api/set_history", `{"workspaceId":"`+w+`","keepRuns":1}`, "X-Project", "acme"), 404, "not_found", nil)
 }

@@ -34,23 +34,23 @@ func newQueueDoc(v *state.View, workspace string, limit int) (doc map[string]api
 		entry := apitype.Queued{Module: e.Module, Target: e.Target, RunID: e.Run, StepID: id.StepID().String(), StepNumber: e.Step,
 			Attempt: e.Attempt, ExecuteAfter: timeOrNil(e.ExecuteAfter), CreatedAt: e.CreatedAt,
 			AssignedAt: timeOrNil(e.AssignedAt), Node: nodeName(v, e.Node), Dependencies: []string{},
-			Reason: apitype.OrNil(reasons.of(e)), Order: reasons.why.Order(e)}
+			Reason: apitype.OrNil(reasons.of(e)), Order: reasons.explainer.Order(e)}
 		required := state.Tags{}
 		for _, r := range state.ParseRequires(e.Requires) {
 			required[r.Name] = r.Values
 		}
 		entry.Requires = requiredTags(v, required)
-		for _, on := range scheduler.WaitsFor(v, e) {
-			if on.Kind == state.KindExecution {
-				entry.Dependencies = append(entry.Dependencies, on.ID)
-			} else if unanswered(v, e, on.ID) {
-				entry.Inputs = append(entry.Inputs, on.ID)
+		for _, awaited := range scheduler.WaitsFor(v, e) {
+			if awaited.Kind == state.KindExecution {
+				entry.Dependencies = append(entry.Dependencies, awaited.ID)
+			} else if unanswered(v, e, awaited.ID) {
+				entry.Inputs = append(entry.Inputs, awaited.ID)
 			}
 		}
 		for d := range v.Dependencies(id) {
-			if on, ok := state.ParseExecutionID(d.On); !ok && unanswered(v, e, d.On) {
+			if awaited, ok := state.ParseExecutionID(d.On); !ok && unanswered(v, e, d.On) {
 				entry.Inputs = append(entry.Inputs, d.On)
-			} else if ok && scheduler.Outcome(v, on) == nil {
+			} else if ok && scheduler.Outcome(v, awaited) == nil {
 				entry.Dependencies = append(entry.Dependencies, d.On)
 			}
 		}

@@ -12,9 +12,9 @@ import (
 // each run. Reasons depend on the sessions rather than on the execution's row, so they are
 // recomputed for each document, and a stream resends a step when its reason changes.
 type reasons struct {
-	view *state.View
-	why  *scheduler.Why
-	runs map[string][]string
+	view      *state.View
+	explainer *scheduler.Why
+	runs      map[string][]string
 }
 
 func newReasons(v *state.View) reasons {
@@ -26,18 +26,18 @@ func newReasons(v *state.View) reasons {
 func (r reasons) of(e *state.Execution) string {
 	switch {
 	case e.Queued():
-		return r.why.Queued(e)
+		return r.explainer.Queued(e)
 	case e.Result == nil || e.Result.Link == "":
 		return ""
 	}
-	on := scheduler.Last(r.view, e.ID())
+	linked := scheduler.Last(r.view, e.ID())
 	switch {
-	case on == nil || on.Result != nil:
+	case linked == nil || linked.Result != nil:
 		return ""
-	case on.Run == e.Run:
-		return r.of(on)
+	case linked.Run == e.Run:
+		return r.of(linked)
 	}
-	if found := r.ofRun(on.Run); len(found) > 0 {
+	if found := r.ofRun(linked.Run); len(found) > 0 {
 		return found[0]
 	}
 	return ""
@@ -72,9 +72,9 @@ func questionsOf(v *state.View, run string) (ids []string) {
 			if e.Result == nil || e.Result.Link == "" {
 				continue
 			}
-			if on := scheduler.Last(v, e.ID()); on != nil && on.Result == nil && !seen[on.Run] {
-				seen[on.Run] = true
-				runs = append(runs, on.Run)
+			if linked := scheduler.Last(v, e.ID()); linked != nil && linked.Result == nil && !seen[linked.Run] {
+				seen[linked.Run] = true
+				runs = append(runs, linked.Run)
 			}
 		}
 	}

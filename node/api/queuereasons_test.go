@@ -11,8 +11,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// A run reports which of its steps no node can run, including those of the workflows that it
-// called, and sends updates when that changes.
+// A run reports the steps that no node can run, including steps of the workflows that it called,
+// and sends an update when they change.
 func TestQueueReasons(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -28,7 +28,7 @@ func TestQueueReasons(t *testing.T) {
 		task := "no node serves the task steps/t in this workspace: deploy it, or start a node with --repo steps. If a node has the module, 'coflux nodes' shows why it cannot be imported"
 		flow := "no node serves the workflow flows/t in this workspace: deploy it, or start a node with --repo flows. If a node has the module, 'coflux nodes' shows why it cannot be imported"
 		await := func() (doc struct{ Reasons, Questions []string }) {
-			if err := json.Unmarshal(ask(s, "GET", "/api/await_run?timeoutMs=0&workspaceId="+w+"&runId="+a.RunID, "").Body.Bytes(), &doc); err != nil {
+			if err := json.Unmarshal(doRequest(s, "GET", "/api/await_run?timeoutMs=0&workspaceId="+w+"&runId="+a.RunID, "").Body.Bytes(), &doc); err != nil {
 				t.Fatal(err)
 			}
 			return doc
@@ -61,7 +61,7 @@ func TestQueueReasons(t *testing.T) {
 		if got := await().Reasons; !slices.Equal(got, []string{task}) {
 			t.Errorf("%q", got)
 		}
-		// The workflow that was called runs now, and calls a task that no node serves.
+		// The called workflow is now running, and calls a task that no node serves.
 		m.submit(w, "m", "flow") // makes the scheduler assign it to the new session
 		inner := m.store.View().Execution(flowCall).Result.Link
 		call(1, inner, "deep", state.TypeTask)

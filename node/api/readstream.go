@@ -69,8 +69,8 @@ func (s *Server) readStream(w http.ResponseWriter, r *http.Request, params *apit
 }
 
 // read appends the next items to the page.
-func (p *streamPage) read(ctx context.Context, from Archive, v *state.View, id state.StreamID) error {
-	items, err := from.Items(ctx, v, id, p.Next)
+func (p *streamPage) read(ctx context.Context, source Archive, v *state.View, id state.StreamID) error {
+	items, err := source.Items(ctx, v, id, p.Next)
 	for _, item := range items {
 		p.Items = append(p.Items, streamItem{newValueDoc(v, &item), item.Exact})
 	}

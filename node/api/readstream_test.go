@@ -27,8 +27,8 @@ func TestReadStream(t *testing.T) {
 		read := func(from, timeout string) (page streamPage) {
 			t.Helper()
 			path := "/api/read_stream?workspaceId=" + w + "&streamId=" + id + "&from=" + from + "&timeoutMs=" + timeout
-			if reply := ask(s, "GET", path, ""); reply.Code != 200 || json.Unmarshal(reply.Body.Bytes(), &page) != nil {
-				t.Fatal(reply.Code, reply.Body)
+			if resp := doRequest(s, "GET", path, ""); resp.Code != 200 || json.Unmarshal(resp.Body.Bytes(), &page) != nil {
+				t.Fatal(resp.Code, resp.Body)
 			}
 			return page
 		}
@@ -57,7 +57,7 @@ func TestReadStream(t *testing.T) {
 			t.Error(diff)
 		}
 		for _, unknown := range []string{a.RunID + ":1_7", "Rnone:1_0", "x"} {
-			checkRefusal(t, ask(s, "GET", "/api/read_stream?workspaceId="+w+"&streamId="+unknown, ""), 404, "not_found", nil)
+			checkRefusal(t, doRequest(s, "GET", "/api/read_stream?workspaceId="+w+"&streamId="+unknown, ""), 404, "not_found", nil)
 		}
 	})
 }

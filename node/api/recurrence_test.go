@@ -7,8 +7,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// TestRecurrence checks which attempt follows a round that returned nothing, and waits for the one
-// that returns a value.
+// TestRecurrence checks that a recurrent step that returns null gets a successor attempt, and that
+// await_run waits for the attempt that returns a value.
 func TestRecurrence(t *testing.T) {
 	t.Parallel()
 	m := newMemoryNode(t)
@@ -17,16 +17,16 @@ func TestRecurrence(t *testing.T) {
 	got := submit(t, s, map[string]any{"workspaceId": w, "module": "m", "target": "t", "arguments": [][]string{}, "recurrent": true})
 	null := state.Result{Type: state.ResultValue, Value: &state.Value{Data: []byte("null")}}
 	m.finish("s1", got.ExecutionID, null)
-	doc := ask(s, "GET", "/topics/workspaces/"+w+"/runs/"+got.RunID, "").Body.String()
+	doc := doRequest(s, "GET", "/topics/workspaces/"+w+"/runs/"+got.RunID, "").Body.String()
 	if !strings.Contains(doc, `"result":{"type":"recurred","createdBy":null,"successor":2}`) || !strings.Contains(doc, `"recurrent":true`) {
 		t.Error(doc)
 	}
 	await := "/api/await_run?timeoutMs=0&workspaceId=" + w + "&runId=" + got.RunID
-	if doc := ask(s, "GET", await, "").Body.String(); !strings.Contains(doc, `"done":false`) {
+	if doc := doRequest(s, "GET", await, "").Body.String(); !strings.Contains(doc, `"done":false`) {
 		t.Error(doc)
 	}
 	m.finish("s1", got.StepID+":2", state.Result{Type: state.ResultValue, Value: &state.Value{Data: []byte("7")}})
-	if doc := ask(s, "GET", await, "").Body.String(); !strings.Contains(doc, `"done":true`) || !strings.Contains(doc, `"data":7`) {
+	if doc := doRequest(s, "GET", await, "").Body.String(); !strings.Contains(doc, `"done":true`) || !strings.Contains(doc, `"data":7`) {
 		t.Error(doc)
 	}
 }

@@ -45,7 +45,7 @@ func TestBadBodies(t *testing.T) {
 	t.Parallel()
 	m := newMemoryNode(t)
 	s, w := m.server(nil)
-	submit := func(extra string) string {
+	submitBody := func(extra string) string {
 		return `{"workspaceId":"` + w + `","module":"m","target":"t","arguments":[]` + extra + `}`
 	}
 	long := strings.Repeat("x", 300)
@@ -74,34 +74,34 @@ func TestBadBodies(t *testing.T) {
 			details{"arguments.0": "too_deep"}},
 		{"argument of another kind", "submit_workflow", `{"workspaceId":"` + w + `","module":"m","target":"t","arguments":[["pickle","gAS"],["json"]]}`, 400, "bad_request",
 			details{"arguments.0": "invalid", "arguments.1": "invalid"}},
-		{"negative delay", "submit_workflow", submit(`,"delay":-1`), 400, "bad_request", details{"delay": "invalid"}},
-		{"fraction", "submit_workflow", submit(`,"timeout":1.5`), 400, "bad_request", details{"timeout": "invalid"}},
-		{"huge number", "submit_workflow", submit(`,"delay":1e400`), 400, "bad_request", details{"delay": "invalid"}},
-		{"control in key", "submit_workflow", submit(`,"idempotencyKey":"a\u0000b"`), 400, "bad_request", details{"idempotencyKey": "invalid"}},
-		{"not a ulid", "submit_workflow", submit(`,"requestId":"7"`), 400, "bad_request", details{"requestId": "invalid"}},
-		{"waitFor", "submit_workflow", submit(`,"waitFor":[-1]`), 400, "bad_request", details{"waitFor": "invalid"}},
-		{"waitFor of the wrong type", "submit_workflow", submit(`,"waitFor":true`), 400, "bad_request", details{"waitFor": "invalid"}},
-		{"cache without params", "submit_workflow", submit(`,"cache":{"maxAge":-1}`), 400, "bad_request",
+		{"negative delay", "submit_workflow", submitBody(`,"delay":-1`), 400, "bad_request", details{"delay": "invalid"}},
+		{"fraction", "submit_workflow", submitBody(`,"timeout":1.5`), 400, "bad_request", details{"timeout": "invalid"}},
+		{"huge number", "submit_workflow", submitBody(`,"delay":1e400`), 400, "bad_request", details{"delay": "invalid"}},
+		{"control in key", "submit_workflow", submitBody(`,"idempotencyKey":"a\u0000b"`), 400, "bad_request", details{"idempotencyKey": "invalid"}},
+		{"not a ulid", "submit_workflow", submitBody(`,"requestId":"7"`), 400, "bad_request", details{"requestId": "invalid"}},
+		{"waitFor", "submit_workflow", submitBody(`,"waitFor":[-1]`), 400, "bad_request", details{"waitFor": "invalid"}},
+		{"waitFor of the wrong type", "submit_workflow", submitBody(`,"waitFor":true`), 400, "bad_request", details{"waitFor": "invalid"}},
+		{"cache without params", "submit_workflow", submitBody(`,"cache":{"maxAge":-1}`), 400, "bad_request",
 			details{"cache.params": "invalid", "cache.maxAge": "invalid"}},
-		{"cache with a long namespace", "submit_workflow", submit(`,"cache":{"params":[],"namespace":"` + strings.Repeat("n", 201) + `"}`), 400, "bad_request",
+		{"cache with a long namespace", "submit_workflow", submitBody(`,"cache":{"params":[],"namespace":"` + strings.Repeat("n", 201) + `"}`), 400, "bad_request",
 			details{"cache.namespace": "invalid"}},
-		{"defer of the wrong type", "submit_workflow", submit(`,"defer":true`), 400, "bad_request", details{"defer": "invalid"}},
-		{"defer without params", "submit_workflow", submit(`,"defer":{}`), 400, "bad_request", details{"defer.params": "invalid"}},
-		{"defer with a negative index", "submit_workflow", submit(`,"defer":{"params":[-1]}`), 400, "bad_request", details{"defer.params": "invalid"}},
-		{"retries of the wrong type", "submit_workflow", submit(`,"retries":2`), 400, "bad_request", details{"retries": "invalid"}},
-		{"retries below zero", "submit_workflow", submit(`,"retries":{"limit":-1,"backoffMin":-5,"backoffMax":1e13}`), 400, "bad_request",
+		{"defer of the wrong type", "submit_workflow", submitBody(`,"defer":true`), 400, "bad_request", details{"defer": "invalid"}},
+		{"defer without params", "submit_workflow", submitBody(`,"defer":{}`), 400, "bad_request", details{"defer.params": "invalid"}},
+		{"defer with a negative index", "submit_workflow", submitBody(`,"defer":{"params":[-1]}`), 400, "bad_request", details{"defer.params": "invalid"}},
+		{"retries of the wrong type", "submit_workflow", submitBody(`,"retries":2`), 400, "bad_request", details{"retries": "invalid"}},
+		{"retries below zero", "submit_workflow", submitBody(`,"retries":{"limit":-1,"backoffMin":-5,"backoffMax":1e13}`), 400, "bad_request",
 			details{"retries": "invalid"}},
-		{"negative retries", "submit_workflow", submit(`,"retries":{"limit":-1,"backoffMin":-5,"backoffMax":9999999999999}`), 400, "bad_request",
+		{"negative retries", "submit_workflow", submitBody(`,"retries":{"limit":-1,"backoffMin":-5,"backoffMax":9999999999999}`), 400, "bad_request",
 			details{"retries.limit": "invalid", "retries.backoffMin": "invalid", "retries.backoffMax": "invalid"}},
-		{"requires", "submit_workflow", submit(`,"requires":{"g p":true}`), 400, "bad_request", details{"requires": "invalid"}},
-		{"requires a number", "submit_workflow", submit(`,"requires":{"gpu":1}`), 400, "bad_request", details{"requires": "invalid"}},
-		{"requires null", "submit_workflow", submit(`,"requires":{"gpu":null}`), 400, "bad_request", details{"requires": "invalid"}},
-		{"requires mixed", "submit_workflow", submit(`,"requires":{"gpu":["a",true]}`), 400, "bad_request", details{"requires": "invalid"}},
-		{"requires a string", "submit_workflow", submit(`,"requires":"gpu"`), 400, "bad_request", details{"requires": "invalid"}},
-		{"options of the wrong type", "submit_workflow", submit(`,"waitFor":1,"memo":"x","cache":2`), 400, "bad_request",
+		{"requires", "submit_workflow", submitBody(`,"requires":{"g p":true}`), 400, "bad_request", details{"requires": "invalid"}},
+		{"requires a number", "submit_workflow", submitBody(`,"requires":{"gpu":1}`), 400, "bad_request", details{"requires": "invalid"}},
+		{"requires null", "submit_workflow", submitBody(`,"requires":{"gpu":null}`), 400, "bad_request", details{"requires": "invalid"}},
+		{"requires mixed", "submit_workflow", submitBody(`,"requires":{"gpu":["a",true]}`), 400, "bad_request", details{"requires": "invalid"}},
+		{"requires a string", "submit_workflow", submitBody(`,"requires":"gpu"`), 400, "bad_request", details{"requires": "invalid"}},
+		{"options of the wrong type", "submit_workflow", submitBody(`,"waitFor":1,"memo":"x","cache":2`), 400, "bad_request",
 			details{"waitFor": "invalid", "memo": "invalid", "cache": "invalid"}},
 		{"unknown workspace", "submit_workflow", `{"workspaceId":"Wnone","module":"m","target":"t","arguments":[]}`, 404, "not_found", nil},
-		{"too large", "submit_workflow", submit(`,"x":"` + strings.Repeat("x", maxBody) + `"`), 413, "too_large", details{"limit": float64(maxBody)}},
+		{"too large", "submit_workflow", submitBody(`,"x":"` + strings.Repeat("x", maxBody) + `"`), 413, "too_large", details{"limit": float64(maxBody)}},
 		{"workspace exists", "create_workspace", `{"name":"default"}`, 400, "bad_request", details{"name": "exists"}},
 		{"workspace name", "create_workspace", `{"name":"a b"}`, 400, "bad_request", details{"name": "invalid"}},
 		{"workspace without name", "create_workspace", `{}`, 400, "bad_request", details{"name": "required"}},
@@ -127,9 +127,9 @@ func TestBadBodies(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			before := m.store.Index()
-			checkRefusal(t, ask(s, "POST", "/api/"+tt.path, tt.body), tt.status, tt.code, tt.details)
-			if m.store.Index() != before {
+			indexBefore := m.store.Index()
+			checkRefusal(t, doRequest(s, "POST", "/api/"+tt.path, tt.body), tt.status, tt.code, tt.details)
+			if m.store.Index() != indexBefore {
 				t.Error("the state changed")
 			}
 		})
@@ -140,7 +140,7 @@ func TestBadPaths(t *testing.T) {
 	t.Parallel()
 	m := newMemoryNode(t)
 	s, w := m.server(nil)
-	other := ask(s, "POST", "/api/create_workspace", `{"name":"a"}`, "X-Project", "acme")
+	other := doRequest(s, "POST", "/api/create_workspace", `{"name":"a"}`, "X-Project", "acme")
 	if other.Code != 200 {
 		t.Fatal(other.Body)
 	}
@@ -193,13 +193,13 @@ func TestBadPaths(t *testing.T) {
 		{"PUT", "/blobs/..%2fx", nil, 400, "invalid_key", nil},
 		{"PUT", "/blobs/" + key + "%0a", nil, 400, "invalid_key", nil},
 	}
-	before := m.store.Index()
+	indexBefore := m.store.Index()
 	for _, tt := range tests {
 		t.Run(tt.method+" "+tt.path, func(t *testing.T) {
-			checkRefusal(t, ask(s, tt.method, tt.path, "", tt.header...), tt.status, tt.code, tt.details)
+			checkRefusal(t, doRequest(s, tt.method, tt.path, "", tt.header...), tt.status, tt.code, tt.details)
 		})
 	}
-	if m.store.Index() != before {
+	if m.store.Index() != indexBefore {
 		t.Error("the state changed")
 	}
 }
@@ -211,26 +211,26 @@ func TestWithoutQuorum(t *testing.T) {
 	run := m.must(&scheduler.SubmitRun{RequestID: ulid.Make().String(), Workspace: w, Module: "m", Target: "t"}).RunID
 	m.noQuorum = true
 	body := `{"workspaceId":"` + w + `","module":"m","target":"t","arguments":[]}`
-	checkRefusal(t, ask(s, "POST", "/api/submit_workflow", body), 503, "no_quorum", nil)
-	checkRefusal(t, ask(s, "GET", "/topics/workspaces", ""), 503, "no_quorum", nil)
-	stale := ask(s, "GET", "/topics/workspaces?consistency=stale", "")
+	checkRefusal(t, doRequest(s, "POST", "/api/submit_workflow", body), 503, "no_quorum", nil)
+	checkRefusal(t, doRequest(s, "GET", "/topics/workspaces", ""), 503, "no_quorum", nil)
+	stale := doRequest(s, "GET", "/topics/workspaces?consistency=stale", "")
 	if stale.Code != 200 || stale.Header().Get("Coflux-Stale-For") != "1500" || stale.Header().Get("Coflux-Index") != "2" {
 		t.Errorf("%d %v", stale.Code, stale.Header())
 	}
 	for _, path := range []string{"/api/nodes", "/healthz", "/readyz", "/api/discover", "/logs?run=" + run} {
-		if w := ask(s, "GET", path, ""); w.Code != 200 {
+		if w := doRequest(s, "GET", path, ""); w.Code != 200 {
 			t.Errorf("%s: %d %s", path, w.Code, w.Body)
 		}
 	}
-	checkRefusal(t, ask(s, "GET", "/logs?run=R", ""), 503, "no_quorum", nil) // the run may belong to another project
-	m.nodes.unready = "no leader is known"
-	if w := ask(s, "GET", "/readyz", ""); w.Code != 503 || strings.TrimSpace(w.Body.String()) != `{"ready":false,"reason":"no leader is known"}` {
+	checkRefusal(t, doRequest(s, "GET", "/logs?run=R", ""), 503, "no_quorum", nil) // the run may belong to another project
+	m.nodes.notReadyReason = "no leader is known"
+	if w := doRequest(s, "GET", "/readyz", ""); w.Code != 503 || strings.TrimSpace(w.Body.String()) != `{"ready":false,"reason":"no leader is known"}` {
 		t.Errorf("%d %s", w.Code, w.Body)
 	}
 	m.noQuorum, m.logs.slow = false, true
-	checkRefusal(t, ask(s, "GET", "/logs?run="+run+"&grep=x", ""), 504, "timeout", nil)
+	checkRefusal(t, doRequest(s, "GET", "/logs?run="+run+"&grep=x", ""), 504, "timeout", nil)
 	m.busy = true
-	overloaded := ask(s, "POST", "/api/submit_workflow", body)
+	overloaded := doRequest(s, "POST", "/api/submit_workflow", body)
 	checkRefusal(t, overloaded, 503, "overloaded", nil)
 	if overloaded.Header().Get("Retry-After") != "1" {
 		t.Error("no Retry-After")

@@ -16,8 +16,8 @@ func TestBadManifests(t *testing.T) {
 	m := newMemoryNode(t)
 	s, w := m.server(nil)
 	flow := func(definition string) string { return `{"m":{"f":` + definition + `}}` }
-	with := func(more string) string { return flow(`{` + minimalDefinition + `,` + more + `}`) }
-	before := m.store.Index()
+	with := func(extraFields string) string { return flow(`{` + minimalDefinition + `,` + extraFields + `}`) }
+	indexBefore := m.store.Index()
 	for name, manifests := range map[string]string{
 		"a list": `[]`, "a text": `"x"`, "module is not an object": `{"m":1}`, "module name": `{"a b":{}}`, "empty module name": `{"":{}}`,
 		"workflow name": `{"m":{"a b":{` + minimalDefinition + `}}}`, "definition is null": flow(`null`), "definition is a list": flow(`[]`), "nothing": flow(`{}`),
@@ -33,11 +33,11 @@ func TestBadManifests(t *testing.T) {
 		"instruction": with(`"instruction":"` + strings.Repeat("x", 5001) + `"`),
 	} {
 		t.Run(name, func(t *testing.T) {
-			rep := ask(s, "POST", "/api/register_manifests", `{"workspaceId":"`+w+`","manifests":`+manifests+`}`)
-			checkRefusal(t, rep, 400, "bad_request", details{"manifests": "invalid"})
+			resp := doRequest(s, "POST", "/api/register_manifests", `{"workspaceId":"`+w+`","manifests":`+manifests+`}`)
+			checkRefusal(t, resp, 400, "bad_request", details{"manifests": "invalid"})
 		})
 	}
-	if m.store.Index() != before {
+	if m.store.Index() != indexBefore {
 		t.Error("the state changed")
 	}
 }
@@ -46,7 +46,7 @@ func TestRegisterAsAWorker(t *testing.T) {
 	t.Parallel()
 	m := newMemoryNode(t)
 	s, w := m.server(nil)
-	checkRefusal(t, ask(s, "POST", "/api/register_manifests", `{"workspaceId":"`+w+`","worker":"N1","manifests":{}}`), 400, "bad_request", details{"worker": "invalid"})
+	checkRefusal(t, doRequest(s, "POST", "/api/register_manifests", `{"workspaceId":"`+w+`","worker":"N1","manifests":{}}`), 400, "bad_request", details{"worker": "invalid"})
 	cron := func() (cron string) {
 		for r := range m.store.View().AllSchedules() {
 			cron = r.Plan.Cron
@@ -70,9 +70,9 @@ func TestRegister(t *testing.T) {
 	}
 	names := func() (all []string) {
 		var doc map[string]map[string]any
-		rep := ask(s, "GET", "/topics/workspaces/"+w+"/manifests", "")
-		if err := json.Unmarshal(rep.Body.Bytes(), &doc); err != nil {
-			t.Fatal(rep.Body)
+		resp := doRequest(s, "GET", "/topics/workspaces/"+w+"/manifests", "")
+		if err := json.Unmarshal(resp.Body.Bytes(), &doc); err != nil {
+			t.Fatal(resp.Body)
 		}
 		for _, module := range []string{"m", "n"} {
 			for _, name := range []string{"f", "g", "h"} {
@@ -96,9 +96,9 @@ func TestRegister(t *testing.T) {
 		"limits":{"memory":134217728,"cpu":60}}`
 	register(`{"m":{"f":` + full + `}}`)
 	checkNames("m/f", "n/h")
-	rep := ask(s, "GET", "/topics/workspaces/"+w+"/workflows/m/f", "")
-	golden(t, "workflow_full", rep.Body.Bytes())
-	golden(t, "manifests_full", ask(s, "GET", "/topics/workspaces/"+w+"/manifests", "").Body.Bytes())
+	resp := doRequest(s, "GET", "/topics/workspaces/"+w+"/workflows/m/f", "")
+	golden(t, "workflow_full", resp.Body.Bytes())
+	golden(t, "manifests_full", doRequest(s, "GET", "/topics/workspaces/"+w+"/manifests", "").Body.Bytes())
 	register(`{"n":{}}`)
 	checkNames("m/f")
 	register(`{}`)
@@ -107,5 +107,5 @@ func TestRegister(t *testing.T) {
 		mustChange(t, s, "archive_module", `{"workspaceId":"`+w+`","moduleName":"m"}`)
 		checkNames()
 	}
-	checkRefusal(t, ask(s, "GET", "/topics/workspaces/"+w+"/workflows/m/f", ""), 404, "not_found", nil)
+	checkRefusal(t, doRequest(s, "GET", "/topics/workspaces/"+w+"/workflows/m/f", ""), 404, "not_found", nil)
 }

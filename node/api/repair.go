@@ -21,9 +21,9 @@ import (
 func (s *Server) repairStep(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.RepairStepRequest) (*apitype.Repaired, error) {
 	q := &scheduler.RepairStep{RequestID: req.RequestID, Workspace: req.WorkspaceID, Step: req.Step,
 		Note: req.Note, Alone: req.Alone, Repeat: req.Repeat, Check: req.Check}
-	given := map[int]bind.Argument{} // by 1-based position; 0 is the result
-	read := func(position int, field, text string) {
-		if given[position] = bind.Parse(b, field, []string{"json", text}); len(given[position].Extra.References) > 0 {
+	supplied := map[int]bind.Argument{} // by 1-based position; 0 is the result
+	parse := func(position int, field, text string) {
+		if supplied[position] = bind.Parse(b, field, []string{"json", text}); len(supplied[position].Extra.References) > 0 {
 			b.Invalid(field, "a plain value, without files")
 		}
 	}
@@ -31,18 +31,18 @@ func (s *Server) repairStep(w http.ResponseWriter, r *http.Request, b *fields.Ob
 		if position, err := strconv.Atoi(key); err != nil || position < 1 {
 			b.Invalid("arguments", `JSON strings keyed by 1-based position, as in {"2": "7"}`)
 		} else {
-			read(position, "arguments."+key, text)
+			parse(position, "arguments."+key, text)
 		}
 	}
 	if b.Has("result") {
-		read(0, "result", req.Result)
+		parse(0, "result", req.Result)
 	}
 	if b.Has("resultValue") {
 		a, ok := bind.FromPython(req.ResultValue)
 		if !ok || b.Has("result") || slices.ContainsFunc(a.Extra.References, func(r state.Reference) bool { return r.Kind != "fragment" }) {
 			b.Invalid("resultValue", "a value as the Python client encodes it, without files or handles, in place of result")
 		}
-		given[0] = a
+		supplied[0] = a
 	}
 	if err := b.Err(); err != nil {
 		return nil, err
@@ -52,9 +52,9 @@ func (s *Server) repairStep(w http.ResponseWriter, r *http.Request, b *fields.Ob
 	if err := s.checkWorkspace(ctx, r, q.Workspace); err != nil {
 		return nil, err
 	}
-	for position, a := range given {
-		if by := PrincipalOf(r.Context()); a.RunsCode() && !by.Allows(scheduler.RoleWorker) {
-			return nil, &apitype.Error{Code: scheduler.CodeForbidden, Message: "the result is a Python object, which can run arbitrary code when it is read: this also requires the permissions of the role worker, but " + by.String() + " has the role " + by.Role,
+	for position, a := range supplied {
+		if principal := PrincipalOf(r.Context()); a.RunsCode() && !principal.Allows(scheduler.RoleWorker) {
+			return nil, &apitype.Error{Code: scheduler.CodeForbidden, Message: "the result is a Python object, which can run arbitrary code when it is read: this also requires the permissions of the role worker, but " + principal.String() + " has the role " + principal.Role,
 				Hint: "pass the result as JSON with 'coflux runs repair --value', or use a token with the role admin"}
 		}
 		value, err := s.store(ctx, a)
@@ -68,11 +68,11 @@ func (s *Server) repairStep(w http.ResponseWriter, r *http.Request, b *fields.Ob
 		}
 	}
 	slices.SortFunc(q.Arguments, func(a, b state.Argument) int { return cmp.Compare(a.Index, b.Index) })
-	answer, err := s.decideOnce(w, r, q, &q.RequestID)
+	reply, err := s.decideOnce(w, r, q, &q.RequestID)
 	if err != nil {
 		return nil, err
 	}
-	return &apitype.Repaired{ExecutionID: answer.ExecutionID, GoesOn: answer.RunID}, nil
+	return &apitype.Repaired{ExecutionID: reply.ExecutionID, GoesOn: reply.RunID}, nil
 }
 
 func newRepairDoc(r *state.Repair) *apitype.Repair {
@@ -80,16 +80,16 @@ func newRepairDoc(r *state.Repair) *apitype.Repair {
 		return nil
 	}
 	doc := &apitype.Repair{HandedIn: r.ResultProvided, Note: r.Note}
-	var before []state.Value
+	var replaced []state.Value
 	for _, a := range r.Former {
 		if doc.Arguments = append(doc.Arguments, a.Index+1); !a.Added() {
-			before = append(before, a.Value)
+			replaced = append(replaced, a.Value)
 		}
 		if bytes.HasPrefix(a.Value.Data, []byte(`"`)) {
 			doc.Texts = append(doc.Texts, a.Index+1)
 		}
 	}
-	doc.Before = preview.Arguments(before)
+	doc.Before = preview.Arguments(replaced)
 	return doc
 }
 
@@ -116,14 +116,14 @@ func (s *Server) stepValues(w http.ResponseWriter, r *http.Request) (*apitype.St
 	if latest == nil {
 		return nil, notFound("step", r.PathValue("step"))
 	}
-	g := valueCollector{v: v, run: run, doc: apitype.StepValues{Module: step.Module, Target: step.Target, Outside: latest.Tier == state.TierRoot || step.Edited, Items: step.Items,
+	collector := valueCollector{v: v, run: run, doc: apitype.StepValues{Module: step.Module, Target: step.Target, Outside: latest.Tier == state.TierRoot || step.Edited, Items: step.Items,
 		ScheduledAt: run.ScheduledAt, Zone: run.Zone, Calls: []apitype.FinishedCall{}, Batches: []apitype.FinishedCall{}, Results: map[string]apitype.ExactValue{}}}
 	if s.HashSeed != nil {
-		g.doc.HashSeed = int64(s.HashSeed())
+		collector.doc.HashSeed = int64(s.HashSeed())
 	}
-	g.doc.Arguments = g.values(step.Arguments)
+	collector.doc.Arguments = collector.values(step.Arguments)
 	if step.Items > 0 {
-		g.call(step.ID())
+		collector.addCall(step.ID())
 	}
 	caller := latest
 	if step.Item != nil && latest.Session == "" { // it ran only as part of its batch
@@ -131,27 +131,27 @@ func (s *Server) stepValues(w http.ResponseWriter, r *http.Request) (*apitype.St
 	}
 	for _, child := range newChildDocs(v, caller.ID()) {
 		id, _ := state.ParseStepID(child.StepID)
-		g.call(id)
+		collector.addCall(id)
 	}
-	return &g.doc, nil
+	return &collector.doc, nil
 }
 
-// call adds a step to the document if it succeeded. Batches do not count toward maxStepValues,
+// addCall adds a step to the document if it succeeded. Batches do not count toward maxStepValues,
 // because each missing batch would repeat many calls.
-func (g *valueCollector) call(id state.StepID) {
-	s, e := g.v.Step(id), g.v.LatestAttempt(id)
-	if s == nil || e == nil || !g.run.shows(e) {
+func (c *valueCollector) addCall(id state.StepID) {
+	s, e := c.v.Step(id), c.v.LatestAttempt(id)
+	if s == nil || e == nil || !c.run.shows(e) {
 		return
 	}
-	result := scheduler.Outcome(g.v, e.ID())
-	if result == nil || result.Value == nil || s.Items == 0 && !g.hasRoom() {
+	result := scheduler.Outcome(c.v, e.ID())
+	if result == nil || result.Value == nil || s.Items == 0 && !c.hasRoom() {
 		return
 	}
-	finished := apitype.FinishedCall{Module: s.Module, Target: s.Target, Arguments: g.values(originalArguments(g.v, s)), Result: g.value(result.Value)}
+	finished := apitype.FinishedCall{Module: s.Module, Target: s.Target, Arguments: c.values(originalArguments(c.v, s)), Result: c.value(result.Value)}
 	if s.Items > 0 {
-		g.doc.Batches = append(g.doc.Batches, finished)
+		c.doc.Batches = append(c.doc.Batches, finished)
 	} else {
-		g.doc.Calls = append(g.doc.Calls, finished)
+		c.doc.Calls = append(c.doc.Calls, finished)
 	}
 }
 
@@ -182,33 +182,33 @@ type valueCollector struct {
 	doc apitype.StepValues
 }
 
-func (g *valueCollector) hasRoom() bool {
-	g.doc.Cut = g.doc.Cut || len(g.doc.Calls)+len(g.doc.Results) >= maxStepValues
-	return !g.doc.Cut
+func (c *valueCollector) hasRoom() bool {
+	c.doc.Cut = c.doc.Cut || len(c.doc.Calls)+len(c.doc.Results) >= maxStepValues
+	return !c.doc.Cut
 }
 
-func (g *valueCollector) values(all []state.Value) []apitype.ExactValue {
+func (c *valueCollector) values(all []state.Value) []apitype.ExactValue {
 	out := []apitype.ExactValue{}
 	for i := range all {
-		out = append(out, g.value(&all[i]))
+		out = append(out, c.value(&all[i]))
 	}
 	return out
 }
 
-func (g *valueCollector) value(value *state.Value) apitype.ExactValue {
+func (c *valueCollector) value(value *state.Value) apitype.ExactValue {
 	for _, ref := range value.References {
 		id, ok := state.ParseExecutionID(ref.ID)
-		if _, known := g.doc.Results[ref.ID]; known || !ok || ref.Kind != state.KindExecution {
+		if _, known := c.doc.Results[ref.ID]; known || !ok || ref.Kind != state.KindExecution {
 			continue
 		}
-		if e := g.v.Execution(id); e == nil || !g.run.shows(e) {
+		if e := c.v.Execution(id); e == nil || !c.run.shows(e) {
 			continue
 		}
-		if result := scheduler.Outcome(g.v, id); result != nil && result.Value != nil && g.hasRoom() {
-			g.doc.Results[ref.ID] = apitype.ExactValue{} // values may refer to each other
-			g.doc.Results[ref.ID] = g.value(result.Value)
+		if result := scheduler.Outcome(c.v, id); result != nil && result.Value != nil && c.hasRoom() {
+			c.doc.Results[ref.ID] = apitype.ExactValue{} // values may refer to each other
+			c.doc.Results[ref.ID] = c.value(result.Value)
 		}
 	}
-	text, _ := json.Marshal(newValueDoc(g.v, value)) // never fails
+	text, _ := json.Marshal(newValueDoc(c.v, value)) // never fails
 	return apitype.ExactValue{Value: text, Exact: value.Exact, Masked: value.Sealed != nil}
 }

@@ -75,7 +75,7 @@ func (s *Server) read(w http.ResponseWriter, r *http.Request) (Reading, error) {
 	if stale {
 		age := reading.StaleFor.Milliseconds()
 		if reading.StaleFor < 0 {
-			age = -1 // a full millisecond, so that it is not mistaken for "just now"
+			age = -1 // a smaller negative duration would round to 0, which means "just now"
 		}
 		w.Header().Set("Coflux-Stale-For", strconv.FormatInt(age, 10))
 	}

@@ -19,9 +19,9 @@ import (
 // readBody reads the JSON object in a request body.
 func readBody(w http.ResponseWriter, r *http.Request) (*fields.Object, error) {
 	data, err := io.ReadAll(r.Body)
-	var large *http.MaxBytesError
+	var tooLarge *http.MaxBytesError
 	switch {
-	case errors.As(err, &large):
+	case errors.As(err, &tooLarge):
 		return nil, err
 	case err != nil:
 		w.Header().Set("Connection", "close") // do not wait for the rest of the body
@@ -42,7 +42,7 @@ func (s *Server) decideFor(w http.ResponseWriter, r *http.Request, req scheduler
 	ctx, cancel := context.WithTimeout(r.Context(), decideTimeout)
 	defer cancel()
 	if _, isWebhook := req.(*scheduler.CallWebhook); !isWebhook { // webhook calls have a secret instead of a principal
-		req = &scheduler.Asked{By: PrincipalOf(ctx), Request: req}
+		req = &scheduler.Authenticated{By: PrincipalOf(ctx), Request: req}
 	}
 	reply, err := s.State.Decide(ctx, req)
 	if errors.Is(err, context.DeadlineExceeded) && r.Context().Err() == nil {
@@ -56,7 +56,7 @@ func (s *Server) decideFor(w http.ResponseWriter, r *http.Request, req scheduler
 		return scheduler.Answer{}, reply.Err
 	}
 	w.Header().Set("Coflux-Index", strconv.FormatUint(reply.Index, 10))
-	auditRecordOf(r).addAnswerSubjects(reply.Answer)
+	auditRecordOf(r).addReplySubjects(reply.Answer)
 	return reply.Answer, nil
 }
 
@@ -69,16 +69,16 @@ func (s *Server) decideOnce(w http.ResponseWriter, r *http.Request, req schedule
 	}
 	*id = ulid.Make().String()
 	auditRecordOf(r).addSubject("requestId", *id)
-	answer, err := s.decideFor(w, r, req)
+	reply, err := s.decideFor(w, r, req)
 	var refused *scheduler.Error
 	if !errors.As(err, &refused) || refused.Code != scheduler.CodeExpired {
-		return answer, err
+		return reply, err
 	}
-	at, perr := strconv.ParseUint(refused.Details["logTime"], 10, 64)
-	if perr != nil {
-		return answer, err
+	logTime, parseErr := strconv.ParseUint(refused.Details["logTime"], 10, 64)
+	if parseErr != nil {
+		return reply, err
 	}
-	*id = ulid.MustNew(min(at, ulid.MaxTime()), rand.Reader).String()
+	*id = ulid.MustNew(min(logTime, ulid.MaxTime()), rand.Reader).String()
 	auditRecordOf(r).addSubject("requestId", *id)
 	return s.decideFor(w, r, req)
 }

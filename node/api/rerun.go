@@ -12,10 +12,10 @@ import (
 func (s *Server) rerunStep(w http.ResponseWriter, r *http.Request, req *apitype.RerunStepRequest) (*apitype.Rerun, error) {
 	q := &scheduler.RerunStep{RequestID: req.RequestID, Workspace: req.WorkspaceID, Step: req.StepID,
 		SameVersion: req.SameVersion, KeepFailures: req.KeepFailures}
-	answer, err := s.decideInWorkspace(w, r, q.Workspace, q, &q.RequestID)
+	reply, err := s.decideInWorkspace(w, r, q.Workspace, q, &q.RequestID)
 	if err != nil {
 		return nil, err
 	}
-	id, _ := state.ParseExecutionID(answer.ExecutionID)
-	return &apitype.Rerun{ExecutionID: answer.ExecutionID, Attempt: id.Attempt}, nil
+	id, _ := state.ParseExecutionID(reply.ExecutionID)
+	return &apitype.Rerun{ExecutionID: reply.ExecutionID, Attempt: id.Attempt}, nil
 }

@@ -26,12 +26,12 @@ func TestRotationNeedsTheSuperToken(t *testing.T) {
 			s.SuperTokenHash = tt.hash
 			for _, path := range []string{"/api/rotate_epoch", "/api/rotate_logs"} {
 				for _, body := range []string{"", "{}"} {
-					rep := ask(s, "POST", path, body, tt.header...)
-					if rep.Code != tt.status {
-						t.Errorf("%s: %d %s", path, rep.Code, rep.Body)
+					resp := doRequest(s, "POST", path, body, tt.header...)
+					if resp.Code != tt.status {
+						t.Errorf("%s: %d %s", path, resp.Code, resp.Body)
 					}
 					if tt.status != 204 {
-						checkRefusal(t, rep, 403, "forbidden", nil)
+						checkRefusal(t, resp, 403, "forbidden", nil)
 					}
 				}
 			}

@@ -19,8 +19,8 @@ type route struct {
 	// The other fields describe the route in the OpenAPI document.
 	summary, notes string
 	query          any // a struct of the parameters
-	body           any // a struct or a content; nil for none
-	reply          any // a document or a content; nil for 204
+	body           any // a struct or a value of type content; nil for none
+	reply          any // a document or a value of type content; nil for 204
 	events         any // the data of each event, if the route can stream
 }
 
@@ -85,9 +85,9 @@ func action[Req any](path string, needs permission, h func(*Server, http.Respons
 	}, summary)
 }
 
-// callUnchecked is like call for a handler that validates more than tags can express. It is also
-// called for an invalid body, adds its own findings to b, and must return b.Err() before it acts.
-// One refusal then names all invalid fields.
+// callUnchecked is like call for a handler that validates more than tags can express. The handler
+// is also called for an invalid body, adds its own validation errors to b, and must return b.Err()
+// before it acts. A single refusal then names all invalid fields.
 func callUnchecked[Req, Reply any](path string, needs permission, h func(*Server, http.ResponseWriter, *http.Request, *fields.Object, *Req) (Reply, error), summary string) route {
 	return post(path, needs, func(s *Server, w http.ResponseWriter, r *http.Request, b *fields.Object, req *Req) error {
 		reply, err := h(s, w, r, b, req)

@@ -95,28 +95,28 @@ type inputDependency struct {
 }
 
 func newDependency(v *state.View, d *state.Dependency) any {
-	on := d.On
+	targetID := d.On
 	if d.BlobKey != "" {
-		return newAssetReference(v, state.Reference{ID: on})
+		return newAssetReference(v, state.Reference{ID: targetID})
 	}
-	if id, ok := state.ParseInputID(on); ok {
-		doc := inputDependency{Type: "input", InputID: on}
+	if id, ok := state.ParseInputID(targetID); ok {
+		doc := inputDependency{Type: "input", InputID: targetID}
 		if in := v.Input(id); in != nil {
 			doc.inputStatus = newInputStatus(v, in)
 		}
 		return doc
 	}
-	if _, ok := state.ParseStreamID(on); ok {
-		return streamDependency{"stream", on}
+	if _, ok := state.ParseStreamID(targetID); ok {
+		return streamDependency{"stream", targetID}
 	}
-	return resultDependency{"result", newExecRef(v, on, "", "")}
+	return resultDependency{"result", newExecRef(v, targetID, "", "")}
 }
 
 // visibleRun is a run as viewed from a workspace of its project. It shows the executions in the
 // run's own workspace and in the viewing workspace. Steps with no such executions are hidden.
 type visibleRun struct {
 	*state.Run
-	from string
+	viewedFrom string
 }
 
 // findVisibleRun returns a run as viewed from a workspace. ok is false if the workspace's project
@@ -130,11 +130,11 @@ func findVisibleRun(v *state.View, workspace, id string) (r visibleRun, ok bool)
 }
 
 func (r visibleRun) shows(e *state.Execution) bool {
-	return e.Workspace == r.Workspace || e.Workspace == r.from
+	return e.Workspace == r.Workspace || e.Workspace == r.viewedFrom
 }
 
 func (r visibleRun) showsStream(s *state.Stream) bool {
-	return s.Workspace == r.Workspace || s.Workspace == r.from
+	return s.Workspace == r.Workspace || s.Workspace == r.viewedFrom
 }
 
 // latest returns the newest visible attempt of a step, or nil if there is none.
@@ -173,7 +173,7 @@ func emptyRunDoc(v *state.View, run *state.Run) *runDoc {
 	return doc
 }
 
-func newStepDoc(v *state.View, run visibleRun, s *state.Step, why reasons) *stepDoc {
+func newStepDoc(v *state.View, run visibleRun, s *state.Step, queueReasons reasons) *stepDoc {
 	doc := &stepDoc{
 		StepNumber: s.Number, Module: s.Module, Target: s.Target, ParentID: apitype.OrNil(s.Parent), Arguments: []*valueDoc{},
 		CacheConfig: newCache(s.Cache), CacheKey: keyPrefix(s.CacheKey), MemoKey: keyPrefix(s.MemoKey), Retries: newRetries(s.Retries),
@@ -187,7 +187,7 @@ func newStepDoc(v *state.View, run visibleRun, s *state.Step, why reasons) *step
 	for e := range v.Attempts(s.ID()) {
 		if run.shows(e) {
 			execution := newExecutionDoc(v, e)
-			execution.Reason = why.of(e)
+			execution.Reason = queueReasons.of(e)
 			doc.Executions[strconv.Itoa(e.Attempt)] = execution
 			last = e
 		}
@@ -235,8 +235,8 @@ func newExecutionDoc(v *state.View, e *state.Execution) *executionDoc {
 		Groups: map[string]*string{}, Assets: assetsOf(v, e.ID()), Dependencies: map[string]any{},
 		Children: []apitype.Child{}, Inputs: inputsOf(v, e.ID()), Result: newResultDoc(v, e.Result), Metrics: map[string]any{}, Used: usageOf(e), FailedItems: e.FailedItems, Warnings: e.Warnings, Repair: newRepairDoc(e.Repair),
 	}
-	if by, version := v.DeployedAs(e.Workspace, e.Code); version != nil {
-		doc.Deployment = &apitype.Deployed{Name: by.Name, Version: version.Number, By: version.By, At: version.At}
+	if deployment, version := v.DeployedAs(e.Workspace, e.Code); version != nil {
+		doc.Deployment = &apitype.Deployed{Name: deployment.Name, Version: version.Number, By: version.By, At: version.At}
 	} else if e.Code == "" && e.Node != "" {
 		doc.Files = e.Files[:min(len(e.Files), 10)]
 	}

@@ -46,7 +46,7 @@ type runFilter struct {
 	search         []string // see archive.ParseSearch
 }
 
-func (f *runFilter) wants(status string) bool {
+func (f *runFilter) matchesStatus(status string) bool {
 	return len(f.statuses) == 0 || slices.Contains(f.statuses, status)
 }
 
@@ -55,7 +55,7 @@ func (f *runFilter) wants(status string) bool {
 func (f *runFilter) query(limit int) (q archive.Query, ok bool) {
 	q = archive.Query{Workspace: f.workspace, Module: f.module, Target: f.target, Since: f.since, Before: f.before, BeforeID: f.beforeID, Search: f.search, Limit: limit}
 	for outcome := state.ResultValue; outcome <= state.ResultSuspended && len(f.statuses) > 0; outcome++ {
-		if f.wants(statusOf(outcome.String())) {
+		if f.matchesStatus(statusOf(outcome.String())) {
 			q.Outcomes = append(q.Outcomes, outcome.String())
 		}
 	}
@@ -160,13 +160,13 @@ func (s *Server) listRuns(w http.ResponseWriter, r *http.Request) (*apitype.RunP
 // newRunsPage merges the live runs that match a filter with the archived ones, newest first.
 func newRunsPage(v *state.View, filter runFilter, limit int, archived []archive.Run, waiting waiting) apitype.RunPage {
 	page := apitype.RunPage{Runs: []apitype.RunSummary{}}
-	for _, p := range archived {
-		page.Runs = append(page.Runs, summaryOf(p))
+	for _, run := range archived {
+		page.Runs = append(page.Runs, summaryOf(run))
 	}
 	live, writing := 0, scheduler.WritingRuns(v)
 	for run := range filter.live(v) {
 		status, root, last := waiting.status(v, run)
-		if !filter.wants(status) || len(filter.search) > 0 && !archive.MatchesSearch(archive.SearchText(v, v, run.ID), filter.search) {
+		if !filter.matchesStatus(status) || len(filter.search) > 0 && !archive.MatchesSearch(archive.SearchText(v, v, run.ID), filter.search) {
 			continue
 		}
 		if live++; live > limit+1 {
@@ -219,12 +219,12 @@ func (s *Server) countHours(ctx context.Context, v *state.View, filter runFilter
 	count := func(createdAt int64, status string) {
 		out[min((createdAt-first)/hour, int64(hours-1))].Counts[status]++
 	}
-	all := runFilter{workspace: filter.workspace, module: filter.module, target: filter.target, since: first}
-	for run := range all.live(v) {
+	unfiltered := runFilter{workspace: filter.workspace, module: filter.module, target: filter.target, since: first}
+	for run := range unfiltered.live(v) {
 		status, _, _ := waiting.status(v, run)
 		count(run.CreatedAt, status)
 	}
-	q, _ := all.query(0)
+	q, _ := unfiltered.query(0)
 	for run, err := range s.Archive.Each(ctx, v, q) {
 		if err != nil {
 			return nil, err
@@ -239,9 +239,9 @@ func parseRunsCursor(cursor string) (before int64, id string, err error) {
 	if cursor == "" {
 		return 0, "", nil
 	}
-	at, id, found := strings.Cut(cursor, ".")
-	before, perr := strconv.ParseInt(at, 10, 64)
-	if !found || perr != nil || before <= 0 || !fields.PlainText.MatchString(id) {
+	timestamp, id, found := strings.Cut(cursor, ".")
+	before, parseErr := strconv.ParseInt(timestamp, 10, 64)
+	if !found || parseErr != nil || before <= 0 || !fields.PlainText.MatchString(id) {
 		return 0, "", invalid("before", "invalid", "the cursor did not come from this API: omit it to start at the newest run")
 	}
 	return before, id, nil

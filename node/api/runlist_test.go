@@ -34,9 +34,9 @@ func severalRuns(t testing.TB) (m *memoryNode, s *Server, workspace string, name
 	m.finish("s1", start("done", "sales", "forecast", state.Value{Data: []byte(`{"type":"dict","items":["days",30]}`)}), state.Result{Type: state.ResultValue, Value: &state.Value{Data: []byte("1")}})
 	m.finish("s1", start("broken", "sales", "forecast"), state.Result{Type: state.ResultError, Error: &state.Error{Type: "shop.OutOfStock", Message: "no tea\nat all"}})
 	m.must(&scheduler.Cancel{Workspace: workspace, Execution: start("cancelled", "shop", "forecast")})
-	asks := start("asks", "shop", "ship")
-	question := m.must(&scheduler.SubmitInput{Session: "s1", Execution: asks, Number: 1, Template: "Ship it?\nNow?"}).InputID
-	m.must(&scheduler.AddDependency{Session: "s1", Execution: asks, On: []string{question}})
+	asking := start("asks", "shop", "ship")
+	question := m.must(&scheduler.SubmitInput{Session: "s1", Execution: asking, Number: 1, Template: "Ship it?\nNow?"}).InputID
+	m.must(&scheduler.AddDependency{Session: "s1", Execution: asking, On: []string{question}})
 	start("running", "shop", "ship")
 	start("queued", "shop", "unknown")
 	m.archive.runs = []archive.Run{{Run: "Rold", Module: "sales", Target: "forecast", CreatedAt: 1, CompletedAt: 9, Outcome: "abandoned"}}
@@ -61,10 +61,10 @@ func TestRunListFilters(t *testing.T) {
 		"&workflow=nothing&status=failed":      "",
 		"&limit=1&status=failed&until=2&hours": "abandoned",
 	} {
-		rep := ask(s, "GET", "/api/runs?workspaceId="+w+query, "")
+		resp := doRequest(s, "GET", "/api/runs?workspaceId="+w+query, "")
 		var page apitype.RunPage
-		if err := json.Unmarshal(rep.Body.Bytes(), &page); err != nil || rep.Code != 200 {
-			t.Fatalf("%s: %d %s", query, rep.Code, rep.Body)
+		if err := json.Unmarshal(resp.Body.Bytes(), &page); err != nil || resp.Code != 200 {
+			t.Fatalf("%s: %d %s", query, resp.Code, resp.Body)
 		}
 		var got []string
 		for _, run := range page.Runs {
@@ -80,7 +80,7 @@ func TestRunListSummaries(t *testing.T) {
 	t.Parallel()
 	_, s, w, names := severalRuns(t)
 	var page apitype.RunPage
-	if err := json.Unmarshal(ask(s, "GET", "/api/runs?hours=2&status=failed,completed,waiting&workspaceId="+w, "").Body.Bytes(), &page); err != nil {
+	if err := json.Unmarshal(doRequest(s, "GET", "/api/runs?hours=2&status=failed,completed,waiting&workspaceId="+w, "").Body.Bytes(), &page); err != nil {
 		t.Fatal(err)
 	}
 	got := map[string]string{}
@@ -112,15 +112,15 @@ func TestRerunAt(t *testing.T) {
 		}
 	}
 	var page apitype.RunPage
-	if err := json.Unmarshal(ask(s, "GET", "/api/runs?workflow=forecast&workspaceId="+w, "").Body.Bytes(), &page); err != nil {
+	if err := json.Unmarshal(doRequest(s, "GET", "/api/runs?workflow=forecast&workspaceId="+w, "").Body.Bytes(), &page); err != nil {
 		t.Fatal(err)
 	}
 	for _, run := range page.Runs {
-		if again := run.RerunAt > run.CreatedAt; again != (names[run.RunID] == "broken") {
+		if wasRerun := run.RerunAt > run.CreatedAt; wasRerun != (names[run.RunID] == "broken") {
 			t.Errorf("%s: %+v", names[run.RunID], run)
 		}
 		var steps stepsDoc
-		if err := json.Unmarshal(ask(s, "GET", "/topics/workspaces/"+w+"/runs/"+run.RunID+"/steps", "").Body.Bytes(), &steps); err != nil {
+		if err := json.Unmarshal(doRequest(s, "GET", "/topics/workspaces/"+w+"/runs/"+run.RunID+"/steps", "").Body.Bytes(), &steps); err != nil {
 			t.Fatal(err)
 		}
 		if at := steps.Steps["1"].RerunAt; at != run.RerunAt {
@@ -139,7 +139,7 @@ func TestRunsNameTheirParent(t *testing.T) {
 	m.must(&scheduler.SubmitStep{Session: "s1", Parent: caller.ExecutionID, Number: 1, Module: "shop", Target: "bill", Type: state.TypeWorkflow})
 	m.archive.runs = []archive.Run{{Run: "Rold", Module: "shop", Target: "old", CreatedAt: 1, CompletedAt: 9, Outcome: "value", Brief: archive.Brief{Parent: "Rolder"}}}
 	var page apitype.RunPage
-	if err := json.Unmarshal(ask(s, "GET", "/api/runs?workspaceId="+w, "").Body.Bytes(), &page); err != nil {
+	if err := json.Unmarshal(doRequest(s, "GET", "/api/runs?workspaceId="+w, "").Body.Bytes(), &page); err != nil {
 		t.Fatal(err)
 	}
 	got := map[string]string{}
@@ -159,7 +159,7 @@ func TestWorkflowSummaries(t *testing.T) {
 		m.archive.runs = append(m.archive.runs, archive.Run{Run: "Rolder", Module: "sales", Target: "forecast", CreatedAt: 0, CompletedAt: 5, Outcome: "value"})
 	}
 	var doc map[string]apitype.WorkflowSummary
-	if err := json.Unmarshal(ask(s, "GET", "/topics/workspaces/"+w+"/workflows", "").Body.Bytes(), &doc); err != nil {
+	if err := json.Unmarshal(doRequest(s, "GET", "/topics/workspaces/"+w+"/workflows", "").Body.Bytes(), &doc); err != nil {
 		t.Fatal(err)
 	}
 	flow, never := doc["sales/forecast"], doc["sales/never"]

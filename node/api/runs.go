@@ -27,7 +27,7 @@ type Archive interface {
 	// the iteration.
 	Each(ctx context.Context, v *state.View, q archive.Query) iter.Seq2[*archive.Run, error]
 	// Items returns the items of a stream starting at item, as many as one read yields. It returns
-	// none if there are none yet.
+	// an empty list if there are none yet.
 	Items(ctx context.Context, v *state.View, id state.StreamID, item int64) ([]state.Value, error)
 }
 
@@ -65,7 +65,7 @@ func (s *Server) run(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	doc := newRunDoc(v, run.from, run.ID)
+	doc := newRunDoc(v, run.viewedFrom, run.ID)
 	addMetricDefinitions(s.Metrics.Definitions(r.Context(), run.ID), doc.Steps)
 	writeJSON(w, http.StatusOK, doc)
 	return nil
@@ -83,7 +83,7 @@ type awaited struct {
 }
 
 const (
-	// maxAwait is the longest that await_run waits.
+	// maxAwait is the longest that await_run waits, in milliseconds.
 	maxAwait = 5 * 60 * 1000
 	// recheckInterval is how often a waiter rereads the state without being woken, because a view's
 	// watch ends silently when the replica is restored from a snapshot.
@@ -123,10 +123,10 @@ func (s *Server) await(w http.ResponseWriter, r *http.Request, workspace string,
 		return nil, err
 	}
 	defer done()
-	wait, cancel := context.WithTimeout(ctx, time.Duration(timeout)*time.Millisecond)
+	waitCtx, cancel := context.WithTimeout(ctx, time.Duration(timeout)*time.Millisecond)
 	defer cancel()
 	// The reads in found may outlast the wait, because a run may have to be read from the archive.
-	v, _, err := s.waitUntil(wait, reading.View, func(v *state.View) (bool, error) { return found(ctx, v) })
+	v, _, err := s.waitUntil(waitCtx, reading.View, func(v *state.View) (bool, error) { return found(ctx, v) })
 	if err != nil {
 		return nil, err
 	}
@@ -160,8 +160,8 @@ func (s *Server) waitUntil(ctx context.Context, v *state.View, check func(*state
 		if found, err := check(v); found || err != nil {
 			return v, found, err
 		}
-		wait, cancel := context.WithTimeout(ctx, recheckInterval)
-		_ = v.Changed().Wait(wait) // check runs again either way
+		waitCtx, cancel := context.WithTimeout(ctx, recheckInterval)
+		_ = v.Changed().Wait(waitCtx) // check runs again either way
 		cancel()
 		if ctx.Err() != nil {
 			// The steps that are waiting now may not have existed when the watch began.

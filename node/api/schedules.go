@@ -40,18 +40,18 @@ func (s *Server) schedules(w http.ResponseWriter, r *http.Request, params *apity
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), readTimeout)
 	defer cancel()
-	doc, why, waiting, only := map[string]apitype.Schedule{}, scheduler.NewWhy(reading.View), newWaiting(reading.View, workspace), params.Name
+	doc, explainer, waiting, nameFilter := map[string]apitype.Schedule{}, scheduler.NewWhy(reading.View), newWaiting(reading.View, workspace), params.Name
 	for row := range reading.View.Schedules(workspace) {
-		if !row.Removed && (only == "" || only == row.Name) {
-			entry := newScheduleDoc(reading.View, row, why)
-			s.addStatuses(ctx, reading.View, row, entry.Past, waiting, only != "")
+		if !row.Removed && (nameFilter == "" || nameFilter == row.Name) {
+			entry := newScheduleDoc(reading.View, row, explainer)
+			s.addStatuses(ctx, reading.View, row, entry.Past, waiting, nameFilter != "")
 			doc[row.Name] = entry
 		}
 	}
 	return doc, nil
 }
 
-func newScheduleDoc(v *state.View, s *state.Schedule, why *scheduler.Why) apitype.Schedule {
+func newScheduleDoc(v *state.View, s *state.Schedule, explainer *scheduler.Why) apitype.Schedule {
 	p := s.Plan
 	doc := apitype.Schedule{Module: p.Module, Target: p.Target, Arguments: []apitype.Value{}, Requires: apitype.Tags(p.Requires), Cron: apitype.OrNil(p.Cron), Every: timeOrNil(p.Every),
 		Timezone: cmp.Or(p.Zone, "UTC"), Overlap: p.Overlap, CatchUp: json.RawMessage(strconv.FormatInt(p.CatchUp, 10)), Jitter: p.Jitter, Priority: p.Priority, Labels: p.Labels, Declared: s.Declared, Paused: s.Paused, Reason: apitype.OrNil(s.Reason), PausedAt: s.PausedAt, PausedBy: s.PausedBy,
@@ -72,7 +72,7 @@ func newScheduleDoc(v *state.View, s *state.Schedule, why *scheduler.Why) apityp
 		a := newValueDoc(v, &p.Arguments[i])
 		doc.Arguments = append(doc.Arguments, apitype.Value{Type: a.Type, Data: a.Data, Key: a.Key, Size: a.Size, References: []apitype.Reference{}})
 	}
-	if _, reason := why.StrandedRun(s); reason != "" {
+	if _, reason := explainer.StrandedRun(s); reason != "" {
 		doc.Stranded = &apitype.StrandedRun{RunID: s.Runs[len(s.Runs)-1], Reason: reason}
 	}
 	for _, o := range s.Past {
@@ -103,7 +103,7 @@ func newPutSchedule(b *fields.Object, req *apitype.UpdateScheduleRequest) *sched
 
 // putSchedule creates a schedule for a registered workflow, or updates an existing schedule.
 func (s *Server) putSchedule(w http.ResponseWriter, r *http.Request, b *fields.Object, q *scheduler.PutSchedule, req *apitype.UpdateScheduleRequest) (err error) {
-	sub := &submission{given: bind.ParseList(b, req.Arguments), named: map[string]bind.Argument{}}
+	sub := &submission{positional: bind.ParseList(b, req.Arguments), named: map[string]bind.Argument{}}
 	maps.Copy(sub.named, bind.ParseNamed(b, req.NamedArguments))
 	if q.Create || b.Has("arguments") {
 		q.Given = append(q.Given, "Arguments")
@@ -179,11 +179,11 @@ func (s *Server) deleteSchedule(w http.ResponseWriter, r *http.Request, req *api
 // runSchedule starts a run of a schedule immediately.
 func (s *Server) runSchedule(w http.ResponseWriter, r *http.Request, req *apitype.ScheduleRequest) (*apitype.RunScheduleResponse, error) {
 	q := &scheduler.RunSchedule{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name}
-	answer, err := s.decideInWorkspace(w, r, q.Workspace, q, &q.RequestID)
+	reply, err := s.decideInWorkspace(w, r, q.Workspace, q, &q.RequestID)
 	if err != nil {
 		return nil, err
 	}
-	return &apitype.RunScheduleResponse{RunID: answer.RunID}, nil
+	return &apitype.RunScheduleResponse{RunID: reply.RunID}, nil
 }
 
 // scheduleTimes serves the next due times of a schedule, formatted in its time zone.

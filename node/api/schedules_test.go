@@ -19,21 +19,21 @@ func TestScheduleLifecycle(t *testing.T) {
 	s, w := m.server(nil)
 	m.register(w, "shop", map[string]apitype.Definition{"report": {Parameters: []apitype.Parameter{{Name: "day"}}},
 		"pay": {Parameters: []apitype.Parameter{{Name: "to"}, {Name: "amount", Schema: json.RawMessage(`{"title":"a decimal number","type":["number","string"]}`)}}}})
-	this := `{"workspaceId":"` + w + `","name":"nightly"`
+	bodyPrefix := `{"workspaceId":"` + w + `","name":"nightly"`
 	schedules := func() (doc map[string]apitype.Schedule) {
 		t.Helper()
-		if err := json.Unmarshal(ask(s, "GET", "/topics/workspaces/"+w+"/schedules", "").Body.Bytes(), &doc); err != nil {
+		if err := json.Unmarshal(doRequest(s, "GET", "/topics/workspaces/"+w+"/schedules", "").Body.Bytes(), &doc); err != nil {
 			t.Fatal(err)
 		}
 		return doc
 	}
-	mustChange(t, s, "create_schedule", this+`,"module":"shop","target":"report","arguments":[],"namedArguments":{"day":["json","1"]},"cron":"30 2 * * *","timezone":"Europe/Berlin"}`)
+	mustChange(t, s, "create_schedule", bodyPrefix+`,"module":"shop","target":"report","arguments":[],"namedArguments":{"day":["json","1"]},"cron":"30 2 * * *","timezone":"Europe/Berlin"}`)
 	got := schedules()["nightly"]
 	if got.Next == nil || len(got.Arguments) != 1 || *got.Cron != "30 2 * * *" || got.Overlap != "skip" || string(got.CatchUp) != "3600000" {
 		t.Errorf("created %+v", got)
 	}
 	var next struct{ Times []string }
-	if err := json.Unmarshal(ask(s, "GET", "/api/schedule_times?count=3&workspaceId="+w+"&name=nightly", "").Body.Bytes(), &next); err != nil {
+	if err := json.Unmarshal(doRequest(s, "GET", "/api/schedule_times?count=3&workspaceId="+w+"&name=nightly", "").Body.Bytes(), &next); err != nil {
 		t.Fatal(err)
 	}
 	for _, at := range next.Times {
@@ -44,25 +44,25 @@ func TestScheduleLifecycle(t *testing.T) {
 	if len(next.Times) != 3 {
 		t.Errorf("due at %v", next.Times)
 	}
-	mustChange(t, s, "update_schedule", this+`,"every":900000,"overlap":"queue","catchUp":"all","arguments":[["json","2"]]}`)
-	mustChange(t, s, "pause_schedule", this+`}`)
+	mustChange(t, s, "update_schedule", bodyPrefix+`,"every":900000,"overlap":"queue","catchUp":"all","arguments":[["json","2"]]}`)
+	mustChange(t, s, "pause_schedule", bodyPrefix+`}`)
 	got = schedules()["nightly"]
 	if got.Cron != nil || *got.Every != 900_000 || got.Overlap != "queue" || string(got.CatchUp) != `"all"` || got.Timezone != "Europe/Berlin" || !got.Paused || got.Next != nil {
 		t.Errorf("changed to %+v", got)
 	}
 	var run struct{ RunID string }
-	if err := json.Unmarshal(ask(s, "POST", "/api/run_schedule", this+`}`).Body.Bytes(), &run); err != nil || m.store.View().Run(run.RunID) == nil {
+	if err := json.Unmarshal(doRequest(s, "POST", "/api/run_schedule", bodyPrefix+`}`).Body.Bytes(), &run); err != nil || m.store.View().Run(run.RunID) == nil {
 		t.Errorf("run %q: %v", run.RunID, err)
 	}
 	if step := m.store.View().Step(state.StepID{Run: run.RunID, Number: 1}); step == nil || string(step.Arguments[0].Data) != "2" {
 		t.Errorf("the run was started as %+v", step)
 	}
-	mustChange(t, s, "delete_schedule", this+`}`)
+	mustChange(t, s, "delete_schedule", bodyPrefix+`}`)
 	backfill := func(values string) string {
 		return `{"workspaceId":"` + w + `","name":"days","module":"shop","target":"report","arguments":[],"each":{"argument":"day","atMost":2,"values":` + values + `}}`
 	}
 	for _, values := range []string{`[]`, `[{"a":1}]`, `3`} {
-		checkRefusal(t, ask(s, "POST", "/api/create_schedule", backfill(values)), 400, "bad_request", details{"each": "invalid"})
+		checkRefusal(t, doRequest(s, "POST", "/api/create_schedule", backfill(values)), 400, "bad_request", details{"each": "invalid"})
 	}
 	mustChange(t, s, "create_schedule", backfill(`["2026-01-01","2026-01-02",3]`))
 	if row := m.store.View().Schedule(w, "days"); row == nil || strings.Join(row.Plan.Each.Values, " ") != `"2026-01-01" "2026-01-02" 3` || string(row.Plan.Arguments[0].Data) != `"2026-01-01"` {
@@ -87,21 +87,21 @@ func TestScheduleRefusals(t *testing.T) {
 	m := newMemoryNode(t)
 	s, w := m.server(nil)
 	m.register(w, "shop", map[string]apitype.Definition{"report": {}, "sum": {Parameters: []apitype.Parameter{{Name: "a"}}}})
-	this := `{"workspaceId":"` + w + `","name":"nightly","module":"shop","target":"report","arguments":[]`
+	bodyPrefix := `{"workspaceId":"` + w + `","name":"nightly","module":"shop","target":"report","arguments":[]`
 	for _, c := range []struct{ body, code, message string }{
 		{`{}`, "bad_request", ""},
-		{this + `}`, "bad_request", "either a cron expression or an interval"},
-		{this + `,"cron":"* * 31 2 *"}`, "bad_request", `"* * 31 2 *" never fires`},
-		{this + `,"cron":"@daily","catchUp":"some"}`, "bad_request", ""},
-		{this + `,"cron":"@daily","overlap":"some"}`, "bad_request", "skip, queue, cancel or allow"},
-		{strings.Replace(this, "report", "nothing", 1) + `,"cron":"@daily"}`, "not_found", "nothing"},
-		{strings.Replace(this, "[]", `[["json","1"]]`, 1) + `,"cron":"@daily"}`, "bad_request", "takes no arguments"},
-		{strings.NewReplacer("report", "sum", "[]", `[["value","{\"data\":1,\"exact\":\"gASILg==\"}"]]`).Replace(this) + `,"cron":"@daily"}`, "bad_request", "must be plain values"},
+		{bodyPrefix + `}`, "bad_request", "either a cron expression or an interval"},
+		{bodyPrefix + `,"cron":"* * 31 2 *"}`, "bad_request", `"* * 31 2 *" never fires`},
+		{bodyPrefix + `,"cron":"@daily","catchUp":"some"}`, "bad_request", ""},
+		{bodyPrefix + `,"cron":"@daily","overlap":"some"}`, "bad_request", "skip, queue, cancel or allow"},
+		{strings.Replace(bodyPrefix, "report", "nothing", 1) + `,"cron":"@daily"}`, "not_found", "nothing"},
+		{strings.Replace(bodyPrefix, "[]", `[["json","1"]]`, 1) + `,"cron":"@daily"}`, "bad_request", "takes no arguments"},
+		{strings.NewReplacer("report", "sum", "[]", `[["value","{\"data\":1,\"exact\":\"gASILg==\"}"]]`).Replace(bodyPrefix) + `,"cron":"@daily"}`, "bad_request", "must be plain values"},
 	} {
-		rep := ask(s, "POST", "/api/create_schedule", c.body)
+		resp := doRequest(s, "POST", "/api/create_schedule", c.body)
 		var refused apitype.Error
-		if err := json.Unmarshal(rep.Body.Bytes(), &refused); err != nil || refused.Code != c.code || !strings.Contains(refused.Message, c.message) {
-			t.Errorf("%s: got %s", c.body, rep.Body)
+		if err := json.Unmarshal(resp.Body.Bytes(), &refused); err != nil || refused.Code != c.code || !strings.Contains(refused.Message, c.message) {
+			t.Errorf("%s: got %s", c.body, resp.Body)
 		}
 	}
 }
@@ -130,7 +130,7 @@ func TestSchedulesShowRunOutcomes(t *testing.T) {
 	}
 	for query, want := range map[string]string{"": "a: - - - completed b: running", "?name=a": "a: - - failed completed", "?name=b": "b: running", "?name=c": ""} {
 		var doc map[string]apitype.Schedule
-		if err := json.Unmarshal(ask(s, "GET", "/topics/workspaces/"+w+"/schedules"+query, "").Body.Bytes(), &doc); err != nil {
+		if err := json.Unmarshal(doRequest(s, "GET", "/topics/workspaces/"+w+"/schedules"+query, "").Body.Bytes(), &doc); err != nil {
 			t.Fatal(err)
 		}
 		var got []string
@@ -150,17 +150,18 @@ func TestSchedulesShowRunOutcomes(t *testing.T) {
 	}
 }
 
-// Due times cover all schedules that start runs, and a long list indicates that there are more.
+// The due times include every schedule that will start runs, and a truncated list indicates that
+// there are more.
 func TestDueTimes(t *testing.T) {
 	t.Parallel()
 	m := newClockedNode(t) // on December 31, "seldom" would be due too
 	s, w := m.server(nil)
 	m.register(w, "shop", map[string]apitype.Definition{"report": {}})
-	for name, when := range map[string]string{"often": `"every":60000`, "nightly": `"cron":"0 2 * * *"`, "seldom": `"cron":"0 2 1 1 *"`, "off": `"every":60000,"paused":true`} {
-		mustChange(t, s, "create_schedule", `{"workspaceId":"`+w+`","name":"`+name+`","module":"shop","target":"report",`+when+`}`)
+	for name, timing := range map[string]string{"often": `"every":60000`, "nightly": `"cron":"0 2 * * *"`, "seldom": `"cron":"0 2 1 1 *"`, "off": `"every":60000,"paused":true`} {
+		mustChange(t, s, "create_schedule", `{"workspaceId":"`+w+`","name":"`+name+`","module":"shop","target":"report",`+timing+`}`)
 	}
 	var doc upcomingDoc
-	if err := json.Unmarshal(ask(s, "GET", "/api/due_times?hours=24&workspaceId="+w, "").Body.Bytes(), &doc); err != nil {
+	if err := json.Unmarshal(doRequest(s, "GET", "/api/due_times?hours=24&workspaceId="+w, "").Body.Bytes(), &doc); err != nil {
 		t.Fatal(err)
 	}
 	often := doc.Schedules["often"]

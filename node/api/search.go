@@ -106,24 +106,24 @@ func newestRun(v *state.View, workspace string, t target) *runRef {
 // splitWords splits a name or query into lowercase words: `send_mailTo` has three.
 func splitWords(name string) (out []string) {
 	var word []rune
-	end := func() {
+	flush := func() {
 		if len(word) > 0 {
 			out, word = append(out, strings.ToLower(string(word))), nil
 		}
 	}
-	lower := false
+	afterLower := false
 	for _, r := range name {
 		switch {
 		case !unicode.IsLetter(r) && !unicode.IsDigit(r):
-			end()
-			lower = false
+			flush()
+			afterLower = false
 			continue
-		case unicode.IsUpper(r) && lower:
-			end()
+		case unicode.IsUpper(r) && afterLower:
+			flush()
 		}
-		word, lower = append(word, r), !unicode.IsUpper(r)
+		word, afterLower = append(word, r), !unicode.IsUpper(r)
 	}
-	end()
+	flush()
 	return out
 }
 

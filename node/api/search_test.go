@@ -50,7 +50,7 @@ func TestSearch(t *testing.T) {
 			t.Errorf("%q: %s", text, diff)
 		}
 	}
-	rec := ask(s, "GET", "/api/search?workspaceId="+w+"&query=ord+all", "")
+	rec := doRequest(s, "GET", "/api/search?workspaceId="+w+"&query=ord+all", "")
 	if rec.Code != http.StatusOK {
 		t.Errorf("%d %s", rec.Code, rec.Body)
 	}

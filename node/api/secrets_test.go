@@ -21,33 +21,33 @@ func TestSecretValuesAreNeverRevealed(t *testing.T) {
 	mustChange(t, s, "set_secret", `{"workspaceId":"`+w+`","name":"KEY","value":"`+canary+`"}`)
 	mustChange(t, s, "set_secret", `{"workspaceId":"`+derived+`","name":"KEY","value":"`+canary+`2"}`)
 
-	answer := ask(s, "GET", "/topics/workspaces/"+derived+"/secrets", "")
+	resp := doRequest(s, "GET", "/topics/workspaces/"+derived+"/secrets", "")
 	var doc map[string]apitype.Secret
-	if err := json.Unmarshal(answer.Body.Bytes(), &doc); err != nil {
-		t.Fatal(answer.Body)
+	if err := json.Unmarshal(resp.Body.Bytes(), &doc); err != nil {
+		t.Fatal(resp.Body)
 	}
-	where := map[string]string{}
+	workspaceIDs := map[string]string{}
 	for name, secret := range doc {
-		where[name] = secret.WorkspaceID
+		workspaceIDs[name] = secret.WorkspaceID
 		if secret.SetAt == 0 {
 			t.Errorf("%s was never set", name)
 		}
 	}
-	if diff := cmp.Diff(map[string]string{"DB_URL": w, "KEY": derived}, where); diff != "" {
+	if diff := cmp.Diff(map[string]string{"DB_URL": w, "KEY": derived}, workspaceIDs); diff != "" {
 		t.Error(diff)
 	}
 	var state strings.Builder
 	if _, err := m.store.Freeze().WriteTo(&state); err != nil {
 		t.Fatal(err)
 	}
-	if strings.Contains(answer.Body.String(), canary) || strings.Contains(state.String(), canary) {
+	if strings.Contains(resp.Body.String(), canary) || strings.Contains(state.String(), canary) {
 		t.Error("a secret value was revealed")
 	}
 	if value, err := m.secrets.Open(derived, "KEY", m.store.View().Secret(derived, "KEY").Sealed); value != canary+"2" {
 		t.Errorf("the state has %q, %v", value, err)
 	}
 	mustChange(t, s, "delete_secret", `{"workspaceId":"`+derived+`","name":"KEY"}`)
-	checkRefusal(t, ask(s, "POST", "/api/delete_secret", `{"workspaceId":"`+derived+`","name":"KEY"}`), 404, "not_found", nil)
+	checkRefusal(t, doRequest(s, "POST", "/api/delete_secret", `{"workspaceId":"`+derived+`","name":"KEY"}`), 404, "not_found", nil)
 }
 
 func TestInvalidSecrets(t *testing.T) {
@@ -64,7 +64,7 @@ func TestInvalidSecrets(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			got := ask(s, "POST", "/api/set_secret", `{"workspaceId":"`+w+`","name":"`+c.name+`","value":`+c.value+`}`)
+			got := doRequest(s, "POST", "/api/set_secret", `{"workspaceId":"`+w+`","name":"`+c.name+`","value":`+c.value+`}`)
 			checkRefusal(t, got, 400, "bad_request", details{c.field: "invalid"})
 			if !strings.Contains(got.Body.String(), c.want) || strings.Contains(got.Body.String(), "12345678") {
 				t.Error(got.Body)

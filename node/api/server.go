@@ -44,14 +44,14 @@ type Config struct {
 	ReadsStream func(stream string, item int64) (release func(), err error)
 	// TriggerPoller returns the trigger poller. Only the leader has one, so other nodes return the
 	// same error as for ReadsStream.
-	Looks func() (Poller, error)
+	TriggerPoller func() (Poller, error)
 	// AttachWorker serves the connection of an agent-only process until the connection closes or
 	// ctx is done.
 	AttachWorker func(ctx context.Context, project string, conn *websocket.Conn)
 	// Trace returns the stages of an execution that this node has recorded.
 	Trace func(execution string) []apitype.TraceEvent
-	// Backup writes a backup. An error returned before the first byte is sent to the client as a
-	// refusal.
+	// Backup writes a backup. If it returns an error before writing the first byte, the client
+	// receives that error as a refusal.
 	Backup func(ctx context.Context, w io.Writer, q apitype.BackupQuery) error
 	// ReplaceSecret replaces the mesh secret. If the mesh had an initial token, it returns the new
 	// one.
@@ -87,7 +87,7 @@ type Config struct {
 	// Prometheus serves GET /metrics requests that name no run or execution. It may be nil.
 	Prometheus http.Handler
 	// UI serves the web UI on all paths that are not API routes. It may be nil.
-	Page http.Handler
+	UI http.Handler
 }
 
 // Server serves the HTTP API. It is stateless and gets all data from its node.
@@ -96,11 +96,11 @@ type Server struct {
 	hosts   map[string]bool
 	handler http.Handler
 
-	// stop is cancelled to end long polls and streams; open counts them.
-	stop context.Context
-	end  context.CancelFunc
-	mu   sync.Mutex // serializes open.Add with Stop
-	open sync.WaitGroup
+	// stopCtx is cancelled to end long polls and streams; longRequests counts them.
+	stopCtx      context.Context
+	cancelStop   context.CancelFunc
+	mu           sync.Mutex // serializes longRequests.Add with Stop
+	longRequests sync.WaitGroup
 
 	streams   streams
 	providers *openid.Providers
@@ -122,8 +122,8 @@ func New(c Config) *Server {
 		}
 		s.hosts[name] = true
 	}
-	s.stop, s.end = context.WithCancel(context.Background())
-	s.providers = openid.New(s.stop)
+	s.stopCtx, s.cancelStop = context.WithCancel(context.Background())
+	s.providers = openid.New(s.stopCtx)
 	s.handler = s.withAudit(s.withGuards(s.mux()))
 	return s
 }
@@ -147,9 +147,9 @@ func (s *Server) HTTPServer() *http.Server {
 // served.
 func (s *Server) Stop() {
 	s.mu.Lock()
-	s.end()
+	s.cancelStop()
 	s.mu.Unlock()
-	s.open.Wait()
+	s.longRequests.Wait()
 }
 
 // beginLongRequest returns the context for a long-lived request. The context is cancelled when the
@@ -158,18 +158,18 @@ func (s *Server) Stop() {
 func (s *Server) beginLongRequest(r *http.Request) (ctx context.Context, done func(), err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.stop.Err() != nil {
+	if s.stopCtx.Err() != nil {
 		return nil, nil, &apitype.Error{Code: scheduler.CodeUnavailable, Message: "this node is stopping", Hint: "try again, or use another node"}
 	}
-	s.open.Add(1)
+	s.longRequests.Add(1)
 	ctx, cancel := context.WithCancel(r.Context())
-	unhook := context.AfterFunc(s.stop, cancel)
-	switch by := PrincipalOf(ctx); {
-	case by.Signed:
+	unregister := context.AfterFunc(s.stopCtx, cancel)
+	switch principal := PrincipalOf(ctx); {
+	case principal.Signed:
 		text := s.bearer(r)
-		s.open.Go(func() { s.watchSignedToken(ctx, text, cancel) })
-	case by.Token != "" || by.Issuer != "":
-		s.open.Go(func() { s.watchToken(ctx, by, cancel) })
+		s.longRequests.Go(func() { s.watchSignedToken(ctx, text, cancel) })
+	case principal.Token != "" || principal.Issuer != "":
+		s.longRequests.Go(func() { s.watchToken(ctx, principal, cancel) })
 	}
-	return ctx, func() { unhook(); cancel(); s.open.Done() }, nil
+	return ctx, func() { unregister(); cancel(); s.longRequests.Done() }, nil
 }

@@ -27,7 +27,7 @@ func (s *Server) sessions(w http.ResponseWriter, r *http.Request) (map[string]ap
 }
 
 // newSessionsDoc lists the sessions that are not lost. A session is connected if its node is alive.
-// A worker's session counts as connected until it has been silent for ten seconds.
+// A worker's session counts as connected until it has been out of contact for ten seconds.
 func newSessionsDoc(v *state.View, workspace string, alive map[string]bool) map[string]apitype.Session {
 	doc, allocations, byID := map[string]apitype.Session{}, scheduler.NewAllocations(v), scheduler.NodesByID(v)
 	for s := range v.SessionsByWorkspace(workspace) {
@@ -63,15 +63,15 @@ func newSessionsDoc(v *state.View, workspace string, alive map[string]bool) map[
 
 // ResourcesOf returns the resources of a session by name.
 func ResourcesOf(s *state.Session, allocations scheduler.Allocations) map[string]apitype.ResourceUse {
-	all := map[string]apitype.ResourceUse{}
+	resources := map[string]apitype.ResourceUse{}
 	for name, n := range s.Resources {
 		if n > 0 {
-			all[name] = apitype.ResourceUse{Has: float64(n) / state.One, Used: float64(allocations.Used(s.ID, name)) / state.One}
+			resources[name] = apitype.ResourceUse{Has: float64(n) / state.One, Used: float64(allocations.Used(s.ID, name)) / state.One}
 		}
 	}
-	if memory, has := all[state.ResourceMemory]; has {
+	if memory, has := resources[state.ResourceMemory]; has {
 		memory.Used += float64(allocations.Expected(s.ID))
-		all[state.ResourceMemory] = memory
+		resources[state.ResourceMemory] = memory
 	}
-	return all
+	return resources
 }

@@ -80,12 +80,12 @@ func (s *Server) beginStream(r *http.Request) (ctx context.Context, done func(),
 	if err != nil {
 		return nil, nil, err
 	}
-	ctx, end, err := s.beginLongRequest(r)
+	ctx, endRequest, err := s.beginLongRequest(r)
 	if err != nil {
 		release()
 		return nil, nil, err
 	}
-	return ctx, func() { end(); release() }, nil
+	return ctx, func() { endRequest(); release() }, nil
 }
 
 func wantsStream(r *http.Request) bool {

@@ -223,7 +223,7 @@ func usesOf(s *state.Step) (uses []int) {
 // quotes are escaped there.
 var streamHandle = regexp.MustCompile(`"type": ?"stream", ?"id": ?"([^"]+)"`)
 
-func newShortStep(v *state.View, run visibleRun, s *state.Step, why reasons) shortStep {
+func newShortStep(v *state.View, run visibleRun, s *state.Step, queueReasons reasons) shortStep {
 	doc := shortStep{Module: s.Module, Target: s.Target, Items: s.Items, Item: newBatchItem(s), Uses: usesOf(s), Attempts: []shortAttempt{}, Streams: map[string]string{}}
 	if parent, ok := state.ParseExecutionID(s.Parent); ok {
 		doc.Parent, doc.Replaces = parent.Step, replacedBy(v, s, parent)
@@ -234,7 +234,7 @@ func newShortStep(v *state.View, run visibleRun, s *state.Step, why reasons) sho
 	var last *state.Execution
 	for e := range v.Attempts(s.ID()) {
 		if run.shows(e) {
-			doc.Attempts = append(doc.Attempts, newShortAttempt(v, e, why))
+			doc.Attempts = append(doc.Attempts, newShortAttempt(v, e, queueReasons))
 			last = e
 		}
 	}
@@ -264,9 +264,9 @@ func replacedBy(v *state.View, s *state.Step, parent state.ExecutionID) int {
 	return 0
 }
 
-func newShortAttempt(v *state.View, e *state.Execution, why reasons) shortAttempt {
+func newShortAttempt(v *state.View, e *state.Execution, queueReasons reasons) shortAttempt {
 	doc := shortAttempt{Number: e.Attempt, FailedItems: e.FailedItems, Warnings: e.Warnings, CreatedAt: e.CreatedAt, AssignedAt: e.AssignedAt, CompletedAt: e.CompletedAt, StartsAt: startsAt(e), SilentSince: silentSince(v, e),
-		Repair: newRepairDoc(e.Repair), Reason: why.of(e), Assets: assetsOf(v, e.ID()), By: archive.Creator(v, e.CreatedBy), Answered: answeredOf(v, e.ID())}
+		Repair: newRepairDoc(e.Repair), Reason: queueReasons.of(e), Assets: assetsOf(v, e.ID()), By: archive.Creator(v, e.CreatedBy), Answered: answeredOf(v, e.ID())}
 	if node := nodeName(v, e.Node); node != nil {
 		doc.Node = *node
 	}

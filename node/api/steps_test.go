@@ -19,14 +19,15 @@ func TestStepSummaries(t *testing.T) {
 	t.Parallel()
 	_, s, w, run := example(t)
 	path := "/topics/workspaces/" + w + "/runs/" + run + "/steps"
-	golden(t, "steps", ask(s, "GET", path, "").Body.Bytes())
-	golden(t, "step", ask(s, "GET", path+"/2", "").Body.Bytes())
-	checkRefusal(t, ask(s, "GET", path+"/99", ""), 404, "not_found", nil)
-	checkRefusal(t, ask(s, "GET", path+"/x", ""), 404, "not_found", nil)
-	checkRefusal(t, ask(s, "GET", strings.Replace(path, run, "Rnone", 1), ""), 404, "not_found", nil)
+	golden(t, "steps", doRequest(s, "GET", path, "").Body.Bytes())
+	golden(t, "step", doRequest(s, "GET", path+"/2", "").Body.Bytes())
+	checkRefusal(t, doRequest(s, "GET", path+"/99", ""), 404, "not_found", nil)
+	checkRefusal(t, doRequest(s, "GET", path+"/x", ""), 404, "not_found", nil)
+	checkRefusal(t, doRequest(s, "GET", strings.Replace(path, run, "Rnone", 1), ""), 404, "not_found", nil)
 }
 
-// A step that has only called other steps is not resent. Otherwise a run of n steps would send n².
+// A step is not resent just because it has called other steps. Otherwise a run of n steps would
+// send O(n²) data.
 func TestStepSummariesSendOnlyChanges(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -52,10 +53,10 @@ func TestStepSummariesSendOnlyChanges(t *testing.T) {
 		call := func(n int64) string {
 			return m.must(&scheduler.SubmitStep{Session: "s1", Parent: a.ExecutionID, Number: n, Module: "m", Target: "task", Type: state.TypeTask}).ExecutionID
 		}
-		one := call(1)
+		first := call(1)
 		call(2)
 		expect(false, map[string]string{"2": "running", "3": "running"})
-		m.finish("s1", one, state.Result{Type: state.ResultError, Error: &state.Error{Type: "E", Message: "no"}})
+		m.finish("s1", first, state.Result{Type: state.ResultError, Error: &state.Error{Type: "E", Message: "no"}})
 		expect(false, map[string]string{"2": "failed"})
 		cancel()
 		<-done
@@ -76,13 +77,13 @@ func TestStepSummariesIncludeUsesAssetsAndPriority(t *testing.T) {
 		}
 		return m.must(&scheduler.SubmitStep{Session: "s1", Parent: a.ExecutionID, Number: n, Module: "m", Target: "task", Type: state.TypeTask, Arguments: []state.Value{value}}).ExecutionID
 	}
-	one := call(1)
-	two := call(2, one)
-	call(3, one, two, one)
-	asset := m.must(&scheduler.PersistAsset{Session: "s1", Execution: one, Name: "plot", Count: 2, Size: 9, BlobKey: blob.KeyOf([]byte("list"))}).Asset.ID
+	first := call(1)
+	second := call(2, first)
+	call(3, first, second, first)
+	asset := m.must(&scheduler.PersistAsset{Session: "s1", Execution: first, Name: "plot", Count: 2, Size: 9, BlobKey: blob.KeyOf([]byte("list"))}).Asset.ID
 
 	var doc stepsDoc
-	if err := json.Unmarshal(ask(s, "GET", "/topics/workspaces/"+w+"/runs/"+a.RunID+"/steps", "").Body.Bytes(), &doc); err != nil {
+	if err := json.Unmarshal(doRequest(s, "GET", "/topics/workspaces/"+w+"/runs/"+a.RunID+"/steps", "").Body.Bytes(), &doc); err != nil {
 		t.Fatal(err)
 	}
 	got := map[string][]int{}
@@ -99,7 +100,7 @@ func TestStepSummariesIncludeUsesAssetsAndPriority(t *testing.T) {
 	if p := doc.Run.Priority; p == nil || *p != 0 {
 		t.Errorf("the run has priority %v", p)
 	}
-	if page := ask(s, "GET", "/api/runs?workspaceId="+w, "").Body.String(); !strings.Contains(page, `"priority":0`) {
+	if page := doRequest(s, "GET", "/api/runs?workspaceId="+w, "").Body.String(); !strings.Contains(page, `"priority":0`) {
 		t.Errorf("the run list does not include the priority: %s", page)
 	}
 }

@@ -30,43 +30,43 @@ func TestShowStream(t *testing.T) {
 		}
 		m.must(r)
 	}
-	show := func(query string) (facts string) {
+	show := func(query string) (summary string) {
 		t.Helper()
 		var doc streamDoc
-		reply := ask(s, "GET", "/topics/workspaces/"+w+"/streams/"+id+query, "")
-		if err := json.Unmarshal(reply.Body.Bytes(), &doc); reply.Code != 200 || err != nil {
-			t.Fatal(reply.Code, reply.Body)
+		resp := doRequest(s, "GET", "/topics/workspaces/"+w+"/streams/"+id+query, "")
+		if err := json.Unmarshal(resp.Body.Bytes(), &doc); resp.Code != 200 || err != nil {
+			t.Fatal(resp.Code, resp.Body)
 		}
-		facts = fmt.Sprint(doc.State, " ", doc.Length, " of ", doc.Writer.Target)
+		summary = fmt.Sprint(doc.State, " ", doc.Length, " of ", doc.Writer.Target)
 		if n := len(doc.Items); n > 0 {
-			facts += fmt.Sprint(": ", doc.First, " to ", string(doc.Items[n-1].Data))
+			summary += fmt.Sprint(": ", doc.First, " to ", string(doc.Items[n-1].Data))
 			if first := string(doc.Items[0].Data); first != fmt.Sprint(doc.First) {
 				t.Errorf("the first item is %s, want %d", first, doc.First)
 			}
 		}
 		if doc.Error != nil {
-			facts += " " + doc.Error.Type
+			summary += " " + doc.Error.Type
 		}
-		return facts
+		return summary
 	}
-	want := func(want, got string) {
+	check := func(want, got string) {
 		t.Helper()
 		if got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}
-	want("open 0 of flow", show(""))
+	check("open 0 of flow", show(""))
 	write(70, nil)
 	write(70, nil)
-	want("open 140 of flow: 40 to 139", show(""))
-	want("open 140 of flow: 0 to 39", show("?before=40"))
-	want("open 140 of flow", show("?before=0"))
+	check("open 140 of flow: 40 to 139", show(""))
+	check("open 140 of flow: 0 to 39", show("?before=40"))
+	check("open 140 of flow", show("?before=0"))
 	write(1, &state.Ending{Reason: "errored", Error: &state.Error{Type: "E"}})
-	want("errored 141 of flow: 41 to 140 E", show(""))
+	check("errored 141 of flow: 41 to 140 E", show(""))
 	if len(m.wanted) > 0 {
 		t.Errorf("viewing the stream counts as reading it: %v", m.wanted)
 	}
-	checkRefusal(t, ask(s, "GET", "/topics/workspaces/"+w+"/streams/"+a.RunID+":1_7", ""), 404, "not_found", nil)
+	checkRefusal(t, doRequest(s, "GET", "/topics/workspaces/"+w+"/streams/"+a.RunID+":1_7", ""), 404, "not_found", nil)
 }
 
 // The steps of a run report their streams and checkpoints as soon as these change.
@@ -105,7 +105,7 @@ func TestStepsShowStreams(t *testing.T) {
 		expect("complete", "open")
 
 		var doc stepDoc
-		if err := json.Unmarshal(ask(s, "GET", path+"/1", "").Body.Bytes(), &doc); err != nil {
+		if err := json.Unmarshal(doRequest(s, "GET", path+"/1", "").Body.Bytes(), &doc); err != nil {
 			t.Fatal(err)
 		}
 		if diff := cmp.Diff(map[string]apitype.StreamFacts{a.RunID + ":1_0": {State: "complete", Length: 1}, a.RunID + ":1_1": {State: "open", Length: 0}}, doc.Streams); diff != "" {

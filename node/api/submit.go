@@ -17,10 +17,10 @@ import (
 // non-nil, even if empty, the workflow must be registered.
 type submission struct {
 	scheduler.SubmitRun
-	given   []bind.Argument
-	named   map[string]bind.Argument
-	renewed bool // the workflow was just re-registered
-	limited bool // see bind.ApplyLimits
+	positional []bind.Argument
+	named      map[string]bind.Argument
+	reloaded   bool // the workflow was just re-registered
+	limited    bool // see bind.ApplyLimits
 }
 
 // submitWorkflow starts a run.
@@ -43,16 +43,16 @@ func (s *Server) submitWorkflow(w http.ResponseWriter, r *http.Request, b *field
 	if err != nil {
 		return nil, err
 	}
-	bindCtx, done := context.WithTimeout(r.Context(), readTimeout) // an import may have used up the earlier timeout
-	defer done()
+	bindCtx, cancelBind := context.WithTimeout(r.Context(), readTimeout) // an import may have used up the earlier timeout
+	defer cancelBind()
 	arguments, err := s.bindSubmission(bindCtx, sub)
 	if err != nil {
 		return nil, err
 	}
-	by := PrincipalOf(r.Context())
+	principal := PrincipalOf(r.Context())
 	for _, a := range arguments {
-		if a.RunsCode() && !by.Allows(scheduler.RoleWorker) {
-			return nil, &apitype.Error{Code: scheduler.CodeForbidden, Message: "an argument is a Python object, which can run arbitrary code when it is read: this requires the role worker, but " + by.String() + " has the role " + by.Role,
+		if a.RunsCode() && !principal.Allows(scheduler.RoleWorker) {
+			return nil, &apitype.Error{Code: scheduler.CodeForbidden, Message: "an argument is a Python object, which can run arbitrary code when it is read: this requires the role worker, but " + principal.String() + " has the role " + principal.Role,
 				Hint: "pass numbers, strings, lists and dicts, or use a token with the role worker"}
 		}
 		v, err := s.store(r.Context(), a)
@@ -61,11 +61,11 @@ func (s *Server) submitWorkflow(w http.ResponseWriter, r *http.Request, b *field
 		}
 		sub.Arguments = append(sub.Arguments, v)
 	}
-	answer, err := s.decideOnce(w, r, &sub.SubmitRun, &sub.RequestID)
+	reply, err := s.decideOnce(w, r, &sub.SubmitRun, &sub.RequestID)
 	if err != nil {
 		return nil, err
 	}
-	return &apitype.SubmitWorkflowResponse{RunID: answer.RunID, StepID: answer.StepID, ExecutionID: answer.ExecutionID, WorkspaceID: sub.Workspace, Warning: staleWarning}, nil
+	return &apitype.SubmitWorkflowResponse{RunID: reply.RunID, StepID: reply.StepID, ExecutionID: reply.ExecutionID, WorkspaceID: sub.Workspace, Warning: staleWarning}, nil
 }
 
 // reloadChanges waits for recently saved code to be imported. If older code will run instead, it
@@ -75,7 +75,7 @@ func (s *Server) reloadChanges(ctx context.Context, sub *submission) (staleWarni
 	if err != nil {
 		return "", err
 	}
-	sub.renewed, staleWarning = s.Modules.Changed(ctx, reading.View, sub.Workspace, sub.Module)
+	sub.reloaded, staleWarning = s.Modules.Changed(ctx, reading.View, sub.Workspace, sub.Module)
 	return staleWarning, nil
 }
 
@@ -87,10 +87,10 @@ func parseSubmission(b *fields.Object, req *apitype.SubmitWorkflowRequest) (*sub
 	sub := &submission{
 		SubmitRun: scheduler.SubmitRun{RequestID: req.RequestID, Workspace: req.WorkspaceID, Module: req.Module, Target: req.Target,
 			IdempotencyKey: req.IdempotencyKey, At: req.At, Labels: req.Labels},
-		given: bind.ParseList(b, req.Arguments),
-		named: bind.ParseNamed(b, req.NamedArguments),
+		positional: bind.ParseList(b, req.Arguments),
+		named:      bind.ParseNamed(b, req.NamedArguments),
 	}
-	if sub.named == nil && slices.ContainsFunc(sub.given, bind.Argument.IsTyped) { // its meaning depends on its parameter
+	if sub.named == nil && slices.ContainsFunc(sub.positional, bind.Argument.IsTyped) { // a typed argument's meaning depends on its parameter
 		sub.named = map[string]bind.Argument{}
 	}
 	sub.Options, sub.Given = definition.ParseOptions(b, req), scheduler.Given(b.Names())

@@ -22,7 +22,7 @@ func submit(t *testing.T, s *Server, body map[string]any) submitted {
 	if err != nil {
 		t.Fatal(err)
 	}
-	w := ask(s, "POST", "/api/submit_workflow", string(text))
+	w := doRequest(s, "POST", "/api/submit_workflow", string(text))
 	var out submitted
 	if err := json.Unmarshal(w.Body.Bytes(), &out); err != nil || w.Code != 200 || w.Header().Get("Coflux-Index") == "" {
 		t.Fatalf("%d %v %s", w.Code, w.Header(), w.Body)
@@ -79,7 +79,7 @@ func TestSubmitCached(t *testing.T) {
 	first := submit(t, s, body)
 	m.finish("sess1", first.ExecutionID, state.Result{Type: state.ResultValue, Value: &state.Value{Data: []byte("7")}})
 	second := submit(t, s, body)
-	doc := ask(s, "GET", "/topics/workspaces/"+w+"/runs/"+second.RunID, "").Body.String()
+	doc := doRequest(s, "GET", "/topics/workspaces/"+w+"/runs/"+second.RunID, "").Body.String()
 	step := m.store.View().Step(state.StepID{Run: second.RunID, Number: 1})
 	for _, want := range []string{`"result":{"type":"cached","createdBy":null,"execution":{"executionId":"` + first.ExecutionID + `","module":"m","target":"t"},"result":{"type":"value"`,
 		`"cacheConfig":{"params":[0],"maxAge":60000,"namespace":"n","version":null},"cacheKey":"` + step.CacheKey[:10] + `"`} {
@@ -102,12 +102,12 @@ func TestSpawnedRuns(t *testing.T) {
 	call := m.must(&scheduler.SubmitStep{Session: "sess1", Parent: caller.ExecutionID, Number: 1, Module: "m", Target: "t", Type: state.TypeWorkflow})
 	id, _ := state.ParseExecutionID(call.ExecutionID)
 	root := m.store.View().Execution(id).Result.Link
-	doc := ask(s, "GET", "/topics/workspaces/"+w+"/runs/"+caller.RunID, "").Body.String()
+	doc := doRequest(s, "GET", "/topics/workspaces/"+w+"/runs/"+caller.RunID, "").Body.String()
 	if want := `"result":{"type":"spawned","createdBy":null,"execution":{"executionId":"` + root + `","module":"m","target":"t"},"result":null}`; !strings.Contains(doc, want) {
 		t.Errorf("%s is not in %s", want, doc)
 	}
 	inner, _, _ := strings.Cut(root, ":")
-	doc = ask(s, "GET", "/topics/workspaces/"+w+"/runs/"+inner, "").Body.String()
+	doc = doRequest(s, "GET", "/topics/workspaces/"+w+"/runs/"+inner, "").Body.String()
 	if want := `"parent":{"executionId":"` + call.ExecutionID + `","module":"m","target":"t"}`; !strings.Contains(doc, want) {
 		t.Errorf("%s is not in %s", want, doc)
 	}
@@ -126,7 +126,7 @@ func TestSubmitDeferred(t *testing.T) {
 				Executions map[string]struct{ Result json.RawMessage }
 			}
 		}
-		_ = json.Unmarshal(ask(s, "GET", "/topics/workspaces/"+w+"/runs/"+first.RunID, "").Body.Bytes(), &doc)
+		_ = json.Unmarshal(doRequest(s, "GET", "/topics/workspaces/"+w+"/runs/"+first.RunID, "").Body.Bytes(), &doc)
 		return string(doc.Steps[first.StepID].Executions["1"].Result)
 	}
 	ref := `{"type":"deferred","createdBy":null,"execution":{"executionId":"` + second.ExecutionID + `","module":"m","target":"t"},"result":`
@@ -138,7 +138,7 @@ func TestSubmitDeferred(t *testing.T) {
 		t.Error(got)
 	}
 	var page apitype.RunPage
-	_ = json.Unmarshal(ask(s, "GET", "/api/runs?workspaceId="+w, "").Body.Bytes(), &page)
+	_ = json.Unmarshal(doRequest(s, "GET", "/api/runs?workspaceId="+w, "").Body.Bytes(), &page)
 	if len(page.Runs) != 2 || page.Runs[0].Status != "cancelled" || page.Runs[1].Status != "cancelled" || page.Runs[1].CompletedAt == nil {
 		t.Errorf("%+v", page.Runs)
 	}
@@ -168,9 +168,9 @@ func TestCancel(t *testing.T) {
 	s, w := m.server(nil)
 	got := submit(t, s, map[string]any{"workspaceId": w, "module": "m", "target": "t", "arguments": [][]string{}})
 	body := `{"workspaceId":"` + w + `","executionId":"` + got.ExecutionID + `"}`
-	checkRefusal(t, ask(s, "POST", "/api/cancel_execution", body, "X-Project", "acme"), 404, "not_found", nil)
-	for range 2 { // the second time, it has already finished
-		if w := ask(s, "POST", "/api/cancel_execution", body); w.Code != 200 || strings.TrimSpace(w.Body.String()) != "{}" {
+	checkRefusal(t, doRequest(s, "POST", "/api/cancel_execution", body, "X-Project", "acme"), 404, "not_found", nil)
+	for range 2 { // the second cancellation finds the execution already finished
+		if w := doRequest(s, "POST", "/api/cancel_execution", body); w.Code != 200 || strings.TrimSpace(w.Body.String()) != "{}" {
 			t.Fatal(w.Code, w.Body)
 		}
 	}
@@ -183,14 +183,14 @@ func TestCancel(t *testing.T) {
 func TestCreateWorkspaceInAProject(t *testing.T) {
 	t.Parallel()
 	s, _ := newMemoryNode(t).server(nil)
-	w := ask(s, "POST", "/api/create_workspace", `{"name":"staging/eu"}`, "Host", "acme.localhost:7777")
+	w := doRequest(s, "POST", "/api/create_workspace", `{"name":"staging/eu"}`, "Host", "acme.localhost:7777")
 	var created struct{ ID string }
 	if err := json.Unmarshal(w.Body.Bytes(), &created); err != nil || !strings.HasPrefix(created.ID, "W") {
 		t.Fatal(w.Code, w.Body)
 	}
 	for _, header := range [][]string{{"Host", "acme.localhost"}, {"X-Project", "acme"}, {"Host", "acme.localhost", "X-Project", "acme"}} {
 		var doc map[string]apitype.Workspace
-		_ = json.Unmarshal(ask(s, "GET", "/topics/workspaces", "", header...).Body.Bytes(), &doc)
+		_ = json.Unmarshal(doRequest(s, "GET", "/topics/workspaces", "", header...).Body.Bytes(), &doc)
 		if diff := cmp.Diff(map[string]apitype.Workspace{created.ID: {Name: "staging/eu", State: "active"}}, doc); diff != "" {
 			t.Error(header, diff)
 		}
@@ -204,28 +204,28 @@ func TestRerun(t *testing.T) {
 	got := submit(t, s, map[string]any{"workspaceId": w, "module": "m", "target": "t", "arguments": [][]string{}})
 	m.must(&scheduler.Cancel{Workspace: w, Execution: got.ExecutionID})
 	body := `{"workspaceId":"` + w + `","stepId":"` + got.StepID + `"}`
-	checkRefusal(t, ask(s, "POST", "/api/rerun_step", body, "X-Project", "acme"), 404, "not_found", nil)
-	checkRefusal(t, ask(s, "POST", "/api/rerun_step", `{}`), 400, "bad_request", details{"workspaceId": "required", "stepId": "required"})
-	rep := ask(s, "POST", "/api/rerun_step", body)
+	checkRefusal(t, doRequest(s, "POST", "/api/rerun_step", body, "X-Project", "acme"), 404, "not_found", nil)
+	checkRefusal(t, doRequest(s, "POST", "/api/rerun_step", `{}`), 400, "bad_request", details{"workspaceId": "required", "stepId": "required"})
+	resp := doRequest(s, "POST", "/api/rerun_step", body)
 	var out struct {
 		ExecutionID string
 		Attempt     int
 	}
-	if err := json.Unmarshal(rep.Body.Bytes(), &out); err != nil || out.ExecutionID != got.StepID+":2" || out.Attempt != 2 {
-		t.Fatal(rep.Code, rep.Body)
+	if err := json.Unmarshal(resp.Body.Bytes(), &out); err != nil || out.ExecutionID != got.StepID+":2" || out.Attempt != 2 {
+		t.Fatal(resp.Code, resp.Body)
 	}
 	var page apitype.RunPage
-	_ = json.Unmarshal(ask(s, "GET", "/api/runs?workspaceId="+w, "").Body.Bytes(), &page)
+	_ = json.Unmarshal(doRequest(s, "GET", "/api/runs?workspaceId="+w, "").Body.Bytes(), &page)
 	if len(page.Runs) != 1 || page.Runs[0].Status != "queued" {
 		t.Errorf("the run's status does not match the latest attempt: %+v", page.Runs)
 	}
-	doc := ask(s, "GET", "/topics/workspaces/"+w+"/runs/"+got.RunID, "").Body.String()
+	doc := doRequest(s, "GET", "/topics/workspaces/"+w+"/runs/"+got.RunID, "").Body.String()
 	if !strings.Contains(doc, `"1":{"executionId"`) || !strings.Contains(doc, `"2":{"executionId"`) {
 		t.Error(doc)
 	}
 }
 
-// No body causes a panic, and accepted values fit the state's keys.
+// No request body causes a panic, and accepted values are valid in state keys.
 func FuzzSubmission(f *testing.F) {
 	f.Add(`{"workspaceId":"W","module":"m","target":"t","arguments":[["json","1"]],"delay":5,"retries":null}`)
 	f.Add(`{"workspaceId":"W","module":"m","target":"t","arguments":[["json"]],"waitFor":[1],"requires":{"a":[true]}}`)
@@ -248,7 +248,7 @@ func FuzzSubmission(f *testing.F) {
 			strings.ContainsRune(sub.Workspace+sub.Module+sub.Target+sub.IdempotencyKey, 0) {
 			t.Fatalf("accepted %+v", sub)
 		}
-		for _, a := range sub.given {
+		for _, a := range sub.positional {
 			if !json.Valid(a.Text) {
 				t.Fatalf("argument %s", a.Text)
 			}

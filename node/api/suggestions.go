@@ -75,15 +75,15 @@ func similarWorkflow(v *state.View, workspace, module, target string) (suggestio
 	best, threshold := 0, min(maxEditDistance, (len(module)+len(target))/3)
 	for f := range v.Workflows(workspace) {
 		distance := suggest.Distance(module, f.Module) + suggest.Distance(target, f.Name)
-		moved := f.Name == target // or imported by the named module
-		inside := moved && strings.HasPrefix(f.Module, module+".")
-		near := inside || distance <= threshold
-		if inside {
+		sameName := f.Name == target // it was moved, or is imported by the named module
+		inSubmodule := sameName && strings.HasPrefix(f.Module, module+".")
+		near := inSubmodule || distance <= threshold
+		if inSubmodule {
 			distance = 1
-		} else if moved {
+		} else if sameName {
 			distance = min(distance, maxEditDistance)
 		}
-		if (moved || near) && (best == 0 || distance < best) {
+		if (sameName || near) && (best == 0 || distance < best) {
 			best, suggestion, confident = distance, f.Module+"/"+f.Name, near
 		}
 	}

@@ -29,15 +29,15 @@ func TestWorkflowSuggestions(t *testing.T) {
 			t.Errorf("%s: %+v", name, got)
 		}
 	}
-	if rep := ask(s, "GET", "/topics/workspaces/"+w+"/workflows/shop.flows/shpi", ""); rep.Code != 404 {
-		t.Errorf("%d %s", rep.Code, rep.Body)
+	if resp := doRequest(s, "GET", "/topics/workspaces/"+w+"/workflows/shop.flows/shpi", ""); resp.Code != 404 {
+		t.Errorf("%d %s", resp.Code, resp.Body)
 	}
 	m.modules.missing = map[string]apitype.MissingWorkflow{"shop.late": {Importing: "the node alpha"}}
-	if rep := ask(s, "GET", "/topics/workspaces/"+w+"/workflows/shop.late/ship", ""); rep.Code != 503 || !strings.Contains(rep.Body.String(), "the node alpha is still importing module shop.late") {
-		t.Errorf("%d %s", rep.Code, rep.Body)
+	if resp := doRequest(s, "GET", "/topics/workspaces/"+w+"/workflows/shop.late/ship", ""); resp.Code != 503 || !strings.Contains(resp.Body.String(), "the node alpha is still importing module shop.late") {
+		t.Errorf("%d %s", resp.Code, resp.Body)
 	}
-	m.openSession("s9", scheduler.WorkerPrefix+"9", "gpu-box") // it registers before it declares anything
-	if rep := ask(s, "GET", "/topics/workspaces/"+w+"/workflows/new/flow", ""); rep.Code != 503 || !strings.Contains(rep.Body.String(), "worker gpu-box is still importing module new") {
-		t.Errorf("%d %s", rep.Code, rep.Body)
+	m.openSession("s9", scheduler.WorkerPrefix+"9", "gpu-box") // a worker opens its session before it declares any targets
+	if resp := doRequest(s, "GET", "/topics/workspaces/"+w+"/workflows/new/flow", ""); resp.Code != 503 || !strings.Contains(resp.Body.String(), "worker gpu-box is still importing module new") {
+		t.Errorf("%d %s", resp.Code, resp.Body)
 	}
 }

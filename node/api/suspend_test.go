@@ -8,8 +8,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// TestSuspension checks which attempt follows a suspension and what the queue shows it waiting for,
-// and then waits for its outcome.
+// TestSuspension checks that a suspended execution gets a successor attempt, that the queue shows
+// the successor's dependencies, and that await_run keeps waiting for the outcome.
 func TestSuspension(t *testing.T) {
 	t.Parallel()
 	m := newMemoryNode(t)
@@ -18,20 +18,20 @@ func TestSuspension(t *testing.T) {
 	got := submit(t, s, map[string]any{"workspaceId": w, "module": "m", "target": "t", "arguments": [][]string{}})
 	child := m.must(&scheduler.SubmitStep{Session: "s1", Parent: got.ExecutionID, Number: 1, Module: "m", Target: "other", Type: state.TypeTask}).ExecutionID
 	m.must(&scheduler.Suspend{Session: "s1", Execution: got.ExecutionID, Handles: []state.Reference{{Kind: state.KindExecution, ID: child}}})
-	doc := ask(s, "GET", "/topics/workspaces/"+w+"/runs/"+got.RunID, "").Body.String()
+	doc := doRequest(s, "GET", "/topics/workspaces/"+w+"/runs/"+got.RunID, "").Body.String()
 	if !strings.Contains(doc, `"result":{"type":"suspended","createdBy":null,"successor":2}`) {
 		t.Error(doc)
 	}
-	queue := ask(s, "GET", "/topics/workspaces/"+w+"/queue", "").Body.String()
+	queue := doRequest(s, "GET", "/topics/workspaces/"+w+"/queue", "").Body.String()
 	if !strings.Contains(queue, `"attempt":2`) || !strings.Contains(queue, `"dependencies":["`+child+`"]`) {
 		t.Error(queue)
 	}
 	await := "/api/await_run?timeoutMs=0&workspaceId=" + w + "&runId=" + got.RunID
-	if doc := ask(s, "GET", await, "").Body.String(); !strings.Contains(doc, `"done":false`) {
+	if doc := doRequest(s, "GET", await, "").Body.String(); !strings.Contains(doc, `"done":false`) {
 		t.Error(doc)
 	}
 	m.must(&scheduler.Cancel{Workspace: w, Execution: child})
-	queue = ask(s, "GET", "/topics/workspaces/"+w+"/queue", "").Body.String()
+	queue = doRequest(s, "GET", "/topics/workspaces/"+w+"/queue", "").Body.String()
 	if !strings.Contains(queue, `"dependencies":[]`) {
 		t.Error(queue)
 	}

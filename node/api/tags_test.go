@@ -21,9 +21,9 @@ func TestTags(t *testing.T) {
 		"requires": map[string]any{"gpu": true, "cpu": false, "region": "eu", "disk": []string{"ssd", "nvme"}, "off": []string{}}})
 	read := func(path string, doc any) {
 		t.Helper()
-		rep := ask(s, "GET", "/topics/workspaces/"+w+path, "")
-		if err := json.Unmarshal(rep.Body.Bytes(), doc); err != nil || rep.Code != 200 {
-			t.Fatal(rep.Code, rep.Body)
+		resp := doRequest(s, "GET", "/topics/workspaces/"+w+path, "")
+		if err := json.Unmarshal(resp.Body.Bytes(), doc); err != nil || resp.Code != 200 {
+			t.Fatal(resp.Code, resp.Body)
 		}
 	}
 	var run runDoc

@@ -21,17 +21,17 @@ func (s *Server) tokens(w http.ResponseWriter, r *http.Request) (map[string]apit
 	return tokensDoc(reading.View, PrincipalOf(r.Context()), time.Now().UnixMilli()), nil
 }
 
-func tokensDoc(v *state.View, by scheduler.Principal, now int64) map[string]apitype.Token {
+func tokensDoc(v *state.View, principal scheduler.Principal, now int64) map[string]apitype.Token {
 	doc := map[string]apitype.Token{}
 	for t := range v.Tokens() {
-		if !t.Valid(now) || slices.ContainsFunc(t.Workspaces, func(p string) bool { return !by.CanAccess(t.Project, p) }) {
+		if !t.Valid(now) || slices.ContainsFunc(t.Workspaces, func(p string) bool { return !principal.CanAccess(t.Project, p) }) {
 			continue
 		}
 		entry := apitype.Token{ID: t.ID, ExternalID: t.ID, Name: apitype.OrNil(t.Name), Role: t.Role, Project: apitype.OrNil(t.Project),
 			Workspaces: t.Workspaces, CreatedAt: t.CreatedAt / 1000, CreatedBy: newActor(v, t.CreatedBy)}
 		if t.ExpiresAt != 0 {
-			at := t.ExpiresAt / 1000
-			entry.ExpiresAt = &at
+			expiresAt := t.ExpiresAt / 1000
+			entry.ExpiresAt = &expiresAt
 		}
 		doc[t.ID] = entry
 	}
@@ -41,8 +41,8 @@ func tokensDoc(v *state.View, by scheduler.Principal, now int64) map[string]apit
 // createToken responds with a new token, which is revealed only here. Omitted fields default to the
 // caller's own, except the role, which defaults to "submit".
 func (s *Server) createToken(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.CreateTokenRequest) (*apitype.CreateTokenResponse, error) {
-	by := PrincipalOf(r.Context())
-	q := &scheduler.CreateToken{Name: req.Name, Role: scheduler.RoleSubmit, Project: by.Project, Workspaces: slices.Clone(by.Workspaces)}
+	principal := PrincipalOf(r.Context())
+	q := &scheduler.CreateToken{Name: req.Name, Role: scheduler.RoleSubmit, Project: principal.Project, Workspaces: slices.Clone(principal.Workspaces)}
 	if b.Has("role") {
 		q.Role = req.Role
 	}
@@ -63,14 +63,14 @@ func (s *Server) createToken(w http.ResponseWriter, r *http.Request, b *fields.O
 	}
 	token := trust.NewToken(trust.APIPrefix, s.Meshes()[0])
 	q.Hash = token.Hash()
-	answer, err := s.decideFor(w, r, q)
+	reply, err := s.decideFor(w, r, q)
 	if err != nil {
 		return nil, err
 	}
 	if err := s.waitApplied(r.Context(), w); err != nil {
 		return nil, err
 	}
-	return &apitype.CreateTokenResponse{Token: token.Text(), TokenID: answer.TokenID, ExternalID: answer.TokenID}, nil
+	return &apitype.CreateTokenResponse{Token: token.Text(), TokenID: reply.TokenID, ExternalID: reply.TokenID}, nil
 }
 
 func (s *Server) revokeToken(w http.ResponseWriter, r *http.Request, req *apitype.RevokeTokenRequest) error {

@@ -28,7 +28,7 @@ type Poller interface {
 // client accepts a stale read.
 func (s *Server) triggers(w http.ResponseWriter, r *http.Request, params *apitype.TriggersQuery) (map[string]apitype.Trigger, error) {
 	workspace := r.PathValue("workspace")
-	poller, notLeaderErr := s.Looks()
+	poller, notLeaderErr := s.TriggerPoller()
 	reading, err := s.readWorkspace(w, r, workspace)
 	if err != nil {
 		return nil, err
@@ -37,21 +37,21 @@ func (s *Server) triggers(w http.ResponseWriter, r *http.Request, params *apityp
 	if poller != nil {
 		polls = poller.PollStatuses(workspace)
 	}
-	doc, only := map[string]apitype.Trigger{}, params.Name
+	doc, nameFilter := map[string]apitype.Trigger{}, params.Name
 	v, predecessors := reading.View, map[string]string{}
 	for t := range v.Triggers(workspace) {
 		predecessors[t.Successor] = t.Name()
 	}
 	waiting := newWaiting(v, workspace)
 	for t := range v.Triggers(workspace) {
-		if t.Removed || only != "" && only != t.Name() {
+		if t.Removed || nameFilter != "" && nameFilter != t.Name() {
 			continue
 		}
 		entry := newTriggerDoc(t, polls[t.Name()])
 		entry.Succeeds = predecessors[t.Name()]
 		entry.ExpectedBy, entry.Overdue = scheduler.ExpectedBy(v, t, time.Now().UnixMilli())
 		for i := range entry.Past {
-			s.addOutcome(r.Context(), v, workspace, &entry.Past[i], waiting, only != "")
+			s.addOutcome(r.Context(), v, workspace, &entry.Past[i], waiting, nameFilter != "")
 		}
 		doc[t.Name()] = entry
 	}
@@ -63,28 +63,28 @@ func (s *Server) triggers(w http.ResponseWriter, r *http.Request, params *apityp
 
 // addOutcome fills in the status and error of a run. An archived run may require reading a separate
 // file, so it is read only if archived is set.
-func (s *Server) addOutcome(ctx context.Context, v *state.View, workspace string, p *apitype.TriggeredRun, waiting waiting, archived bool) {
-	if run := v.Run(p.RunID); run != nil {
+func (s *Server) addOutcome(ctx context.Context, v *state.View, workspace string, triggered *apitype.TriggeredRun, waiting waiting, archived bool) {
+	if run := v.Run(triggered.RunID); run != nil {
 		status, root, last := waiting.status(v, run)
-		if p.Status = status; status == statusFailed || status == statusAbandoned {
-			p.Error = archive.BriefOf(v, run.ID, root, last).Error
+		if triggered.Status = status; status == statusFailed || status == statusAbandoned {
+			triggered.Error = archive.BriefOf(v, run.ID, root, last).Error
 		}
 	} else if archived {
-		if run := s.archivedRun(ctx, v, archive.Query{Workspace: workspace}, p.RunID, p.At); run != nil {
-			p.Status, p.Error = statusOf(run.Outcome), run.Error
+		if run := s.archivedRun(ctx, v, archive.Query{Workspace: workspace}, triggered.RunID, triggered.At); run != nil {
+			triggered.Status, triggered.Error = statusOf(run.Outcome), run.Error
 		}
 	}
 }
 
-func newTriggerDoc(t *state.Trigger, w wire.PollStatus) apitype.Trigger {
+func newTriggerDoc(t *state.Trigger, status wire.PollStatus) apitype.Trigger {
 	doc := apitype.Trigger{Module: t.Module, Target: t.Target, Source: apitype.Source(t.Source), Watches: describeSource(&t.Source), Paused: t.Paused, PausedBy: t.PausedBy,
-		Reason: t.Reason, Resembles: t.Resembles, Trouble: t.LastError, Looking: w.Looking, Waiting: t.Waiting, Started: t.Started, Past: []apitype.TriggeredRun{}}
+		Reason: t.Reason, Resembles: t.Resembles, Trouble: t.LastError, Looking: status.Looking, Waiting: t.Waiting, Started: t.Started, Past: []apitype.TriggeredRun{}}
 	follows := t.Source.Kind == state.SourceFinished
-	if w.At > 0 && !follows || w.Last.Error != "" || w.Last.Waits != "" {
-		doc.Looked = newPollDoc(w)
+	if status.At > 0 && !follows || status.Last.Error != "" || status.Last.Waits != "" {
+		doc.Looked = newPollDoc(status)
 	}
-	if !t.Paused && !w.Looking && !follows {
-		doc.Next = timeOrNil(w.Next)
+	if !t.Paused && !status.Looking && !follows {
+		doc.Next = timeOrNil(status.Next)
 	}
 	for _, p := range t.Past {
 		doc.Past = append(doc.Past, apitype.TriggeredRun{At: p.At, RunID: p.Run, What: p.Description})
@@ -92,31 +92,31 @@ func newTriggerDoc(t *state.Trigger, w wire.PollStatus) apitype.Trigger {
 	return doc
 }
 
-func newPollDoc(w wire.PollStatus) *apitype.Look {
-	return &apitype.Look{At: w.At, Node: w.Node, Error: w.Last.Error, Runs: w.Last.Runs, Found: apitype.OrEmpty(w.Last.Found), Waits: w.Last.Waits,
-		Warning: w.Last.Warning, Notes: apitype.OrEmpty(w.Last.Notes), Output: apitype.OrEmpty(w.Last.Output)}
+func newPollDoc(status wire.PollStatus) *apitype.Look {
+	return &apitype.Look{At: status.At, Node: status.Node, Error: status.Last.Error, Runs: status.Last.Runs, Found: apitype.OrEmpty(status.Last.Found), Waits: status.Last.Waits,
+		Warning: status.Last.Warning, Notes: apitype.OrEmpty(status.Last.Notes), Output: apitype.OrEmpty(status.Last.Output)}
 }
 
 // describeSource returns a short description of a trigger's source.
 func describeSource(s *state.Source) string {
-	what := strings.Join(s.What, ", ")
+	watched := strings.Join(s.What, ", ")
 	if len(s.Exclude) > 0 {
-		what += " except " + strings.Join(s.Exclude, ", ")
+		watched += " except " + strings.Join(s.Exclude, ", ")
 	}
 	switch {
 	case s.Kind == state.SourceFunction:
-		if strings.HasSuffix(what, ")") { // new_mail and new_rows name their source
-			return what
+		if strings.HasSuffix(watched, ")") { // new_mail and new_rows name their source
+			return watched
 		}
-		return what + "()"
+		return watched + "()"
 	case s.Kind == state.SourceFinished && s.Failed:
-		return "failed runs of " + what
+		return "failed runs of " + watched
 	case s.Kind == state.SourceFinished:
-		return "successful runs of " + what
+		return "successful runs of " + watched
 	case s.Node != "":
-		return what + " on " + s.Node
+		return watched + " on " + s.Node
 	}
-	return what
+	return watched
 }
 
 func (s *Server) pauseTrigger(w http.ResponseWriter, r *http.Request, req *apitype.TriggerRequest) error {
@@ -134,7 +134,7 @@ func (s *Server) forgetTrigger(w http.ResponseWriter, r *http.Request, req *apit
 	return s.changeWorkspace(w, r, q.Workspace, q, &q.RequestID)
 }
 
-// readPollRequest returns the trigger that a request wants polled, and the leader that polls it.
+// readPollRequest returns the trigger that a request asks to poll, and the leader that polls it.
 func (s *Server) readPollRequest(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.TriggerRequest) (Poller, *state.Trigger, error) {
 	workspace, name := req.WorkspaceID, req.Name
 	b.Ignore("requestId") // a poll may be repeated
@@ -152,7 +152,7 @@ func (s *Server) readPollRequest(w http.ResponseWriter, r *http.Request, b *fiel
 	case t.Source.Kind == state.SourceFinished:
 		return nil, nil, invalid("name", "invalid", "trigger "+name+" does not poll: it starts when a run of "+strings.Join(t.Source.What, " or ")+" ends")
 	}
-	poller, err := s.Looks()
+	poller, err := s.TriggerPoller()
 	return poller, t, err
 }
 
@@ -180,10 +180,10 @@ func (s *Server) testTrigger(w http.ResponseWriter, r *http.Request, b *fields.O
 		return nil, err
 	}
 	defer done()
-	found, err := poller.TestPoll(ctx, t)
+	status, err := poller.TestPoll(ctx, t)
 	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(replyTimeout)) // some test writers do not support deadlines
 	if err != nil {
 		return nil, err
 	}
-	return newPollDoc(found), nil
+	return newPollDoc(status), nil
 }

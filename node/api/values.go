@@ -9,8 +9,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// newActor describes the creator of something: the holder of a token, or a user authenticated by an
-// issuer. It returns nil if there was no token.
+// newActor returns the actor for a creator: the holder of a token, a webhook, or a user
+// authenticated by an issuer. It returns nil if there was no token.
 func newActor(v *state.View, creator string) *apitype.Actor {
 	if creator == "" {
 		return nil
@@ -83,7 +83,7 @@ type (
 		CreatedBy *apitype.Actor  `json:"createdBy"`
 		Error     apitype.Failure `json:"error"`
 		Retry     *int            `json:"retry"`     // the next attempt, or null if there is none
-		Retryable *bool           `json:"retryable"` // verdict of the task's own rule, or null if it has none
+		Retryable *bool           `json:"retryable"` // result of the task's own retry condition, or null if it has none
 	}
 	// lostResult is a timeout or an abandonment.
 	lostResult struct {
@@ -92,7 +92,7 @@ type (
 		Retry     *int           `json:"retry"` // the next attempt, or null if there is none
 		Reason    string         `json:"reason,omitempty"`
 	}
-	// followedResult is a recurrence or suspension, which another attempt follows.
+	// followedResult is a recurrence or suspension, which is followed by another attempt.
 	followedResult struct {
 		Type      string         `json:"type"` // recurred or suspended
 		CreatedBy *apitype.Actor `json:"createdBy"`

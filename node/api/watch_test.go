@@ -40,7 +40,7 @@ func (l *streamClient) SetWriteDeadline(t time.Time) error { l.deadline = t; ret
 func (l *streamClient) Write(p []byte) (int, error) {
 	select {
 	case <-l.stuck:
-		time.Sleep(time.Until(l.deadline)) // virtual time: a socket whose buffer is full
+		time.Sleep(time.Until(l.deadline)) // simulates a socket with a full buffer, in virtual time
 		return 0, os.ErrDeadlineExceeded
 	default:
 		l.sent <- string(p)
@@ -62,7 +62,7 @@ func follow(ctx context.Context, s *Server, path string) (*streamClient, chan st
 }
 
 // next returns the next event of a run's stream, or the raw data if it is not an event.
-func (l *streamClient) next(t *testing.T) (event runEventIn, raw string) {
+func (l *streamClient) next(t *testing.T) (event decodedRunEvent, raw string) {
 	t.Helper()
 	raw = <-l.sent
 	if data, ok := strings.CutPrefix(raw, "data: "); ok {
@@ -76,15 +76,15 @@ func (l *streamClient) next(t *testing.T) (event runEventIn, raw string) {
 	return event, raw
 }
 
-// runEventIn is an event as a client reads it.
-type runEventIn struct {
+// decodedRunEvent is an event as a client decodes it.
+type decodedRunEvent struct {
 	Index    uint64
-	Document *struct{ Steps map[string]stepIn }
-	Steps    map[string]stepIn
+	Document *struct{ Steps map[string]decodedStep }
+	Steps    map[string]decodedStep
 	More     bool
 }
 
-type stepIn struct {
+type decodedStep struct {
 	Executions map[string]struct {
 		Node         *string
 		Result       *struct{ Type string }
@@ -94,8 +94,8 @@ type stepIn struct {
 	}
 }
 
-// shape summarizes the first execution of each step: node, result, children, dependencies.
-func shape(steps map[string]stepIn) map[string]string {
+// summarizeSteps summarizes the first execution of each step: node, result, children, dependencies.
+func summarizeSteps(steps map[string]decodedStep) map[string]string {
 	out := map[string]string{}
 	for id, s := range steps {
 		e := s.Executions["1"]
@@ -136,7 +136,7 @@ func TestRunStreamSendsOnlyChanges(t *testing.T) {
 			if e.Document != nil {
 				steps = e.Document.Steps
 			}
-			if diff := cmp.Diff(want, shape(steps)); diff != "" {
+			if diff := cmp.Diff(want, summarizeSteps(steps)); diff != "" {
 				t.Error(diff)
 			}
 		}
@@ -144,11 +144,11 @@ func TestRunStreamSendsOnlyChanges(t *testing.T) {
 		call := func(n int64) string {
 			return m.must(&scheduler.SubmitStep{Session: "s1", Parent: a.ExecutionID, Number: n, Module: "m", Target: "task", Type: state.TypeTask}).ExecutionID
 		}
-		one, two := call(1), call(2)
+		first, second := call(1), call(2)
 		expect(map[string]string{"1": "alpha child child", "2": "alpha", "3": "alpha"})
-		m.finish("s1", one, state.Result{Type: state.ResultTimeout})
+		m.finish("s1", first, state.Result{Type: state.ResultTimeout})
 		expect(map[string]string{"2": "alpha timeout"})
-		m.must(&scheduler.AddDependency{Session: "s1", Execution: a.ExecutionID, On: []string{two}})
+		m.must(&scheduler.AddDependency{Session: "s1", Execution: a.ExecutionID, On: []string{second}})
 		expect(map[string]string{"1": "alpha child child dep"})
 		m.submit(w, "m", "flow") // another run causes no event
 		time.Sleep(20 * time.Second)
@@ -223,18 +223,18 @@ func TestStopEndsStreamsAndPolls(t *testing.T) {
 		logs, logsDone := follow(t.Context(), s, "/logs?run="+a.RunID)
 		<-logs.sent
 		polled := make(chan *httptest.ResponseRecorder)
-		go func() { polled <- ask(s, "GET", "/api/await_run?workspaceId="+w+"&runId="+a.RunID, "") }()
+		go func() { polled <- doRequest(s, "GET", "/api/await_run?workspaceId="+w+"&runId="+a.RunID, "") }()
 		synctest.Wait()
 		start := time.Now()
 		s.Stop()
 		s.Stop()
 		<-done
 		<-logsDone
-		if rep := <-polled; rep.Code != 200 || time.Since(start) > time.Second {
-			t.Errorf("%d after %s", rep.Code, time.Since(start))
+		if resp := <-polled; resp.Code != 200 || time.Since(start) > time.Second {
+			t.Errorf("%d after %s", resp.Code, time.Since(start))
 		}
 		for _, path := range []string{"/topics/workspaces/" + w + "/runs/" + a.RunID, "/logs?run=" + a.RunID} {
-			checkRefusal(t, ask(s, "GET", path, "", "Accept", "text/event-stream"), 503, "unavailable", nil)
+			checkRefusal(t, doRequest(s, "GET", path, "", "Accept", "text/event-stream"), 503, "unavailable", nil)
 		}
 	})
 }
@@ -250,9 +250,9 @@ func TestAwaitRun(t *testing.T) {
 			Index  uint64
 			Result *struct{ Type, Reason string }
 		}) {
-			rep := ask(s, "GET", path+query, "")
-			if err := json.Unmarshal(rep.Body.Bytes(), &doc); err != nil || rep.Code != 200 || doc.Index == 0 {
-				t.Fatal(err, rep.Code, rep.Body)
+			resp := doRequest(s, "GET", path+query, "")
+			if err := json.Unmarshal(resp.Body.Bytes(), &doc); err != nil || resp.Code != 200 || doc.Index == 0 {
+				t.Fatal(err, resp.Code, resp.Body)
 			}
 			return doc
 		}
@@ -274,8 +274,8 @@ func TestAwaitRun(t *testing.T) {
 	})
 }
 
-// A wait survives when a snapshot replaces the database, although watches on the old one never
-// fire.
+// A pending await_run still completes when a snapshot replaces the database, although watches on
+// the old database never fire.
 func TestAwaitSurvivesARestore(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -286,9 +286,9 @@ func TestAwaitSurvivesARestore(t *testing.T) {
 		later.finish("s1", a.ExecutionID, state.Result{Type: state.ResultTimeout})
 		time.AfterFunc(time.Second, func() { restore(t, m.store, later.store) })
 		start := time.Now()
-		rep := ask(s, "GET", "/api/await_run?workspaceId="+w+"&runId="+a.RunID, "")
-		if !strings.Contains(rep.Body.String(), `"timeout"`) || time.Since(start) > time.Second+recheckInterval {
-			t.Errorf("%s after %s", rep.Body, time.Since(start))
+		resp := doRequest(s, "GET", "/api/await_run?workspaceId="+w+"&runId="+a.RunID, "")
+		if !strings.Contains(resp.Body.String(), `"timeout"`) || time.Since(start) > time.Second+recheckInterval {
+			t.Errorf("%s after %s", resp.Body, time.Since(start))
 		}
 	})
 }
@@ -350,29 +350,29 @@ func TestLogStream(t *testing.T) {
 	})
 }
 
-// Streams are limited per client, and are released again.
+// The number of streams per client is limited, and closed streams free their slots.
 func TestStreamsAreLimited(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		m, s, w := newWatchFixture(t)
 		path := "/topics/workspaces/" + w + "/runs/" + m.submit(w, "m", "flow").RunID
 		ctx, cancel := context.WithCancel(t.Context())
-		var ends []chan struct{}
+		var doneChans []chan struct{}
 		for range maxClientStreams {
 			l, done := follow(ctx, s, path)
 			l.next(t)
-			ends = append(ends, done)
+			doneChans = append(doneChans, done)
 		}
-		refused := ask(s, "GET", path, "", "Accept", "text/event-stream")
+		refused := doRequest(s, "GET", path, "", "Accept", "text/event-stream")
 		checkRefusal(t, refused, 503, "overloaded", nil)
 		if refused.Header().Get("Retry-After") == "" {
 			t.Error("no Retry-After")
 		}
-		if rep := ask(s, "GET", path, ""); rep.Code != 200 {
-			t.Errorf("an ordinary read: %d", rep.Code)
+		if resp := doRequest(s, "GET", path, ""); resp.Code != 200 {
+			t.Errorf("an ordinary read: %d", resp.Code)
 		}
 		cancel()
-		for _, done := range ends {
+		for _, done := range doneChans {
 			<-done
 		}
 		ctx, cancel = context.WithCancel(t.Context())

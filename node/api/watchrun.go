@@ -11,8 +11,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// runEvent is an event of a run's stream: first the document, then new or changed steps. A document
-// with many steps is sent without some of them, which follow immediately.
+// runEvent is an event in a run's stream: first the document, then new or changed steps. If the run
+// has many steps, the first event carries only some of them, and the rest follow immediately.
 type runEvent struct {
 	Index    uint64              `json:"index"`
 	Document *runDoc             `json:"document,omitempty"`
@@ -31,7 +31,7 @@ type runStreamFormat struct {
 }
 
 // streamRun sends a run and then its changes, until the client disconnects or the node stops.
-func (s *Server) streamRun(w http.ResponseWriter, r *http.Request, form runStreamFormat) error {
+func (s *Server) streamRun(w http.ResponseWriter, r *http.Request, format runStreamFormat) error {
 	workspace, id := r.PathValue("workspace"), r.PathValue("run")
 	reading, err := s.readRuns(w, r, workspace, id)
 	if err != nil {
@@ -53,14 +53,14 @@ func (s *Server) streamRun(w http.ResponseWriter, r *http.Request, form runStrea
 	out := newEventWriter(w)
 	start := time.Now()
 	watch := newRunWatch(run)
-	watch.childless = form.childless
+	watch.childless = format.childless
 	steps, changed := watch.scan(v)
-	if form.send(ctx, out, v, run, steps, true) != nil {
+	if format.send(ctx, out, v, run, steps, true) != nil {
 		return nil
 	}
-	last := time.Now()
+	lastSent := time.Now()
 	for {
-		throttle(ctx, form.minInterval, time.Since(start))
+		throttle(ctx, format.minInterval, time.Since(start))
 		if v = s.nextView(ctx, changed); v == nil {
 			return nil
 		}
@@ -71,14 +71,14 @@ func (s *Server) streamRun(w http.ResponseWriter, r *http.Request, form runStrea
 		steps, changed = watch.scan(v)
 		switch {
 		case len(steps) > 0:
-			err = form.send(ctx, out, v, run, steps, false)
-			last = time.Now()
-		case time.Since(last) >= keepAliveInterval:
+			err = format.send(ctx, out, v, run, steps, false)
+			lastSent = time.Now()
+		case time.Since(lastSent) >= keepAliveInterval:
 			if _, err := s.State.Read(ctx, false); isBehind(err) {
 				return nil // this replica is behind; the client reconnects and is forwarded
 			}
 			err = out.keepAlive()
-			last = time.Now()
+			lastSent = time.Now()
 		}
 		if err != nil {
 			return nil // the client disconnected or is too slow
@@ -130,7 +130,8 @@ func (s *Server) nextView(ctx context.Context, changed *state.Watch) *state.View
 }
 
 // maxExtras is the maximum number of unfinished executions that are watched for new dependencies,
-// groups and memo hits. For the others, these appear with the next change of the execution.
+// groups and memo hits. For any further executions, these appear only when the execution next
+// changes.
 const maxExtras = 100
 
 // runWatch finds the steps of a run that have changed since its last scan. Rows are never modified
@@ -141,22 +142,23 @@ type runWatch struct {
 	// extras counts, for each unfinished execution, its dependencies, groups, memo hits, inputs and
 	// streams, and their state changes. These change without the execution's row changing.
 	extras map[state.ExecutionID]int
-	// open holds the linked executions whose target has no outcome yet.
-	open map[state.ExecutionID]bool
-	// reasons holds why queued executions cannot start, which changes with the sessions.
+	// unresolved holds the linked executions whose target has no outcome yet.
+	unresolved map[state.ExecutionID]bool
+	// reasons holds the reason why each queued execution cannot start. It changes as sessions
+	// change.
 	reasons map[state.ExecutionID]string
 	// childless omits steps whose only change is that they called other steps.
 	childless bool
 }
 
 func newRunWatch(run visibleRun) *runWatch {
-	return &runWatch{run: run, seen: map[state.ExecutionID]*state.Execution{}, extras: map[state.ExecutionID]int{}, open: map[state.ExecutionID]bool{},
+	return &runWatch{run: run, seen: map[state.ExecutionID]*state.Execution{}, extras: map[state.ExecutionID]int{}, unresolved: map[state.ExecutionID]bool{},
 		reasons: map[state.ExecutionID]string{}}
 }
 
 // scan returns the new or changed steps, and a watch that fires on the next change.
 func (w *runWatch) scan(v *state.View) ([]*state.Step, *state.Watch) {
-	watching := v.Watching() // watch only what signals a change, not all that the documents read
+	watching := v.Watching() // watch only the rows that signal a change, not everything that the documents read
 	dirty, extras, reasons := map[state.StepID]bool{}, map[state.ExecutionID]int{}, newReasons(v)
 	for e := range watching.RunExecutions(w.run.ID, 0) {
 		if !w.run.shows(e) {
@@ -171,10 +173,10 @@ func (w *runWatch) scan(v *state.View) ([]*state.Step, *state.Watch) {
 		if old == nil && !w.childless {
 			markParent(v, id.StepID(), dirty)
 		}
-		if e.Result != nil && e.Result.Link != "" && (old != e || w.open[id]) {
+		if e.Result != nil && e.Result.Link != "" && (old != e || w.unresolved[id]) {
 			w.checkLinked(watching, id, dirty)
 		}
-		if e.Result == nil || w.open[id] {
+		if e.Result == nil || w.unresolved[id] {
 			if reason := reasons.of(e); reason != w.reasons[id] {
 				w.reasons[id] = reason
 				dirty[id.StepID()] = true
@@ -202,9 +204,9 @@ func (w *runWatch) scan(v *state.View) ([]*state.Step, *state.Watch) {
 // available.
 func (w *runWatch) checkLinked(watching *state.View, id state.ExecutionID, dirty map[state.StepID]bool) {
 	if scheduler.Outcome(watching, id) == nil {
-		w.open[id] = true
-	} else if w.open[id] {
-		delete(w.open, id)
+		w.unresolved[id] = true
+	} else if w.unresolved[id] {
+		delete(w.unresolved, id)
 		dirty[id.StepID()] = true
 	}
 }
@@ -221,7 +223,7 @@ func markParent(v *state.View, id state.StepID, dirty map[state.StepID]bool) {
 func countExtras(v *state.View, id state.ExecutionID) (n int) {
 	for d := range v.Dependencies(id) {
 		n++
-		if on, ok := state.ParseInputID(d.On); ok && hasResponse(v.Input(on)) {
+		if inputID, ok := state.ParseInputID(d.On); ok && hasResponse(v.Input(inputID)) {
 			n++
 		}
 	}

@@ -44,8 +44,8 @@ func (s *Server) findWebhook(r *http.Request) (*state.View, *state.Webhook, erro
 
 // checkWebhook handles the GET or HEAD request that some senders use to test a URL before saving
 // it. A request with data, or with the secret in a header, is intended as a delivery, and is
-// refused so that the sender does not consider it delivered. Any request to a webhook without
-// sender options is refused too.
+// refused so that the sender does not consider it delivered. Requests to a webhook that has no
+// sender options are refused too.
 func (s *Server) checkWebhook(w http.ResponseWriter, r *http.Request) error {
 	query := r.URL.Query()
 	query.Del("secret")
@@ -61,9 +61,9 @@ func (s *Server) checkWebhook(w http.ResponseWriter, r *http.Request) error {
 // callWebhook authenticates the sender and starts the webhook's workflow.
 //
 // The node authenticates the sender, because only nodes can decrypt the secret; the leader checks
-// that the secret has not changed since. The node also extracts the delivery ID, so the options for
-// its location and for the signature scheme require schema 3, which ensures that no node in the
-// mesh would ignore them.
+// that the secret has not changed since. The node also extracts the delivery ID. The options for
+// the ID's location and for the signature scheme therefore require schema 3, which ensures that no
+// node in the mesh ignores them.
 func (s *Server) callWebhook(w http.ResponseWriter, r *http.Request) error {
 	v, h, err := s.findWebhook(r)
 	if err != nil {
@@ -84,12 +84,12 @@ func (s *Server) callWebhook(w http.ResponseWriter, r *http.Request) error {
 		auditRecordOf(r).setPrincipal(scheduler.Principal{Name: scheduler.WebhookCreator(h.Name)})
 		var call acceptedCall
 		if call, err = s.deliver(w, r, v, h, now, body); err == nil {
-			return s.answerCall(w, r, h, call)
+			return s.respondToCall(w, r, h, call)
 		}
 	}
 	e := asError(err)
-	if after, ok := e.Details.(map[string]string); ok && after["retryAfter"] != "" {
-		w.Header().Set("Retry-After", after["retryAfter"])
+	if details, ok := e.Details.(map[string]string); ok && details["retryAfter"] != "" {
+		w.Header().Set("Retry-After", details["retryAfter"])
 	}
 	undecided := needsForwarding(err) || e.Code == apitype.CodeNoQuorum // not a refusal
 	if note := (&scheduler.NoteRefusal{Webhook: h.ID, Why: truncate.Middle(e.Message, maxRefusal), Proven: authenticated}); !undecided && note.ShouldRecord(h, now) {
@@ -102,7 +102,7 @@ func (s *Server) callWebhook(w http.ResponseWriter, r *http.Request) error {
 	return err
 }
 
-// maxRefusal is the maximum number of characters of a refusal that a webhook stores.
+// maxRefusal is the maximum length, in characters, of the refusal message stored on a webhook.
 const maxRefusal = 300
 
 // deliver validates the request of an authenticated sender and submits it to the leader.
@@ -116,8 +116,8 @@ func (s *Server) deliver(w http.ResponseWriter, r *http.Request, v *state.View, 
 		return acceptedCall{}, &apitype.Error{Code: scheduler.CodeBadRequest, Message: err.Error(), Hint: "set the location of the delivery id with 'coflux webhooks update --id'"}
 	}
 	q := &scheduler.CallWebhook{Webhook: h.ID, Sealed: h.Sealed, Delivery: delivery.ID, Ping: delivery.Ping, Module: h.Terms.Module, Target: h.Terms.Target}
-	// A delivery whose record is about to expire still gets arguments, in case the leader treats it
-	// as new.
+	// Build the arguments even for a duplicate delivery whose record is about to expire, in case
+	// the leader treats it as new.
 	if !q.Ping && scheduler.Delivered(v, h, q.Delivery, now+scheduler.RequestWindow) == "" {
 		if err := scheduler.CheckWebhookOpen(h, now); err != nil { // before any blob is stored
 			return acceptedCall{}, err
@@ -126,18 +126,18 @@ func (s *Server) deliver(w http.ResponseWriter, r *http.Request, v *state.View, 
 			return acceptedCall{}, err
 		}
 	}
-	answer, err := s.decideOnce(w, r, q, &q.RequestID)
-	return acceptedCall{Answer: answer, challenge: delivery.Challenge}, err
+	decision, err := s.decideOnce(w, r, q, &q.RequestID)
+	return acceptedCall{Answer: decision, challenge: delivery.Challenge}, err
 }
 
 // lazyHookBody returns a function that reads the body on first use, so that most unauthenticated
 // requests cost no memory.
-func lazyHookBody(w http.ResponseWriter, r *http.Request, h *state.Webhook, from io.ReadCloser) func() ([]byte, error) {
+func lazyHookBody(w http.ResponseWriter, r *http.Request, h *state.Webhook, src io.ReadCloser) func() ([]byte, error) {
 	return sync.OnceValues(func() ([]byte, error) {
-		control := http.NewResponseController(w)
-		_ = control.SetReadDeadline(time.Now().Add(replyTimeout))
-		data, err := io.ReadAll(http.MaxBytesReader(w, from, h.Terms.MaxSize))
-		_ = control.SetWriteDeadline(time.Now().Add(replyTimeout))
+		controller := http.NewResponseController(w)
+		_ = controller.SetReadDeadline(time.Now().Add(replyTimeout))
+		data, err := io.ReadAll(http.MaxBytesReader(w, src, h.Terms.MaxSize))
+		_ = controller.SetWriteDeadline(time.Now().Add(replyTimeout))
 		switch {
 		case errors.As(err, new(*http.MaxBytesError)):
 			return nil, &apitype.Error{Code: scheduler.CodeTooLarge, Message: fmt.Sprintf("the body is larger than the %d bytes that the webhook accepts", h.Terms.MaxSize),
@@ -149,8 +149,8 @@ func lazyHookBody(w http.ResponseWriter, r *http.Request, h *state.Webhook, from
 			w.Header().Set("Connection", "close")
 			return nil, &apitype.Error{Code: scheduler.CodeBadRequest, Message: "the request body was not received"}
 		}
-		_ = control.SetReadDeadline(time.Time{})
-		r.Body = io.NopCloser(bytes.NewReader(data)) // for forward
+		_ = controller.SetReadDeadline(time.Time{})
+		r.Body = io.NopCloser(bytes.NewReader(data)) // so that the request can be forwarded
 		return data, nil
 	})
 }
@@ -208,11 +208,11 @@ func (s *Server) hookArguments(r *http.Request, v *state.View, h *state.Webhook,
 // workflow is not registered.
 func parametersOf(v *state.View, h *state.Webhook) map[string]apitype.Parameter {
 	f, _ := definition.Lookup(v, h.Workspace, h.Terms.Module, h.Terms.Target) // bindSubmission reports any problem with the workflow
-	all := map[string]apitype.Parameter{}
+	byName := map[string]apitype.Parameter{}
 	for _, p := range f.Parameters {
-		all[p.Name] = p
+		byName[p.Name] = p
 	}
-	return all
+	return byName
 }
 
 // namedArguments maps the body and headers of a webhook request to the workflow's parameters.

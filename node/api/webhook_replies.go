@@ -40,16 +40,16 @@ type acceptedCall struct {
 	challenge string
 }
 
-// answerCall responds to an accepted webhook request. The run already exists, so only the run's own
-// failure is reported as an error: after any other error, the sender might start a second run.
-func (s *Server) answerCall(w http.ResponseWriter, r *http.Request, h *state.Webhook, answer acceptedCall) error {
-	doc, status := calledDoc{RunID: apitype.OrNil(answer.RunID), Repeated: answer.Repeated, Challenge: answer.challenge}, http.StatusAccepted
+// respondToCall responds to an accepted webhook request. The run already exists, so only the run's
+// own failure is reported as an error: after any other error, the sender might start a second run.
+func (s *Server) respondToCall(w http.ResponseWriter, r *http.Request, h *state.Webhook, accepted acceptedCall) error {
+	doc, status := calledDoc{RunID: apitype.OrNil(accepted.RunID), Repeated: accepted.Repeated, Challenge: accepted.challenge}, http.StatusAccepted
 	var v *state.View
 	var result *state.Result
-	if answer.RunID == "" {
+	if accepted.RunID == "" {
 		status = http.StatusOK
 	} else if h.Terms.Wait > 0 {
-		v, result = s.awaitCall(r, h, answer.RunID)
+		v, result = s.awaitCall(r, h, accepted.RunID)
 	}
 	if result != nil && result.Type == state.ResultValue {
 		var err error
@@ -58,17 +58,17 @@ func (s *Server) answerCall(w http.ResponseWriter, r *http.Request, h *state.Web
 		}
 		status = http.StatusOK
 	}
-	if answer.Repeated {
+	if accepted.Repeated {
 		s.describeRepeat(r.Context(), h, &doc)
 	}
 	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(replyTimeout))
 	if result != nil && result.Type != state.ResultValue {
-		why := cmp.Or(result.Reason, result.Type.String())
+		reason := cmp.Or(result.Reason, result.Type.String())
 		if result.Error != nil {
-			why = strings.TrimPrefix(result.Error.Type, "builtins.") + ": " + preview.FirstLine(result.Error.Message)
+			reason = strings.TrimPrefix(result.Error.Type, "builtins.") + ": " + preview.FirstLine(result.Error.Message)
 		}
-		return &apitype.Error{Code: apitype.CodeRunFailed, Message: "the run ended without a result: " + why, Hint: doc.Warning,
-			Details: map[string]string{"runId": answer.RunID, "status": statusOf(result.Type.String())}}
+		return &apitype.Error{Code: apitype.CodeRunFailed, Message: "the run ended without a result: " + reason, Hint: doc.Warning,
+			Details: map[string]string{"runId": accepted.RunID, "status": statusOf(result.Type.String())}}
 	}
 	switch sender := senderOf(h.Terms); {
 	case sender.ShowsResponse(r.Header):
@@ -107,16 +107,16 @@ func (s *Server) describeRepeat(ctx context.Context, h *state.Webhook, doc *call
 		return
 	}
 	status := s.deliveryStatus(ctx, reading.View, h, *doc.RunID)
-	if outcome := unsuccessful[status]; outcome != "" {
+	if outcome := failureDescriptions[status]; outcome != "" {
 		doc.Status = status
 		doc.Warning = fmt.Sprintf("the run of the first delivery %s, and a redelivery does not start another: use 'coflux runs rerun %s' to rerun it", outcome, *doc.RunID)
 	}
 }
 
-var unsuccessful = map[string]string{statusFailed: "failed", statusAbandoned: "failed with its node", statusCancelled: "was cancelled"}
+var failureDescriptions = map[string]string{statusFailed: "failed", statusAbandoned: "failed with its node", statusCancelled: "was cancelled"}
 
-// statusTimeout bounds reading the status of a run for a redelivery. Slack waits only three
-// seconds.
+// statusTimeout is the timeout for reading the status of a run for a redelivery. Slack waits only
+// three seconds.
 const statusTimeout = 2 * time.Second
 
 // deliveryStatus returns the status of a webhook's run, which may be archived, or "" if it is
@@ -174,18 +174,18 @@ func (s *Server) plainJSON(ctx context.Context, v *state.View, value *state.Valu
 		}
 		return io.ReadAll(content)
 	}
-	var shown apitype.Value // as clients read it
+	var clientValue apitype.Value // as clients read it
 	text, err := encodeJSON(newValueDoc(v, value))
 	if err == nil {
-		err = json.Unmarshal(text, &shown)
+		err = json.Unmarshal(text, &clientValue)
 	}
 	if err == nil && value.BlobKey != "" {
-		shown.Data, err = load(value.BlobKey)
+		clientValue.Data, err = load(value.BlobKey)
 	}
 	if err != nil {
 		return nil, err
 	}
-	plain, err := (&render.Renderer{References: shown.References, Load: load}).Render(shown.Data)
+	plain, err := (&render.Renderer{References: clientValue.References, Load: load}).Render(clientValue.Data)
 	if err != nil {
 		return nil, err
 	}

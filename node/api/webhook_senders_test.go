@@ -22,7 +22,7 @@ func (h *webhookFixture) fromSlack(contentType, body string) *httptest.ResponseR
 	timestamp := fmt.Sprint(time.Now().Unix())
 	mac := hmac.New(sha256.New, []byte(h.Secret))
 	fmt.Fprintf(mac, "v0:%s:%s", timestamp, body)
-	return ask(h.s, "POST", h.Path, body, "Content-Type", contentType, "X-Slack-Request-Timestamp", timestamp, "X-Slack-Signature", fmt.Sprintf("v0=%x", mac.Sum(nil)))
+	return doRequest(h.s, "POST", h.Path, body, "Content-Type", contentType, "X-Slack-Request-Timestamp", timestamp, "X-Slack-Signature", fmt.Sprintf("v0=%x", mac.Sum(nil)))
 }
 
 func TestSlackWebhook(t *testing.T) {
@@ -33,8 +33,8 @@ func TestSlackWebhook(t *testing.T) {
 		h.checkResponse(h.fromSlack("application/json", challenge), 401, "--sender slack")
 		h.checkResponse(h.manage("update", `,"sender":"Slack"`), 204, "")
 		h.checkResponse(h.fromSlack("application/json", challenge), 200, `"challenge":"c4"`)
-		h.checkResponse(ask(h.s, "POST", h.Path, challenge), 401, "X-Slack-Signature")
-		h.checkResponse(ask(h.s, "POST", h.Path, "ssl_check=1&token=x", "Content-Type", formType), 200, "")
+		h.checkResponse(doRequest(h.s, "POST", h.Path, challenge), 401, "X-Slack-Signature")
+		h.checkResponse(doRequest(h.s, "POST", h.Path, "ssl_check=1&token=x", "Content-Type", formType), 200, "")
 		if len(h.runs()) != 0 {
 			t.Fatal("a verification request started a run")
 		}
@@ -42,8 +42,8 @@ func TestSlackWebhook(t *testing.T) {
 		time.Sleep(time.Minute) // a retry has a new timestamp and signature
 		h.checkResponse(h.fromSlack("application/json", event), 200, `"repeated":true`)
 		for range 2 {
-			if rep := h.fromSlack(formType, "command=/order&text=tea"); rep.Code != 200 || rep.Body.Len() > 0 || len(h.runs()) != 2 {
-				t.Errorf("a slash command: %d %s, %d runs", rep.Code, rep.Body, len(h.runs()))
+			if resp := h.fromSlack(formType, "command=/order&text=tea"); resp.Code != 200 || resp.Body.Len() > 0 || len(h.runs()) != 2 {
+				t.Errorf("a slash command: %d %s, %d runs", resp.Code, resp.Body, len(h.runs()))
 			}
 		}
 		h.checkResponse(h.fromSlack(formType, "payload=%5B1%5D"), 200, "")
@@ -70,9 +70,9 @@ func TestOnlySenderOptionsRaiseTheSchema(t *testing.T) {
 		h.checkResponse(h.call(`{"item":1}`, "Idempotency-Key", "a"), 202, "")
 		h.checkResponse(h.call(`{"item":1}`, "Idempotency-Key", "a"), 202, "")
 		h.checkResponse(h.call(`{"item":1}`), 429, "")
-		before := h.store.View().Schema()
-		if h.checkResponse(h.manage("update", ","+option), 204, ""); before != 2 || h.store.View().Schema() != 3 {
-			t.Errorf("%s: schema %d, then %d", option, before, h.store.View().Schema())
+		schemaBefore := h.store.View().Schema()
+		if h.checkResponse(h.manage("update", ","+option), 204, ""); schemaBefore != 2 || h.store.View().Schema() != 3 {
+			t.Errorf("%s: schema %d, then %d", option, schemaBefore, h.store.View().Schema())
 		}
 	}
 }
@@ -86,9 +86,9 @@ func TestRedeliveryReportsTheFailedRun(t *testing.T) {
 	first := h.runs()[0].ID
 	h.finish("S", first+":1:1", state.Result{Type: state.ResultError, Error: &state.Error{Type: "ValueError"}})
 	h.checkResponse(h.call(`{"item":"b"}`), 202, `"repeated":false}`)
-	rep := h.call(`{"item":"a"}`)
-	h.checkResponse(rep, 202, `"repeated":true,"status":"failed"`)
-	h.checkResponse(rep, 202, "coflux runs rerun "+first)
+	resp := h.call(`{"item":"a"}`)
+	h.checkResponse(resp, 202, `"repeated":true,"status":"failed"`)
+	h.checkResponse(resp, 202, "coflux runs rerun "+first)
 	h.checkResponse(h.call(`{"item":"c"}`), 202, `"repeated":false}`)
 	if got := h.listed(); *got.RepeatedRunID != first || *got.RepeatedStatus != "failed" || *got.RunID == first || *got.DeliveryID != "body:item" {
 		t.Errorf("%+v", got)
@@ -98,13 +98,13 @@ func TestRedeliveryReportsTheFailedRun(t *testing.T) {
 func TestGetChecksAWebhook(t *testing.T) {
 	t.Parallel()
 	h := newWebhookFixture(t, `,"body":"item"`)
-	h.checkResponse(ask(h.s, "GET", h.Path+"?secret="+h.Secret, ""), 405, "POST")
+	h.checkResponse(doRequest(h.s, "GET", h.Path+"?secret="+h.Secret, ""), 405, "POST")
 	h = newWebhookFixture(t, `,"body":"item","sender":"jira"`)
-	h.checkResponse(ask(h.s, "GET", h.Path+"?secret="+h.Secret, ""), 200, "no run was started")
-	h.checkResponse(ask(h.s, "HEAD", h.Path, ""), 200, "")
-	h.checkResponse(ask(h.s, "GET", h.Path+"x", ""), 405, "POST")
-	h.checkResponse(ask(h.s, "GET", h.Path+"?payload=1&secret="+h.Secret, ""), 405, "POST")
-	h.checkResponse(ask(h.s, "GET", h.Path, "", "Authorization", "Bearer "+h.Secret), 405, "POST")
+	h.checkResponse(doRequest(h.s, "GET", h.Path+"?secret="+h.Secret, ""), 200, "no run was started")
+	h.checkResponse(doRequest(h.s, "HEAD", h.Path, ""), 200, "")
+	h.checkResponse(doRequest(h.s, "GET", h.Path+"x", ""), 405, "POST")
+	h.checkResponse(doRequest(h.s, "GET", h.Path+"?payload=1&secret="+h.Secret, ""), 405, "POST")
+	h.checkResponse(doRequest(h.s, "GET", h.Path, "", "Authorization", "Bearer "+h.Secret), 405, "POST")
 	if len(h.runs()) > 0 {
 		t.Error("a verification request started a run")
 	}
@@ -115,7 +115,7 @@ func TestRefusedDeliveriesRaiseAlerts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newWebhookFixture(t, `,"perMinute":1`)
 		h.must(&scheduler.PutAlert{Workspace: h.workspace, Name: "ops", On: []string{scheduler.AlertMissed}, To: []byte("x")})
-		alerts := func(want string) {
+		checkAlerts := func(want string) {
 			t.Helper()
 			var texts []string
 			for range 4 {
@@ -139,23 +139,23 @@ func TestRefusedDeliveriesRaiseAlerts(t *testing.T) {
 		burst := func() {
 			h.checkResponse(h.call(`{"item":1}`), 202, "")
 			for range 3 {
-				h.checkResponse(ask(h.s, "POST", h.Path, `{"item":1}`), 401, "")
+				h.checkResponse(doRequest(h.s, "POST", h.Path, `{"item":1}`), 401, "")
 				h.checkResponse(h.call(`{"item":1}`), 429, "")
 			}
 		}
-		h.checkResponse(ask(h.s, "POST", h.Path, `{"item":1}`), 401, "")
+		h.checkResponse(doRequest(h.s, "POST", h.Path, `{"item":1}`), 401, "")
 		h.manage("pause", "")
 		h.checkResponse(h.call(`{"item":1}`), 409, "")
 		h.manage("resume", "")
-		alerts("")
+		checkAlerts("")
 		h.checkResponse(h.call(`{}`), 400, "")
-		alerts("missing the argument item")
+		checkAlerts("missing the argument item")
 		burst()
-		alerts("shop/order: webhook orders refused deliveries above its rate limit")
+		checkAlerts("shop/order: webhook orders refused deliveries above its rate limit")
 		burst()
-		alerts("")
+		checkAlerts("")
 		time.Sleep(time.Hour)
 		burst()
-		alerts("--per-minute")
+		checkAlerts("--per-minute")
 	})
 }

@@ -60,7 +60,7 @@ func (s *Server) newWebhookDoc(ctx context.Context, v *state.View, h *state.Webh
 	}
 	if !s.Secrets.CanOpen(h.Sealed) {
 		doc.Trouble = apitype.OrNil(lockedWebhookError().Message)
-	} else if err := s.checkTerms(v, h.Workspace, t); err != nil {
+	} else if err := s.checkWebhookConfig(v, h.Workspace, t); err != nil {
 		doc.Trouble = apitype.OrNil(asError(err).Message)
 	}
 	return doc
@@ -70,7 +70,8 @@ func lockedWebhookError() *apitype.Error {
 	return &apitype.Error{Code: scheduler.CodeUnavailable, Message: "the webhook needs a new secret, because its secret was encrypted by another mesh", Hint: "'coflux webhooks renew' creates one"}
 }
 
-// applyOptions changes the terms that a request sets, and validates the result.
+// applyOptions applies the options set in a request to a webhook's configuration, and validates the
+// result.
 func applyOptions(b *fields.Object, o apitype.WebhookOptions, t *state.WebhookConfig) {
 	t.Body, t.Wait = valueOr(o.Body, t.Body), valueOr(o.Wait, t.Wait)
 	t.PerMinute, t.MaxSize = valueOr(o.PerMinute, t.PerMinute), valueOr(o.MaxSize, t.MaxSize)
@@ -101,7 +102,7 @@ func applyOptions(b *fields.Object, o apitype.WebhookOptions, t *state.WebhookCo
 	}
 }
 
-// checkSender validates the terms that define how requests are authenticated and identified.
+// checkSender validates the settings that define how requests are authenticated and identified.
 func checkSender(b *fields.Object, t state.WebhookConfig) {
 	if t.Sender != "" && !slices.Contains(webhook.Presets(), t.Sender) {
 		b.Reject("sender", "invalid", "there is no preset for the sender "+fields.Quote(t.Sender)+": choose one of "+strings.Join(webhook.Presets(), ", ")+
@@ -115,8 +116,8 @@ func checkSender(b *fields.Object, t state.WebhookConfig) {
 	}
 }
 
-// checkTerms refuses settings with which no request could start a run.
-func (s *Server) checkTerms(v *state.View, workspace string, t state.WebhookConfig) error {
+// checkWebhookConfig refuses a configuration with which no request could start a run.
+func (s *Server) checkWebhookConfig(v *state.View, workspace string, t state.WebhookConfig) error {
 	f, ok := definition.Lookup(v, workspace, t.Module, t.Target)
 	if !ok {
 		return s.noWorkflow(v, workspace, t.Module, t.Target)
@@ -164,27 +165,27 @@ func (s *Server) addWebhook(w http.ResponseWriter, r *http.Request, b *fields.Ob
 	if err != nil {
 		return nil, err
 	}
-	if err := s.checkTerms(reading.View, q.Workspace, q.Terms); err != nil {
+	if err := s.checkWebhookConfig(reading.View, q.Workspace, q.Terms); err != nil {
 		return nil, err
 	}
-	answer, err := s.decideOnce(w, r, q, &q.RequestID)
+	decision, err := s.decideOnce(w, r, q, &q.RequestID)
 	if err != nil {
 		return nil, err
 	}
-	return s.webhookSecret(q.Workspace, q.Name, answer)
+	return s.webhookSecret(q.Workspace, q.Name, decision)
 }
 
 // webhookSecret returns the secret recorded in the decision. For a retried request, it differs from
 // the secret that was just generated.
-func (s *Server) webhookSecret(workspace, name string, answer scheduler.Answer) (*apitype.WebhookSecret, error) {
-	if answer.Webhook == "" {
+func (s *Server) webhookSecret(workspace, name string, decision scheduler.Answer) (*apitype.WebhookSecret, error) {
+	if decision.Webhook == "" {
 		return nil, notFound("webhook", name)
 	}
-	secret, err := s.Secrets.Open(workspace, webhookSecretName(name), []byte(answer.Sealed))
+	secret, err := s.Secrets.Open(workspace, webhookSecretName(name), []byte(decision.Sealed))
 	if err != nil {
 		return nil, err
 	}
-	return &apitype.WebhookSecret{Name: name, Path: hookPath + answer.Webhook, Secret: secret}, nil
+	return &apitype.WebhookSecret{Name: name, Path: hookPath + decision.Webhook, Secret: secret}, nil
 }
 
 // newWebhookChange returns an empty change request for a webhook.
@@ -205,19 +206,19 @@ func (s *Server) updateWebhook(w http.ResponseWriter, r *http.Request, b *fields
 	if h == nil {
 		return notFound("webhook", q.Name)
 	}
-	terms := h.Terms
+	webhookConfig := h.Terms
 	if b.Has("module") || b.Has("target") {
-		terms.Module = b.RequiredString("module", fields.ModuleName, fields.MaxName)
-		terms.Target = b.RequiredString("target", fields.TargetName, fields.MaxName)
+		webhookConfig.Module = b.RequiredString("module", fields.ModuleName, fields.MaxName)
+		webhookConfig.Target = b.RequiredString("target", fields.TargetName, fields.MaxName)
 	}
 	b.Decode(&req.WebhookOptions)
-	if applyOptions(b, req.WebhookOptions, &terms); b.Err() != nil {
+	if applyOptions(b, req.WebhookOptions, &webhookConfig); b.Err() != nil {
 		return b.Err()
 	}
-	if err := s.checkTerms(reading.View, q.Workspace, terms); err != nil {
+	if err := s.checkWebhookConfig(reading.View, q.Workspace, webhookConfig); err != nil {
 		return err
 	}
-	q.Terms = &terms
+	q.Terms = &webhookConfig
 	return s.changeWorkspace(w, r, q.Workspace, q, &q.RequestID)
 }
 
@@ -229,11 +230,11 @@ func (s *Server) renewWebhook(w http.ResponseWriter, r *http.Request, b *fields.
 	if q.Sealed = s.newHookSecret(b, q.Workspace, q.Name); b.Err() != nil {
 		return nil, b.Err()
 	}
-	answer, err := s.decideInWorkspace(w, r, q.Workspace, q, &q.RequestID)
+	decision, err := s.decideInWorkspace(w, r, q.Workspace, q, &q.RequestID)
 	if err != nil {
 		return nil, err
 	}
-	return s.webhookSecret(q.Workspace, q.Name, answer)
+	return s.webhookSecret(q.Workspace, q.Name, decision)
 }
 
 func (s *Server) pauseWebhook(w http.ResponseWriter, r *http.Request, req *apitype.WebhookRequest) error {

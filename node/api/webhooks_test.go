@@ -26,21 +26,21 @@ type webhookFixture struct {
 	workspace string
 }
 
-func newWebhookFixture(t *testing.T, terms string) *webhookFixture {
+func newWebhookFixture(t *testing.T, options string) *webhookFixture {
 	h := &webhookFixture{memoryNode: newMemoryNode(t)}
 	h.s, h.workspace = h.server(nil)
 	h.register(h.workspace, "shop", map[string]apitype.Definition{"order": {Parameters: []apitype.Parameter{
 		{Name: "item"}, {Name: "count", Default: new("1"), Schema: json.RawMessage(`{"type":"integer"}`)}}}})
-	h.WebhookSecret = decodeReply[apitype.WebhookSecret](t, h.manage("add", `,"module":"shop","target":"order"`+terms))
+	h.WebhookSecret = decodeReply[apitype.WebhookSecret](t, h.manage("add", `,"module":"shop","target":"order"`+options))
 	return h
 }
 
 func (h *webhookFixture) manage(action, fields string) *httptest.ResponseRecorder {
-	return ask(h.s, "POST", "/api/"+action+"_webhook", `{"workspaceId":"`+h.workspace+`","name":"orders"`+fields+`}`)
+	return doRequest(h.s, "POST", "/api/"+action+"_webhook", `{"workspaceId":"`+h.workspace+`","name":"orders"`+fields+`}`)
 }
 
 func (h *webhookFixture) call(body string, header ...string) *httptest.ResponseRecorder {
-	return ask(h.s, "POST", h.Path+"?secret="+h.Secret, body, header...)
+	return doRequest(h.s, "POST", h.Path+"?secret="+h.Secret, body, header...)
 }
 
 func (h *webhookFixture) runs() []*state.Run {
@@ -49,16 +49,16 @@ func (h *webhookFixture) runs() []*state.Run {
 
 func (h *webhookFixture) listed() apitype.Webhook {
 	var all []apitype.Webhook
-	if err := json.Unmarshal(ask(h.s, "GET", "/topics/workspaces/"+h.workspace+"/webhooks", "").Body.Bytes(), &all); err != nil || len(all) != 1 {
+	if err := json.Unmarshal(doRequest(h.s, "GET", "/topics/workspaces/"+h.workspace+"/webhooks", "").Body.Bytes(), &all); err != nil || len(all) != 1 {
 		h.t.Fatal(all, err)
 	}
 	return all[0]
 }
 
-func (h *webhookFixture) checkResponse(rep *httptest.ResponseRecorder, status int, text string) {
+func (h *webhookFixture) checkResponse(resp *httptest.ResponseRecorder, status int, text string) {
 	h.t.Helper()
-	if rep.Code != status || !strings.Contains(rep.Body.String(), text) {
-		h.t.Errorf("%d %s, want %d with %s", rep.Code, rep.Body, status, text)
+	if resp.Code != status || !strings.Contains(resp.Body.String(), text) {
+		h.t.Errorf("%d %s, want %d with %s", resp.Code, resp.Body, status, text)
 	}
 }
 
@@ -66,10 +66,10 @@ func TestWebhookArguments(t *testing.T) {
 	t.Parallel()
 	form, text := []string{"Content-Type", "application/x-www-form-urlencoded"}, []string{"Content-Type", "text/plain"}
 	for name, c := range map[string]struct {
-		terms, body string
-		header      []string
-		status      int
-		want        string // the arguments, or a substring of the refusal
+		options, body string
+		header        []string
+		status        int
+		want          string // the arguments, or a substring of the refusal
 	}{
 		"JSON":                   {"", `{"count":2,"item":{"a":1.50}}`, nil, 202, `{"type":"dict","items":["a",1.50]} 2`},
 		"form":                   {"", `item=tea&count=3`, form, 202, `"tea" 3`},
@@ -88,19 +88,19 @@ func TestWebhookArguments(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			h := newWebhookFixture(t, c.terms)
-			rep := h.call(c.body, c.header...)
+			h := newWebhookFixture(t, c.options)
+			resp := h.call(c.body, c.header...)
 			if c.status != 202 {
-				if h.checkResponse(rep, c.status, c.want); len(h.runs()) > 0 || h.listed().Refusal == nil {
+				if h.checkResponse(resp, c.status, c.want); len(h.runs()) > 0 || h.listed().Refusal == nil {
 					t.Errorf("%d runs, and %+v", len(h.runs()), h.listed())
 				}
 				return
 			}
 			if len(h.runs()) != 1 {
-				t.Fatal(rep.Code, rep.Body)
+				t.Fatal(resp.Code, resp.Body)
 			}
 			run := h.runs()[0]
-			h.checkResponse(rep, 202, run.ID)
+			h.checkResponse(resp, 202, run.ID)
 			var got [][]byte
 			for _, a := range h.store.View().Step(state.StepID{Run: run.ID, Number: 1}).Arguments {
 				got = append(got, a.Data)
@@ -112,7 +112,8 @@ func TestWebhookArguments(t *testing.T) {
 	}
 }
 
-// A sender who knows a file's ID may have no access to the file's workspace.
+// File references are refused, because a sender who knows a file's ID may have no access to the
+// file's workspace.
 func TestWebhooksRefuseFileReferences(t *testing.T) {
 	t.Parallel()
 	h := newWebhookFixture(t, "")
@@ -120,7 +121,7 @@ func TestWebhooksRefuseFileReferences(t *testing.T) {
 	h.checkResponse(h.call(`{"item":{"asset":"A1"}}`), 403, "cannot refer to files")
 }
 
-func TestWebhookTerms(t *testing.T) {
+func TestWebhookOptions(t *testing.T) {
 	t.Parallel()
 	h := newWebhookFixture(t, `,"perMinute":5,"headers":{"count":"X-Count"}`)
 	for fields, want := range map[string]string{
@@ -155,9 +156,9 @@ func TestWebhookRepeatsAndLimits(t *testing.T) {
 		repeated := `{"runId":"` + h.runs()[0].ID + `","repeated":true}`
 		time.Sleep(20 * time.Second)
 		h.checkResponse(h.call(order), 202, "")
-		rep := h.call(order, "Idempotency-Key", "b")
-		if h.checkResponse(rep, 429, "2 per minute"); rep.Header().Get("Retry-After") != "40" {
-			t.Error(rep.Header())
+		resp := h.call(order, "Idempotency-Key", "b")
+		if h.checkResponse(resp, 429, "2 per minute"); resp.Header().Get("Retry-After") != "40" {
+			t.Error(resp.Header())
 		}
 		h.checkResponse(h.call("{}", "X-GitHub-Delivery", "a"), 202, repeated)
 		time.Sleep(40 * time.Second)
@@ -214,16 +215,16 @@ func TestWebhookSecrets(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		h := newWebhookFixture(t, "")
-		once := `,"requestId":"` + ulid.Make().String() + `"`
-		renewed := decodeReply[apitype.WebhookSecret](t, h.manage("renew", once))
-		if again := decodeReply[apitype.WebhookSecret](t, h.manage("renew", once)); again != renewed || renewed.Secret == h.Secret || renewed.Path != h.Path {
-			t.Errorf("%v, then %v and %v", h.WebhookSecret, renewed, again)
+		requestID := `,"requestId":"` + ulid.Make().String() + `"`
+		renewed := decodeReply[apitype.WebhookSecret](t, h.manage("renew", requestID))
+		if retried := decodeReply[apitype.WebhookSecret](t, h.manage("renew", requestID)); retried != renewed || renewed.Secret == h.Secret || renewed.Path != h.Path {
+			t.Errorf("%v, then %v and %v", h.WebhookSecret, renewed, retried)
 		}
-		before := h.store.Index()
+		indexBefore := h.store.Index()
 		for range 20 {
 			h.checkResponse(h.call(`{"item":1}`), 401, "is wrong")
 		}
-		if got := h.store.Index() - before; got != 1 || *h.listed().Refusal != "the secret in the URL is wrong" {
+		if got := h.store.Index() - indexBefore; got != 1 || *h.listed().Refusal != "the secret in the URL is wrong" {
 			t.Errorf("%d entries, and %+v", got, h.listed())
 		}
 		h.Secret = renewed.Secret
@@ -231,7 +232,7 @@ func TestWebhookSecrets(t *testing.T) {
 			t.Errorf("unauthenticated requests hide why the sender was refused: %s", *h.listed().Refusal)
 		}
 		_, lagging := twoNodes(h.memoryNode, h.s)
-		h.checkResponse(ask(lagging, "POST", h.Path, "item=1", "Authorization", "Bearer "+h.Secret, "Content-Type", "application/x-www-form-urlencoded"), 202, "runId")
+		h.checkResponse(doRequest(lagging, "POST", h.Path, "item=1", "Authorization", "Bearer "+h.Secret, "Content-Type", "application/x-www-form-urlencoded"), 202, "runId")
 
 		other, err := vault.New(bytes.Repeat([]byte{1}, 32))
 		if err != nil {
@@ -260,12 +261,12 @@ func TestWebhookRespondsWithResult(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			h := newWebhookFixture(t, `,"wait":60000`)
 			h.openSession("S", "n", "n", workflowTarget("shop", "order"))
-			answered := make(chan *httptest.ResponseRecorder)
-			go func() { answered <- h.call(`{"item":1}`) }()
+			responses := make(chan *httptest.ResponseRecorder)
+			go func() { responses <- h.call(`{"item":1}`) }()
 			if synctest.Wait(); c.result != nil {
 				h.finish("S", h.runs()[0].ID+":1:1", *c.result)
 			}
-			h.checkResponse(<-answered, c.status, want)
+			h.checkResponse(<-responses, c.status, want)
 		})
 	}
 }
@@ -273,15 +274,15 @@ func TestWebhookRespondsWithResult(t *testing.T) {
 func TestUnverifiedBodiesShareABudget(t *testing.T) {
 	t.Parallel()
 	h := newWebhookFixture(t, "")
-	const body, others = `{"item":"tea"}`, maxUnverifiedBytes - 20
+	const body, inUse = `{"item":"tea"}`, maxUnverifiedBytes - 20
 	signed := func(body string) *httptest.ResponseRecorder {
-		return ask(h.s, "POST", h.Path, body, "X-Hub-Signature-256", "sha256=00")
+		return doRequest(h.s, "POST", h.Path, body, "X-Hub-Signature-256", "sha256=00")
 	}
-	h.s.unverifiedBytes.Store(others)
+	h.s.unverifiedBytes.Store(inUse)
 	h.checkResponse(signed(body), 401, "a different secret")
 	h.checkResponse(signed(body+body), 503, "overloaded")
 	h.checkResponse(h.call(body+strings.Repeat(" ", 100)), 202, "") // a sender that presents the secret is exempt
-	if left := h.s.unverifiedBytes.Load() - others; left != 0 {
-		t.Errorf("%d bytes were not released", left)
+	if leaked := h.s.unverifiedBytes.Load() - inUse; leaked != 0 {
+		t.Errorf("%d bytes were not released", leaked)
 	}
 }

@@ -35,9 +35,9 @@ func (s *Server) worker(w http.ResponseWriter, r *http.Request) error {
 	return nil
 }
 
-// workerDied accepts a report from a worker's guard that nothing of the worker's session is alive
-// (../RULES.md 6). Only worker sessions can be declared lost this way; a node's guard reports to
-// nodes.
+// workerDied accepts a report from a worker's guard that no process of the worker's session is
+// still alive (../RULES.md 6). Only worker sessions can be declared lost this way; a node's guard
+// reports to nodes.
 func (s *Server) workerDied(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.WorkerDiedRequest) error {
 	access, err := s.scope(r)
 	if err != nil {

@@ -9,8 +9,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// A worker connects over a real socket, to the project that it names. A web page from another
-// origin cannot.
+// A worker connects over a real socket to the project that it names. A web page from another origin
+// is refused.
 func TestWorkerConnects(t *testing.T) {
 	t.Parallel()
 	s, _ := newMemoryNode(t).server(nil)
@@ -37,7 +37,7 @@ func TestWorkerConnects(t *testing.T) {
 		if _, project, err := conn.Read(t.Context()); err != nil || string(project) != "acme" {
 			t.Errorf("%s: project %q, %v", tt.name, project, err)
 		}
-		s.Stop() // closes it without any message from the worker
+		s.Stop() // closes the connection without any message from the worker
 		if _, _, err := conn.Read(t.Context()); err == nil {
 			t.Errorf("%s: the connection is still open", tt.name)
 		}
@@ -45,10 +45,10 @@ func TestWorkerConnects(t *testing.T) {
 		s, _ = newMemoryNode(t).server(nil)
 		srv.Config.Handler = s.Handler()
 	}
-	checkRefusal(t, ask(s, "GET", "/api/worker", ""), 400, "bad_request", nil)
+	checkRefusal(t, doRequest(s, "GET", "/api/worker", ""), 400, "bad_request", nil)
 }
 
-// A guard's report ends the worker's session, once, and no other session.
+// A guard's report of a worker's death ends only that worker's session, and can be repeated safely.
 func TestWorkerDied(t *testing.T) {
 	t.Parallel()
 	m := newMemoryNode(t)
@@ -56,11 +56,11 @@ func TestWorkerDied(t *testing.T) {
 	m.openSession("Sworker", "worker-a", "alpha", taskTarget("m", "task"))
 	m.openSession("Snode", "n1", "beta", taskTarget("m", "task"))
 	died := func(session, project string) *httptest.ResponseRecorder {
-		return ask(s, "POST", "/api/worker_died", `{"sessionId":"`+session+`"}`, "X-Project", project)
+		return doRequest(s, "POST", "/api/worker_died", `{"sessionId":"`+session+`"}`, "X-Project", project)
 	}
 	checkRefusal(t, died("Sworker", "acme"), 404, "not_found", nil)
 	checkRefusal(t, died("Snode", "default"), 404, "not_found", nil)
-	checkRefusal(t, ask(s, "POST", "/api/worker_died", `{}`), 400, "bad_request", map[string]any{"sessionId": "required"})
+	checkRefusal(t, doRequest(s, "POST", "/api/worker_died", `{}`), 400, "bad_request", map[string]any{"sessionId": "required"})
 	for _, id := range []string{"Sworker", "Snode"} {
 		if row := m.store.View().Session(id); row == nil || row.State != state.SessionOpen {
 			t.Errorf("session %s became %+v", id, row)
@@ -90,7 +90,7 @@ func TestPostLogs(t *testing.T) {
 		return `{"runId":"` + run + `","executionId":"` + execution + `","workspaceId":"` + w + `","timestamp":5,"level":2,"template":"x","seq":99}`
 	}
 	good := `{"batch":"b","messages":[` + line(a.RunID, a.ExecutionID) + `]}`
-	if r := ask(s, "POST", "/logs", good); r.Code != 200 || r.Body.String() != "{\"ok\":true}\n" {
+	if r := doRequest(s, "POST", "/logs", good); r.Code != 200 || r.Body.String() != "{\"ok\":true}\n" {
 		t.Errorf("%d %s", r.Code, r.Body)
 	}
 	for body, details := range map[string]any{
@@ -99,9 +99,9 @@ func TestPostLogs(t *testing.T) {
 		`{"messages":[{}]}`: map[string]any{"messages.0.executionId": "invalid"},
 		`{"messages":[` + line("Rother", a.ExecutionID) + `]}`: map[string]any{"messages.0.executionId": "invalid"},
 	} {
-		checkRefusal(t, ask(s, "POST", "/logs", body), 400, "bad_request", details)
+		checkRefusal(t, doRequest(s, "POST", "/logs", body), 400, "bad_request", details)
 	}
-	checkRefusal(t, ask(s, "POST", "/logs", good, "X-Project", "acme"), 404, "not_found", nil)
+	checkRefusal(t, doRequest(s, "POST", "/logs", good, "X-Project", "acme"), 404, "not_found", nil)
 	if len(m.logs.list) != 1 || m.logs.list[0].Seq != 0 || m.logs.list[0].ExecutionID != a.ExecutionID {
 		t.Errorf("stored: %+v", m.logs.list)
 	}

@@ -43,9 +43,9 @@ func newWorkflowSummaries(v *state.View, workspace string) map[string]*apitype.W
 	doc, waiting := map[string]*apitype.WorkflowSummary{}, newWaiting(v, workspace)
 	for f := range v.Workflows(workspace) {
 		summary := &apitype.WorkflowSummary{Module: f.Module, Target: f.Name, Runs: []apitype.LatestRun{}}
-		var described struct{ Instruction string }
-		_ = json.Unmarshal(f.Definition, &described) // validated at registration
-		summary.Description = preview.FirstLine(described.Instruction)
+		var parsed struct{ Instruction string }
+		_ = json.Unmarshal(f.Definition, &parsed) // validated at registration
+		summary.Description = preview.FirstLine(parsed.Instruction)
 		for run := range v.RunsByTarget(workspace, f.Module, f.Name, 0, "") {
 			status, root, last := waiting.status(v, run)
 			latest := apitype.LatestRun{RunID: run.ID, CreatedAt: run.CreatedAt, RerunAt: archive.RerunAt(v, root), Status: status}
@@ -65,13 +65,13 @@ func newWorkflowSummaries(v *state.View, workspace string) map[string]*apitype.W
 // addArchived adds archived runs to the summaries until they are full. With few exceptions, these
 // are older than the unarchived runs.
 func (s *Server) addArchived(ctx context.Context, v *state.View, workspace string, doc map[string]*apitype.WorkflowSummary) error {
-	open, scanned := 0, 0 // workflows that need more runs; runs scanned
+	incomplete, scanned := 0, 0 // workflows that need more runs; runs scanned
 	for _, summary := range doc {
 		if len(summary.Runs) < latestRuns {
-			open++
+			incomplete++
 		}
 	}
-	if open == 0 {
+	if incomplete == 0 {
 		return nil
 	}
 	for run, err := range s.Archive.Each(ctx, v, archive.Query{Workspace: workspace}) {
@@ -87,7 +87,7 @@ func (s *Server) addArchived(ctx context.Context, v *state.View, workspace strin
 		}
 		summary.Runs = append(summary.Runs, apitype.LatestRun{RunID: run.Run, CreatedAt: run.CreatedAt, RerunAt: run.RerunAt, CompletedAt: timeOrNil(run.CompletedAt), Status: statusOf(run.Outcome), WaitedMs: run.Waited})
 		if len(summary.Runs) == latestRuns {
-			if open--; open == 0 {
+			if incomplete--; incomplete == 0 {
 				break
 			}
 		}
@@ -96,13 +96,13 @@ func (s *Server) addArchived(ctx context.Context, v *state.View, workspace strin
 }
 
 // finishSummary sorts the runs and computes their success rate and median duration.
-func finishSummary(f *apitype.WorkflowSummary) {
-	slices.SortFunc(f.Runs, func(a, b apitype.LatestRun) int {
+func finishSummary(summary *apitype.WorkflowSummary) {
+	slices.SortFunc(summary.Runs, func(a, b apitype.LatestRun) int {
 		return cmp.Or(cmp.Compare(b.CreatedAt, a.CreatedAt), strings.Compare(b.RunID, a.RunID))
 	})
 	var durations []int64
 	ended := 0
-	for _, run := range f.Runs {
+	for _, run := range summary.Runs {
 		switch {
 		case run.CompletedAt == nil || run.Status == statusCancelled:
 			continue
@@ -113,10 +113,10 @@ func finishSummary(f *apitype.WorkflowSummary) {
 	}
 	if ended > 0 {
 		success := float64(len(durations)) / float64(ended)
-		f.Success = &success
+		summary.Success = &success
 	}
 	if len(durations) > 0 {
 		slices.Sort(durations)
-		f.MedianMs = &durations[len(durations)/2]
+		summary.MedianMs = &durations[len(durations)/2]
 	}
 }

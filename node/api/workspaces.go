@@ -39,14 +39,14 @@ func (s *Server) createWorkspace(w http.ResponseWriter, r *http.Request, req *ap
 	if q.Project, err = s.project(r); err != nil {
 		return nil, err
 	}
-	answer, err := s.decideOnce(w, r, q, &q.RequestID)
+	decision, err := s.decideOnce(w, r, q, &q.RequestID)
 	if err != nil {
 		return nil, err
 	}
 	if err := s.waitApplied(r.Context(), w); err != nil {
 		return nil, err
 	}
-	return &apitype.IDResponse{ID: answer.WorkspaceID}, nil
+	return &apitype.IDResponse{ID: decision.WorkspaceID}, nil
 }
 
 func (s *Server) updateWorkspace(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.UpdateWorkspaceRequest) error {
@@ -74,7 +74,7 @@ func (s *Server) archiveWorkspace(w http.ResponseWriter, r *http.Request, req *a
 	return s.changeWorkspace(w, r, q.Workspace, q, &q.RequestID)
 }
 
-// changeWorkspace submits a change of a workspace and waits until the local replica has it.
+// changeWorkspace submits a workspace change and waits until the local replica has applied it.
 func (s *Server) changeWorkspace(w http.ResponseWriter, r *http.Request, workspace string, q scheduler.Request, id *string) error {
 	if _, err := s.decideInWorkspace(w, r, workspace, q, id); err != nil {
 		return err
@@ -82,7 +82,7 @@ func (s *Server) changeWorkspace(w http.ResponseWriter, r *http.Request, workspa
 	return s.waitApplied(r.Context(), w)
 }
 
-// decideInWorkspace is like decideOnce, and first checks that the client has access to the
+// decideInWorkspace is like decideOnce, but first checks that the client has access to the
 // workspace.
 func (s *Server) decideInWorkspace(w http.ResponseWriter, r *http.Request, workspace string, q scheduler.Request, id *string) (scheduler.Answer, error) {
 	ctx, cancel := context.WithTimeout(r.Context(), readTimeout)
@@ -104,7 +104,7 @@ func (s *Server) waitApplied(ctx context.Context, w http.ResponseWriter) error {
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
 	if _, err = s.State.Read(ctx, false); isBehind(err) {
-		return nil // this node lacks even earlier state, so reads are forwarded
+		return nil // this node is behind on earlier entries too, so its reads are forwarded
 	}
 	return err
 }

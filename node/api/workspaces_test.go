@@ -15,7 +15,7 @@ import (
 func mustCreateWorkspace(t *testing.T, s *Server, body string, header ...string) string {
 	t.Helper()
 	var doc struct{ ID string }
-	w := ask(s, "POST", "/api/create_workspace", body, header...)
+	w := doRequest(s, "POST", "/api/create_workspace", body, header...)
 	if err := json.Unmarshal(w.Body.Bytes(), &doc); err != nil || w.Code != 200 || doc.ID == "" {
 		t.Fatal(w.Code, w.Body)
 	}
@@ -25,14 +25,14 @@ func mustCreateWorkspace(t *testing.T, s *Server, body string, header ...string)
 // mustChange posts a change and checks that it is accepted with an empty response.
 func mustChange(t *testing.T, s *Server, path, body string) {
 	t.Helper()
-	if w := ask(s, "POST", "/api/"+path, body); w.Code != 204 || w.Body.Len() != 0 {
+	if w := doRequest(s, "POST", "/api/"+path, body); w.Code != 204 || w.Body.Len() != 0 {
 		t.Errorf("%s %s: %d %s", path, body, w.Code, w.Body)
 	}
 }
 
 func fetchWorkspaces(t *testing.T, s *Server) (doc map[string]apitype.Workspace) {
 	t.Helper()
-	w := ask(s, "GET", "/topics/workspaces", "")
+	w := doRequest(s, "GET", "/topics/workspaces", "")
 	if err := json.Unmarshal(w.Body.Bytes(), &doc); err != nil {
 		t.Fatal(w.Body)
 	}
@@ -56,32 +56,32 @@ func TestWorkspaceLifecycle(t *testing.T) {
 			t.Error(diff)
 		}
 	}
-	this := `{"workspaceId":"` + id + `"`
+	bodyPrefix := `{"workspaceId":"` + id + `"`
 	expect("dev/joe", &w, "active")
-	checkRefusal(t, ask(s, "POST", "/api/archive_workspace", `{"workspaceId":"`+w+`"}`), 400, "bad_request", details{"workspaceId": "has_dependencies"})
-	checkRefusal(t, ask(s, "POST", "/api/update_workspace", `{"workspaceId":"`+w+`","baseId":"`+id+`"}`), 400, "bad_request", details{"baseId": "invalid"})
-	checkRefusal(t, ask(s, "POST", "/api/update_workspace", this+`,"name":"default"}`), 400, "bad_request", details{"name": "exists"})
+	checkRefusal(t, doRequest(s, "POST", "/api/archive_workspace", `{"workspaceId":"`+w+`"}`), 400, "bad_request", details{"workspaceId": "has_dependencies"})
+	checkRefusal(t, doRequest(s, "POST", "/api/update_workspace", `{"workspaceId":"`+w+`","baseId":"`+id+`"}`), 400, "bad_request", details{"baseId": "invalid"})
+	checkRefusal(t, doRequest(s, "POST", "/api/update_workspace", bodyPrefix+`,"name":"default"}`), 400, "bad_request", details{"name": "exists"})
 	for range 2 {
-		mustChange(t, s, "pause_workspace", this+`}`)
+		mustChange(t, s, "pause_workspace", bodyPrefix+`}`)
 		expect("dev/joe", &w, "paused")
 	}
-	mustChange(t, s, "update_workspace", this+`,"name":"dev/jim"}`)
+	mustChange(t, s, "update_workspace", bodyPrefix+`,"name":"dev/jim"}`)
 	expect("dev/jim", &w, "paused")
-	mustChange(t, s, "update_workspace", this+`,"baseId":null}`)
+	mustChange(t, s, "update_workspace", bodyPrefix+`,"baseId":null}`)
 	expect("dev/jim", nil, "paused")
-	mustChange(t, s, "update_workspace", this+`}`)
-	mustChange(t, s, "resume_workspace", this+`}`)
+	mustChange(t, s, "update_workspace", bodyPrefix+`}`)
+	mustChange(t, s, "resume_workspace", bodyPrefix+`}`)
 	expect("dev/jim", nil, "active")
 	run := m.must(&scheduler.SubmitRun{RequestID: ulid.Make().String(), Workspace: id, Module: "m", Target: "t"})
-	mustChange(t, s, "archive_workspace", this+`}`)
+	mustChange(t, s, "archive_workspace", bodyPrefix+`}`)
 	expect("dev/jim", nil, "archived")
-	for path, more := range map[string]string{"update_workspace": `,"name":"x"`, "pause_workspace": "", "resume_workspace": "", "archive_workspace": "",
+	for path, extraFields := range map[string]string{"update_workspace": `,"name":"x"`, "pause_workspace": "", "resume_workspace": "", "archive_workspace": "",
 		"submit_workflow": `,"module":"m","target":"t","arguments":[]`, "cancel_execution": `,"executionId":"` + run.ExecutionID + `"`,
 		"rerun_step": `,"stepId":"` + run.StepID + `"`} {
-		checkRefusal(t, ask(s, "POST", "/api/"+path, this+more+`}`), 404, "not_found", nil)
+		checkRefusal(t, doRequest(s, "POST", "/api/"+path, bodyPrefix+extraFields+`}`), 404, "not_found", nil)
 	}
 	// Its history can still be read, and its name is free.
-	doc := ask(s, "GET", "/topics/workspaces/"+id+"/runs/"+run.RunID, "")
+	doc := doRequest(s, "GET", "/topics/workspaces/"+id+"/runs/"+run.RunID, "")
 	if doc.Code != 200 {
 		t.Error(doc.Code, doc.Body)
 	}
@@ -95,20 +95,20 @@ func TestWorkspaceLifecycle(t *testing.T) {
 func TestWorkspaceChangesAreIdempotent(t *testing.T) {
 	t.Parallel()
 	s, w := newMemoryNode(t).server(nil)
-	once := func() string { return `"requestId":"` + ulid.Make().String() + `"` }
-	create := `{"name":"x",` + once() + `}`
+	newRequestID := func() string { return `"requestId":"` + ulid.Make().String() + `"` }
+	create := `{"name":"x",` + newRequestID() + `}`
 	id := mustCreateWorkspace(t, s, create)
 	if again := mustCreateWorkspace(t, s, create); again != id {
 		t.Errorf("created %s, then %s", id, again)
 	}
-	rename := `{"workspaceId":"` + w + `","name":"first",` + once() + `}`
+	rename := `{"workspaceId":"` + w + `","name":"first",` + newRequestID() + `}`
 	mustChange(t, s, "update_workspace", rename)
 	mustChange(t, s, "update_workspace", `{"workspaceId":"`+w+`","name":"second"}`)
 	mustChange(t, s, "update_workspace", rename)
 	if name := fetchWorkspaces(t, s)[w].Name; name != "second" {
 		t.Errorf("a late repeat renamed it to %s", name)
 	}
-	archive := `{"workspaceId":"` + id + `",` + once() + `}`
+	archive := `{"workspaceId":"` + id + `",` + newRequestID() + `}`
 	mustChange(t, s, "archive_workspace", archive)
 	mustChange(t, s, "archive_workspace", archive)
 }
@@ -124,17 +124,17 @@ func TestRunSeenFromAWorkspace(t *testing.T) {
 	derived, other := mustCreateWorkspace(t, s, `{"name":"derived","baseId":"`+w+`"}`), mustCreateWorkspace(t, s, `{"name":"other"}`)
 	foreign := mustCreateWorkspace(t, s, `{"name":"derived"}`, "X-Project", "acme")
 	step := `","stepId":"` + run.StepID + `"}`
-	checkRefusal(t, ask(s, "POST", "/api/rerun_step", `{"workspaceId":"`+other+step), 404, "not_found", nil)
-	if rep := ask(s, "POST", "/api/rerun_step", `{"workspaceId":"`+derived+step); rep.Code != 200 {
-		t.Fatal(rep.Code, rep.Body)
+	checkRefusal(t, doRequest(s, "POST", "/api/rerun_step", `{"workspaceId":"`+other+step), 404, "not_found", nil)
+	if resp := doRequest(s, "POST", "/api/rerun_step", `{"workspaceId":"`+derived+step); resp.Code != 200 {
+		t.Fatal(resp.Code, resp.Body)
 	}
 	attempts := func(from string, header ...string) map[string]any {
 		var doc struct {
 			Steps map[string]struct{ Executions map[string]any }
 		}
-		rep := ask(s, "GET", "/topics/workspaces/"+from+"/runs/"+run.RunID, "", header...)
-		if err := json.Unmarshal(rep.Body.Bytes(), &doc); err != nil {
-			t.Fatal(rep.Body)
+		resp := doRequest(s, "GET", "/topics/workspaces/"+from+"/runs/"+run.RunID, "", header...)
+		if err := json.Unmarshal(resp.Body.Bytes(), &doc); err != nil {
+			t.Fatal(resp.Body)
 		}
 		return doc.Steps[run.StepID].Executions
 	}
@@ -143,12 +143,12 @@ func TestRunSeenFromAWorkspace(t *testing.T) {
 			t.Errorf("%s sees %d attempts, want %d", from, len(got), want)
 		}
 	}
-	checkRefusal(t, ask(s, "GET", "/topics/workspaces/"+foreign+"/runs/"+run.RunID, "", "X-Project", "acme"), 404, "not_found", nil)
+	checkRefusal(t, doRequest(s, "GET", "/topics/workspaces/"+foreign+"/runs/"+run.RunID, "", "X-Project", "acme"), 404, "not_found", nil)
 	for from, want := range map[string]bool{w: true, derived: false} {
 		var got awaited
-		rep := ask(s, "GET", "/api/await_run?timeoutMs=1&runId="+run.RunID+"&workspaceId="+from, "")
-		if err := json.Unmarshal(rep.Body.Bytes(), &got); err != nil || got.Done != want {
-			t.Errorf("from %s: %v %s", from, err, rep.Body)
+		resp := doRequest(s, "GET", "/api/await_run?timeoutMs=1&runId="+run.RunID+"&workspaceId="+from, "")
+		if err := json.Unmarshal(resp.Body.Bytes(), &got); err != nil || got.Done != want {
+			t.Errorf("from %s: %v %s", from, err, resp.Body)
 		}
 	}
 }
@@ -157,23 +157,23 @@ func TestRunSeenFromAWorkspace(t *testing.T) {
 func TestOtherProjectsAreNotFound(t *testing.T) {
 	t.Parallel()
 	m, s, w, run := example(t)
-	mine := mustCreateWorkspace(t, s, `{"name":"mine"}`, "X-Project", "acme")
-	ours := `{"workspaceId":"` + w + `"`
-	own := `{"workspaceId":"` + mine + `"`
-	before := m.store.Index()
+	ownWorkspace := mustCreateWorkspace(t, s, `{"name":"mine"}`, "X-Project", "acme")
+	foreignPrefix := `{"workspaceId":"` + w + `"`
+	ownPrefix := `{"workspaceId":"` + ownWorkspace + `"`
+	indexBefore := m.store.Index()
 	for _, tt := range []struct{ method, path, body string }{
-		{"POST", "/api/submit_workflow", ours + `,"module":"m","target":"t","arguments":[]}`},
-		{"POST", "/api/cancel_execution", ours + `,"executionId":"` + run + `:1:1"}`},
-		{"POST", "/api/cancel_execution", own + `,"executionId":"` + run + `:1:1"}`},
-		{"POST", "/api/rerun_step", ours + `,"stepId":"` + run + `:1"}`},
-		{"POST", "/api/rerun_step", own + `,"stepId":"` + run + `:1"}`},
-		{"POST", "/api/update_workspace", ours + `,"name":"x"}`},
-		{"POST", "/api/pause_workspace", ours + `}`},
-		{"POST", "/api/resume_workspace", ours + `}`},
-		{"POST", "/api/archive_workspace", ours + `}`},
+		{"POST", "/api/submit_workflow", foreignPrefix + `,"module":"m","target":"t","arguments":[]}`},
+		{"POST", "/api/cancel_execution", foreignPrefix + `,"executionId":"` + run + `:1:1"}`},
+		{"POST", "/api/cancel_execution", ownPrefix + `,"executionId":"` + run + `:1:1"}`},
+		{"POST", "/api/rerun_step", foreignPrefix + `,"stepId":"` + run + `:1"}`},
+		{"POST", "/api/rerun_step", ownPrefix + `,"stepId":"` + run + `:1"}`},
+		{"POST", "/api/update_workspace", foreignPrefix + `,"name":"x"}`},
+		{"POST", "/api/pause_workspace", foreignPrefix + `}`},
+		{"POST", "/api/resume_workspace", foreignPrefix + `}`},
+		{"POST", "/api/archive_workspace", foreignPrefix + `}`},
 		{"GET", "/api/runs?workspaceId=" + w, ""},
 		{"GET", "/api/await_run?workspaceId=" + w + "&runId=" + run, ""},
-		{"GET", "/api/await_run?workspaceId=" + mine + "&runId=" + run, ""},
+		{"GET", "/api/await_run?workspaceId=" + ownWorkspace + "&runId=" + run, ""},
 		{"GET", "/api/trace?execution=" + run + ":1:1", ""},
 		{"GET", "/logs?run=" + run, ""},
 		{"GET", "/topics/workspaces/" + w + "/manifests", ""},
@@ -181,20 +181,20 @@ func TestOtherProjectsAreNotFound(t *testing.T) {
 		{"GET", "/topics/workspaces/" + w + "/queue", ""},
 		{"GET", "/topics/workspaces/" + w + "/sessions", ""},
 		{"GET", "/topics/workspaces/" + w + "/runs/" + run, ""},
-		{"GET", "/topics/workspaces/" + mine + "/runs/" + run, ""},
+		{"GET", "/topics/workspaces/" + ownWorkspace + "/runs/" + run, ""},
 	} {
-		checkRefusal(t, ask(s, tt.method, tt.path, tt.body, "X-Project", "acme"), 404, "not_found", nil)
+		checkRefusal(t, doRequest(s, tt.method, tt.path, tt.body, "X-Project", "acme"), 404, "not_found", nil)
 	}
 	for _, path := range []string{"create_workspace", "update_workspace"} {
-		rep := ask(s, "POST", "/api/"+path, own+`,"name":"derived","baseId":"`+w+`"}`, "X-Project", "acme")
-		checkRefusal(t, rep, 400, "bad_request", details{"baseId": "invalid"})
+		resp := doRequest(s, "POST", "/api/"+path, ownPrefix+`,"name":"derived","baseId":"`+w+`"}`, "X-Project", "acme")
+		checkRefusal(t, resp, 400, "bad_request", details{"baseId": "invalid"})
 	}
-	if m.store.Index() != before {
+	if m.store.Index() != indexBefore {
 		t.Error("the state changed")
 	}
 	var doc map[string]apitype.Workspace
-	rep := ask(s, "GET", "/topics/workspaces", "", "X-Project", "acme")
-	if err := json.Unmarshal(rep.Body.Bytes(), &doc); err != nil || len(doc) != 1 {
-		t.Error(rep.Body)
+	resp := doRequest(s, "GET", "/topics/workspaces", "", "X-Project", "acme")
+	if err := json.Unmarshal(resp.Body.Bytes(), &doc); err != nil || len(doc) != 1 {
+		t.Error(resp.Body)
 	}
 }

@@ -14,7 +14,7 @@ type Usage struct {
 	ReadBytes    int64   `json:"readBytes"`
 	WrittenBytes int64   `json:"writtenBytes"`
 	// Memory is the peak memory usage. It is a lower bound unless Exact is set. It is omitted for a
-	// call in a process that had already used as much.
+	// call that did not raise the peak of the process in which it ran.
 	Memory int64 `json:"memory,omitempty"`
 	Exact  bool  `json:"exact,omitempty"`
 	// MemoryOf is the memory that was available: the execution's limit, or else the memory of its
@@ -65,18 +65,18 @@ type Cost struct {
 // WriteCSV writes the rows as CSV. All numbers are integers, because decimal separators differ by
 // locale.
 func (c Costs) WriteCSV(w io.Writer) error {
-	lines := [][]string{{cell(c.By), "runs", "attempts", "out_of_memory", "processor_ms", "processor_ms_median", "processor_trend_percent", "memory_bytes_median",
+	lines := [][]string{{escapeCell(c.By), "runs", "attempts", "out_of_memory", "processor_ms", "processor_ms_median", "processor_trend_percent", "memory_bytes_median",
 		"memory_bytes_highest", "memory_exact", "memory_trend_percent", "memory_mib_seconds", "read_bytes", "written_bytes"}}
-	integer := func(n int64) string { return strconv.FormatInt(n, 10) }
-	percent := func(n *int) string {
+	formatInt := func(n int64) string { return strconv.FormatInt(n, 10) }
+	formatPercent := func(n *int) string {
 		if n == nil {
 			return ""
 		}
 		return strconv.Itoa(*n)
 	}
 	for _, r := range c.Rows {
-		lines = append(lines, []string{cell(r.Name), strconv.Itoa(r.Runs), strconv.Itoa(r.Attempts), strconv.Itoa(r.OutOfMemory), integer(r.CPUMs), integer(r.CPUMsMedian), percent(r.CPUTrend),
-			integer(r.MemoryMedian), integer(r.MemoryHighest), strconv.FormatBool(r.Exact), percent(r.MemoryTrend), integer(r.MemoryMiBSeconds), integer(r.ReadBytes), integer(r.WrittenBytes)})
+		lines = append(lines, []string{escapeCell(r.Name), strconv.Itoa(r.Runs), strconv.Itoa(r.Attempts), strconv.Itoa(r.OutOfMemory), formatInt(r.CPUMs), formatInt(r.CPUMsMedian), formatPercent(r.CPUTrend),
+			formatInt(r.MemoryMedian), formatInt(r.MemoryHighest), strconv.FormatBool(r.Exact), formatPercent(r.MemoryTrend), formatInt(r.MemoryMiBSeconds), formatInt(r.ReadBytes), formatInt(r.WrittenBytes)})
 	}
 	if _, err := io.WriteString(w, "\ufeff"); err != nil { // Excel needs the BOM to detect UTF-8
 		return err
@@ -84,9 +84,9 @@ func (c Costs) WriteCSV(w io.Writer) error {
 	return csv.NewWriter(w).WriteAll(lines)
 }
 
-// cell escapes a string so that spreadsheets do not read it as a formula, number or date. Some also
-// start a cell after a semicolon or tab.
-func cell(text string) string {
+// escapeCell escapes a string so that spreadsheets do not read it as a formula, number or date.
+// Some spreadsheets also start a new cell after a semicolon or tab.
+func escapeCell(text string) string {
 	var b strings.Builder
 	atStart := true
 	for i, r := range text {

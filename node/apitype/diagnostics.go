@@ -12,7 +12,8 @@ type Diagnostics struct {
 type NodeDiagnostics struct {
 	ID   string `json:"id"`
 	Name string `json:"name"`
-	// Error is set if the node did not respond, or is too old to. The other fields are then unknown.
+	// Error is set if the node did not respond, or is too old to. The other fields are then
+	// unknown.
 	Error    string `json:"error,omitempty"`
 	NotReady string `json:"notReady,omitempty"` // why it cannot serve clients yet
 	// CertificateExpires is when the certificate of --tls-cert expires, in ms. CertificateError is

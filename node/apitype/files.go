@@ -13,7 +13,7 @@ type File struct {
 	Asset string `json:"asset"` // id of the asset that contains the file
 }
 
-// TakesFiles reports whether File is the annotation of the parameter, or a part of it.
+// TakesFiles reports whether the parameter's annotation is File or contains File.
 func (p Parameter) TakesFiles() bool {
 	var compact bytes.Buffer
 	return json.Compact(&compact, p.Schema) == nil && bytes.Contains(compact.Bytes(), []byte(`"title":"`+FileTitle+`"`))

@@ -24,7 +24,7 @@ type Input struct {
 	Response     *InputResponse      `json:"response"`  // nil while the input is open
 }
 
-// InputResponse is how an input ended.
+// InputResponse is the answer to an input, or its dismissal.
 type InputResponse struct {
 	Type      string          `json:"type"` // value or dismissed
 	CreatedAt int64           `json:"createdAt"`

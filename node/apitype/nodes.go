@@ -42,7 +42,7 @@ type Nodes struct {
 	Drains map[string]Drain `json:"drains,omitempty"`
 }
 
-// NameOf returns the name of the node with the given id, or else its argument.
+// NameOf returns the name of the node with the given id, or the id itself if the node is unknown.
 func (n Nodes) NameOf(node string) string {
 	for _, member := range n.Nodes {
 		if member.ID == node {

@@ -16,7 +16,7 @@ func OrEmpty[T any](list []T) []T {
 	return list
 }
 
-// Tags returns a copy of t in which neither the map nor a list is nil.
+// Tags returns a copy of t in which neither the map nor any of its lists is nil.
 func Tags(t map[string][]string) map[string][]string {
 	doc := map[string][]string{}
 	for name, values := range t {

@@ -2,8 +2,8 @@ package apitype
 
 import "encoding/json"
 
-// StepObservations holds the observations that a step of a durable run has recorded, and replays
-// when it resumes.
+// StepObservations holds the observations that a step of a durable run has recorded. The step
+// replays them when it resumes.
 type StepObservations struct {
 	Observations []Observation `json:"observations"` // oldest first
 	// HandledFailure is set if the step made calls after a failure that a rerun would discard. It
@@ -23,7 +23,7 @@ type Observation struct {
 	Count   int64  `json:"count,omitempty"` // number of consecutive empty polls or timers
 }
 
-// Repaired identifies what a repair started.
+// Repaired identifies the attempts that a repair started.
 type Repaired struct {
 	ExecutionID string `json:"executionId"` // the first new attempt
 	GoesOn      string `json:"goesOn"`      // the outermost run whose workflow has a new attempt; empty if there is none

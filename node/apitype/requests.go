@@ -10,7 +10,7 @@ type ReadQuery struct {
 	Consistency string `json:"consistency,omitempty"` // stale: read from this node's local replica, even without a quorum. The Coflux-Stale-For header reports how old the data may be, in ms
 }
 
-// OKResponse is the reply of some routes that have nothing else to return.
+// OKResponse is the response of routes that have no other data to return.
 type OKResponse struct {
 	OK bool `json:"ok"`
 }

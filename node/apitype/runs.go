@@ -131,13 +131,13 @@ func (s *Step) Suspended(attempt int) bool {
 	return false
 }
 
-// Submitted names what a submission created.
+// Submitted identifies the run, step and execution that a submission created.
 type Submitted struct {
 	WorkspaceID string `json:"-"`
 	RunID       string `json:"runId"`
 	StepID      string `json:"stepId"`
 	ExecutionID string `json:"executionId"`
-	Warning     string `json:"warning,omitempty"` // why the run uses older code than its author sees
+	Warning     string `json:"warning,omitempty"` // set if the run uses outdated code, with the reason
 }
 
 // Rerun identifies the attempt that a rerun created.
@@ -180,7 +180,8 @@ type RunPage struct {
 	// Searched indicates that the runs were filtered by the search parameter, which older nodes do
 	// not support.
 	Searched bool `json:"searched,omitempty"`
-	// Hours holds the counts of recent hours, oldest first, if the hours parameter requests them.
+	// Hours holds the run counts per hour for recent hours, oldest first, if the hours parameter is
+	// set.
 	Hours []Hour `json:"hours,omitempty"`
 }
 
@@ -210,7 +211,7 @@ type RunEvent struct {
 	More     bool             `json:"more"`
 }
 
-// Apply brings the document up to date with an event.
+// Apply updates the document with an event.
 func (r *Run) Apply(e RunEvent) {
 	if e.Document != nil {
 		*r = *e.Document

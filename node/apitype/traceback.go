@@ -9,8 +9,8 @@ import (
 // Traceback returns the error as Python prints it.
 func (f *Failure) Traceback() string { return f.traceback(false) }
 
-// Folded returns the traceback with each sequence of library frames collapsed to one line. It keeps
-// the last frame of a sequence, which raised the error.
+// Folded returns the traceback with each sequence of library frames collapsed to one line. The last
+// frame of a sequence is kept, because it raised the error.
 func (f *Failure) Folded() string { return f.traceback(true) }
 
 func (f *Failure) traceback(fold bool) string {
@@ -48,8 +48,8 @@ func (f *Failure) Text() string {
 	return f.TypeName() + ": " + f.Message
 }
 
-// frameText formats a frame as Python prints it. A frame without a file is either a line between
-// two tracebacks, or names the step that the following frames belong to.
+// frameText formats a frame as Python prints it. A frame without a file is either a separator line
+// between two tracebacks, or a heading that names the step that the following frames belong to.
 func frameText(f Frame) string {
 	var name, code string
 	if f.Name != nil {

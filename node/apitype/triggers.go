@@ -30,8 +30,8 @@ type Trigger struct {
 	// cannot be determined.
 	ExpectedBy int64  `json:"expectedBy,omitempty"`
 	Overdue    string `json:"overdue,omitempty"`
-	// Resembles names a trigger that this one appears to be a rename of, but whose state it did not
-	// inherit.
+	// Resembles names a trigger that appears to have been renamed to this one, but whose state this
+	// trigger did not inherit.
 	Resembles string `json:"resembles,omitempty"`
 	// Succeeds names the trigger whose state this one has taken over.
 	Succeeds string `json:"succeeds,omitempty"`

@@ -34,7 +34,7 @@ type Reference struct {
 	Metadata    json.RawMessage `json:"metadata,omitempty"`
 }
 
-// AssetSummary is what is known of an asset without reading its list of files.
+// AssetSummary holds the details of an asset that are available without reading its list of files.
 type AssetSummary struct {
 	Name       *string     `json:"name"`
 	TotalCount int         `json:"totalCount"` // number of files
@@ -42,28 +42,28 @@ type AssetSummary struct {
 	Entry      *AssetEntry `json:"entry"`      // the file, if there is just one
 }
 
-// ExecRef names an execution and what it runs.
+// ExecRef identifies an execution and its target.
 type ExecRef struct {
 	ExecutionID string `json:"executionId"`
 	Module      string `json:"module"`
 	Target      string `json:"target"`
 }
 
-// Actor is who did something.
+// Actor identifies who performed an action.
 type Actor struct {
 	Type       string `json:"type"`           // token, webhook, or user (someone authenticated by an OpenID provider)
 	ExternalID string `json:"externalId"`     // the id of the token, the name of the webhook, or the sub claim
 	Name       string `json:"name,omitempty"` // name of the token, or of the user who holds it
 }
 
-// Failure is the error of a target.
+// Failure is the error that a target raised.
 type Failure struct {
 	Type    string  `json:"type"` // the exception's class, with its module
 	Message string  `json:"message"`
 	Frames  []Frame `json:"frames"` // traceback frames, innermost last
 }
 
-// Frame is one line of a traceback, outermost first.
+// Frame is one frame of a traceback. Frames are listed outermost first.
 type Frame struct {
 	File string  `json:"file"`
 	Line int     `json:"line"`
@@ -81,17 +81,17 @@ func (f Frame) isUserCode() bool { return path.IsAbs(f.File) && !libraryFile.Mat
 // Raised returns the most informative frame of an error: the innermost frame in the user's own
 // code, or else the innermost frame. It returns nil if there is none.
 func Raised(frames []Frame) *Frame {
-	var last *Frame
+	var innermost *Frame
 	for i := len(frames) - 1; i >= 0; i-- {
 		f := &frames[i]
 		if f.isUserCode() {
 			return f
 		}
-		if last == nil && f.File != "" {
-			last = f
+		if innermost == nil && f.File != "" {
+			innermost = f
 		}
 	}
-	return last
+	return innermost
 }
 
 // Result types.
@@ -141,7 +141,8 @@ func (r *Result) Open() bool {
 	return false
 }
 
-// OK reports whether the result counts as success: a value, or a link to one that did not fail.
+// OK reports whether the result counts as a success: a value, or a link to an execution that has
+// not failed.
 func (r *Result) OK() bool {
 	if r == nil {
 		return false

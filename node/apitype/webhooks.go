@@ -34,7 +34,8 @@ type Webhook struct {
 	RepeatedStatus *string `json:"repeatedStatus"` // status of that run, for three days after the redelivery
 }
 
-// WebhookSecret is what a sender needs. The secret is not shown again.
+// WebhookSecret holds the path and secret with which to configure a sender. The secret is not shown
+// again.
 type WebhookSecret struct {
 	Name   string `json:"name"`
 	Path   string `json:"path"` // relative to the URL of any node

@@ -56,7 +56,7 @@ type Limits struct {
 	Files  int64 `json:"files,omitempty"`  // open files
 }
 
-// Workflow is a workflow that is registered, or was when it ran.
+// Workflow describes a workflow that is registered, or that was registered when it ran.
 type Workflow struct {
 	Parameters    []Parameter         `json:"parameters"` // null if the workflow is not registered
 	Instruction   *string             `json:"instruction"`
@@ -64,7 +64,7 @@ type Workflow struct {
 	Runs          map[string]RunBrief `json:"runs"`          // the newest 50, by id
 }
 
-// Configuration is how a workflow is run.
+// Configuration holds the options with which a workflow runs.
 type Configuration struct {
 	WaitFor   []int               `json:"waitFor"`
 	Cache     *Cache              `json:"cache"`
@@ -130,7 +130,7 @@ type RegisterManifestsRequest struct {
 	Idempotent
 }
 
-// WatchOptions defines what alerts check about a workflow.
+// WatchOptions defines the conditions of a workflow that alerts monitor.
 type WatchOptions struct {
 	LateAfter int64  `json:"lateAfter,omitempty" check:"millis"`       // ms after its due time by which a run must have started
 	Deadline  int64  `json:"deadline,omitempty" check:"millis"`        // ms after its due time by which a run must have finished

@@ -26,7 +26,7 @@ var files embed.FS
 // and each link in it is a page.
 const index = "index"
 
-// part is a part of the navigation.
+// part is a group of pages in the navigation.
 type part struct {
 	Title string
 	Pages []link
@@ -90,8 +90,8 @@ func Handler() http.Handler {
 		goldmark.WithParserOptions(parser.WithAutoHeadingID()))
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /docs/docs.css", send("text/css; charset=utf-8", func() []byte { return read("docs.css") }))
-	for _, where := range []string{"/openapi.json", "/docs/openapi.json"} {
-		mux.HandleFunc("GET "+where, send("application/json", func() []byte { return read("openapi.json") }))
+	for _, route := range []string{"/openapi.json", "/docs/openapi.json"} {
+		mux.HandleFunc("GET "+route, send("application/json", func() []byte { return read("openapi.json") }))
 	}
 	parts := contents(markdown)
 	pages := []link{{Name: index}}
@@ -110,15 +110,15 @@ func Handler() http.Handler {
 			}
 			return p.html()
 		})
-		where := "/docs/" + l.Name
+		route := "/docs/" + l.Name
 		if l.Name == index {
-			where = "/docs/{$}"
+			route = "/docs/{$}"
 		}
-		mux.HandleFunc("GET "+where, send("text/html; charset=utf-8", html))
+		mux.HandleFunc("GET "+route, send("text/html; charset=utf-8", html))
 	}
-	all := sync.OnceValue(func() *searchIndex { return newSearchIndex(sections(markdown, parts)) })
+	loadIndex := sync.OnceValue(func() *searchIndex { return newSearchIndex(sections(markdown, parts)) })
 	mux.HandleFunc("GET /docs/search", func(w http.ResponseWriter, r *http.Request) {
-		p := page{Title: "Search", Parts: parts, Search: all().search(r.URL.Query().Get("q"))}
+		p := page{Title: "Search", Parts: parts, Search: loadIndex().search(r.URL.Query().Get("q"))}
 		send("text/html; charset=utf-8", p.html)(w, r)
 	})
 	return mux
@@ -144,13 +144,13 @@ func contents(markdown goldmark.Markdown) (parts []part) {
 		switch n := n.(type) {
 		case *ast.Heading:
 			if entering && n.Level == 2 {
-				parts = append(parts, part{Title: plain(n, source)})
+				parts = append(parts, part{Title: plainText(n, source)})
 			}
 		case *ast.Link:
 			name, ok := strings.CutSuffix(string(n.Destination), ".md")
 			if _, listed := n.Parent().Parent().(*ast.ListItem); entering && ok && listed {
 				last := &parts[len(parts)-1]
-				last.Pages = append(last.Pages, link{name, plain(n, source), summary(n, source)})
+				last.Pages = append(last.Pages, link{name, plainText(n, source), summary(n, source)})
 			}
 		}
 		return ast.WalkContinue, nil
@@ -160,14 +160,14 @@ func contents(markdown goldmark.Markdown) (parts []part) {
 
 // summary returns the text after the colon in the table of contents line that contains the link.
 func summary(l *ast.Link, source []byte) string {
-	_, after, _ := strings.Cut(plain(l.Parent(), source), ": ")
+	_, after, _ := strings.Cut(plainText(l.Parent(), source), ": ")
 	return after
 }
 
 func render(markdown goldmark.Markdown, name string) page {
 	source := read(name + ".md")
 	doc := markdown.Parser().Parse(text.NewReader(source))
-	p := page{Name: name, Title: plain(doc.FirstChild(), source)}
+	p := page{Name: name, Title: plainText(doc.FirstChild(), source)}
 	must(ast.Walk(doc, func(n ast.Node, entering bool) (ast.WalkStatus, error) {
 		switch n := n.(type) {
 		case *ast.Link: // python.md in the repository is /docs/python here
@@ -180,7 +180,7 @@ func render(markdown goldmark.Markdown, name string) page {
 				break
 			}
 			if n.Level == 2 {
-				p.Headings = append(p.Headings, link{Name: string(id.([]byte)), Title: plain(n, source)})
+				p.Headings = append(p.Headings, link{Name: string(id.([]byte)), Title: plainText(n, source)})
 			}
 			anchor := ast.NewLink()
 			anchor.Destination = append([]byte("#"), id.([]byte)...)
@@ -202,14 +202,14 @@ func sections(markdown goldmark.Markdown, parts []part) (all []section) {
 		for _, l := range part.Pages {
 			source := read(l.Name + ".md")
 			doc := markdown.Parser().Parse(text.NewReader(source))
-			top := section{Page: plain(doc.FirstChild(), source), Address: "./" + l.Name, summary: l.summary, reference: part.Title == "Reference"}
+			top := section{Page: plainText(doc.FirstChild(), source), Address: "./" + l.Name, summary: l.summary, reference: part.Title == "Reference"}
 			all = append(all, top)
 			for n := doc.FirstChild().NextSibling(); n != nil; n = n.NextSibling() {
 				if id, ok := n.AttributeString("id"); ok && n.Kind() == ast.KindHeading {
-					all = append(all, section{Page: top.Page, Heading: plain(n, source), Address: top.Address + "#" + string(id.([]byte)), reference: top.reference})
+					all = append(all, section{Page: top.Page, Heading: plainText(n, source), Address: top.Address + "#" + string(id.([]byte)), reference: top.reference})
 				} else {
 					last := &all[len(all)-1]
-					last.text = strings.TrimSpace(last.text + " " + plain(n, source))
+					last.text = strings.TrimSpace(last.text + " " + plainText(n, source))
 				}
 			}
 		}
@@ -217,8 +217,8 @@ func sections(markdown goldmark.Markdown, parts []part) (all []section) {
 	return all
 }
 
-// plain returns the text of a node without markup, on one line.
-func plain(n ast.Node, source []byte) string {
+// plainText returns the text of a node without markup, on one line.
+func plainText(n ast.Node, source []byte) string {
 	var out strings.Builder
 	must(ast.Walk(n, func(n ast.Node, entering bool) (ast.WalkStatus, error) {
 		if !entering {

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	maxQueryLen  = 200 // bytes; search needs no token, so its cost is limited
+	maxQueryLen  = 200 // bytes; search is unauthenticated, so its cost must be bounded
 	maxResults   = 30
 	excerptWords = 36
 )
@@ -29,7 +29,7 @@ type section struct {
 	Address       string
 	text          string
 	summary       string // the page's summary in the table of contents; first section only
-	reference     bool   // generated from the code; guides rank higher on an equal match
+	reference     bool   // generated from the code; guides rank higher when the scores are equal
 }
 
 // searchIndex finds sections by their words and ranks them with BM25.
@@ -101,18 +101,18 @@ func (c *searchIndex) add(section int, text string, weight float64) float64 {
 // section does.
 func (c *searchIndex) search(query string) searchResponse {
 	query = strings.Join(strings.Fields(strings.ToValidUTF8(query[:min(len(query), maxQueryLen)], "")), " ")
-	a := searchResponse{Query: query}
+	response := searchResponse{Query: query}
 	phrase := words.ReplaceAllStringFunc(strings.ToLower(query), c.correct)
 	if phrase != strings.ToLower(query) {
-		a.Corrected = phrase
+		response.Corrected = phrase
 	}
 	stems := queryStems(phrase)
 	scores, matched := map[int]float64{}, map[int]int{}
 	maxMatched := 0
 	for _, stem := range stems {
-		rarity := math.Log(1 + float64(len(c.sections))/float64(1+len(c.counts[stem])))
+		idf := math.Log(1 + float64(len(c.sections))/float64(1+len(c.counts[stem])))
 		for i, count := range c.counts[stem] {
-			scores[i] += rarity * count / (count + 1 + c.lengths[i])
+			scores[i] += idf * count / (count + 1 + c.lengths[i])
 			matched[i]++
 			maxMatched = max(maxMatched, matched[i])
 		}
@@ -122,15 +122,15 @@ func (c *searchIndex) search(query string) searchResponse {
 		scores[i] *= c.sections[i].boost(phrase, stems)
 	}
 	ranked := slices.SortedFunc(maps.Keys(scores), func(i, j int) int { return cmp.Or(cmp.Compare(scores[j], scores[i]), i-j) })
-	a.Partial, a.Total = maxMatched < len(stems), len(ranked)
+	response.Partial, response.Total = maxMatched < len(stems), len(ranked)
 	for _, i := range ranked[:min(len(ranked), maxResults)] {
-		a.Results = append(a.Results, result{c.sections[i], c.excerpt(c.sections[i].text, stems)})
+		response.Results = append(response.Results, result{c.sections[i], c.excerpt(c.sections[i].text, stems)})
 	}
-	return a
+	return response
 }
 
-// correct replaces a word that is not in the documentation with the most frequent word that it is a
-// prefix of, or with a similarly spelled one.
+// correct replaces a word that is not in the documentation with the most frequent word that starts
+// with it, or with a similarly spelled word.
 func (c *searchIndex) correct(word string) string {
 	if c.counts[english.Stem(word, true)] != nil || english.IsStopWord(word) || len(word) < 4 {
 		return word
@@ -155,7 +155,7 @@ func queryStems(query string) (stems []string) {
 	return slices.Compact(stems)
 }
 
-// boost returns a score multiplier for what individual words do not capture: the title of the
+// boost returns a score multiplier for matches that per-word scoring misses: the title of the
 // section or its page matches the query, or the section contains the query verbatim.
 func (s section) boost(phrase string, stems []string) float64 {
 	factor := 1.0
@@ -179,38 +179,38 @@ func (s section) boost(phrase string, stems []string) float64 {
 // excerpt returns the first passage of text that contains the most stems.
 func (c *searchIndex) excerpt(text string, stems []string) (pieces []piece) {
 	spans := words.FindAllStringIndex(text, -1)
-	found := make([]int, len(spans)) // for each word, its index in stems, or -1
+	stemIndexes := make([]int, len(spans)) // for each word, its index in stems, or -1
 	for i, p := range spans {
-		found[i] = slices.Index(stems, c.stems[strings.ToLower(text[p[0]:p[1]])])
+		stemIndexes[i] = slices.Index(stems, c.stems[strings.ToLower(text[p[0]:p[1]])])
 	}
 	first, maxMatched := 0, 0
-	for i := range found {
-		if found[i] < 0 {
+	for i := range stemIndexes {
+		if stemIndexes[i] < 0 {
 			continue
 		}
-		start, kinds := max(0, i-excerptWords/3), map[int]bool{}
-		for _, stem := range found[start:min(len(found), start+excerptWords)] {
+		start, distinct := max(0, i-excerptWords/3), map[int]bool{}
+		for _, stem := range stemIndexes[start:min(len(stemIndexes), start+excerptWords)] {
 			if stem >= 0 {
-				kinds[stem] = true
+				distinct[stem] = true
 			}
 		}
-		if len(kinds) > maxMatched {
-			first, maxMatched = start, len(kinds)
+		if len(distinct) > maxMatched {
+			first, maxMatched = start, len(distinct)
 		}
 	}
-	at, last := 0, min(len(spans), first+excerptWords)
+	pos, last := 0, min(len(spans), first+excerptWords)
 	if first > 0 {
-		at = strings.LastIndexByte(text[:spans[first][0]], ' ') + 1
+		pos = strings.LastIndexByte(text[:spans[first][0]], ' ') + 1
 		pieces = append(pieces, piece{Text: "… "})
 	}
 	for i := first; i < last; i++ {
-		if p := spans[i]; found[i] >= 0 {
-			pieces = append(pieces, piece{Text: text[at:p[0]]}, piece{text[p[0]:p[1]], true})
-			at = p[1]
+		if p := spans[i]; stemIndexes[i] >= 0 {
+			pieces = append(pieces, piece{Text: text[pos:p[0]]}, piece{text[p[0]:p[1]], true})
+			pos = p[1]
 		}
 	}
 	if last < len(spans) {
-		return append(pieces, piece{Text: text[at:spans[last-1][1]] + " …"})
+		return append(pieces, piece{Text: text[pos:spans[last-1][1]] + " …"})
 	}
-	return append(pieces, piece{Text: text[at:]})
+	return append(pieces, piece{Text: text[pos:]})
 }

@@ -69,7 +69,7 @@ func TestSearchFindsStandardTerms(t *testing.T) {
 	}
 }
 
-// The page shows the query, escaped as text whatever it contains.
+// The page shows the query, with any HTML escaped.
 func TestSearchPage(t *testing.T) {
 	t.Parallel()
 	handler := Handler()

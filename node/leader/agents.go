@@ -23,18 +23,18 @@ type agents struct {
 	// renewals holds the time of the last contact with each session. For missing sessions, the
 	// leader's start time is used.
 	renewals map[string]time.Duration
-	// expiring counts, by session, the expired leases whose end is being decided. The session is
-	// not renewed until then.
+	// expiring counts, by session, the expired leases whose expiry is still being decided. The
+	// session is not renewed until all of them are decided.
 	expiring map[string]int
 	// waiters holds the waits for each execution or input.
 	waiters map[string]map[waiter]bool
-	// wants holds the stream items that each session's readers need next. owed holds the streams
-	// whose writers have yet to be notified.
-	wants wire.Wants[string]
-	owed  map[string]bool
+	// wants holds the stream items that each session's readers need next. pendingNotify holds the
+	// streams whose writers have yet to be notified.
+	wants         wire.Wants[string]
+	pendingNotify map[string]bool
 
-	// unread records since when each execution's streams have had no reader. Only endUnread uses
-	// it.
+	// unread records, for each execution, the time since which its streams have had no reader. Only
+	// endUnread uses it.
 	unread map[state.ExecutionID]time.Duration
 	// clientReads maps the streams that clients have read recently to the time of the last request.
 	// mu guards it.
@@ -70,7 +70,7 @@ type waiter struct {
 
 func newAgents(l *leader) *agents {
 	return &agents{l: l, started: l.Awake(), conns: map[string]*agentConn{}, renewals: map[string]time.Duration{},
-		expiring: map[string]int{}, waiters: map[string]map[waiter]bool{}, wants: wire.Wants[string]{}, owed: map[string]bool{}, clientReads: map[string]time.Duration{}}
+		expiring: map[string]int{}, waiters: map[string]map[waiter]bool{}, wants: wire.Wants[string]{}, pendingNotify: map[string]bool{}, clientReads: map[string]time.Duration{}}
 }
 
 // close closes all connections.
@@ -142,8 +142,9 @@ func (a *agents) working() (ids []state.ExecutionID) {
 }
 
 // holds reports whether an agent may still hold an execution. The scheduler calls it for agents
-// that were reachable when its turn began. If the connection has broken since, the processes may
-// still be alive, so it returns true. From the next turn on, the session's silence decides.
+// that were reachable when the scheduler's turn began. If the connection has broken since, the
+// processes may still be alive, so it returns true. From the next turn on, the answer depends on
+// the time since the last contact with the session.
 func (a *agents) holds(session, execution string) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -154,7 +155,7 @@ func (a *agents) holds(session, execution string) bool {
 // attach makes s the session's connection and reconciles both sides (node/RULES.md 2 and 3).
 // Executions that the agent lacks are resent, and those that it should no longer hold are aborted.
 // attach returns false if the leadership has ended, or if the session was lost after it was
-// admitted, because the loss was sent only to the connections that existed then.
+// admitted, because only the connections that existed at the time were notified of the loss.
 func (a *agents) attach(hello *wire.Hello, s wire.Conn, welcome *wire.Welcome) bool {
 	id := hello.Open.Session
 	var old *agentConn
@@ -212,7 +213,7 @@ func mayKeepRunning(view *state.View, session, execution string) bool {
 	if e == nil || e.Session != session || e.Result == nil || e.Result.Type != state.ResultValue {
 		return false
 	}
-	cancelled := false // while the agent was disconnected, so it was not notified
+	cancelled := false // cancelled while the agent was disconnected, so the agent was not notified
 	for s := range view.StreamsOf(id.StepID()) {
 		if s.Attempt == e.Attempt && s.Ending == nil {
 			return true
@@ -294,13 +295,13 @@ func (a *agents) terminated(session string, executions []string) {
 	a.l.kick()
 }
 
-// removeWaitLocked ends an answered or withdrawn wait for all its handles. Otherwise another of its
-// handles could end a later wait of the execution. The caller must hold mu.
+// removeWaitLocked removes a resolved or withdrawn wait from all of its handles. Otherwise, another
+// of its handles could end a later wait of the execution. The caller must hold mu.
 func (a *agents) removeWaitLocked(w waiter, e *heldExecution) {
-	for _, on := range e.waits[w.number] {
-		delete(a.waiters[on], w)
-		if len(a.waiters[on]) == 0 {
-			delete(a.waiters, on)
+	for _, handle := range e.waits[w.number] {
+		delete(a.waiters[handle], w)
+		if len(a.waiters[handle]) == 0 {
+			delete(a.waiters, handle)
 		}
 	}
 	delete(e.waits, w.number)
@@ -312,7 +313,7 @@ func (a *agents) removeAllWaitsLocked(k *agentConn, execution string, e *heldExe
 	}
 }
 
-// handleSelect answers a wait from the applied state, or registers it and checks again
+// handleSelect resolves a wait from the applied state, or registers it and checks again
 // (node/RULES.md 7). A waiting execution uses no slot (node/RULES.md 1).
 func (a *agents) handleSelect(session string, q *wire.Select) {
 	if run := a.archivedFor(session, q); run != "" {
@@ -321,11 +322,11 @@ func (a *agents) handleSelect(session string, q *wire.Select) {
 	}
 	a.mu.Lock()
 	k := a.conns[session]
-	if k == nil || a.answerLocked(k, q) && !q.Poll {
+	if k == nil || a.sendOutcomesLocked(k, q) && !q.Poll {
 		a.mu.Unlock()
 		return
 	}
-	if q.Poll { // terminates the answer, whatever was found
+	if q.Poll { // marks the end of the response, whether or not any outcome was found
 		k.conn.Send(&wire.Frame{Nothing: &wire.Nothing{Execution: q.Execution, Number: q.Number}})
 		a.mu.Unlock()
 		a.l.recordDependencies(session, q)
@@ -338,13 +339,13 @@ func (a *agents) handleSelect(session string, q *wire.Select) {
 		}
 		w := waiter{session, q.Execution, q.Number}
 		e.waits[q.Number] = q.Handles
-		for _, on := range q.Handles {
-			if a.waiters[on] == nil {
-				a.waiters[on] = map[waiter]bool{}
+		for _, handle := range q.Handles {
+			if a.waiters[handle] == nil {
+				a.waiters[handle] = map[waiter]bool{}
 			}
-			a.waiters[on][w] = true
+			a.waiters[handle][w] = true
 		}
-		if a.answerLocked(k, q) { // the outcome arrived in the meantime
+		if a.sendOutcomesLocked(k, q) { // the outcome arrived in the meantime
 			a.resumeLocked(k, w)
 		}
 	}
@@ -354,15 +355,15 @@ func (a *agents) handleSelect(session string, q *wire.Select) {
 }
 
 // recordDependencies records a wait's dependencies in the next entry, without waiting for the
-// answer. For a poll, only inputs are recorded, because users see an input once an execution has
+// decision. For a poll, only inputs are recorded, because users see an input once an execution has
 // requested it.
 func (l *leader) recordDependencies(session string, q *wire.Select) {
 	var added []string
 	view := l.Store.View()
-	for _, on := range q.Handles {
-		_, input := state.ParseInputID(on)
-		if (input || !q.Poll) && !view.HasDependency(q.Execution, on) {
-			added = append(added, on)
+	for _, handle := range q.Handles {
+		_, isInput := state.ParseInputID(handle)
+		if (isInput || !q.Poll) && !view.HasDependency(q.Execution, handle) {
+			added = append(added, handle)
 		}
 	}
 	if q.Stream != "" && !view.HasDependency(q.Execution, q.Stream) {
@@ -374,17 +375,17 @@ func (l *leader) recordDependencies(session string, q *wire.Select) {
 	}
 }
 
-// answerLocked sends the outcomes of the handles that are final, and reports whether there were
-// any. The caller must hold mu.
-func (a *agents) answerLocked(k *agentConn, q *wire.Select) (answered bool) {
+// sendOutcomesLocked sends the outcomes of the handles that are final, and reports whether there
+// were any. The caller must hold mu.
+func (a *agents) sendOutcomesLocked(k *agentConn, q *wire.Select) (sent bool) {
 	view := a.l.Store.View()
 	for _, name := range q.Handles {
 		if o := outcomeOf(view, k.workspace, name); o != nil {
 			k.conn.Send(&wire.Frame{Outcome: o})
-			answered = true
+			sent = true
 		}
 	}
-	return answered
+	return sent
 }
 
 // outcomeOf returns the outcome of an execution or input as seen from a workspace, or nil if there
@@ -419,9 +420,10 @@ func (a *agents) unblock(session string, u *wire.Unblock) {
 	}
 }
 
-// resumeLocked ends a wait. After its last wait, the execution uses a slot again. While another of
-// its threads is waiting, it uses none: the leader cannot determine whether the first thread has
-// more to do, and what the other one is waiting for may need the slot. The caller must hold mu.
+// resumeLocked ends a wait. When its last wait ends, the execution uses a slot again. While another
+// of its threads is still waiting, it uses no slot: the leader cannot determine whether the resumed
+// thread has more to do, and the work that the other thread is waiting for may need the slot. The
+// caller must hold mu.
 func (a *agents) resumeLocked(k *agentConn, w waiter) {
 	e := k.held[w.execution]
 	if e == nil {

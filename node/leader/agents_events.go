@@ -76,9 +76,10 @@ func AssignFrame(view *state.View, e *state.Execution) *wire.Frame {
 	return &wire.Frame{Assign: a}
 }
 
-// finishedLocked sends an execution's outcome to the agents that wait for it or for an attempt that
-// it follows from. It also sends it to the agent that runs the parent, so that most later waits are
-// answered without leaving the node. A failure that is followed by another attempt is not sent.
+// finishedLocked sends an execution's outcome to the agents that are waiting for it, or for an
+// earlier attempt that resolves to it. It also sends the outcome to the agent that runs the parent,
+// so that most later waits are resolved locally on that node. A failure that is followed by another
+// attempt is not sent.
 func (a *agents) finishedLocked(view *state.View, id state.ExecutionID) {
 	result := scheduler.Outcome(view, id)
 	if result == nil {
@@ -88,7 +89,7 @@ func (a *agents) finishedLocked(view *state.View, id state.ExecutionID) {
 		name := e.ID().String()
 		notified := a.resolveLocked(&wire.Outcome{Execution: name, Result: result})
 		if e.Attempt > 1 {
-			continue // the parent has the first attempt, and requests any other that it was given
+			continue // the parent has a handle to the first attempt, and requests the outcome of any other attempt itself
 		}
 		if session := parentSession(view, e.ID()); session != "" && !notified[session] {
 			if k := a.conns[session]; k != nil {

@@ -3,7 +3,7 @@ package leader
 import "time"
 
 // renewed records a renewal received at the given time. It returns false while leases of the
-// session are being ended, in which case the renewal must not be answered.
+// session are being expired, in which case the renewal must not be acknowledged.
 func (a *agents) renewed(session string, at time.Duration) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -23,37 +23,37 @@ func (a *agents) renewedNode(node string, at time.Duration) {
 	}
 }
 
-// silence returns the time since the last contact with a session. heard reports whether this leader
-// has had any contact with it.
-func (a *agents) silence(session string) (silence time.Duration, heard bool) {
+// silence returns the time since the last contact with a session. contacted reports whether this
+// leader has had any contact with it.
+func (a *agents) silence(session string) (silence time.Duration, contacted bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.silenceLocked(session)
 }
 
-func (a *agents) silenceLocked(session string) (silence time.Duration, heard bool) {
-	at, heard := a.renewals[session]
-	if !heard {
+func (a *agents) silenceLocked(session string) (silence time.Duration, contacted bool) {
+	at, contacted := a.renewals[session]
+	if !contacted {
 		at = a.started
 	}
-	return a.l.Awake() - at, heard
+	return a.l.Awake() - at, contacted
 }
 
-// beginExpiry records that the given number of a session's leases are about to be ended. It returns
-// false if the session has been silent for less than the given time, or if any of its other leases
-// are being ended. The session is not renewed until all of them are decided.
-func (a *agents) beginExpiry(session string, silence time.Duration, leases int) bool {
+// beginExpiry records that the given number of a session's leases are about to be expired. It
+// returns false if the session has been out of contact for less than minSilence, or if any of its
+// other leases are being expired. The session is not renewed until all of the expiries are decided.
+func (a *agents) beginExpiry(session string, minSilence time.Duration, leases int) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if now, _ := a.silenceLocked(session); a.expiring[session] > 0 || now < silence {
+	if elapsed, _ := a.silenceLocked(session); a.expiring[session] > 0 || elapsed < minSilence {
 		return false
 	}
 	a.expiring[session] = leases
 	return true
 }
 
-// expiryDecided records that one of the leases of beginExpiry has ended, or could not be ended and
-// will be checked again.
+// expiryDecided records that one of the leases counted by beginExpiry has been expired, or could
+// not be expired and will be checked again.
 func (a *agents) expiryDecided(session string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -62,17 +62,17 @@ func (a *agents) expiryDecided(session string) {
 	}
 }
 
-// disconnectSilent closes the connection of a session that has been silent for the given time, so
+// disconnectSilent closes the connection of a session that has been out of contact for timeout, so
 // that an agent that hangs with an open connection gets no new work. Its executions may have leases
-// of an hour, and the streams that they read continue without them.
-func (a *agents) disconnectSilent(session string, silence time.Duration) {
+// of an hour, so the streams that they read stop waiting for them.
+func (a *agents) disconnectSilent(session string, timeout time.Duration) {
 	a.mu.Lock()
 	k := a.conns[session]
-	now, _ := a.silenceLocked(session)
-	if now >= silence {
+	elapsed, _ := a.silenceLocked(session)
+	if elapsed >= timeout {
 		a.removeReadersLocked(a.l.Store.View(), session)
 	}
-	if k == nil || now < silence {
+	if k == nil || elapsed < timeout {
 		a.mu.Unlock()
 		return
 	}

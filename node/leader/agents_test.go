@@ -16,8 +16,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// An execution of two threads waits for two children. While one thread still waits, the execution
-// takes no slot. With a single slot, the second child could otherwise never run.
+// An execution with two threads waits for two children. As long as either thread is waiting, the
+// execution holds no slot. Otherwise, with a single slot, the second child could never run.
 func TestWaitingThreadsHoldNoSlot(t *testing.T) {
 	t.Parallel()
 	h, _ := agentsWith(t, clock.Boot,
@@ -46,7 +46,7 @@ func TestWaitingThreadsHoldNoSlot(t *testing.T) {
 	}
 }
 
-// A stream that breaks during a turn of the scheduler does not mean that the agent's processes have
+// A stream that breaks during a scheduler iteration does not mean that the agent's processes have
 // exited. They may still be using limited resources.
 func TestBrokenStreamReleasesNothing(t *testing.T) {
 	t.Parallel()
@@ -233,7 +233,7 @@ func TestStaleReaderRequestIsIgnoredAfterReconnect(t *testing.T) {
 	t.Parallel()
 	h, _ := agentsWith(t, clock.Boot, writerAndReaders(nil)...)
 	nextMessage := attachReaders(t, h, map[string]int64{"S2": 3})
-	before := h.conns["S2"].conn
+	oldConn := h.conns["S2"].conn
 	hello := helloFor("S2")
 	hello.Wants = map[string]int64{"R:1_0": 5}
 	agent, s := wire.Pipe()
@@ -241,7 +241,7 @@ func TestStaleReaderRequestIsIgnoredAfterReconnect(t *testing.T) {
 	if !h.attach(hello, s, &wire.Welcome{}) {
 		t.Fatal("not attached")
 	}
-	h.Wanted("S2", before, &wire.Wanted{Stream: "R:1_0", Item: 4})
+	h.Wanted("S2", oldConn, &wire.Wanted{Stream: "R:1_0", Item: 4})
 	if got := nextMessage(); got != "item 5" {
 		t.Errorf("last message is %q, want the reader's current request", got)
 	}
@@ -258,7 +258,8 @@ func TestReadersInOtherProjectsAreIgnored(t *testing.T) {
 	}
 }
 
-// A writer that waits for readers would otherwise never learn that its stream was cancelled.
+// The agent is told to abort on reconnect. Otherwise a writer that waits for readers would never
+// learn that its stream was cancelled.
 func TestStreamCancelledWhileWriterIsDisconnected(t *testing.T) {
 	t.Parallel()
 	for reason, want := range map[string]string{scheduler.StreamCancelled: "abort", scheduler.StreamComplete: ""} {

@@ -22,7 +22,7 @@ const (
 )
 
 // evaluateAlerts creates notifications and delivers them. A notification is committed before it is
-// sent and removed afterwards, so each is delivered at least once, whichever node leads, and
+// sent and removed afterwards, so each is delivered at least once, even across leader changes, and
 // receivers detect duplicates by ID. In a mesh that was restored or recovered, nothing is sent
 // until a user resumes it, because the original mesh may send the same notifications.
 func (l *leader) evaluateAlerts(deliveries map[string]*delivery) {
@@ -44,42 +44,42 @@ func nonEmpty[T any](rows iter.Seq[T]) bool {
 
 // delivery is the delivery status of a notification.
 type delivery struct {
-	busy    bool
-	next    time.Time
-	backoff time.Duration
+	inFlight bool
+	next     time.Time
+	backoff  time.Duration
 }
 
 // deliver sends the notifications that are due, each in its own goroutine, so that a receiver that
-// hangs blocks no other.
+// hangs does not block the others.
 func (l *leader) deliver(deliveries map[string]*delivery) {
-	open := map[string]bool{}
+	pending := map[string]bool{}
 	for n := range l.Store.View().Notifications() {
-		open[n.ID] = true
-		t := deliveries[n.ID]
-		if t == nil {
-			t = &delivery{backoff: minDeliveryBackoff}
-			deliveries[n.ID] = t
+		pending[n.ID] = true
+		d := deliveries[n.ID]
+		if d == nil {
+			d = &delivery{backoff: minDeliveryBackoff}
+			deliveries[n.ID] = d
 		}
 		l.mu.Lock()
-		due := !t.busy && !time.Now().Before(t.next)
-		t.busy = t.busy || due
+		due := !d.inFlight && !time.Now().Before(d.next)
+		d.inFlight = d.inFlight || due
 		l.mu.Unlock()
 		if due {
-			l.background.Go(func() { l.sendNotification(n, t) })
+			l.background.Go(func() { l.sendNotification(n, d) })
 		}
 	}
 	for id := range deliveries {
-		if !open[id] {
+		if !pending[id] {
 			delete(deliveries, id)
 		}
 	}
 }
 
-func (l *leader) sendNotification(n *state.Notification, t *delivery) {
+func (l *leader) sendNotification(n *state.Notification, d *delivery) {
 	settled := &scheduler.SettleNotification{ID: n.ID}
 	var err error
-	if bug := panics.Call(l.Log, "notification "+n.ID, func() { err = l.Notify(l.ctx, n) }); bug != nil {
-		err = bug
+	if panicErr := panics.Call(l.Log, "notification "+n.ID, func() { err = l.Notify(l.ctx, n) }); panicErr != nil {
+		err = panicErr
 	}
 	if err != nil {
 		if l.ctx.Err() != nil {
@@ -92,7 +92,7 @@ func (l *leader) sendNotification(n *state.Notification, t *delivery) {
 	_, _ = l.decide(l.ctx, settled) // if this is not recorded, the notification is resent
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	t.busy, t.next, t.backoff = false, time.Now().Add(t.backoff), min(2*t.backoff, maxDeliveryBackoff)
+	d.inFlight, d.next, d.backoff = false, time.Now().Add(d.backoff), min(2*d.backoff, maxDeliveryBackoff)
 }
 
 // alertRequest returns the request to evaluate alerts, with the full disks and faults that the

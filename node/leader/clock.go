@@ -14,15 +14,15 @@ const clockCheckInterval = 5 * time.Second
 
 // logClock provides log time to a leader's goroutines.
 type logClock struct {
-	since func() time.Duration // time since boot
+	sinceBoot func() time.Duration // time since boot
 
-	mu    sync.Mutex // guards the next two fields
-	clock *scheduler.Clock
-	at    time.Duration // time since boot at the last advance
+	mu          sync.Mutex // guards the next two fields
+	clock       *scheduler.Clock
+	lastAdvance time.Duration // time since boot at the last advance
 }
 
-func newLogClock(last int64, voters time.Time, since func() time.Duration) *logClock {
-	return &logClock{since: since, clock: scheduler.NewClock(last, voters), at: since()}
+func newLogClock(last int64, voters time.Time, sinceBoot func() time.Duration) *logClock {
+	return &logClock{sinceBoot: sinceBoot, clock: scheduler.NewClock(last, voters), lastAdvance: sinceBoot()}
 }
 
 // Now returns the log time in milliseconds.
@@ -34,9 +34,9 @@ func (c *logClock) Now() int64 {
 
 // advance is like Now, but the caller must hold mu.
 func (c *logClock) advance() int64 {
-	at := c.since()
-	elapsed := at - c.at
-	c.at = at
+	at := c.sinceBoot()
+	elapsed := at - c.lastAdvance
+	c.lastAdvance = at
 	return c.clock.Advance(elapsed)
 }
 
@@ -60,14 +60,14 @@ func (c *logClock) rewind(lag time.Duration) {
 	c.clock.TurnBack(lag)
 }
 
-// rewindLogTime sets log time back. The change takes effect with the last of the entries that
-// prepare the state for it.
+// rewindLogTime sets log time back. Adjusting the state may take several entries, and the change
+// takes effect with the last one.
 func (l *leader) rewindLogTime(lag time.Duration) error {
 	now := l.LogTime()
-	to, scratch := now-lag.Milliseconds(), l.Store.Scratch()
+	target, scratch := now-lag.Milliseconds(), l.Store.Scratch()
 	complete, err := false, error(nil)
-	if bug := panics.Call(l.Log, "rewinding log time", func() { complete, err = scheduler.Rewind(scratch, now, to, l.random) }); bug != nil {
-		err = bug
+	if panicErr := panics.Call(l.Log, "rewinding log time", func() { complete, err = scheduler.Rewind(scratch, now, target, l.random) }); panicErr != nil {
+		err = panicErr
 	}
 	if err != nil { // pending decisions must not wait for this
 		l.Log.Warn("mesh time is ahead of the machines' clocks and could not be set back; will retry in a few minutes", "error", err)
@@ -76,7 +76,7 @@ func (l *leader) rewindLogTime(lag time.Duration) error {
 	}
 	entry := scratch.Entry(now)
 	if complete {
-		entry.Time = to
+		entry.Time = target
 	}
 	data, err := entry.Encode()
 	if err == nil {

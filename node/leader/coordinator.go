@@ -50,14 +50,15 @@ type Config struct {
 	Awake func() time.Duration
 	Trace *trace.Tracer
 	Self  string
-	// Fence makes the leases of this node's own agent expire again, measured from the given time
+	// Fence re-enables lease expiry for this node's own agent, measured from the given time
 	// (agent.FenceFrom). It is nil if the node has no agent.
 	Fence func(at time.Duration)
 	// InitialRequests returns the requests that every new leader submits first.
 	InitialRequests func() []scheduler.Request
-	// Archive is where finished runs go. If it is nil, they stay in the tables.
+	// Archive stores finished runs. If it is nil, they stay in the tables.
 	Archive *archive.Reader
-	// Disks queries the voters about their disks. If it is nil, there is always room.
+	// Disks queries the voters about their disks. If it is nil, disk space is assumed to be
+	// available.
 	Disks func(ctx context.Context) VoterDisks
 	// Notify delivers an alert's notification. It is nil in tests without alerts.
 	Notify func(ctx context.Context, n *state.Notification) error
@@ -74,7 +75,8 @@ type Config struct {
 	Jobs func() []func(context.Context)
 }
 
-// Coordinator is the half of a node that may lead: it runs one leader per term won.
+// Coordinator is the part of a node that can act as leader: it runs one leader for each term that
+// the node wins.
 type Coordinator struct {
 	Config
 	stop context.CancelFunc
@@ -102,19 +104,19 @@ func (c *Coordinator) Stop() {
 	}
 }
 
-// run restarts the leader on every leadership event, because a leadership that was lost and
-// regained in between is a new one.
+// run restarts the leader on every leadership event, because leadership may have been lost and
+// regained between two events, which requires a new leader.
 func (c *Coordinator) run(ctx context.Context) {
 	defer c.wg.Done()
-	end := func() {}
-	defer func() { end() }()
+	stopLeader := func() {}
+	defer func() { stopLeader() }()
 	for {
 		select {
 		case isLeader := <-c.Host.LeadershipEvents():
-			end()
-			end = func() {}
+			stopLeader()
+			stopLeader = func() {}
 			if isLeader {
-				end = c.lead(ctx)
+				stopLeader = c.lead(ctx)
 			}
 		case <-ctx.Done():
 			return
@@ -123,7 +125,7 @@ func (c *Coordinator) run(ctx context.Context) {
 }
 
 // lead starts a leader and returns the function that stops it.
-func (c *Coordinator) lead(ctx context.Context) (end func()) {
+func (c *Coordinator) lead(ctx context.Context) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	done := make(chan struct{})
 	go func() {
@@ -139,8 +141,8 @@ func (c *Coordinator) lead(ctx context.Context) (end func()) {
 		}
 		var jobs sync.WaitGroup
 		defer jobs.Wait()
-		c.set(l)
-		defer c.set(nil)
+		c.setLeader(l)
+		defer c.setLeader(nil)
 		if c.Jobs != nil {
 			for _, job := range c.Jobs() {
 				jobs.Go(func() { job(ctx) })
@@ -153,14 +155,14 @@ func (c *Coordinator) lead(ctx context.Context) (end func()) {
 	return func() { cancel(); <-done }
 }
 
-func (c *Coordinator) set(l *leader) {
+func (c *Coordinator) setLeader(l *leader) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.current = l
 }
 
-// Joined is called while this node is the only voter, before it proposes another one. From then on,
-// others may decide without it.
+// Joined is called while this node is the only voter, before it proposes adding another. From then
+// on, other nodes may make decisions without it.
 func (c *Coordinator) Joined() {
 	if c.Fence == nil {
 		return
@@ -191,7 +193,7 @@ func (c *Coordinator) Waiting() int {
 	return len(l.waiting)
 }
 
-// Decide submits a request to the leader on this node, and waits for the answer.
+// Decide submits a request to the leader on this node, and waits for the reply.
 func (c *Coordinator) Decide(ctx context.Context, r scheduler.Request) (scheduler.Reply, error) {
 	l := c.Leader()
 	if l == nil {
@@ -200,8 +202,8 @@ func (c *Coordinator) Decide(ctx context.Context, r scheduler.Request) (schedule
 	return l.decide(ctx, r)
 }
 
-// ReadIndex returns an index such that a read at or after it observes everything that was answered
-// before the call.
+// ReadIndex returns an index such that a read at or after it observes every request that was
+// acknowledged before the call.
 func (c *Coordinator) ReadIndex(ctx context.Context) (uint64, error) {
 	l := c.Leader()
 	if l == nil {

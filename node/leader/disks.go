@@ -12,8 +12,8 @@ const (
 	// transferRetryDelay is how long the leader waits after a failed leadership transfer.
 	transferRetryDelay = 10 * time.Second
 	// slowAppend and slowFactor define a slow leader: its appends take at least slowAppend, and
-	// another voter's are slowFactor times as fast. The margin is large, so that leadership does
-	// not move back because of a small change.
+	// another voter's appends are slowFactor times as fast. The margin is large, so that leadership
+	// does not flap after a small change.
 	slowAppend = 40 * time.Millisecond
 	slowFactor = 4
 	// slowChecks is how many consecutive checks must find the leader slow before it transfers
@@ -24,14 +24,14 @@ const (
 
 // VoterDisks describes the usage and speed of the voters' disks.
 type VoterDisks struct {
-	Voters  int                  // including those that did not answer
+	Voters  int                  // including voters that did not respond
 	Self    wire.Load            // the leader's load
 	Appends uint64               // appends to the leader's log since it started
 	Others  map[string]wire.Load // other voters that responded
 }
 
-// full reports whether fewer than a majority of the voters have room. A voter that does not answer
-// does not count as full.
+// full reports whether fewer than a majority of the voters have free disk space. A voter that does
+// not respond does not count as full.
 func (d VoterDisks) full() bool {
 	fullCount := 0
 	if d.Self.Full {
@@ -45,8 +45,8 @@ func (d VoterDisks) full() bool {
 	return d.Voters-fullCount < d.Voters/2+1
 }
 
-// best returns the voter that should lead instead of this node: the one with the fastest log among
-// those with room, or "" if there is none.
+// best returns the voter that should lead instead of this node: the one with the fastest appends
+// among those with free disk space, or "" if there is none.
 func (d VoterDisks) best() (id string) {
 	for other, l := range d.Others {
 		known, fastest := l.Append > 0, d.Others[id].Append
@@ -81,8 +81,8 @@ func (s *slowness) observe(d VoterDisks) bool {
 	return s.checks >= slowChecks
 }
 
-// diskWatch refuses new runs while too few voters have room. It transfers leadership to another
-// voter if this node has no room, or if its disk is slow and the other's is not.
+// diskWatch refuses new runs while too few voters have free disk space. It transfers leadership to
+// another voter if this node's disk is full, or if it is slow and the other voter's disk is not.
 type diskWatch struct {
 	*leader
 	lastTransfer time.Time
@@ -92,23 +92,23 @@ type diskWatch struct {
 func (w *diskWatch) check() {
 	d := w.Disks(w.ctx)
 	full := d.full()
-	switch before := w.full.Swap(full); {
-	case full && !before:
+	switch wasFull := w.full.Swap(full); {
+	case full && !wasFull:
 		w.Log.Warn("too few voters have free disk space: refusing new runs")
-	case before && !full:
+	case wasFull && !full:
 		w.Log.Info("enough voters have free disk space again: accepting new runs")
 	}
-	slowForLong, to := w.slow.observe(d), d.best()
-	if !d.Self.Full && !slowForLong || to == "" || time.Since(w.lastTransfer) < transferRetryDelay {
+	persistentlySlow, target := w.slow.observe(d), d.best()
+	if !d.Self.Full && !persistentlySlow || target == "" || time.Since(w.lastTransfer) < transferRetryDelay {
 		return
 	}
 	w.lastTransfer = time.Now()
 	if d.Self.Full {
-		w.Log.Warn("this node's disk is full: transferring leadership to another node", "to", to)
+		w.Log.Warn("this node's disk is full: transferring leadership to another node", "to", target)
 	} else {
-		w.Log.Warn("this node's disk is slow: transferring leadership to another node", "to", to, "append", d.Self.Append, "append_there", d.Others[to].Append)
+		w.Log.Warn("this node's disk is slow: transferring leadership to another node", "to", target, "append", d.Self.Append, "append_there", d.Others[target].Append)
 	}
-	if err := w.TransferLeadership(w.ctx, to); err != nil && w.ctx.Err() == nil {
+	if err := w.TransferLeadership(w.ctx, target); err != nil && w.ctx.Err() == nil {
 		w.Log.Warn("leadership transfer failed", "error", err)
 	}
 }

@@ -51,8 +51,8 @@ func TestBestLeaderByDisk(t *testing.T) {
 	}
 }
 
-// A node loses leadership neither for one latency spike nor for a measurement from before an idle
-// period.
+// A node does not lose leadership because of a single latency spike, or because of a stale
+// measurement from before an idle period.
 func TestSlownessMustPersist(t *testing.T) {
 	t.Parallel()
 	slow, fast := voterDisks(200, map[string]int{"b": 2}), voterDisks(2, map[string]int{"b": 2})
@@ -76,7 +76,7 @@ func TestSlownessMustPersist(t *testing.T) {
 		t.Error("sustained slowness was not detected")
 	}
 	observe(fast, 1)
-	if very := voterDisks(3000, map[string]int{"b": 2}); observe(very, 1) || !observe(very, 1) {
+	if verySlow := voterDisks(3000, map[string]int{"b": 2}); observe(verySlow, 1) || !observe(verySlow, 1) {
 		t.Error("three-second appends were not detected at the second check")
 	}
 }

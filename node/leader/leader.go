@@ -23,13 +23,13 @@ const (
 	// maxWaiting is the maximum number of requests waiting for a decision. Further clients must
 	// retry later.
 	maxWaiting = 10_000
-	// LazyDelay is how long a request with no waiting caller waits to be batched into another
-	// request's entry (node/RULES.md 7).
+	// LazyDelay is how long a request whose caller does not wait for the reply is held back, so
+	// that it can be batched into another request's entry (node/RULES.md 7).
 	LazyDelay = 50 * time.Millisecond
 	// leaseCheck is how often the leader checks leases while one may expire, and idleLeaseCheck how
 	// often otherwise.
 	leaseCheck, idleLeaseCheck = 200 * time.Millisecond, time.Second
-	// retryDelay is the delay after Raft refused something or no majority answered.
+	// retryDelay is the delay after Raft refused a proposal or no majority responded.
 	retryDelay = 50 * time.Millisecond
 )
 
@@ -59,7 +59,7 @@ type leader struct {
 	// stored due times.
 	plannedZones string
 	background   sync.WaitGroup
-	full         atomic.Bool // too few voters have room on their disks
+	full         atomic.Bool // too few voters have free disk space
 	Time         *logClock
 }
 
@@ -78,7 +78,7 @@ func newLeader(ctx context.Context, c Config) (*leader, error) {
 	if err := c.Host.Barrier(ctx); err != nil {
 		return nil, err
 	}
-	if _, now, self := c.Host.Leader(); !self || now != term {
+	if _, currentTerm, isSelf := c.Host.Leader(); !isSelf || currentTerm != term {
 		return nil, ErrNotLeading
 	}
 	voters, err := c.Host.VotersTime(ctx)
@@ -98,18 +98,18 @@ func newLeader(ctx context.Context, c Config) (*leader, error) {
 	return l, nil
 }
 
-// decide submits a request and waits for the answer.
+// decide submits a request and waits for the reply.
 func (l *leader) decide(ctx context.Context, r scheduler.Request) (scheduler.Reply, error) {
 	if l.full.Load() && startsNewWork(r) {
 		return scheduler.Reply{Err: &scheduler.Error{Code: scheduler.CodeDiskFull, Message: "too few voting nodes have free disk space, so no new work is started",
 			Hint: "free up space on them ('coflux nodes' shows which); work in progress continues"}}, nil
 	}
-	type answer struct {
+	type result struct {
 		reply scheduler.Reply
 		err   error
 	}
-	ch := make(chan answer, 1)
-	if err := l.Enqueue(r, true, func(reply scheduler.Reply, err error) { ch <- answer{reply, err} }); err != nil {
+	ch := make(chan result, 1)
+	if err := l.Enqueue(r, true, func(reply scheduler.Reply, err error) { ch <- result{reply, err} }); err != nil {
 		return scheduler.Reply{}, err
 	}
 	select {
@@ -120,8 +120,8 @@ func (l *leader) decide(ctx context.Context, r scheduler.Request) (scheduler.Rep
 	}
 }
 
-// Enqueue queues a request. If it returns nil, done is called exactly once. Bounded requests are
-// refused when too many are waiting.
+// Enqueue queues a request. If it returns nil, done is called exactly once. If bounded is set, the
+// request is refused when too many are waiting.
 func (l *leader) Enqueue(r scheduler.Request, bounded bool, done func(scheduler.Reply, error)) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -142,7 +142,7 @@ func (l *leader) Enqueue(r scheduler.Request, bounded bool, done func(scheduler.
 	return nil
 }
 
-// kick makes the loop check whether something can be placed.
+// kick wakes the loop to check whether any execution can be placed.
 func (l *leader) kick() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -157,7 +157,7 @@ func (l *leader) wakeUp() {
 	}
 }
 
-// run decides until the leadership ends.
+// run runs the decision loop until the leadership ends.
 func (l *leader) run() {
 	defer l.close()
 	for _, r := range l.InitialRequests() {
@@ -197,7 +197,7 @@ func (l *leader) run() {
 // may fail, and a query can fail while Raft is healthy.
 func (l *leader) resume() bool {
 	for clock.Pause(l.ctx, retryDelay) {
-		if _, term, self := l.Host.Leader(); self && term == l.term && l.Host.Barrier(l.ctx) == nil {
+		if _, term, isSelf := l.Host.Leader(); isSelf && term == l.term && l.Host.Barrier(l.ctx) == nil {
 			return true
 		}
 	}
@@ -253,7 +253,7 @@ func (l *leader) gather(more bool) ([]*pending, bool) {
 
 // nextWork reports whether there is something to decide now, or else how soon to check again. The
 // caller must hold mu.
-func (l *leader) nextWork() (now bool, wait time.Duration) {
+func (l *leader) nextWork() (due bool, wait time.Duration) {
 	if len(l.waiting) > l.lazy {
 		return true, 0
 	}
@@ -322,12 +322,12 @@ func (l *leader) turn(batch []*pending) (more bool, err error) {
 		failBatch(batch, err)
 		return false, err // the cause may persist, so wait before the next try
 	}
-	l.nextPlacement = out.Again
+	l.nextPlacement = out.RecheckAt
 	decided := batch[:len(out.Replies)]
 	l.requeue(batch[len(out.Replies):])
 	if scratch.Empty() {
 		l.plannedZones = zones
-		return out.More, l.answerEmpty(decided, out)
+		return out.More, l.replyUnchanged(decided, out)
 	}
 	proposed := time.Now()
 	entry := scratch.Entry(now)
@@ -340,8 +340,8 @@ func (l *leader) turn(batch []*pending) (more bool, err error) {
 	switch {
 	case errors.Is(err, consensus.ErrRefused), errors.Is(err, consensus.ErrUnknown):
 		// The batch was, or may have been, decided on a different state, so decide it again on the
-		// committed state. The scheduler detects duplicates, so requests that were committed are
-		// answered without being executed twice.
+		// committed state. The scheduler detects duplicates, so requests that were committed get
+		// their replies without being executed twice.
 		l.requeue(decided)
 		return true, l.Host.Barrier(l.ctx)
 	case err != nil:
@@ -355,21 +355,21 @@ func (l *leader) turn(batch []*pending) (more bool, err error) {
 	l.Agents.sendEvents(out.Events)
 	for i, p := range decided {
 		out.Replies[i].Index = entry.Base + 1
-		l.answer(p, out.Replies[i])
+		l.sendReply(p, out.Replies[i])
 	}
 	return out.More, nil
 }
 
-// failBatch answers requests that hit a bug with an internal error.
+// failBatch fails requests that hit a bug with an internal error.
 func failBatch(batch []*pending, err error) {
 	for _, p := range batch {
 		p.done(scheduler.Reply{Err: &scheduler.Error{Code: scheduler.CodeInternal, Message: "the scheduler could not decide this request (this is a bug): " + err.Error()}}, nil)
 	}
 }
 
-// answerEmpty answers requests that changed nothing, once a majority has confirmed that they were
-// decided on the latest state.
-func (l *leader) answerEmpty(decided []*pending, out scheduler.Output) error {
+// replyUnchanged replies to requests that changed nothing, once a majority has confirmed that they
+// were decided on the latest state.
+func (l *leader) replyUnchanged(decided []*pending, out scheduler.Output) error {
 	if len(decided) == 0 {
 		return nil
 	}
@@ -384,13 +384,13 @@ func (l *leader) answerEmpty(decided []*pending, out scheduler.Output) error {
 	}
 	for i, p := range decided {
 		out.Replies[i].Index = index
-		l.answer(p, out.Replies[i])
+		l.sendReply(p, out.Replies[i])
 	}
 	return nil
 }
 
-// answer replies to a request, unless an archived run must be restored first.
-func (l *leader) answer(p *pending, r scheduler.Reply) {
+// sendReply replies to a request, unless an archived run must be restored first.
+func (l *leader) sendReply(p *pending, r scheduler.Reply) {
 	if run := archivedRunOf(r); run != "" && l.Archiver != nil {
 		l.Archiver.Restore(run, func(err error) { l.retryAfterRestore(run, p, err) })
 		return
@@ -411,8 +411,8 @@ func (l *leader) requeue(batch []*pending) {
 
 // startsNewWork reports whether an external request starts new work.
 func startsNewWork(r scheduler.Request) bool {
-	if asked, ok := r.(*scheduler.Asked); ok {
-		r = asked.Request
+	if wrapped, ok := r.(*scheduler.Authenticated); ok {
+		r = wrapped.Request
 	}
 	switch r.(type) {
 	case *scheduler.SubmitRun, *scheduler.StartAtDesk, *scheduler.RerunStep, *scheduler.RepairStep, *scheduler.RunSchedule, *scheduler.CallWebhook:

@@ -11,8 +11,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// checkLeases ends the leases of executions whose agents have been silent for too long. A new
-// leader measures the silence from the end of its Barrier (node/RULES.md 4).
+// checkLeases expires the leases of executions whose agents have been out of contact for too long.
+// A new leader measures that time from the end of its Barrier (node/RULES.md 4).
 func (l *leader) checkLeases() {
 	view := l.Store.View()
 	for s := range view.Sessions() {
@@ -20,15 +20,15 @@ func (l *leader) checkLeases() {
 			l.watchSession(view, s)
 		}
 	}
-	l.Agents.demandOwed(view)
+	l.Agents.demandPending(view)
 	l.Agents.endUnread(view)
 }
 
-// nextLeaseCheck returns the time until the next lease check. It is usually a second, because a
-// lease lasts several.
+// nextLeaseCheck returns the time until the next lease check. It is usually one second, because a
+// lease lasts several seconds.
 func (l *leader) nextLeaseCheck() time.Duration {
 	view := l.Store.View()
-	if l.Awake()-l.Agents.started < 2*reportGracePeriod { // streams may be waiting; see demandOwed
+	if l.Awake()-l.Agents.started < 2*reportGracePeriod { // streams may be waiting; see demandPending
 		return leaseCheck
 	}
 	next := idleLeaseCheck
@@ -45,16 +45,16 @@ func (l *leader) nextLeaseCheck() time.Duration {
 	return max(next, leaseCheck)
 }
 
-// watchSession ends the leases of one session as each of them expires. When none is left, the
-// session is lost.
+// watchSession ends the leases of one session as each of them expires. When no lease is left, the
+// session is declared lost.
 func (l *leader) watchSession(view *state.View, s *state.Session) {
-	silence, heard := l.Agents.silence(s.ID)
-	// The only voter needs no leases for its own executions, because no other node can decide
-	// anything. That does not apply to the sessions of its earlier starts, with which this leader
+	silence, contacted := l.Agents.silence(s.ID)
+	// A sole voter needs no leases for its own executions, because no other node can decide
+	// anything. That does not apply to its sessions from before a restart, with which this leader
 	// has had no contact.
-	leaseFree := heard && s.Node == l.Self && l.Host.Alone()
+	leaseFree := contacted && s.Node == l.Self && l.Host.Alone()
 	if leaseFree || silence < wire.Millis(s.Lease) {
-		if s.SilentSince != 0 && heard {
+		if s.SilentSince != 0 && contacted {
 			l.enqueueLazily(&scheduler.NoteContact{Session: s.ID})
 		}
 		return
@@ -95,7 +95,7 @@ func (l *leader) isLeaseFree(session string) bool {
 	return s != nil && s.Node == l.Self && l.Host.Alone()
 }
 
-// enqueueLazily submits a request whose answer is not needed. If it fails, the next check resubmits
+// enqueueLazily submits a request whose reply is not needed. If it fails, the next check resubmits
 // it.
 func (l *leader) enqueueLazily(r scheduler.Request) {
 	_ = l.Enqueue(r, false, func(scheduler.Reply, error) {})
@@ -109,8 +109,8 @@ func (l *leader) submitExpiry(session string, r scheduler.Request) {
 	}
 }
 
-// confirmLease returns nil when a renewal may be answered: a majority of the voters has confirmed
-// the term after the renewal arrived.
+// confirmLease returns nil when a renewal may be acknowledged: a majority of the voters has
+// confirmed the term after the renewal arrived.
 func (l *leader) confirmLease(ctx context.Context) error {
 	conf, err := l.Host.ConfirmTerm(ctx)
 	if err != nil {

@@ -20,9 +20,9 @@ type votersHost struct {
 
 func (h votersHost) Alone() bool { return h.alone }
 
-// silentAfter returns the leader on node N, which has led for an hour, and a function that checks a
-// session's leases once and returns the names of the resulting requests.
-func silentAfter(t *testing.T, alone bool, rows ...state.Row) (*leader, func(session string) []string) {
+// leaseCheckFixture returns the leader on node N, which has led for an hour, and a function that
+// checks a session's leases once and returns the names of the resulting requests.
+func leaseCheckFixture(t *testing.T, alone bool, rows ...state.Row) (*leader, func(session string) []string) {
 	now := time.Duration(0)
 	h, _ := agentsWith(t, func() time.Duration { return now }, rows...)
 	now = time.Hour
@@ -43,7 +43,7 @@ func silentAfter(t *testing.T, alone bool, rows ...state.Row) (*leader, func(ses
 // A long-running leader opens a session and checks its leases before the agent has been welcomed.
 func TestNewSessionIsNotSilent(t *testing.T) {
 	t.Parallel()
-	l, checkSession := silentAfter(t, false, &state.Workspace{ID: "W", Project: "p", Name: "w"})
+	l, checkSession := leaseCheckFixture(t, false, &state.Workspace{ID: "W", Project: "p", Name: "w"})
 	hello := helloFor("S1")
 	hello.Fresh, hello.Open.Project, hello.Open.Workspace, hello.Open.Node = true, "p", "w", "M"
 	admitted := make(chan error, 1)
@@ -66,11 +66,11 @@ func TestNewSessionIsNotSilent(t *testing.T) {
 	}
 }
 
-// The only voter needs no fencing for its own executions. Those from before its restart are still
-// declared lost, even if no agent connects to open another session.
+// A sole voter needs no fencing for its own executions. Executions from before its restart are
+// still declared lost, even if no agent connects to open another session.
 func TestSilentSessionsOnSoleVoter(t *testing.T) {
 	t.Parallel()
-	l, checkSession := silentAfter(t, true,
+	l, checkSession := leaseCheckFixture(t, true,
 		&state.Session{ID: "earlier", Node: "N", State: state.SessionOpen, Lease: 10_000},
 		&state.Session{ID: "present", Node: "N", State: state.SessionOpen, Lease: 10_000, SilentSince: 7})
 	l.Agents.renewed("present", time.Minute)

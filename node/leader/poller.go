@@ -55,45 +55,45 @@ type pollState struct {
 	node     string // ID of the node that polled last
 }
 
-// openPoll is a poll that has not been answered yet.
+// openPoll is a poll whose result has not arrived yet.
 type openPoll struct {
 	triggerKey
-	session *state.Session
-	conn    wire.Conn
-	started time.Duration
-	trial   chan<- wire.PollStatus // set only for a test poll
+	session    *state.Session
+	conn       wire.Conn
+	started    time.Duration
+	testResult chan<- wire.PollStatus // set only for a test poll
 }
 
 func newPoller(l *leader) *poller {
 	return &poller{l: l, states: map[triggerKey]*pollState{}, open: map[string]*openPoll{}, visible: map[triggerKey]*visibility{}}
 }
 
-func (k *poller) nextTick() time.Duration {
-	for range k.l.Store.View().AllTriggers() {
+func (p *poller) nextTick() time.Duration {
+	for range p.l.Store.View().AllTriggers() {
 		return pollTick
 	}
 	return idlePollTick
 }
 
 // tick queues the triggers that are due, and abandons the polls of disconnected agents.
-func (k *poller) tick() {
-	view, now := k.l.Store.View(), k.l.Clock()
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	for id, a := range k.open {
-		if k.l.Agents.Conn(a.session.ID) != a.conn {
-			k.answeredLocked(&wire.PollResult{ID: id, Outdated: true, Error: "the polling node is unreachable"})
+func (p *poller) tick() {
+	view, now := p.l.Store.View(), p.l.Clock()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for id, poll := range p.open {
+		if p.l.Agents.Conn(poll.session.ID) != poll.conn {
+			p.handleResultLocked(&wire.PollResult{ID: id, Outdated: true, Error: "the polling node is unreachable"})
 		}
 	}
-	for key, w := range k.states {
+	for key, w := range p.states {
 		if t := view.Trigger(key.workspace, key.name); (t == nil || t.Removed) && !w.Looking && !w.queued {
-			delete(k.states, key)
+			delete(p.states, key)
 		}
 	}
-	k.tickSurveysLocked(view)
+	p.tickSurveysLocked(view)
 	for t := range view.AllTriggers() {
 		key := triggerKey{t.Workspace, t.Name()}
-		w := k.states[key]
+		w := p.states[key]
 		switch {
 		case t.Removed || w != nil && (w.Looking || w.queued):
 		case t.Paused && w != nil:
@@ -101,59 +101,59 @@ func (k *poller) tick() {
 		case !t.Paused && t.Waiting == 0 && (w == nil || w.due <= now || w.version != t.Version):
 			if w == nil {
 				w = &pollState{}
-				k.states[key] = w
+				p.states[key] = w
 				if t.Resembles != "" && t.LastPoll == "" {
-					k.l.Log.Warn("trigger appears to have been renamed and starts without its old state: set name= on triggers to keep their state", "trigger", t.Name(), "before", t.Resembles)
+					p.l.Log.Warn("trigger appears to have been renamed and starts without its old state: set name= on triggers to keep their state", "trigger", t.Name(), "before", t.Resembles)
 				}
 			}
-			w.queued, k.queue = true, append(k.queue, key)
+			w.queued, p.queue = true, append(p.queue, key)
 		}
 	}
-	k.dispatchLocked()
+	p.dispatchLocked()
 }
 
 // dispatchLocked sends due triggers to agents that have capacity.
-func (k *poller) dispatchLocked() {
-	view := k.l.Store.View()
-	if view.Paused() || k.l.full.Load() {
+func (p *poller) dispatchLocked() {
+	view := p.l.Store.View()
+	if view.Paused() || p.l.full.Load() {
 		return
 	}
-	const maxSkipped = 8 // limits skipped triggers, so a long queue is not scanned for each answer
-	for i := 0; i < len(k.queue) && i < maxSkipped; {
-		if k.startPollLocked(view, k.queue[i]) {
-			k.states[k.queue[i]].queued = false
-			k.queue = slices.Delete(k.queue, i, i+1)
+	const maxSkipped = 8 // limits skipped triggers, so that a long queue is not scanned after each poll result
+	for i := 0; i < len(p.queue) && i < maxSkipped; {
+		if p.startPollLocked(view, p.queue[i]) {
+			p.states[p.queue[i]].queued = false
+			p.queue = slices.Delete(p.queue, i, i+1)
 		} else {
 			i++
 		}
 	}
-	if len(k.queue) > maxSkipped { // rotate, so that others come first next time
-		k.queue = append(k.queue[maxSkipped:], k.queue[:maxSkipped]...)
+	if len(p.queue) > maxSkipped { // rotate, so that others come first next time
+		p.queue = append(p.queue[maxSkipped:], p.queue[:maxSkipped]...)
 	}
 }
 
 // startPollLocked starts a poll of a trigger, or records why there is none. It returns false if the
 // candidate agents have no capacity now.
-func (k *poller) startPollLocked(view *state.View, key triggerKey) bool {
-	t, w := view.Trigger(key.workspace, key.name), k.states[key]
-	if in := view.Workspace(key.workspace); t == nil || !t.Active() || in == nil || !in.Live() {
-		w.due = k.l.Clock() + maxPollRetryDelay
+func (p *poller) startPollLocked(view *state.View, key triggerKey) bool {
+	t, w := view.Trigger(key.workspace, key.name), p.states[key]
+	if ws := view.Workspace(key.workspace); t == nil || !t.Active() || ws == nil || !ws.Live() {
+		w.due = p.l.Clock() + maxPollRetryDelay
 		return true
 	}
 	w.version = t.Version
 	if t.Source.Kind == state.SourceFinished {
-		k.concludeLocked(t, w, &wire.PollResult{Error: cmp.Or(unknownWorkflow(view, t), scheduler.TriggerCycle(view, t)), AgainMS: idlePollTick.Milliseconds()}, "")
+		p.concludeLocked(t, w, &wire.PollResult{Error: cmp.Or(unknownWorkflow(view, t), scheduler.TriggerCycle(view, t)), AgainMS: idlePollTick.Milliseconds()}, "")
 		return true
 	}
-	a, why, temporary := k.chooseLocked(view, t, w)
+	poll, reason, temporary := p.chooseLocked(view, t, w)
 	switch {
-	case a != nil:
+	case poll != nil:
 		w.Looking = true
-		k.sendLocked(view, t, a)
+		p.sendLocked(view, t, poll)
 	case temporary:
-		w.Last, w.due = wire.PollResult{Waits: "waits because " + why}, k.l.Clock()+idlePollTick
-	case why != "":
-		k.concludeLocked(t, w, &wire.PollResult{Error: why}, "")
+		w.Last, w.due = wire.PollResult{Waits: "waits because " + reason}, p.l.Clock()+idlePollTick
+	case reason != "":
+		p.concludeLocked(t, w, &wire.PollResult{Error: reason}, "")
 	default:
 		return false
 	}
@@ -172,54 +172,54 @@ func unknownWorkflow(view *state.View, t *state.Trigger) string {
 }
 
 // chooseLocked picks the agent for a poll. It prefers the agent that polled last, which already has
-// the process and the trigger's state. After a failure it picks the next agent, which may have the
-// directory. If there is no agent, why is the reason and temporary reports whether it is transient;
-// why is "" if the agents merely have no capacity.
-func (k *poller) chooseLocked(view *state.View, t *state.Trigger, w *pollState) (a *openPoll, why string, temporary bool) {
-	candidates, why, temporary := scheduler.PollCandidates(view, t)
+// the process and the trigger's state. After a failure it picks the next agent, which may have
+// access to the directory. If there is no agent, reason explains why, and temporary reports whether
+// the cause is transient. reason is "" if the agents merely have no capacity.
+func (p *poller) chooseLocked(view *state.View, t *state.Trigger, w *pollState) (poll *openPoll, reason string, temporary bool) {
+	candidates, reason, temporary := scheduler.PollCandidates(view, t)
 	if len(candidates) == 0 {
-		return nil, why, temporary
+		return nil, reason, temporary
 	}
-	candidates = slices.DeleteFunc(candidates, func(s *state.Session) bool { return k.l.Agents.Conn(s.ID) == nil })
+	candidates = slices.DeleteFunc(candidates, func(s *state.Session) bool { return p.l.Agents.Conn(s.ID) == nil })
 	if len(candidates) == 0 {
-		return nil, "the nodes that can poll are unreachable", k.l.Awake()-k.l.Agents.started < HelloTimeout
+		return nil, "the nodes that can poll are unreachable", p.l.Awake()-p.l.Agents.started < HelloTimeout
 	}
-	if !k.surveyedLocked(view, t) {
+	if !p.surveyedLocked(view, t) {
 		return nil, "", false
 	}
-	if v := k.visible[triggerKey{t.Workspace, t.Name()}]; v != nil {
-		if seeing := slices.DeleteFunc(slices.Clone(candidates), func(s *state.Session) bool { return v.bySession[s.ID] != scheduler.DirectoryVisible }); len(seeing) > 0 {
-			candidates = seeing
+	if v := p.visible[triggerKey{t.Workspace, t.Name()}]; v != nil {
+		if withAccess := slices.DeleteFunc(slices.Clone(candidates), func(s *state.Session) bool { return v.bySession[s.ID] != scheduler.DirectoryVisible }); len(withAccess) > 0 {
+			candidates = withAccess
 		}
 	}
-	at := slices.IndexFunc(candidates, func(s *state.Session) bool { return s.Node == w.node })
+	index := slices.IndexFunc(candidates, func(s *state.Session) bool { return s.Node == w.node })
 	switch {
-	case at < 0: // a module's triggers share processes
-		at = int(xxhash.Sum64String(t.Module) % uint64(len(candidates)))
+	case index < 0: // a module's triggers share processes
+		index = int(xxhash.Sum64String(t.Module) % uint64(len(candidates)))
 	case w.failures > 0:
-		at = (at + 1) % len(candidates)
+		index = (index + 1) % len(candidates)
 	}
-	s, now, all, recent := candidates[at], k.l.Clock(), 0, 0
-	for _, other := range k.open {
+	s, now, total, recent := candidates[index], p.l.Clock(), 0, 0
+	for _, other := range p.open {
 		if other.session.ID == s.ID {
-			if all++; now-other.started < slowPollThreshold {
+			if total++; now-other.started < slowPollThreshold {
 				recent++
 			}
 		}
 	}
-	if conn := k.l.Agents.Conn(s.ID); conn != nil && all < maxOpenPolls && recent < maxRecentPolls {
+	if conn := p.l.Agents.Conn(s.ID); conn != nil && total < maxOpenPolls && recent < maxRecentPolls {
 		return &openPoll{triggerKey: triggerKey{t.Workspace, t.Name()}, session: s, conn: conn, started: now}, "", false
 	}
 	return nil, "", false
 }
 
-func (k *poller) sendLocked(view *state.View, t *state.Trigger, a *openPoll) {
+func (p *poller) sendLocked(view *state.View, t *state.Trigger, op *openPoll) {
 	poll := &wire.Poll{ID: rand.Text(), Module: t.Module, Target: t.Target, Code: view.CodeFor(t.Workspace, t.Module), Source: t.Source, Version: t.Version,
-		State: t.State, Now: k.l.LogTime(), DryRun: a.trial != nil}
+		State: t.State, Now: p.l.LogTime(), DryRun: op.testResult != nil}
 	poll.Source.SkipExisting = t.Source.SkipExisting && t.LastPoll != state.Forgotten
-	if v := k.visible[a.triggerKey]; v != nil {
-		w := k.states[a.triggerKey]
-		poll.Hold, v.fresh = v.empty && a.trial == nil && !w.Last.Held, false
+	if v := p.visible[op.triggerKey]; v != nil {
+		w := p.states[op.triggerKey]
+		poll.Hold, v.fresh = v.empty && op.testResult == nil && !w.Last.Held, false
 	}
 	for m := range view.Members() {
 		if m.Supports(probeSchema) && t.Source.Kind == state.SourceFiles {
@@ -227,46 +227,46 @@ func (k *poller) sendLocked(view *state.View, t *state.Trigger, a *openPoll) {
 		}
 	}
 	for _, name := range t.Source.Secrets {
-		poll.Secrets = append(poll.Secrets, k.l.secretOf(view, t.Workspace, name))
+		poll.Secrets = append(poll.Secrets, p.l.secretOf(view, t.Workspace, name))
 	}
-	k.open[poll.ID] = a
-	a.conn.Send(&wire.Frame{Poll: poll})
+	p.open[poll.ID] = op
+	op.conn.Send(&wire.Frame{Poll: poll})
 }
 
-// answered handles an agent's poll result.
-func (k *poller) answered(session string, result *wire.PollResult) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if a := k.open[result.ID]; a != nil && a.session.ID == session {
-		k.answeredLocked(result)
-		k.dispatchLocked()
+// handleResult handles an agent's poll result.
+func (p *poller) handleResult(session string, result *wire.PollResult) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if poll := p.open[result.ID]; poll != nil && poll.session.ID == session {
+		p.handleResultLocked(result)
+		p.dispatchLocked()
 	}
 }
 
-func (k *poller) answeredLocked(result *wire.PollResult) {
-	a := k.open[result.ID]
-	delete(k.open, result.ID)
-	if a.trial != nil {
-		k.visible[a.triggerKey].annotate(result, 1)
-		a.trial <- wire.PollStatus{At: k.l.LogTime(), Node: a.session.NodeName, Last: *result}
+func (p *poller) handleResultLocked(result *wire.PollResult) {
+	poll := p.open[result.ID]
+	delete(p.open, result.ID)
+	if poll.testResult != nil {
+		p.visible[poll.triggerKey].annotate(result, 1)
+		poll.testResult <- wire.PollStatus{At: p.l.LogTime(), Node: poll.session.NodeName, Last: *result}
 		return
 	}
-	t, w := k.l.Store.View().Trigger(a.workspace, a.name), k.states[a.triggerKey]
+	t, w := p.l.Store.View().Trigger(poll.workspace, poll.name), p.states[poll.triggerKey]
 	if w.Looking = false; t == nil || result.Outdated {
 		return // it is still due
 	}
 	if t.LastPoll == result.ID && t.Version == w.version+1 {
 		w.version = t.Version
 	}
-	w.node = a.session.Node
-	if k.visible[a.triggerKey].annotate(result, 2); result.Warning != "" && w.Last.Warning == "" {
-		k.l.Log.Warn("trigger needs attention", "trigger", a.name, "reason", result.Warning)
+	w.node = poll.session.Node
+	if p.visible[poll.triggerKey].annotate(result, 2); result.Warning != "" && w.Last.Warning == "" {
+		p.l.Log.Warn("trigger needs attention", "trigger", poll.name, "reason", result.Warning)
 	}
-	k.concludeLocked(t, w, result, a.session.NodeName)
+	p.concludeLocked(t, w, result, poll.session.NodeName)
 }
 
 // concludeLocked records a poll's result and when the next poll is due.
-func (k *poller) concludeLocked(t *state.Trigger, w *pollState, result *wire.PollResult, node string) {
+func (p *poller) concludeLocked(t *state.Trigger, w *pollState, result *wire.PollResult, node string) {
 	delay := cmp.Or(wire.Millis(t.Source.Every), maxPollRetryDelay)
 	if result.AgainMS > 0 {
 		delay = min(delay, wire.Millis(result.AgainMS))
@@ -276,7 +276,7 @@ func (k *poller) concludeLocked(t *state.Trigger, w *pollState, result *wire.Pol
 	} else if delay = min(delay, maxPollRetryDelay); t.Source.Kind == state.SourceFinished {
 		delay = maxPollRetryDelay / failureThreshold // its module may be about to be registered
 	}
-	w.At, w.Node, w.Last, w.due = k.l.LogTime(), node, *result, k.l.Clock()+delay
+	w.At, w.Node, w.Last, w.due = p.l.LogTime(), node, *result, p.l.Clock()+delay
 	// Keep the first error, because errors that differ each time would fill the log.
 	if t.LastError == "" && w.failures >= failureThreshold || t.LastError != "" && w.failures == 0 {
 		lastError := result.Error
@@ -284,26 +284,26 @@ func (k *poller) concludeLocked(t *state.Trigger, w *pollState, result *wire.Pol
 			lastError = "on " + node + ": " + lastError
 		}
 		if lastError != "" {
-			k.l.Log.Warn("trigger poll failed", "trigger", t.Name(), "reason", lastError)
+			p.l.Log.Warn("trigger poll failed", "trigger", t.Name(), "reason", lastError)
 		}
-		_ = k.l.Enqueue(&scheduler.NotePollError{Workspace: t.Workspace, Name: t.Name(), Trouble: lastError}, false, func(scheduler.Reply, error) {}) // on failure, the next poll retries
+		_ = p.l.Enqueue(&scheduler.NotePollError{Workspace: t.Workspace, Name: t.Name(), Trouble: lastError}, false, func(scheduler.Reply, error) {}) // on failure, the next poll retries
 	}
 }
 
 // PollStatuses returns the status of the latest polls of a workspace's triggers, by name.
 func (l *leader) PollStatuses(workspace string) map[string]wire.PollStatus {
-	k := l.poller
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	all := map[string]wire.PollStatus{}
-	for key, w := range k.states {
+	p := l.poller
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	statuses := map[string]wire.PollStatus{}
+	for key, w := range p.states {
 		if key.workspace == workspace {
 			status := w.PollStatus
 			status.Next = l.LogTime() + max(w.due-l.Clock(), 0).Milliseconds()
-			all[key.name] = status
+			statuses[key.name] = status
 		}
 	}
-	return all
+	return statuses
 }
 
 // PollSoon makes a trigger's next poll due immediately.
@@ -319,26 +319,26 @@ func (l *leader) PollSoon(workspace, name string) {
 // TestPoll reports what a trigger would find now. It starts nothing and does not change the
 // trigger's state.
 func (l *leader) TestPoll(ctx context.Context, t *state.Trigger) (wire.PollStatus, error) {
-	k, answer := l.poller, make(chan wire.PollStatus, 1)
+	p, resultC := l.poller, make(chan wire.PollStatus, 1)
 	for {
 		view := l.Store.View()
-		k.mu.Lock()
-		a, why, _ := k.chooseLocked(view, t, cmp.Or(k.states[triggerKey{t.Workspace, t.Name()}], &pollState{}))
-		if a != nil {
-			a.trial = answer
-			k.sendLocked(view, t, a)
+		p.mu.Lock()
+		poll, reason, _ := p.chooseLocked(view, t, cmp.Or(p.states[triggerKey{t.Workspace, t.Name()}], &pollState{}))
+		if poll != nil {
+			poll.testResult = resultC
+			p.sendLocked(view, t, poll)
 		}
-		k.mu.Unlock()
-		if why != "" {
-			return wire.PollStatus{At: l.LogTime(), Last: wire.PollResult{Error: why}}, nil
+		p.mu.Unlock()
+		if reason != "" {
+			return wire.PollStatus{At: l.LogTime(), Last: wire.PollResult{Error: reason}}, nil
 		}
-		if a != nil || !clock.Pause(ctx, pollTick) {
+		if poll != nil || !clock.Pause(ctx, pollTick) {
 			break
 		}
 	}
 	select {
-	case w := <-answer:
-		return w, nil
+	case status := <-resultC:
+		return status, nil
 	case <-ctx.Done():
 		return wire.PollStatus{}, ctx.Err()
 	case <-l.ctx.Done():

@@ -74,7 +74,7 @@ func (a *agents) selectAfterRestore(session string, q *wire.Select, run string, 
 				Type: "internal", Message: "run " + run + " is archived and cannot be read right now: " + err.Error()}}}})
 		}
 	}
-	if q.Poll { // terminates the answer
+	if q.Poll { // marks the end of the response
 		k.conn.Send(&wire.Frame{Nothing: &wire.Nothing{Execution: q.Execution, Number: q.Number}})
 	}
 }

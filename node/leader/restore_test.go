@@ -11,8 +11,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// If an archived run cannot be read, a wait for it ends. So does a poll, which needs the end of the
-// response.
+// If an archived run cannot be read, a wait for it ends with an error. A poll also ends, because it
+// still receives the final frame of the response.
 func TestWaitForUnreadableRunEnds(t *testing.T) {
 	t.Parallel()
 	h, _ := agentsWith(t, clock.Boot, &state.Session{ID: "S1", State: state.SessionOpen, Slots: 1})

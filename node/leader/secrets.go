@@ -29,20 +29,20 @@ func (c Config) secretsFor(view *state.View, e *state.Execution) (secrets []wire
 }
 
 func (c Config) secretOf(view *state.View, workspace, name string) wire.Secret {
-	where, command := "workspace "+workspace, "coflux secrets set "+name
+	scope, command := "workspace "+workspace, "coflux secrets set "+name
 	if w := view.Workspace(workspace); w != nil {
-		where = "workspace " + w.Name
+		scope = "workspace " + w.Name
 		if w.Name != DefaultWorkspace {
 			command += " --workspace " + w.Name
 		}
 	}
 	row := view.InheritedSecret(workspace, name)
 	if row == nil {
-		return wire.Secret{Name: name, Missing: fmt.Sprintf("%s has no secret %s: set it with '%s'", where, name, command)}
+		return wire.Secret{Name: name, Missing: fmt.Sprintf("%s has no secret %s: set it with '%s'", scope, name, command)}
 	}
 	value, err := c.Vault.Open(row.Workspace, name, row.Sealed)
 	if err != nil {
-		return wire.Secret{Name: name, Missing: fmt.Sprintf("secret %s in %s cannot be read because %v: set it again with '%s'", name, where, err, command)}
+		return wire.Secret{Name: name, Missing: fmt.Sprintf("secret %s in %s cannot be read because %v: set it again with '%s'", name, scope, err, command)}
 	}
 	return wire.Secret{Name: name, Value: value}
 }

@@ -21,7 +21,7 @@ func TestSecretsForExecutions(t *testing.T) {
 		}
 		return v
 	}
-	ours, other := newVault(1), newVault(2)
+	ownVault, otherVault := newVault(1), newVault(2)
 	store := state.New()
 	scratch := store.Scratch()
 	secret := func(v *vault.Vault, workspace, name, value string) *state.Secret {
@@ -31,7 +31,7 @@ func TestSecretsForExecutions(t *testing.T) {
 		for _, r := range []state.Row{
 			&state.Workspace{ID: "W1", Project: "p", Name: "default", State: state.WorkspaceActive},
 			&state.Workspace{ID: "W2", Project: "p", Name: "staging", Base: "W1", State: state.WorkspaceActive},
-			secret(ours, "W1", "A", "base"), secret(ours, "W1", "B", "base"), secret(ours, "W2", "B", "nearer"), secret(other, "W2", "C", "locked"),
+			secret(ownVault, "W1", "A", "base"), secret(ownVault, "W1", "B", "base"), secret(ownVault, "W2", "B", "nearer"), secret(otherVault, "W2", "C", "locked"),
 			&state.Session{ID: "S", Workspace: "W2", Targets: []state.DeclaredTarget{{Module: "m", Name: "pay", Type: state.TypeTask, Secrets: "A B C D"},
 				{Module: "m", Name: "look", Type: state.TypeTask}}},
 		} {
@@ -48,7 +48,7 @@ func TestSecretsForExecutions(t *testing.T) {
 	if err := store.Apply(data); err != nil {
 		t.Fatal(err)
 	}
-	c := Config{Vault: ours}
+	c := Config{Vault: ownVault}
 	secretsFor := func(target string) []wire.Secret {
 		return c.secretsFor(store.View(), &state.Execution{Workspace: "W2", Session: "S", Module: "m", Target: target, Type: state.TypeTask})
 	}

@@ -53,32 +53,32 @@ func (c *Coordinator) ServeConn(ctx context.Context, s wire.Conn) error {
 // hello admits the session and reconciles it. rest holds the frames that arrived with the first
 // one.
 func (l *leader) hello(ctx context.Context, s wire.Conn) (h *wire.Hello, rest []*wire.Frame, err error) {
-	short, cancel := context.WithTimeout(ctx, HelloTimeout)
+	helloCtx, cancel := context.WithTimeout(ctx, HelloTimeout)
 	defer cancel()
-	frames, err := s.Recv(short)
+	frames, err := s.Recv(helloCtx)
 	if err != nil {
 		return nil, nil, fmt.Errorf("wait for hello: %w", err)
 	}
 	if h = frames[0].Hello; h == nil {
 		return nil, nil, errors.New("the first frame of a stream must be hello")
 	}
-	heard := l.Awake()
-	if err := l.admit(short, h); err != nil {
+	receivedAt := l.Awake()
+	if err := l.admit(helloCtx, h); err != nil {
 		var refused *scheduler.Error
 		if errors.As(err, &refused) {
-			answer := &wire.Frame{Refused: &wire.Refused{Reason: refused.Message}}
+			rejection := &wire.Frame{Refused: &wire.Refused{Reason: refused.Message}}
 			if refused.Code == scheduler.CodeFenced {
-				answer = &wire.Frame{Fenced: &wire.Fenced{Reason: refused.Message}}
+				rejection = &wire.Frame{Fenced: &wire.Fenced{Reason: refused.Message}}
 			}
-			s.Send(answer)
-			_, _ = s.Recv(short) // the agent closes the connection once it has read this
+			s.Send(rejection)
+			_, _ = s.Recv(helloCtx) // the agent closes the connection once it has read this
 		}
 		return nil, nil, err
 	}
-	if err := l.confirmLease(short); err != nil {
+	if err := l.confirmLease(helloCtx); err != nil {
 		return nil, nil, err
 	}
-	if !l.Agents.renewed(h.Open.Session, heard) {
+	if !l.Agents.renewed(h.Open.Session, receivedAt) {
 		return nil, nil, fmt.Errorf("session %s is expiring", h.Open.Session)
 	}
 	view := l.Store.View()
@@ -101,10 +101,10 @@ func (l *leader) admit(ctx context.Context, h *wire.Hello) error {
 	view := l.Store.View()
 	row := view.Session(h.Open.Session)
 	if row == nil && h.Fresh {
-		l.Agents.renewed(h.Open.Session, l.Awake()) // otherwise its silence would count from the start of the leadership
+		l.Agents.renewed(h.Open.Session, l.Awake()) // otherwise its time out of contact would count from the start of the leadership
 		var open scheduler.Request = &h.Open
 		if h.By != nil {
-			open = &scheduler.Asked{By: *h.By, Request: open}
+			open = &scheduler.Authenticated{By: *h.By, Request: open}
 		}
 		reply, err := l.decide(ctx, open)
 		if err == nil && reply.Err != nil {
@@ -116,9 +116,9 @@ func (l *leader) admit(ctx context.Context, h *wire.Hello) error {
 		return &scheduler.Error{Code: scheduler.CodeFenced, Message: "session " + h.Open.Session + " was lost"}
 	}
 	if w := view.Workspace(row.Workspace); h.By != nil && w != nil {
-		by, err := h.By.Current(view, l.LogTime())
+		principal, err := h.By.Current(view, l.LogTime())
 		if err == nil {
-			err = by.CheckWorkspace(w)
+			err = principal.CheckWorkspace(w)
 		}
 		return err
 	}
@@ -139,14 +139,14 @@ func (l *leader) handleFrame(ctx context.Context, session string, s wire.Conn, f
 	case f.Terminated != nil:
 		l.Agents.terminated(session, f.Terminated.Executions)
 	case f.PollResult != nil:
-		l.poller.answered(session, f.PollResult)
+		l.poller.handleResult(session, f.PollResult)
 	case f.Probed != nil:
-		l.poller.probed(session, f.Probed)
+		l.poller.handleProbeResult(session, f.Probed)
 	case f.Renew != nil:
 		l.Agents.measured(session, f.Renew.Memory)
-		heard := l.Awake()
+		receivedAt := l.Awake()
 		go func() {
-			if l.confirmLease(ctx) == nil && l.Agents.renewed(session, heard) {
+			if l.confirmLease(ctx) == nil && l.Agents.renewed(session, receivedAt) {
 				s.Send(&wire.Frame{Renewed: &wire.Renew{Seq: f.Renew.Seq, SoleVoter: l.isLeaseFree(session)}})
 			}
 		}()
@@ -155,27 +155,27 @@ func (l *leader) handleFrame(ctx context.Context, session string, s wire.Conn, f
 	}
 }
 
-// handleRequest queues an agent's request and sends the answer when it is decided.
+// handleRequest queues an agent's request and sends the reply once the request is decided.
 func (l *leader) handleRequest(session string, s wire.Conn, q *wire.Request) {
-	answer := func(reply scheduler.Reply, err error) {
+	respond := func(reply scheduler.Reply, err error) {
 		if err == nil { // otherwise the leadership is ending; the agent retries with the next leader
 			s.Send(&wire.Frame{Answer: &wire.Answer{ID: q.ID, Reply: reply}})
 		}
 	}
 	r, err := scheduler.DecodeRequest(q.Body)
 	if err != nil {
-		answer(scheduler.Reply{Err: &scheduler.Error{Code: scheduler.CodeBadRequest, Message: err.Error()}}, nil)
+		respond(scheduler.Reply{Err: &scheduler.Error{Code: scheduler.CodeBadRequest, Message: err.Error()}}, nil)
 		return
 	}
 	if _, ok := r.(*scheduler.UpdateSession); ok {
-		plain := answer
-		answer = func(reply scheduler.Reply, err error) {
-			plain(reply, err)
+		send := respond
+		respond = func(reply scheduler.Reply, err error) {
+			send(reply, err)
 			l.Agents.update(session)
 			l.kick()
 		}
 	}
-	if err := l.Enqueue(r, false, answer); err != nil {
+	if err := l.Enqueue(r, false, respond); err != nil {
 		s.Close()
 	}
 }

@@ -17,8 +17,8 @@ const unreadTimeout = 2 * time.Minute
 // detects it.
 const clientReadTTL = 3 * idleLeaseCheck
 
-// endUnread ends the writers of streams that have no reader and can gain none
-// (scheduler.ReadersOf). It is called only from the duty that checks leases.
+// endUnread stops the writers of streams that have no reader and cannot get one
+// (scheduler.ReadersOf). It is called only from the periodic lease check.
 func (a *agents) endUnread(view *state.View) {
 	unread := map[state.ExecutionID]time.Duration{}
 	for e, session := range a.unreadWriters(view) {
@@ -70,7 +70,7 @@ func (a *agents) unreadLocked(view *state.View, writer state.ExecutionID) (open 
 			continue
 		}
 		open = true
-		if _, visited := a.clientReads[s.ID().String()]; visited || len(a.wants[s.ID().String()]) > 0 {
+		if _, readByClient := a.clientReads[s.ID().String()]; readByClient || len(a.wants[s.ID().String()]) > 0 {
 			return false
 		}
 	}

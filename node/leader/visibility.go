@@ -16,15 +16,15 @@ import (
 
 const (
 	// A survey waits up to surveyTimeout until it can conclude, and then up to surveyGrace for the
-	// remaining answers.
+	// remaining responses.
 	surveyTimeout, surveyGrace = 2 * time.Minute, 2 * time.Second
 	// resurveyInterval is the maximum time between surveys while a node does not see the
-	// directories. Its runs may be waiting for that, and a trigger does not poll while it is paused
-	// or has a backlog.
+	// directories. The trigger's runs may be waiting for the node to see them, and a trigger does
+	// not poll while it is paused or has a backlog.
 	resurveyInterval = 30 * time.Second
 	// maxVerdictAge is how long placement relies on a survey's result.
 	maxVerdictAge = 15 * time.Second
-	// probeSchema is the schema number from which agents answer probes.
+	// probeSchema is the first schema number at which agents respond to probes.
 	probeSchema = 3
 )
 
@@ -53,27 +53,27 @@ type visibility struct {
 
 // survey is one round of probes.
 type survey struct {
-	id       string
-	sessions []*state.Session
-	pending  map[string]wire.Conn
-	answers  map[string]*wire.Probed
-	deadline time.Duration
-	ended    bool
+	id        string
+	sessions  []*state.Session
+	pending   map[string]wire.Conn
+	responses map[string]*wire.Probed
+	deadline  time.Duration
+	ended     bool
 }
 
-func (k *poller) visibilityLocked(key triggerKey) *visibility {
-	if k.visible[key] == nil {
-		k.visible[key] = &visibility{bySession: map[string]scheduler.Visibility{}, failed: map[string]bool{}, wanted: map[string]bool{}}
+func (p *poller) visibilityLocked(key triggerKey) *visibility {
+	if p.visible[key] == nil {
+		p.visible[key] = &visibility{bySession: map[string]scheduler.Visibility{}, failed: map[string]bool{}, wanted: map[string]bool{}}
 	}
-	return k.visible[key]
+	return p.visible[key]
 }
 
 // visibility implements scheduler.Soft.Visibility.
-func (k *poller) visibility(t *state.Trigger, session string) scheduler.Visibility {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	v := k.visibilityLocked(triggerKey{t.Workspace, t.Name()})
-	if s := v.survey; s != nil && s.ended && len(s.sessions) > 0 && k.l.Clock() >= s.deadline+maxVerdictAge {
+func (p *poller) visibility(t *state.Trigger, session string) scheduler.Visibility {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	v := p.visibilityLocked(triggerKey{t.Workspace, t.Name()})
+	if s := v.survey; s != nil && s.ended && len(s.sessions) > 0 && p.l.Clock() >= s.deadline+maxVerdictAge {
 		v.stale = true
 	}
 	if v.stale || v.bySession[session] == scheduler.VisibilityUnknown {
@@ -83,26 +83,27 @@ func (k *poller) visibility(t *state.Trigger, session string) scheduler.Visibili
 	return v.bySession[session]
 }
 
-// surveyedLocked reports whether a poll can follow now. If not, it makes sure that a survey runs.
-func (k *poller) surveyedLocked(view *state.View, t *state.Trigger) bool {
+// surveyedLocked reports whether a survey has just finished, so that a poll can start. If not, it
+// makes sure that a survey is running.
+func (p *poller) surveyedLocked(view *state.View, t *state.Trigger) bool {
 	if !t.Source.OnAllNodes() {
 		return true
 	}
-	v := k.visibilityLocked(triggerKey{t.Workspace, t.Name()})
+	v := p.visibilityLocked(triggerKey{t.Workspace, t.Name()})
 	if !v.fresh {
-		k.beginSurveyLocked(view, t, v)
+		p.beginSurveyLocked(view, t, v)
 	}
 	return v.fresh
 }
 
-func (k *poller) beginSurveyLocked(view *state.View, t *state.Trigger, v *visibility) {
+func (p *poller) beginSurveyLocked(view *state.View, t *state.Trigger, v *visibility) {
 	if v.survey != nil && !v.survey.ended {
 		return
 	}
 	candidates, _, _ := scheduler.PollCandidates(view, t)
-	s := &survey{id: rand.Text(), pending: map[string]wire.Conn{}, answers: map[string]*wire.Probed{}, deadline: k.l.Clock() + surveyTimeout}
+	s := &survey{id: rand.Text(), pending: map[string]wire.Conn{}, responses: map[string]*wire.Probed{}, deadline: p.l.Clock() + surveyTimeout}
 	for _, session := range candidates {
-		if conn := k.l.Agents.Conn(session.ID); conn != nil {
+		if conn := p.l.Agents.Conn(session.ID); conn != nil {
 			s.sessions, s.pending[session.ID] = append(s.sessions, session), conn
 		}
 	}
@@ -125,59 +126,60 @@ func (k *poller) beginSurveyLocked(view *state.View, t *state.Trigger, v *visibi
 		conn.Send(&wire.Frame{Probe: &wire.Probe{ID: s.id, Workspace: t.Workspace, Trigger: t.Name(), Source: t.Source}})
 	}
 	if len(s.pending) == 0 {
-		k.endSurveyLocked(triggerKey{t.Workspace, t.Name()}, v)
+		p.endSurveyLocked(triggerKey{t.Workspace, t.Name()}, v)
 	}
 }
 
 // tickSurveysLocked ends the surveys that have timed out, and starts those that placement is
 // waiting for.
-func (k *poller) tickSurveysLocked(view *state.View) {
-	for key, v := range k.visible {
+func (p *poller) tickSurveysLocked(view *state.View) {
+	for key, v := range p.visible {
 		t := view.Trigger(key.workspace, key.name)
 		switch s := v.survey; {
 		case t == nil || t.Removed || !t.Source.OnAllNodes():
-			if delete(k.visible, key); len(v.wanted) > 0 {
-				k.l.kick()
+			if delete(p.visible, key); len(v.wanted) > 0 {
+				p.l.kick()
 			}
 		case s != nil && !s.ended:
-			maps.DeleteFunc(s.pending, func(session string, conn wire.Conn) bool { return k.l.Agents.Conn(session) != conn })
-			if len(s.pending) == 0 || k.l.Clock() >= s.deadline {
-				k.endSurveyLocked(key, v)
+			maps.DeleteFunc(s.pending, func(session string, conn wire.Conn) bool { return p.l.Agents.Conn(session) != conn })
+			if len(s.pending) == 0 || p.l.Clock() >= s.deadline {
+				p.endSurveyLocked(key, v)
 			}
 		default:
-			v.fresh = v.fresh && k.l.Clock() < s.deadline
-			if len(v.wanted) > 0 || v.anyMissing() && k.l.Clock() >= s.deadline+resurveyInterval {
-				k.beginSurveyLocked(view, t, v)
+			v.fresh = v.fresh && p.l.Clock() < s.deadline
+			if len(v.wanted) > 0 || v.anyMissing() && p.l.Clock() >= s.deadline+resurveyInterval {
+				p.beginSurveyLocked(view, t, v)
 			}
 		}
 	}
 }
 
-// probed handles an agent's answer to a probe. An answer that arrives after its survey has ended
-// still counts.
-func (k *poller) probed(session string, answer *wire.Probed) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	key := triggerKey{answer.Workspace, answer.Trigger}
-	v := k.visible[key]
-	if v == nil || v.survey == nil || v.survey.id != answer.ID || v.survey.pending[session] == nil {
+// handleProbeResult handles an agent's response to a probe. A response that arrives after its
+// survey has ended still counts.
+func (p *poller) handleProbeResult(session string, response *wire.Probed) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	key := triggerKey{response.Workspace, response.Trigger}
+	v := p.visible[key]
+	if v == nil || v.survey == nil || v.survey.id != response.ID || v.survey.pending[session] == nil {
 		return
 	}
 	s := v.survey
 	delete(s.pending, session)
-	if s.answers[session] = answer; v.canConclude() {
-		s.deadline = min(s.deadline, k.l.Clock()+surveyGrace)
+	if s.responses[session] = response; v.canConclude() {
+		s.deadline = min(s.deadline, p.l.Clock()+surveyGrace)
 	}
 	if len(s.pending) == 0 || s.ended {
-		k.endSurveyLocked(key, v)
-		k.dispatchLocked()
+		p.endSurveyLocked(key, v)
+		p.dispatchLocked()
 	}
 }
 
-// canConclude reports whether a survey can conclude without its missing answers. A node without the
-// share answers first, so an empty answer implies nothing about a node that has no verdict yet.
+// canConclude reports whether a survey can conclude without its missing responses. A node without
+// the share responds first, so an empty response implies nothing about a node whose visibility is
+// still unknown.
 func (v *visibility) canConclude() bool {
-	for _, a := range v.survey.answers {
+	for _, a := range v.survey.responses {
 		if len(slices.Concat(a.Samples...)) > 0 {
 			return true
 		}
@@ -190,27 +192,27 @@ func (v *visibility) anyMissing() bool {
 	return v.survey != nil && slices.ContainsFunc(v.survey.sessions, func(s *state.Session) bool { return v.bySession[s.ID] == scheduler.DirectoryMissing })
 }
 
-func (k *poller) endSurveyLocked(key triggerKey, v *visibility) {
-	before, pollingNode := maps.Clone(v.bySession), ""
-	if w := k.states[key]; w != nil {
+func (p *poller) endSurveyLocked(key triggerKey, v *visibility) {
+	previous, pollingNode := maps.Clone(v.bySession), ""
+	if w := p.states[key]; w != nil {
 		pollingNode = w.node
 	}
 	v.evaluate(pollingNode)
 	v.stale = false
-	v.survey.ended, v.survey.deadline, v.fresh = true, k.l.Clock()+surveyGrace, true
-	if len(v.wanted) > 0 || !maps.Equal(before, v.bySession) {
-		k.l.kick() // placement queries again for sessions that are still unknown
+	v.survey.ended, v.survey.deadline, v.fresh = true, p.l.Clock()+surveyGrace, true
+	if len(v.wanted) > 0 || !maps.Equal(previous, v.bySession) {
+		p.l.kick() // placement queries again for sessions that are still unknown
 	}
 	clear(v.wanted)
 }
 
-// evaluate compares each answer with the one that most nodes agree with.
+// evaluate compares each response with the one that most nodes agree with.
 func (v *visibility) evaluate(pollingNode string) {
 	s := v.survey
 	best := s.reference(pollingNode)
 	var reference *wire.Probed
 	if best != nil {
-		reference = s.answers[best.ID]
+		reference = s.responses[best.ID]
 	}
 	v.empty = reference != nil && len(slices.Concat(reference.Samples...)) == 0
 	var problems []string
@@ -221,7 +223,7 @@ func (v *visibility) evaluate(pollingNode string) {
 			delete(v.failed, session.ID)
 			delete(v.bySession, session.ID)
 		}
-		switch a := s.answers[session.ID]; {
+		switch a := s.responses[session.ID]; {
 		case reference == nil: // all failed; the poll will report why
 			v.bySession[session.ID] = scheduler.DirectoryVisible
 		case a == nil:
@@ -229,10 +231,10 @@ func (v *visibility) evaluate(pollingNode string) {
 			v.bySession[session.ID] = cmp.Or(v.bySession[session.ID], scheduler.DirectoryMissing)
 		case a.Error != "":
 			problem, v.failed[session.ID] = "on "+session.NodeName+", "+a.Error, v.bySession[session.ID] != scheduler.DirectoryMissing
-		case missed(a, reference) != "":
-			problem, hidden = fmt.Sprintf("%s has %s, which %s does not see", session.NodeName, missed(a, reference), best.NodeName), true
-		case missed(reference, a) != "":
-			problem = fmt.Sprintf("%s does not see %s, which %s has", session.NodeName, missed(reference, a), best.NodeName)
+		case missingFile(a, reference) != "":
+			problem, hidden = fmt.Sprintf("%s has %s, which %s does not see", session.NodeName, missingFile(a, reference), best.NodeName), true
+		case missingFile(reference, a) != "":
+			problem = fmt.Sprintf("%s does not see %s, which %s has", session.NodeName, missingFile(reference, a), best.NodeName)
 		case v.empty:
 			v.bySession[session.ID] = cmp.Or(v.bySession[session.ID], scheduler.DirectoryVisible)
 		default:
@@ -254,34 +256,34 @@ func (v *visibility) evaluate(pollingNode string) {
 
 // reference returns the session whose files the most nodes see, or nil if no node could list them.
 func (s *survey) reference(pollingNode string) (best *state.Session) {
-	var top []int
+	var bestScore []int
 	for _, session := range s.sessions {
-		a := s.answers[session.ID]
+		a := s.responses[session.ID]
 		if a == nil || a.Error != "" {
 			continue
 		}
-		agreeing, files, stays := 0, 0, 0
+		agreeing, files, isPollingNode := 0, 0, 0
 		for i, sample := range a.Samples {
 			files += len(sample)
-			for _, other := range s.answers {
+			for _, other := range s.responses {
 				if i < len(other.Samples) && overlap(sample, other.Samples[i]) {
 					agreeing++
 				}
 			}
 		}
 		if session.Node == pollingNode {
-			stays = 1
+			isPollingNode = 1
 		}
-		if score := []int{agreeing, files, stays}; slices.Compare(score, top) > 0 {
-			best, top = session, score
+		if score := []int{agreeing, files, isPollingNode}; slices.Compare(score, bestScore) > 0 {
+			best, bestScore = session, score
 		}
 	}
 	return best
 }
 
-// missed returns a file that a sees in a directory where b sees none of the same files, or "" if
-// there is none.
-func missed(a, b *wire.Probed) string {
+// missingFile returns a file that a sees in a directory where b sees none of the same files, or ""
+// if there is none.
+func missingFile(a, b *wire.Probed) string {
 	for i, sample := range a.Samples {
 		if len(sample) > 0 && (i >= len(b.Samples) || !overlap(sample, b.Samples[i])) {
 			return sample[0]

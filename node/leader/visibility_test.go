@@ -10,19 +10,19 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// surveyOf returns a survey with the answers of nodes a, b and c, such as "x y||!": files, no
-// files, or an error. "?" means no answer.
-func surveyOf(answers string) *survey {
-	s := &survey{answers: map[string]*wire.Probed{}}
-	for i, answer := range strings.Split(answers, "|") {
+// surveyOf returns a survey with the responses of nodes a, b and c, such as "x y||!": files, no
+// files, or an error. "?" means no response.
+func surveyOf(responses string) *survey {
+	s := &survey{responses: map[string]*wire.Probed{}}
+	for i, response := range strings.Split(responses, "|") {
 		name := string(rune('a' + i))
 		s.sessions = append(s.sessions, &state.Session{ID: name, Node: name, NodeName: name})
-		switch answer {
+		switch response {
 		case "?":
 		case "!":
-			s.answers[name] = &wire.Probed{Error: "folder does not exist"}
+			s.responses[name] = &wire.Probed{Error: "folder does not exist"}
 		default:
-			s.answers[name] = &wire.Probed{Samples: [][]string{strings.Fields(answer)}}
+			s.responses[name] = &wire.Probed{Samples: [][]string{strings.Fields(response)}}
 		}
 	}
 	return s
@@ -31,12 +31,12 @@ func surveyOf(answers string) *survey {
 func TestDirectoryVisibility(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
-		surveys              []string
-		seeing, warning, err string
+		surveys                 []string
+		visibleTo, warning, err string
 	}{
 		{[]string{"||", "||"}, "abc", "", ""},
 		{[]string{"x y|y z|y", "y|y|y"}, "abc", "", ""},
-		{[]string{"||x"}, "c", "", ""}, // it may have arrived during the survey
+		{[]string{"||x"}, "c", "", ""}, // the file may have arrived during the survey
 		{[]string{"|x|x", "|x|x"}, "bc", "a does not see x, which b has", ""},
 		{[]string{"|x|x", "|x|x", "||"}, "bc", "a does not see x, which b has", ""},
 		{[]string{"|x|x", "|x|x", "y|y|y"}, "abc", "", ""},
@@ -47,30 +47,30 @@ func TestDirectoryVisibility(t *testing.T) {
 		{[]string{"?|x|x"}, "bc", "", ""},
 		{[]string{"x|x|x", "?|x|x"}, "abc", "", ""},
 	} {
-		v, seeing := &visibility{bySession: map[string]scheduler.Visibility{}, failed: map[string]bool{}}, ""
-		for _, answers := range c.surveys {
-			v.survey = surveyOf(answers)
+		v, visibleTo := &visibility{bySession: map[string]scheduler.Visibility{}, failed: map[string]bool{}}, ""
+		for _, responses := range c.surveys {
+			v.survey = surveyOf(responses)
 			v.evaluate("a")
 		}
 		for _, s := range v.survey.sessions {
 			if v.bySession[s.ID] == scheduler.DirectoryVisible {
-				seeing += s.ID
+				visibleTo += s.ID
 			}
 		}
 		var result wire.PollResult
 		v.annotate(&result, 2)
 		has := func(text, part string) bool { return (text == "") == (part == "") && strings.Contains(text, part) }
-		if seeing != c.seeing || !has(result.Warning, c.warning) || !has(result.Error, c.err) {
-			t.Errorf("%q: visible to %q, warning %q, error %q", c.surveys, seeing, result.Warning, result.Error)
+		if visibleTo != c.visibleTo || !has(result.Warning, c.warning) || !has(result.Error, c.err) {
+			t.Errorf("%q: visible to %q, warning %q, error %q", c.surveys, visibleTo, result.Warning, result.Error)
 		}
 	}
 }
 
 func TestInconclusiveSurveyWaitsForSlowNodes(t *testing.T) {
 	t.Parallel()
-	for answers, want := range map[string]bool{"|?|?": false, "!|?|?": false, "|x|?": true} {
-		if got := (&visibility{survey: surveyOf(answers)}).canConclude(); got != want {
-			t.Errorf("%s: canConclude() = %t", answers, got)
+	for responses, want := range map[string]bool{"|?|?": false, "!|?|?": false, "|x|?": true} {
+		if got := (&visibility{survey: surveyOf(responses)}).canConclude(); got != want {
+			t.Errorf("%s: canConclude() = %t", responses, got)
 		}
 	}
 }

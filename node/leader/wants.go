@@ -10,8 +10,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// Wanted records the stream item that a session's readers need next, and sends the lowest of all
-// sessions' items to the writer. from is nil for a client.
+// Wanted records the stream item that a session's readers need next, and sends the lowest such item
+// across all sessions to the writer. from is nil for a client.
 func (a *agents) Wanted(session string, from wire.Conn, w *wire.Wanted) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -33,15 +33,15 @@ func (a *agents) Wanted(session string, from wire.Conn, w *wire.Wanted) {
 // has checked their project. The caller must hold mu.
 func (a *agents) setWantLocked(view *state.View, session, stream string, item int64) {
 	id, _ := state.ParseStreamID(stream)
-	s, by := view.Stream(id), view.Session(session)
-	if by != nil && (s == nil || view.Project(s.Workspace) != view.Project(by.Workspace)) {
+	s, readerSession := view.Stream(id), view.Session(session)
+	if readerSession != nil && (s == nil || view.Project(s.Workspace) != view.Project(readerSession.Workspace)) {
 		item = -1
 	}
 	a.wants.Set(stream, session, item)
 }
 
 // reportGracePeriod is how long a new leader waits for the agents to report what their readers
-// need. Without the slowest reader's position, it would grant the writer too much.
+// need. Without the slowest reader's position, it would let the writer get too far ahead.
 const reportGracePeriod = 2 * time.Second
 
 // demandLocked sends each stream's writer the item that its slowest reader needs. The caller must
@@ -50,7 +50,7 @@ func (a *agents) demandLocked(view *state.View, streams ...string) {
 	early := a.l.Awake()-a.started < reportGracePeriod && !a.allConnectedLocked(view)
 	for _, stream := range streams {
 		if early {
-			a.owed[stream] = true
+			a.pendingNotify[stream] = true
 			continue
 		}
 		id, _ := state.ParseStreamID(stream)
@@ -108,12 +108,12 @@ func (a *agents) removeReadersLocked(view *state.View, session string) {
 	}
 }
 
-// demandOwed notifies the writers that demandLocked could not notify yet.
-func (a *agents) demandOwed(view *state.View) {
+// demandPending notifies the writers that demandLocked could not notify yet.
+func (a *agents) demandPending(view *state.View) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if owed := a.owed; len(owed) > 0 {
-		a.owed = map[string]bool{}
-		a.demandLocked(view, slices.Collect(maps.Keys(owed))...)
+	if streams := a.pendingNotify; len(streams) > 0 {
+		a.pendingNotify = map[string]bool{}
+		a.demandLocked(view, slices.Collect(maps.Keys(streams))...)
 	}
 }

@@ -17,18 +17,18 @@ import (
 )
 
 // Eventually polls ok until it returns true, and fails the test if that takes longer than limit.
-func Eventually(t *testing.T, limit time.Duration, what string, ok func() bool) {
+func Eventually(t *testing.T, limit time.Duration, description string, ok func() bool) {
 	t.Helper()
 	deadline := time.Now().Add(limit)
 	for !ok() {
 		if time.Now().After(deadline) {
-			t.Fatalf("timed out after %s: %s", limit, what)
+			t.Fatalf("timed out after %s: %s", limit, description)
 		}
 		time.Sleep(10 * time.Millisecond)
 	}
 }
 
-// MemoryDir returns a temporary directory in which fsync is free.
+// MemoryDir returns a temporary directory in memory, where fsync is fast.
 func MemoryDir(t testing.TB) string {
 	dir, err := os.MkdirTemp("/dev/shm", "coflux-sim-")
 	if err != nil {

@@ -32,7 +32,7 @@ var contentTypes = map[string]string{
 
 // file is one embedded file, ready to be sent.
 type file struct {
-	body, zipped      string
+	body, gzipped     string
 	contentType, etag string
 }
 
@@ -76,7 +76,7 @@ func Handler() http.Handler {
 		body := f.body
 		if strings.Contains(r.Header.Get("Accept-Encoding"), "gzip") {
 			h.Set("Content-Encoding", "gzip")
-			body = f.zipped
+			body = f.gzipped
 		}
 		_, _ = w.Write([]byte(body)) // the client may have disconnected
 	})

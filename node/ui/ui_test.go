@@ -29,8 +29,8 @@ func TestHandler(t *testing.T) {
 	if root.Code != 200 || !strings.Contains(root.Body.String(), "<title>Coflux</title>") || root.Header().Get("Content-Type") != "text/html; charset=utf-8" {
 		t.Errorf("%d %v", root.Code, root.Header())
 	}
-	if again := get("GET", "/", root.Header().Get("ETag")); again.Code != 304 || again.Body.Len() != 0 {
-		t.Errorf("unchanged page: %d", again.Code)
+	if cached := get("GET", "/", root.Header().Get("ETag")); cached.Code != 304 || cached.Body.Len() != 0 {
+		t.Errorf("unchanged page: %d", cached.Code)
 	}
 	if js := get("GET", "/app.js", ""); js.Code != 200 || js.Header().Get("Content-Type") != "text/javascript; charset=utf-8" {
 		t.Errorf("%d %v", js.Code, js.Header())
@@ -77,8 +77,8 @@ func TestUIIsSelfContained(t *testing.T) {
 		if f.contentType == "" {
 			t.Errorf("%s has no content type", name)
 		}
-		ours := path.Dir(name) != "vendor"
-		if ours && absolute.MatchString(f.body) {
+		firstParty := path.Dir(name) != "vendor"
+		if firstParty && absolute.MatchString(f.body) {
 			t.Errorf("%s has %s, which breaks when a proxy serves the web UI under a path prefix", name, absolute.FindString(f.body))
 		}
 		for _, page := range documented.FindAllStringSubmatch(f.body, -1) {
@@ -95,12 +95,12 @@ func TestUIIsSelfContained(t *testing.T) {
 				t.Errorf("%s needs %s, which is not embedded", name, m[1])
 			}
 		}
-		if !ours {
+		if !firstParty {
 			continue
 		}
 		for _, m := range named.FindAllStringSubmatch(f.body, -1) {
-			for one := range strings.SplitSeq(m[1], ",") {
-				wanted, _, _ := strings.Cut(strings.TrimSpace(one), " as ")
+			for specifier := range strings.SplitSeq(m[1], ",") {
+				wanted, _, _ := strings.Cut(strings.TrimSpace(specifier), " as ")
 				exporter := files[path.Join(path.Dir(name), m[2])].body
 				if !strings.Contains(m[2], "vendor/") && !regexp.MustCompile(`export [^\n]*\b`+regexp.QuoteMeta(wanted)+`\b`).MatchString(exporter) {
 					t.Errorf("%s imports %s, which %s does not export", name, wanted, m[2])

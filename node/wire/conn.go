@@ -45,11 +45,11 @@ type FrameQueue struct {
 	bytes  int
 	closed bool
 	ready  chan struct{}
-	End    chan struct{}
+	Closed chan struct{}
 }
 
 func NewFrameQueue() *FrameQueue {
-	return &FrameQueue{ready: make(chan struct{}, 1), End: make(chan struct{})}
+	return &FrameQueue{ready: make(chan struct{}, 1), Closed: make(chan struct{})}
 }
 
 func (q *FrameQueue) Put(f *Frame) {
@@ -79,7 +79,7 @@ func (q *FrameQueue) Close() {
 func (q *FrameQueue) closeLocked() {
 	if !q.closed {
 		q.closed, q.frames = true, nil
-		close(q.End)
+		close(q.Closed)
 	}
 }
 
@@ -94,7 +94,7 @@ func (q *FrameQueue) Take(ctx context.Context) ([]*Frame, error) {
 		}
 		select {
 		case <-q.ready:
-		case <-q.End:
+		case <-q.Closed:
 			return nil, ErrClosed
 		case <-ctx.Done():
 			return nil, ctx.Err()
@@ -119,7 +119,7 @@ func (p *pipeStream) Recv(ctx context.Context) ([]*Frame, error) { return p.in.T
 
 func (p *pipeStream) Close() { p.out.Close(); p.in.Close() }
 
-func (p *pipeStream) Done() <-chan struct{} { return p.out.End }
+func (p *pipeStream) Done() <-chan struct{} { return p.out.Closed }
 
 // socketStream is one end of a connection between two processes.
 type socketStream struct {
@@ -174,7 +174,7 @@ func (s *socketStream) Close() {
 	s.wg.Wait()
 }
 
-func (s *socketStream) Done() <-chan struct{} { return s.out.End }
+func (s *socketStream) Done() <-chan struct{} { return s.out.Closed }
 
 // Dial opens a connection to the leader's peer port. It uses the same timeout as an open
 // connection, because a hung leader accepts connections but never responds.

@@ -24,22 +24,22 @@ func (f Fault) Same(other Fault) bool { return f.Kind == other.Kind && f.Node ==
 // MergeFaults merges the faults that several nodes observe, given by node ID, and removes
 // duplicates. If nodes report each other, it keeps the fault of the node that more nodes report,
 // because a machine behind a closed firewall can reach none of the others.
-func MergeFaults(seen map[string][]Fault) (all []Fault) {
+func MergeFaults(byReporter map[string][]Fault) (all []Fault) {
 	reporters := func(kind, node string) (n int) {
-		for _, faults := range seen {
+		for _, faults := range byReporter {
 			if slices.ContainsFunc(faults, Fault{Kind: kind, Node: node}.Same) {
 				n++
 			}
 		}
 		return n
 	}
-	for _, by := range slices.Sorted(maps.Keys(seen)) {
-		for _, f := range seen[by] {
+	for _, reporter := range slices.Sorted(maps.Keys(byReporter)) {
+		for _, f := range byReporter[reporter] {
 			i := slices.IndexFunc(all, f.Same)
 			switch {
 			case i >= 0:
 				all[i].For = max(all[i].For, f.For)
-			case by == f.Node || reporters(f.Kind, by) <= reporters(f.Kind, f.Node):
+			case reporter == f.Node || reporters(f.Kind, reporter) <= reporters(f.Kind, f.Node):
 				all = append(all, f)
 			}
 		}

@@ -20,11 +20,11 @@ type Frame struct {
 	Hello      *Hello      `codec:"h,omitempty"`  // first on every connection
 	Request    *Request    `codec:"q,omitempty"`  // a request for the scheduler
 	Select     *Select     `codec:"s,omitempty"`  // an execution waits, or polls
-	Unblock    *Unblock    `codec:"u,omitempty"`  // it has stopped waiting
+	Unblock    *Unblock    `codec:"u,omitempty"`  // the execution has stopped waiting
 	Terminated *Terminated `codec:"t,omitempty"`  // processes have exited
 	Renew      *Renew      `codec:"rn,omitempty"` // renews the lease, once a second
-	PollResult *PollResult `codec:"ld,omitempty"` // answers a Poll
-	Probed     *Probed     `codec:"pd,omitempty"` // answers Probe
+	PollResult *PollResult `codec:"ld,omitempty"` // response to Poll
+	Probed     *Probed     `codec:"pd,omitempty"` // response to Probe
 	// Wanted is sent by the agents of readers, and the leader forwards it to the agent of the
 	// writer.
 	Wanted *Wanted `codec:"sw,omitempty"`
@@ -32,20 +32,20 @@ type Frame struct {
 	// leader.
 	ReadStream *ReadStream `codec:"rs,omitempty"`
 	// Leader to agent.
-	Welcome *Welcome `codec:"w,omitempty"`  // answers Hello
+	Welcome *Welcome `codec:"w,omitempty"`  // response to Hello
 	Assign  *Assign  `codec:"a,omitempty"`  // run an execution
 	Abort   *Abort   `codec:"b,omitempty"`  // kill an execution
-	Answer  *Answer  `codec:"n,omitempty"`  // answers Request
+	Answer  *Answer  `codec:"n,omitempty"`  // response to Request
 	Outcome *Outcome `codec:"o,omitempty"`  // an execution has its final result, or an input its response
-	Nothing *Nothing `codec:"z,omitempty"`  // answers a polling Select
-	Renewed *Renew   `codec:"rd,omitempty"` // answers Renew
+	Nothing *Nothing `codec:"z,omitempty"`  // response to a polling Select
+	Renewed *Renew   `codec:"rd,omitempty"` // response to Renew
 	Fenced  *Fenced  `codec:"f,omitempty"`  // the session is lost
-	Refused *Refused `codec:"x,omitempty"`  // answers Hello: the session cannot be admitted now
-	Poll    *Poll    `codec:"lk,omitempty"` // poll a trigger; only for agents that declare it
-	Probe   *Probe   `codec:"pb,omitempty"` // list the first files of a trigger; likewise
+	Refused *Refused `codec:"x,omitempty"`  // response to Hello: the session cannot be admitted now
+	Poll    *Poll    `codec:"lk,omitempty"` // poll a trigger; only for agents that declare support for it
+	Probe   *Probe   `codec:"pb,omitempty"` // list the first files of a trigger; same restriction as Poll
 	// ValuesKeys carries new keys, in the format of Welcome.ValuesKeys.
 	ValuesKeys []byte `codec:"vk,omitempty"`
-	// StreamPart answers ReadStream.
+	// StreamPart is the response to ReadStream.
 	StreamPart *StreamPart `codec:"sp,omitempty"`
 }
 
@@ -103,7 +103,7 @@ type Unblock struct {
 type Wanted struct {
 	Stream string `codec:"s"`
 	Item   int64  `codec:"i"`
-	// Query asks the leader for that item, on behalf of the writer.
+	// Query requests that item number from the leader, on behalf of the writer.
 	Query bool `codec:"t,omitempty"`
 	// NoReaders notifies a writer that is waiting for its readers that none will come.
 	NoReaders bool `codec:"o,omitempty"`
@@ -115,7 +115,7 @@ type Terminated struct {
 	Executions []string `codec:"e"`
 }
 
-// Renew asks for the lease to be renewed.
+// Renew requests a lease renewal.
 type Renew struct {
 	Seq uint64 `codec:"s"`
 	// SoleVoter indicates, in a response, that the agent's node is the only voter. No other node
@@ -132,7 +132,7 @@ type MemoryReport struct {
 	Executions map[string]scheduler.MemoryUse `codec:"e"`
 }
 
-// Welcome answers Hello. It also counts as the response to a lease renewal.
+// Welcome is the response to Hello. It also counts as the response to a lease renewal.
 type Welcome struct {
 	Term      uint64 `codec:"t"`
 	Workspace string `codec:"w"`
@@ -152,8 +152,8 @@ type Assign struct {
 	Workspace string `codec:"w"`
 	// Code is the deployed code that contains the module, or "" for the node's own modules.
 	Code string `codec:"co,omitempty"`
-	// OtherFiles indicates that the run started with different files of the module than the node
-	// has.
+	// OtherFiles indicates that the run started with a version of the module's files that differs
+	// from the node's.
 	OtherFiles bool          `codec:"of,omitempty"`
 	Module     string        `codec:"m"`
 	Target     string        `codec:"t"`
@@ -211,7 +211,7 @@ type Outcome struct {
 	Response  *state.Response `codec:"p,omitempty"` // set for an input
 }
 
-// Nothing ends the answer to a polling Select.
+// Nothing terminates the response to a polling Select.
 type Nothing struct {
 	Execution string `codec:"e"`
 	Number    int64  `codec:"n"`
@@ -305,7 +305,7 @@ type ReadStream struct {
 	Cancel bool   `codec:"o,omitempty"`
 }
 
-// StreamPart answers ReadStream.
+// StreamPart is the response to ReadStream.
 type StreamPart struct {
 	Number uint64        `codec:"n"`
 	Items  []state.Value `codec:"i,omitempty"`

@@ -2,8 +2,8 @@ package wire
 
 import "github.com/coflux-mesh/coflux/consensus/state"
 
-// Poll asks an agent to poll a trigger. The agent commits what it finds with its own requests, and
-// then responds with a PollResult.
+// Poll instructs an agent to poll a trigger. The agent commits what it finds with its own requests,
+// and then responds with a PollResult.
 type Poll struct {
 	ID     string `codec:"i"`
 	Module string `codec:"m"`
@@ -20,14 +20,14 @@ type Poll struct {
 	// DryRun makes the poll commit nothing, and only report what it would find.
 	DryRun bool `codec:"tr,omitempty"`
 	// Hold prevents runs from starting for files, because the leader has not yet determined which
-	// nodes see them.
+	// nodes can see the files.
 	Hold bool `codec:"h,omitempty"`
 	// UpgradedAt is the log time at which the first node was upgraded from version 0.1.0, or 0 if
 	// unknown.
 	UpgradedAt int64 `codec:"u,omitempty"`
 }
 
-// Probe asks an agent for the first files that it sees in the directories of a trigger.
+// Probe requests the first files that an agent sees in the directories of a trigger.
 type Probe struct {
 	ID        string       `codec:"i"`
 	Workspace string       `codec:"w"`
@@ -54,15 +54,15 @@ type PollResult struct {
 	// Runs is the number of runs that the poll requested, and Found describes the first of them.
 	Runs  int      `codec:"r,omitempty"`
 	Found []string `codec:"f,omitempty"`
-	// Waits describes what the trigger is waiting for, and Notes explains anything else that users
-	// may wonder about.
+	// Waits describes what the trigger is waiting for, and Notes holds additional explanations for
+	// users.
 	Waits string   `codec:"w,omitempty"`
 	Notes []string `codec:"n,omitempty"`
 	// Output holds the last lines that a function printed, and its traceback.
 	Output []string `codec:"p,omitempty"`
-	// AgainMS is how soon another poll is worthwhile, or 0 for the regular polling interval.
+	// AgainMS is the suggested delay before the next poll, or 0 for the regular polling interval.
 	AgainMS int64 `codec:"a,omitempty"`
-	// Held indicates that files were ready, but Poll.Hold kept them from getting runs.
+	// Held indicates that files were ready, but Poll.Hold prevented runs from starting for them.
 	Held bool `codec:"h,omitempty"`
 	// Warning describes something that needs attention, although the poll succeeded.
 	Warning string `codec:"wa,omitempty"`

@@ -15,13 +15,13 @@ import (
 // Relay forwards frames between an agent that is attached to this node and the leader, until either
 // connection ends. The agent then reconnects. The agent is not a node: it may act only for its own
 // session, in the project of its connection, and with the permissions of its token.
-func Relay(ctx context.Context, project string, by scheduler.Principal, agent wire.Conn, dial func(context.Context) (wire.Conn, error), source streams.Source) error {
+func Relay(ctx context.Context, project string, principal scheduler.Principal, agent wire.Conn, dial func(context.Context) (wire.Conn, error), source streams.Source) error {
 	defer agent.Close()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	short, done := context.WithTimeout(ctx, leader.HelloTimeout)
-	defer done()
-	frames, err := agent.Recv(short)
+	helloCtx, cancelHello := context.WithTimeout(ctx, leader.HelloTimeout)
+	defer cancelHello()
+	frames, err := agent.Recv(helloCtx)
 	if err != nil {
 		return fmt.Errorf("wait for hello: %w", err)
 	}
@@ -32,7 +32,7 @@ func Relay(ctx context.Context, project string, by scheduler.Principal, agent wi
 	case !strings.HasPrefix(hello.Open.Node, scheduler.WorkerPrefix):
 		return fmt.Errorf("a worker must not identify itself as node %q", hello.Open.Node)
 	}
-	hello.Open.Project, hello.By = project, &by
+	hello.Open.Project, hello.By = project, &principal
 	session := hello.Open.Session
 	leader, err := dial(ctx)
 	if err != nil {
@@ -85,7 +85,7 @@ func Relay(ctx context.Context, project string, by scheduler.Principal, agent wi
 
 // authorizeFrame returns an error for a frame that an attached agent is not allowed to send. If
 // this node is too old to recognize a request, it returns the response to that request.
-func authorizeFrame(f *wire.Frame, session string) (answer *wire.Frame, err error) {
+func authorizeFrame(f *wire.Frame, session string) (response *wire.Frame, err error) {
 	switch {
 	case f.Hello != nil:
 		return nil, errors.New("hello was sent twice on one stream")
@@ -94,10 +94,10 @@ func authorizeFrame(f *wire.Frame, session string) (answer *wire.Frame, err erro
 		if err != nil {
 			return nil, err
 		}
-		if newer, ok := r.(*scheduler.Unknown); ok {
-			return &wire.Frame{Answer: &wire.Answer{ID: f.Request.ID, Reply: scheduler.Reply{Err: newer.Refuse("the node to which this worker is attached")}}}, nil
+		if unknown, ok := r.(*scheduler.Unknown); ok {
+			return &wire.Frame{Answer: &wire.Answer{ID: f.Request.ID, Reply: scheduler.Reply{Err: unknown.Refuse("the node to which this worker is attached")}}}, nil
 		}
-		if by := scheduler.SessionOf(r); by == nil || *by != session {
+		if requestSession := scheduler.SessionOf(r); requestSession == nil || *requestSession != session {
 			return nil, fmt.Errorf("a worker may request %s only in its own session", scheduler.Name(r))
 		}
 	}

@@ -23,11 +23,11 @@ import (
 // relay's result.
 func startRelay(t *testing.T, dialErr error) (worker, leader wire.Conn, ended chan error) {
 	t.Helper()
-	worker, mine := wire.Pipe()
-	theirs, leader := wire.Pipe()
+	worker, relayConn := wire.Pipe()
+	upstreamConn, leader := wire.Pipe()
 	ended = make(chan error, 1)
 	go func() {
-		ended <- Relay(t.Context(), "acme", scheduler.Unlimited("anonymous"), mine, func(context.Context) (wire.Conn, error) { return theirs, dialErr }, streams.Source{})
+		ended <- Relay(t.Context(), "acme", scheduler.Unlimited("anonymous"), relayConn, func(context.Context) (wire.Conn, error) { return upstreamConn, dialErr }, streams.Source{})
 	}()
 	return worker, leader, ended
 }
@@ -110,7 +110,7 @@ func TestRelayRefuses(t *testing.T) {
 				}
 				short, cancel := context.WithTimeout(t.Context(), time.Second)
 				defer cancel()
-				for { // none of it was forwarded
+				for { // check that no request was forwarded
 					frames, err := leader.Recv(short)
 					if err != nil {
 						break
@@ -126,7 +126,8 @@ func TestRelayRefuses(t *testing.T) {
 	}
 }
 
-// The node cannot determine on whose behalf a newer request is made, so it forwards none.
+// The node cannot determine on whose behalf a request from a newer version is made, so it does not
+// forward such requests.
 func TestRelayAnswersNewerRequests(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -25,8 +25,8 @@ import (
 func (w *Worker) dial(ctx context.Context) (wire.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, wire.StallTimeout)
 	defer cancel()
-	at, header, hc := w.cfg.Client.WorkerStream()
-	conn, res, err := websocket.Dial(ctx, at, &websocket.DialOptions{HTTPClient: hc, HTTPHeader: header,
+	streamURL, header, hc := w.cfg.Client.WorkerStream()
+	conn, res, err := websocket.Dial(ctx, streamURL, &websocket.DialOptions{HTTPClient: hc, HTTPHeader: header,
 		CompressionMode: websocket.CompressionDisabled})
 	if err == nil {
 		if base := w.cfg.Client.Base; w.cfg.Register && compat.DropsWorkerOptions(ctx, hc, base, res) {
@@ -60,12 +60,12 @@ func (w *Worker) setDeathReport() {
 	body, _ := json.Marshal(map[string]string{"sessionId": w.agent.Session()}) // marshaling strings cannot fail
 	_, header, _ := w.cfg.Client.WorkerStream()
 	header.Set("Content-Type", "application/json")
-	text := "POST /api/worker_died HTTP/1.1\r\nHost: " + u.Host + "\r\nConnection: close\r\n"
+	request := "POST /api/worker_died HTTP/1.1\r\nHost: " + u.Host + "\r\nConnection: close\r\n"
 	for name := range header {
-		text += name + ": " + header.Get(name) + "\r\n"
+		request += name + ": " + header.Get(name) + "\r\n"
 	}
-	text += fmt.Sprintf("Content-Length: %d\r\n\r\n%s", len(body), body)
-	w.pool.SetPeers([]supervisor.Statement{{Network: "tcp", Address: address, Data: []byte(text), Want: "HTTP/1.1 20"}})
+	request += fmt.Sprintf("Content-Length: %d\r\n\r\n%s", len(body), body)
+	w.pool.SetPeers([]supervisor.Statement{{Network: "tcp", Address: address, Data: []byte(request), Want: "HTTP/1.1 20"}})
 }
 
 func portOf(address string) string {
@@ -138,11 +138,11 @@ func dropUnused(ctx context.Context, local *blob.Local, idle func() bool) (remov
 		if err != nil || !idle() {
 			return removed, err
 		}
-		gone, err := local.Remove(ctx, key)
+		ok, err := local.Remove(ctx, key)
 		if err != nil {
 			return removed, err
 		}
-		if gone {
+		if ok {
 			removed++
 		}
 	}

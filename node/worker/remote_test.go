@@ -9,7 +9,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// A worker keeps copies for as long as an execution may read their files, and no longer.
+// A worker keeps its copies of blobs only as long as an execution may read their files.
 func TestWorkerTrimsItsCopies(t *testing.T) {
 	t.Parallel()
 	local, err := blob.Open(t.TempDir(), nil)
@@ -26,21 +26,21 @@ func TestWorkerTrimsItsCopies(t *testing.T) {
 	}
 	old, used := put("old"), put("used")
 	idle := true
-	trimmed := func(want int) {
+	checkTrimmed := func(want int) {
 		t.Helper()
 		if n, err := dropUnused(context.Background(), local, func() bool { return idle }); n != want || err != nil {
 			t.Errorf("%d removed, want %d: %v", n, want, err)
 		}
 	}
-	trimmed(0)
+	checkTrimmed(0)
 	local.Age(blob.Lease)
 	if _, err := (workerBlobs{Mesh: blob.NewMesh(blob.Config{Self: "w", Local: local, Peers: remoteBlobs{}, Log: hclog.NewNullLogger()}), local: local}).Path(t.Context(), used); err != nil {
 		t.Fatal(err)
 	}
 	idle = false
-	trimmed(0)
+	checkTrimmed(0)
 	idle = true
-	trimmed(1)
+	checkTrimmed(1)
 	for key, want := range map[string]bool{old: false, used: true} {
 		if has, err := local.Has(t.Context(), key); has != want || err != nil {
 			t.Errorf("%s exists: %t, %v", key, has, err)

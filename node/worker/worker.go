@@ -148,7 +148,7 @@ func (w *Worker) Start(ctx context.Context) error {
 	return nil
 }
 
-// discovered is called with what the modules currently offer.
+// discovered is called with the current discovery result of the modules.
 func (w *Worker) discovered(d pyexec.Discovery) {
 	modules.Log(w.log, d)
 	var registered []scheduler.ModuleManifest
@@ -190,21 +190,21 @@ func (w *Worker) Stop(ctx context.Context) error {
 	var err error
 	w.once.Do(func() {
 		if w.agent.Ctx != nil { // it was started
-			drain, cancel := ctx, context.CancelFunc(func() {})
+			drainCtx, cancel := ctx, context.CancelFunc(func() {})
 			if w.cfg.DrainTimeout > 0 {
-				drain, cancel = context.WithTimeout(ctx, w.cfg.DrainTimeout)
+				drainCtx, cancel = context.WithTimeout(ctx, w.cfg.DrainTimeout)
 			}
-			w.agent.Drain(drain, true)
+			w.agent.Drain(drainCtx, true)
 			cancel()
 		}
 		w.agent.Stop()
-		kill, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
+		killCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
 		defer cancel()
-		if e := w.pool.Stop(kill); e != nil {
+		if e := w.pool.Stop(killCtx); e != nil {
 			err = fmt.Errorf("the Python processes did not exit: %w", e)
 		}
-		w.logs.Flush(kill)
-		w.metrics.Flush(kill)
+		w.logs.Flush(killCtx)
+		w.metrics.Flush(killCtx)
 		w.cancelRun()
 		w.wg.Wait()
 		w.release()

@@ -48,8 +48,8 @@ func setWeight(dir string, cpus float64) {
 	writeGroupFile(dir, "cpu.weight", strconv.Itoa(int(max(1, min(cpus*weightPerCPU, maxWeight)))))
 }
 
-// Add moves a process into the cgroup. Pages that the process shares with the one that forked it
-// are not counted, because they already existed.
+// Add moves a process into the cgroup. Pages that the process shares with its parent are not
+// counted, because they already existed.
 func (g Group) Add(pid int) error { return writeGroupFile(g.dir, "cgroup.procs", strconv.Itoa(pid)) }
 
 // GroupUsage is the resource usage of the processes in a cgroup. Sizes are in bytes.

@@ -30,9 +30,9 @@ type Groups struct {
 // moveMu is held while this process may change its own cgroup.
 var moveMu sync.Mutex
 
-// OpenGroups finds a cgroup in which this process may create others. That is its own cgroup, if it
-// is the only process there. If an earlier call or a service manager created that cgroup for the
-// node (systemd: DelegateSubgroup=coflux-node), it is the parent.
+// OpenGroups finds a cgroup in which this process may create child cgroups. It uses the process's
+// own cgroup if no other process is in it. If an earlier call or a service manager created that
+// cgroup for the node (systemd: DelegateSubgroup=coflux-node), it uses the parent cgroup instead.
 func OpenGroups() Groups {
 	moveMu.Lock()
 	defer moveMu.Unlock()

@@ -41,7 +41,7 @@ func TestLeftoverCgroupsAreRemoved(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	inGroup(t, used, "sleep", "1000")
+	startInCgroup(t, used, "sleep", "1000")
 	g.Sweep()
 	if _, err := os.Stat(old); !os.IsNotExist(err) {
 		t.Errorf("the old cgroup still exists: %v", err)
@@ -51,8 +51,8 @@ func TestLeftoverCgroupsAreRemoved(t *testing.T) {
 	}
 }
 
-// inGroup starts a process in a cgroup. Both are removed when the test ends.
-func inGroup(t *testing.T, dir string, argv ...string) *exec.Cmd {
+// startInCgroup starts a process in a cgroup. Both are removed when the test ends.
+func startInCgroup(t *testing.T, dir string, argv ...string) *exec.Cmd {
 	t.Helper()
 	f, err := os.Open(dir)
 	if err != nil {
@@ -86,14 +86,14 @@ func openGroupsMain() {
 	fmt.Println(filepath.Base(g.Dir), filepath.Base(own), g.Why, err)
 }
 
-// A node creates cgroups in its own cgroup if it is alone there, or in the parent if a service
-// manager has put it where it would have moved itself.
+// A node creates cgroups under its own cgroup if it is the only process there, or under the parent
+// if a service manager has already placed it in the leaf cgroup that it would have moved to.
 func TestCgroupLocation(t *testing.T) {
 	root := needCgroups(t).Dir
 	for name, c := range map[string]struct {
-		leaf  string // where it is started, below the test's own cgroup
-		other bool   // whether another process is there
-		want  string // NAME is the name of the test's own cgroup
+		leaf   string // the cgroup in which the node starts, below the test's own cgroup
+		shared bool   // whether the cgroup contains another process
+		want   string // NAME is the name of the test's own cgroup
 	}{
 		"alone":       {"", false, "NAME coflux-node  <nil>"},
 		"not alone":   {"", true, ". NAME cannot use cgroup DIR: it contains other processes; run the node as a separate service (systemd: Delegate=memory) <nil>"},
@@ -108,10 +108,10 @@ func TestCgroupLocation(t *testing.T) {
 				t.Fatal(err)
 			}
 			t.Cleanup(func() { os.Remove(own) })
-			if c.other {
-				inGroup(t, dir, "sleep", "1000")
+			if c.shared {
+				startInCgroup(t, dir, "sleep", "1000")
 			}
-			cmd := inGroup(t, dir, os.Args[0])
+			cmd := startInCgroup(t, dir, os.Args[0])
 			cmd.Wait()
 			want := strings.NewReplacer("NAME", filepath.Base(own), "DIR", own).Replace(c.want)
 			if got := strings.TrimSpace(fmt.Sprint(cmd.Stdout)); got != want {

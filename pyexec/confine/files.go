@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// RemoveTree removes a directory, even if another user owns it or files in it.
+// RemoveTree removes a directory, even if another user owns the directory or files in it.
 func RemoveTree(dir string) error {
 	err := AsOwner(dir, func() error { return removeOwned(dir) })
 	if err == nil {
@@ -32,9 +32,10 @@ func removeOwned(dir string) error {
 		return nil
 	}
 	filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
-		// Called before the directory is read, and once more with an error if it cannot be.
+		// This function is called before the directory is read, and again with an error if it
+		// cannot be read.
 		if e != nil && e.IsDir() && err == nil {
-			if info, err := e.Info(); err == nil && info.Mode()&0o700 != 0o700 { // others may have files in it and need their permissions
+			if info, err := e.Info(); err == nil && info.Mode()&0o700 != 0o700 { // other users may have files in it and need their permissions
 				os.Chmod(path, 0o700)
 			}
 		}
@@ -60,7 +61,7 @@ func (u *User) Do(f func() error) error {
 // withFileIDs calls f with the given file system credentials on the current thread. The rest of the
 // thread's identity is unchanged, so that the user cannot send it signals meanwhile.
 func withFileIDs(uid, gid int, groups []int, f func() error) (err error) {
-	own, err := unix.Getgroups()
+	savedGroups, err := unix.Getgroups()
 	if err != nil {
 		return fmt.Errorf("cannot read the groups of this process: %w", err)
 	}
@@ -70,7 +71,7 @@ func withFileIDs(uid, gid int, groups []int, f func() error) (err error) {
 		return fmt.Errorf("cannot access files as user %d: %w", uid, err)
 	}
 	defer func() {
-		if restoreErr := errors.Join(unix.Setgroups(own), setFileIDs(os.Geteuid(), os.Getegid())); restoreErr != nil {
+		if restoreErr := errors.Join(unix.Setgroups(savedGroups), setFileIDs(os.Geteuid(), os.Getegid())); restoreErr != nil {
 			panic(restoreErr) // the thread must not continue with another user's permissions
 		}
 	}()
@@ -119,13 +120,13 @@ func AsOwner(path string, f func() error) error {
 // CheckAccess returns an error if the user cannot access a directory.
 func (u *User) CheckAccess(dir string) error {
 	return u.Do(func() error {
-		for at, rest := "/", dir; rest != ""; {
-			if _, err := os.Stat(at + "/."); err != nil {
-				return fmt.Errorf("user %s cannot access %s, because %s is not accessible to other users: choose another --data-dir, or grant access with 'chmod o+x %s'", u.Name, dir, at, at)
+		for current, rest := "/", dir; rest != ""; {
+			if _, err := os.Stat(current + "/."); err != nil {
+				return fmt.Errorf("user %s cannot access %s, because %s is not accessible to other users: choose another --data-dir, or grant access with 'chmod o+x %s'", u.Name, dir, current, current)
 			}
 			var next string
 			next, rest, _ = strings.Cut(strings.TrimPrefix(rest, "/"), "/")
-			at = filepath.Join(at, next)
+			current = filepath.Join(current, next)
 		}
 		return nil
 	})

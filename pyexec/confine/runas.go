@@ -36,7 +36,7 @@ type RunAs struct {
 
 // Command returns the program and arguments that run argv as described by r.
 func (r RunAs) Command(argv []string) (program string, args []string) {
-	text, _ := json.Marshal(r) // numbers and strings
+	text, _ := json.Marshal(r) // marshaling numbers and strings cannot fail
 	return "/proc/self/exe", append([]string{runAsName, string(text)}, argv...)
 }
 
@@ -76,7 +76,7 @@ func run(args []string) error {
 	if err != nil {
 		return fmt.Errorf("cannot switch to user %s: %w", r.User.Name, err)
 	}
-	if r.Parent != 0 { // only now, because changing the user resets it
+	if r.Parent != 0 { // set the parent death signal only now, because changing the user resets it
 		if err := unix.Prctl(unix.PR_SET_PDEATHSIG, uintptr(unix.SIGKILL), 0, 0, 0); err != nil || os.Getppid() != r.Parent {
 			return errors.New("the supervisor has exited")
 		}

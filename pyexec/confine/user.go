@@ -72,13 +72,13 @@ func (u *User) Environment() []string {
 	return []string{"HOME=" + u.Home, "USER=" + u.Name, "LOGNAME=" + u.Name}
 }
 
-// secrets are the environment variables that only this program may see.
-var secrets = []string{"COFLUX_MESH_SECRET", "COFLUX_JOIN_TOKEN", "COFLUX_TOKEN", "CREDENTIALS_DIRECTORY"}
+// secretEnvVars are the environment variables that only this program may see.
+var secretEnvVars = []string{"COFLUX_MESH_SECRET", "COFLUX_JOIN_TOKEN", "COFLUX_TOKEN", "CREDENTIALS_DIRECTORY"}
 
 // Environ returns this program's environment without its secrets.
 func Environ() []string {
 	return slices.DeleteFunc(os.Environ(), func(v string) bool {
 		name, _, _ := strings.Cut(v, "=")
-		return slices.Contains(secrets, name)
+		return slices.Contains(secretEnvVars, name)
 	})
 }

@@ -104,7 +104,7 @@ func inProgramEnv(toolEnv bool) func() (string, error) {
 // single package.
 func isToolEnv(env string) bool {
 	if exists(filepath.Join(env, "..", "..", "CACHEDIR.TAG")) && fileContains(filepath.Join(env, "pyvenv.cfg"), "\nuv = ") { // uvx leaves no receipt
-		return len(matches(env, "lib/python3*/site-packages/*.dist-info")) == 1
+		return len(globIn(env, "lib/python3*/site-packages/*.dist-info")) == 1
 	}
 	var uv struct {
 		Tool struct{ Requirements []any }
@@ -184,8 +184,8 @@ func (s search) queryTool(tool string, args ...string) (string, error) {
 	cmd := s.start(ctx, exe, args...)
 	cmd.Stdout, cmd.Stderr, cmd.WaitDelay = &stdout, &errText, time.Second
 	if err := cmd.Run(); err != nil {
-		if why := lastLine(errText.String()); why != "" {
-			return "", fmt.Errorf("%s failed: %s", tool, why)
+		if reason := lastLine(errText.String()); reason != "" {
+			return "", fmt.Errorf("%s failed: %s", tool, reason)
 		}
 		return "", fmt.Errorf("%s %s: %w", tool, strings.Join(args, " "), err)
 	}
@@ -217,17 +217,17 @@ func Choose(start Start, given string, path []string) (Probe, string, error) {
 		if exe == "" && err == nil {
 			continue
 		}
-		p, why := Probe{}, ""
+		p, skipReason := Probe{}, ""
 		if err == nil {
 			p, err = s.probe(exe)
 		}
 		switch {
 		case err != nil && exe != "":
-			why = fmt.Sprintf("%s: %v", exe, err)
+			skipReason = fmt.Sprintf("%s: %v", exe, err)
 		case err != nil:
-			why = err.Error()
+			skipReason = err.Error()
 		case p.tooOld():
-			why = fmt.Sprintf("%s is Python %s", exe, p.Release())
+			skipReason = fmt.Sprintf("%s is Python %s", exe, p.Release())
 		default:
 			reason := c.reason
 			if len(skipped) > 0 {
@@ -235,7 +235,7 @@ func Choose(start Start, given string, path []string) (Probe, string, error) {
 			}
 			return p, reason, nil
 		}
-		skipped = append(skipped, fmt.Sprintf("%s, but %s", c.reason, why))
+		skipped = append(skipped, fmt.Sprintf("%s, but %s", c.reason, skipReason))
 	}
 	if len(skipped) > 0 {
 		return Probe{}, "", fmt.Errorf("no usable Python was found: %s; install Python 3.10 or later or specify one with --python", strings.Join(skipped, "; "))

@@ -9,20 +9,21 @@ import (
 	"testing"
 )
 
-// fake writes an interpreter that responds to the probe with text.
-func fake(t *testing.T, dir, text string) string {
+// fakePython writes an interpreter that responds to the probe with text.
+func fakePython(t *testing.T, dir, text string) string {
 	t.Helper()
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		t.Fatal(err)
 	}
 	file := filepath.Join(dir, "python")
-	program(t, file, "#!/bin/sh\necho '"+text+"'\n")
+	writeExecutable(t, file, "#!/bin/sh\necho '"+text+"'\n")
 	return file
 }
 
-// program writes an executable that is run immediately. A process that another test forked during
-// the write would hold it open for writing, which would prevent running it.
-func program(t *testing.T, file, text string) {
+// writeExecutable writes an executable that can be run immediately. It holds ForkLock, because a
+// process forked by another test during the write would keep the file open for writing, which would
+// prevent running it.
+func writeExecutable(t *testing.T, file, text string) {
 	t.Helper()
 	syscall.ForkLock.RLock()
 	defer syscall.ForkLock.RUnlock()
@@ -42,11 +43,11 @@ func TestWrongInterpreter(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	private := filepath.Join(dir, "private")
-	program(t, private, "#!/bin/sh\necho 'user nobody cannot run it: permission denied' >&2\nexit 126\n")
+	writeExecutable(t, private, "#!/bin/sh\necho 'user nobody cannot run it: permission denied' >&2\nexit 126\n")
 	for python, want := range map[string]string{
 		private: "it failed to run: user nobody cannot run it",
-		fake(t, filepath.Join(dir, "old"), `{"executable": "/x", "version": [3, 9, 18], "coflux": null}`): "is Python 3.9.18; Python 3.10 or later is required",
-		fake(t, filepath.Join(dir, "odd"), "hello"):                                                       "does not appear to be a Python",
+		fakePython(t, filepath.Join(dir, "old"), `{"executable": "/x", "version": [3, 9, 18], "coflux": null}`): "is Python 3.9.18; Python 3.10 or later is required",
+		fakePython(t, filepath.Join(dir, "odd"), "hello"):                                                       "does not appear to be a Python",
 	} {
 		if _, _, err := Choose(exec.CommandContext, python, nil); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v", python, err)
@@ -57,46 +58,46 @@ func TestWrongInterpreter(t *testing.T) {
 // The choice depends on the process's environment and directory, so this test and its cases are not
 // parallel.
 func TestChoice(t *testing.T) {
-	answer := func(name, version string) string {
+	probeOutput := func(name, version string) string {
 		return `{"executable": "/` + name + `/python", "version": ` + version + `, "coflux": null}`
 	}
-	good := func(name string) string { return answer(name, "[3, 12, 1]") }
-	// tool writes a program that prints a line, or fails with one.
+	good := func(name string) string { return probeOutput(name, "[3, 12, 1]") }
+	// tool writes a program that prints a line to stdout, or prints it to stderr and fails.
 	tool := func(dir, name, line string, status string) {
 		t.Helper()
 		if err := os.MkdirAll(dir, 0o755); err != nil {
 			t.Fatal(err)
 		}
 		text := "#!/bin/sh\nif [ " + status + " = 0 ]; then echo '" + line + "'; else echo '" + line + "' >&2; fi\nexit " + status + "\n"
-		program(t, filepath.Join(dir, name), text)
+		writeExecutable(t, filepath.Join(dir, name), text)
 	}
 	for _, c := range []struct {
-		name string
-		make func(dir string) (env string) // below dir: "here" is the current directory, "path" is PATH
-		want string                        // prefix of "interpreter, reason"
-		err  string                        // or prefix of the error
+		name  string
+		setup func(dir string) (env string) // below dir: "here" is the current directory, "path" is PATH
+		want  string                        // prefix of "interpreter, reason"
+		err   string                        // or prefix of the error
 	}{
 		{"active", func(dir string) string {
-			fake(t, dir+"/env/bin", good("env"))
-			fake(t, dir+"/here/.venv/bin", good("dotvenv"))
+			fakePython(t, dir+"/env/bin", good("env"))
+			fakePython(t, dir+"/here/.venv/bin", good("dotvenv"))
 			return dir + "/env"
 		}, "/env/python, VIRTUAL_ENV is set", ""},
 		{"active but missing", func(dir string) string {
-			fake(t, dir+"/here/.venv/bin", good("dotvenv"))
+			fakePython(t, dir+"/here/.venv/bin", good("dotvenv"))
 			return dir + "/gone"
 		}, "/dotvenv/python, the current directory has .venv; passed over: VIRTUAL_ENV is set, but ", ""},
 		{".venv", func(dir string) string {
-			fake(t, dir+"/here/.venv/bin", good("dotvenv"))
-			fake(t, dir+"/here/venv/bin", good("venv"))
+			fakePython(t, dir+"/here/.venv/bin", good("dotvenv"))
+			fakePython(t, dir+"/here/venv/bin", good("venv"))
 			return ""
 		}, "/dotvenv/python, the current directory has .venv", ""},
 		{"venv", func(dir string) string {
-			fake(t, dir+"/here/venv/bin", good("venv"))
+			fakePython(t, dir+"/here/venv/bin", good("venv"))
 			write(t, dir+"/here/poetry.lock", "")
 			return ""
 		}, "/venv/python, the current directory has venv", ""},
 		{"poetry", func(dir string) string {
-			tool(dir+"/path", "poetry", fake(t, dir+"/poetry", good("poetry")), "0")
+			tool(dir+"/path", "poetry", fakePython(t, dir+"/poetry", good("poetry")), "0")
 			tool(dir+"/path", "uv", "no", "1")
 			write(t, dir+"/here/pyproject.toml", "[tool.poetry]\nname = 'x'\n")
 			write(t, dir+"/here/uv.lock", "")
@@ -104,7 +105,7 @@ func TestChoice(t *testing.T) {
 		}, "/poetry/python, poetry manages the current directory", ""},
 		{"poetry fails", func(dir string) string {
 			tool(dir+"/path", "poetry", "no environment", "1")
-			tool(dir+"/path", "uv", fake(t, dir+"/uv", good("uv")), "0")
+			tool(dir+"/path", "uv", fakePython(t, dir+"/uv", good("uv")), "0")
 			write(t, dir+"/here/poetry.lock", "")
 			write(t, dir+"/here/uv.lock", "")
 			return ""
@@ -121,28 +122,28 @@ func TestChoice(t *testing.T) {
 			return ""
 		}, "", "no Python was found; install Python 3.10"},
 		{"only an old version", func(dir string) string {
-			fake(t, dir+"/path", answer("system", "[3, 9, 1]"))
+			fakePython(t, dir+"/path", probeOutput("system", "[3, 9, 1]"))
 			return ""
 		}, "", "no usable Python was found: it is python on PATH, but "},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			dir := t.TempDir()
-			fake(t, dir+"/path", good("system"))
+			fakePython(t, dir+"/path", good("system"))
 			if err := os.MkdirAll(dir+"/here", 0o755); err != nil {
 				t.Fatal(err)
 			}
-			env := c.make(dir)
+			env := c.setup(dir)
 			t.Setenv("VIRTUAL_ENV", env)
 			t.Setenv("PATH", dir+"/path")
 			t.Chdir(dir + "/here")
-			p, why, err := Choose(exec.CommandContext, "", nil)
+			p, reason, err := Choose(exec.CommandContext, "", nil)
 			if c.err != "" {
 				if err == nil || !strings.HasPrefix(err.Error(), c.err) {
 					t.Errorf("%v", err)
 				}
 				return
 			}
-			if got := p.Executable + ", " + why; err != nil || !strings.HasPrefix(got, c.want) {
+			if got := p.Executable + ", " + reason; err != nil || !strings.HasPrefix(got, c.want) {
 				t.Errorf("%s, %v; want %s", got, err, c.want)
 			}
 		})
@@ -196,26 +197,26 @@ func TestToolEnvironments(t *testing.T) {
 func TestUvxEnvironments(t *testing.T) {
 	cache := t.TempDir()
 	env := filepath.Join(cache, "archive-v0", "x")
-	put(t, filepath.Join(env, "pyvenv.cfg"), "home = /usr/bin\nuv = 0.9.0\n")
-	put(t, filepath.Join(env, "lib/python3.12/site-packages/coflux_node-0.1.0.dist-info/RECORD"), "")
+	writeWithDirs(t, filepath.Join(env, "pyvenv.cfg"), "home = /usr/bin\nuv = 0.9.0\n")
+	writeWithDirs(t, filepath.Join(env, "lib/python3.12/site-packages/coflux_node-0.1.0.dist-info/RECORD"), "")
 	uvxPython, userPython := filepath.Join(env, "bin", "python3"), filepath.Join(t.TempDir(), "python3")
 	for _, file := range []string{uvxPython, userPython} {
-		put(t, file, "")
+		writeWithDirs(t, file, "")
 		if err := os.Chmod(file, 0o700); err != nil {
 			t.Fatal(err)
 		}
 	}
 	t.Setenv("PATH", filepath.Dir(uvxPython)+":"+filepath.Dir(userPython))
-	expect := func(when, want string) {
+	expect := func(stage, want string) {
 		t.Helper()
 		if got, _ := onPath("python3")(); got != want {
-			t.Errorf("%s: %s, want %s", when, got, want)
+			t.Errorf("%s: %s, want %s", stage, got, want)
 		}
 	}
 	expect("created with 'uv venv'", uvxPython)
-	put(t, filepath.Join(cache, "CACHEDIR.TAG"), "")
+	writeWithDirs(t, filepath.Join(cache, "CACHEDIR.TAG"), "")
 	expect("created by uvx", userPython)
-	put(t, filepath.Join(env, "lib/python3.12/site-packages/pandas-3.0.dist-info/RECORD"), "")
+	writeWithDirs(t, filepath.Join(env, "lib/python3.12/site-packages/pandas-3.0.dist-info/RECORD"), "")
 	expect("created by 'uvx --with pandas'", uvxPython)
 }
 
@@ -235,7 +236,7 @@ func TestFilesShadowingStdlibModules(t *testing.T) {
 	if hint := p.ShadowingHint("shop", "module 'json' has no attribute 'dumps'"); !strings.Contains(hint, filepath.Join(dir, "json.py")) {
 		t.Errorf("got hint %q for %q", hint, p.ShadowingFiles)
 	}
-	if hint := p.ShadowingHint("json", "KeyError: 'json' ("+filepath.Join(dir, "json.py")+", line 3)"); hint != "" { // the file is what the user wants
+	if hint := p.ShadowingHint("json", "KeyError: 'json' ("+filepath.Join(dir, "json.py")+", line 3)"); hint != "" { // the user meant to import this file
 		t.Errorf("hint for an error in the file itself: %q", hint)
 	}
 	if hint := p.ShadowingHint("shop", "name 'shop' is not defined"); hint != "" {

@@ -34,13 +34,13 @@ var versionLine = regexp.MustCompile(`(?m)^__version__ = "([^"]+)"$`)
 // Install writes the embedded Python package into the environment of an interpreter. If python is
 // "", it uses the one that a node would choose.
 func Install(python string) (Installed, error) {
-	found, _, err := Choose(exec.CommandContext, python, nil)
+	probe, _, err := Choose(exec.CommandContext, python, nil)
 	if err != nil {
 		return Installed{}, err
 	}
-	if found.Coflux != "" && found.ProtocolVersion == "" {
+	if probe.Coflux != "" && probe.ProtocolVersion == "" {
 		return Installed{}, fmt.Errorf("%s has a coflux package from another project, in %s; remove it first: %s",
-			found.Executable, filepath.Dir(found.Coflux), uninstallCommand(found.Executable, filepath.Dir(filepath.Dir(found.Coflux))))
+			probe.Executable, filepath.Dir(probe.Coflux), uninstallCommand(probe.Executable, filepath.Dir(filepath.Dir(probe.Coflux))))
 	}
 	versionFile, err := sdk.Files.ReadFile("coflux/_version.py")
 	if err != nil {
@@ -50,31 +50,31 @@ func Install(python string) (Installed, error) {
 	if version == nil {
 		return Installed{}, errors.New("the embedded package does not declare its version")
 	}
-	installed := Installed{Version: string(version[1]), Python: found.Executable, Directory: filepath.Dir(found.Coflux), Already: true}
-	if found.Coflux != "" && isEmbedded(installed.Directory) {
+	installed := Installed{Version: string(version[1]), Python: probe.Executable, Directory: filepath.Dir(probe.Coflux), Already: true}
+	if probe.Coflux != "" && isEmbedded(installed.Directory) {
 		return installed, nil
 	}
-	out, err := exec.Command(found.Executable, "-c", sitesScript).Output()
+	out, err := exec.Command(probe.Executable, "-c", sitesScript).Output()
 	if err != nil {
-		return Installed{}, fmt.Errorf("cannot determine the package directory of %s: %w", found.Executable, err)
+		return Installed{}, fmt.Errorf("cannot determine the package directory of %s: %w", probe.Executable, err)
 	}
 	var siteInfo struct {
 		Site    string `json:"site"`
 		Managed bool   `json:"managed"`
 	}
 	if err := json.Unmarshal(out, &siteInfo); err != nil {
-		return Installed{}, fmt.Errorf("cannot determine the package directory of %s: %w", found.Executable, err)
+		return Installed{}, fmt.Errorf("cannot determine the package directory of %s: %w", probe.Executable, err)
 	}
 	if siteInfo.Managed {
-		return Installed{}, fmt.Errorf("the packages of %s are managed by the operating system; create a virtual environment first: %s -m venv .venv", found.Executable, found.Executable)
+		return Installed{}, fmt.Errorf("the packages of %s are managed by the operating system; create a virtual environment first: %s -m venv .venv", probe.Executable, probe.Executable)
 	}
-	if wheel := matches(siteInfo.Site, wheelDistInfo); len(wheel) > 0 {
+	if wheel := globIn(siteInfo.Site, wheelDistInfo); len(wheel) > 0 {
 		err = repairWheel(wheel[0])
 	} else {
 		err = installInto(siteInfo.Site, installed.Version)
 	}
 	if errors.Is(err, errOtherWheel) {
-		return Installed{}, fmt.Errorf("%s has a different version of the coflux package, which was installed with coflux-node: reinstall coflux-node with pip install --force-reinstall", found.Executable)
+		return Installed{}, fmt.Errorf("%s has a different version of the coflux package, which was installed with coflux-node: reinstall coflux-node with pip install --force-reinstall", probe.Executable)
 	}
 	if err != nil {
 		return Installed{}, fmt.Errorf("cannot install the Python package: %w", err)
@@ -87,9 +87,9 @@ func Install(python string) (Installed, error) {
 // is not enough, because several builds may have the same version.
 func isEmbedded(dir string) bool {
 	for _, name := range sdk.Names() {
-		ours, ourErr := sdk.Files.ReadFile(name)
-		theirs, theirErr := os.ReadFile(filepath.Join(dir, strings.TrimPrefix(name, "coflux/")))
-		if ourErr != nil || theirErr != nil || !bytes.Equal(ours, theirs) {
+		embedded, embeddedErr := sdk.Files.ReadFile(name)
+		installed, installedErr := os.ReadFile(filepath.Join(dir, strings.TrimPrefix(name, "coflux/")))
+		if embeddedErr != nil || installedErr != nil || !bytes.Equal(embedded, installed) {
 			return false
 		}
 	}
@@ -121,7 +121,7 @@ func installInto(site, version string) error {
 	for _, name := range []string{"METADATA", "INSTALLER", "RECORD"} {
 		fmt.Fprintf(&record, "%s/%s,,\n", distInfo, name)
 	}
-	for _, dir := range append(matches(site, otherDistInfo), filepath.Join(site, "coflux")) {
+	for _, dir := range append(globIn(site, otherDistInfo), filepath.Join(site, "coflux")) {
 		if err := os.RemoveAll(dir); err != nil {
 			return err
 		}

@@ -64,8 +64,8 @@ type Probe struct {
 	Version         []int  `json:"version"`
 	Coflux          string `json:"coflux"`
 	ProtocolVersion string `json:"speaks"`   // the protocol version of the coflux package, empty if it is not ours
-	Venv            string `json:"venv"`     // the virtual environment that it belongs to, if any
-	Conda           bool   `json:"conda"`    // it belongs to a conda environment
+	Venv            string `json:"venv"`     // the interpreter's virtual environment, if any
+	Conda           bool   `json:"conda"`    // whether the interpreter is in a conda environment
 	Platform        string `json:"platform"` // machine and C library, as "x86_64 glibc 2.36"; empty if the system is not Linux
 	// ShadowingFiles lists the files on the module search path that shadow a standard library
 	// module.

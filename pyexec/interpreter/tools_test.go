@@ -11,9 +11,9 @@ import (
 // toolsEnv names a directory with the real poetry and uv.
 const toolsEnv = "COFLUX_TEST_TOOLS"
 
-// TestChooseWithRealTools uses the real poetry and uv to manage a project, each with its environment
-// outside the project. It depends on the process's environment and directory, so it is not
-// parallel.
+// TestChooseWithRealTools uses the real poetry and uv to manage a project, each with its
+// environment outside the project. It depends on the process's environment and directory, so it is
+// not parallel.
 func TestChooseWithRealTools(t *testing.T) {
 	tools := os.Getenv(toolsEnv)
 	if tools == "" {
@@ -29,20 +29,20 @@ func TestChooseWithRealTools(t *testing.T) {
 		{"poetry", "[tool.poetry]\npackage-mode = false\n", func(dir string) (string, string) { return "POETRY_VIRTUALENVS_PATH", dir }, []string{"install", "-q"}},
 	} {
 		t.Run(c.tool, func(t *testing.T) {
-			dir, here := t.TempDir(), t.TempDir()
-			write(t, filepath.Join(here, "pyproject.toml"), project+c.extra)
+			dir, projectDir := t.TempDir(), t.TempDir()
+			write(t, filepath.Join(projectDir, "pyproject.toml"), project+c.extra)
 			t.Setenv("VIRTUAL_ENV", "")
 			t.Setenv("PATH", tools+":"+os.Getenv("PATH"))
 			t.Setenv(c.env(dir))
-			t.Chdir(here)
+			t.Chdir(projectDir)
 			if c.install != nil {
 				if out, err := exec.Command(c.tool, c.install...).CombinedOutput(); err != nil {
 					t.Fatalf("%v: %s", err, out)
 				}
 			}
-			p, why, err := Choose(exec.CommandContext, "", nil)
-			if err != nil || !strings.HasPrefix(p.Executable, dir) || why != c.tool+" manages the current directory" {
-				t.Errorf("%s, because %s: %v", p.Executable, why, err)
+			p, reason, err := Choose(exec.CommandContext, "", nil)
+			if err != nil || !strings.HasPrefix(p.Executable, dir) || reason != c.tool+" manages the current directory" {
+				t.Errorf("%s, because %s: %v", p.Executable, reason, err)
 			}
 		})
 	}

@@ -32,11 +32,11 @@ func Collision() string {
 }
 
 func collision(bin string) string {
-	for _, site := range sites(filepath.Dir(bin)) {
-		if len(matches(site, wheelDistInfo)) == 0 {
+	for _, site := range sitePackageDirs(filepath.Dir(bin)) {
+		if len(globIn(site, wheelDistInfo)) == 0 {
 			continue
 		}
-		// The directory of 'pip install --user' has no interpreter.
+		// The bin directory used by 'pip install --user' contains no interpreter.
 		python := "python3"
 		for _, file := range []string{filepath.Join(bin, "python"), filepath.Join(bin, "python.exe")} {
 			if exists(file) {
@@ -44,7 +44,7 @@ func collision(bin string) string {
 			}
 		}
 		repair := filepath.Join(bin, "coflux") + " sdk install --python " + python
-		if len(matches(site, otherDistInfo)) > 0 {
+		if len(globIn(site, otherDistInfo)) > 0 {
 			return fmt.Sprintf("the packages coflux-node and coflux overwrite each other's files in %s, so 'import coflux' may fail. To repair it:\n  %s\n  %s",
 				filepath.Join(site, "coflux"), uninstallCommand(python, site), repair)
 		}
@@ -64,14 +64,14 @@ func uninstallCommand(python, site string) string {
 	return python + " -m pip uninstall coflux"
 }
 
-// sites returns the package directories of an environment.
-func sites(env string) []string {
-	return append(matches(env, "lib/python3*/*-packages"), matches(env, "Lib/site-packages")...)
+// sitePackageDirs returns the site-packages directories of an environment.
+func sitePackageDirs(env string) []string {
+	return append(globIn(env, "lib/python3*/*-packages"), globIn(env, "Lib/site-packages")...)
 }
 
-// matches returns the files below dir that match pattern. The name of dir itself may contain any
-// characters.
-func matches(dir, pattern string) []string {
+// globIn returns the files below dir that match pattern. Glob metacharacters in dir itself are not
+// interpreted.
+func globIn(dir, pattern string) []string {
 	names, _ := fs.Glob(os.DirFS(dir), pattern) // the patterns are valid
 	for i, name := range names {
 		names[i] = filepath.Join(dir, name)

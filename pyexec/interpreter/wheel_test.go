@@ -13,8 +13,8 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec/sdk"
 )
 
-// put writes a file and creates its parent directories.
-func put(t *testing.T, file, text string) {
+// writeWithDirs writes a file and creates its parent directories.
+func writeWithDirs(t *testing.T, file, text string) {
 	t.Helper()
 	if err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o700), os.WriteFile(file, []byte(text), 0o600)); err != nil {
 		t.Fatal(err)
@@ -28,15 +28,15 @@ func TestCollision(t *testing.T) {
 	env := filepath.Join(t.TempDir(), "env[1]")
 	bin, site := filepath.Join(env, "bin"), filepath.Join(env, "lib", "python3.12", "site-packages")
 	python, distInfo := filepath.Join(bin, "python"), filepath.Join(site, "coflux_node-0.1.0.dist-info")
-	expect := func(when, want string) {
+	expect := func(stage, want string) {
 		t.Helper()
 		if got := collision(bin); !strings.Contains(got, want) || (got == "") != (want == "") {
-			t.Errorf("%s: %q, want %q", when, got, want)
+			t.Errorf("%s: %q, want %q", stage, got, want)
 		}
 	}
-	put(t, python, "")
-	put(t, filepath.Join(env, "pyvenv.cfg"), "")
-	put(t, filepath.Join(site, "coflux-0.12.0.dist-info", "RECORD"), "")
+	writeWithDirs(t, python, "")
+	writeWithDirs(t, filepath.Join(env, "pyvenv.cfg"), "")
+	writeWithDirs(t, filepath.Join(site, "coflux-0.12.0.dist-info", "RECORD"), "")
 	expect("only the other package", "")
 
 	var record strings.Builder
@@ -45,9 +45,9 @@ func TestCollision(t *testing.T) {
 		sum := sha256.Sum256(data)
 		fmt.Fprintf(&record, "%s,sha256=%s,%d\n", name, base64.RawURLEncoding.EncodeToString(sum[:]), len(data))
 	}
-	put(t, filepath.Join(distInfo, "RECORD"), record.String())
+	writeWithDirs(t, filepath.Join(distInfo, "RECORD"), record.String())
 	expect("both, without pip", "\n  uv pip uninstall --python "+python+" coflux\n")
-	put(t, filepath.Join(site, "pip", "__init__.py"), "")
+	writeWithDirs(t, filepath.Join(site, "pip", "__init__.py"), "")
 	expect("both", "\n  "+python+" -m pip uninstall coflux\n")
 
 	if err := os.RemoveAll(filepath.Join(site, "coflux-0.12.0.dist-info")); err != nil {
@@ -59,7 +59,7 @@ func TestCollision(t *testing.T) {
 	}
 	expect("repaired", "")
 
-	put(t, filepath.Join(distInfo, "RECORD"), strings.Replace(record.String(), "sha256=", "sha256=x", 1))
+	writeWithDirs(t, filepath.Join(distInfo, "RECORD"), strings.Replace(record.String(), "sha256=", "sha256=x", 1))
 	if err := repairWheel(distInfo); !errors.Is(err, errOtherWheel) {
 		t.Errorf("a wheel from another build: %v", err)
 	}

@@ -8,11 +8,11 @@ import (
 // confine moves an executor into its own cgroup before it receives its job. This takes milliseconds
 // and blocks nothing else.
 func (s *server) confine(m message) {
-	text := ""
+	errText := ""
 	if err := s.enterCgroup(m); err != nil {
-		text = err.Error()
+		errText = err.Error()
 	}
-	s.out.put(message{Op: "done", ID: m.ID, Text: text})
+	s.out.put(message{Op: "done", ID: m.ID, Text: errText})
 }
 
 func (s *server) enterCgroup(request message) error {

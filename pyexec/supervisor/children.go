@@ -9,22 +9,23 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// children lists the supervisor's children more cheaply than ownChildren. It reads only those of
-// the main thread, because that thread starts all processes, and orphans are reparented to the
-// first living thread of a subreaper. As in ownChildren, the list is accepted once two reads agree.
+// children lists the supervisor's children more cheaply than ownChildren. It reads only the main
+// thread's children, because that thread starts all processes, and orphans are reparented to the
+// first living thread of a subreaper. As in ownChildren, the list is accepted once two consecutive
+// reads agree.
 func (s *server) children() []int {
 	if s.childList < 0 {
 		return ownChildren()
 	}
-	last := readChildren(s.childList)
+	prev := readChildren(s.childList)
 	for range 20 {
-		again := readChildren(s.childList)
-		if slices.Equal(last, again) {
+		current := readChildren(s.childList)
+		if slices.Equal(prev, current) {
 			break
 		}
-		last = again
+		prev = current
 	}
-	return last
+	return prev
 }
 
 // readChildren reads a children file from the beginning.
@@ -48,15 +49,15 @@ func readChildren(fd int) (pids []int) {
 // ownChildren lists the children of every thread of this process. The kernel may omit a child if
 // another one exits during the read, so the list is accepted once two reads agree.
 func ownChildren() []int {
-	last := childrenIn("/proc/self/")
+	prev := childrenIn("/proc/self/")
 	for range 20 {
-		again := childrenIn("/proc/self/")
-		if slices.Equal(last, again) {
+		current := childrenIn("/proc/self/")
+		if slices.Equal(prev, current) {
 			break
 		}
-		last = again
+		prev = current
 	}
-	return last
+	return prev
 }
 
 // childrenIn lists the children of every thread of the process whose /proc directory is dir.

@@ -28,7 +28,7 @@ type Settings struct {
 	Boot    string         // BootEnv of its processes, which identifies leftovers
 	Scratch string         // the directory of its log
 	Limits  confine.Limits // per process, except fork servers, whose forks would inherit their usage
-	User    *confine.User  // runs the processes; nil for the user of this program
+	User    *confine.User  // the user that runs the processes; nil for the current user
 	Groups  confine.Groups // for Process.Confine
 	Grace   time.Duration  // between SIGTERM and SIGKILL, for Process.End and leftover subprocesses; 0 for no SIGTERM
 }
@@ -40,7 +40,7 @@ type Client struct {
 	boot   string
 	groups confine.Groups
 	down   chan struct{}
-	gone   chan struct{}
+	exited chan struct{}
 
 	mu     sync.Mutex
 	lastID uint64
@@ -58,12 +58,12 @@ func Start(s Settings) (*Client, error) {
 	if err != nil {
 		return nil, fmt.Errorf("cannot encode the supervisor settings: %w", err)
 	}
-	mine, theirs, err := controlPair()
+	localEnd, childEnd, err := controlPair()
 	if err != nil {
 		return nil, err
 	}
-	defer theirs.Close()
-	conn, err := controlConn(mine)
+	defer childEnd.Close()
+	conn, err := controlConn(localEnd)
 	if err != nil {
 		return nil, err
 	}
@@ -76,7 +76,7 @@ func Start(s Settings) (*Client, error) {
 	}
 	defer log.Close()
 	cmd := &exec.Cmd{
-		Path: "/proc/self/exe", Args: []string{processName}, Stderr: log, ExtraFiles: []*os.File{theirs},
+		Path: "/proc/self/exe", Args: []string{processName}, Stderr: log, ExtraFiles: []*os.File{childEnd},
 		Env: append(confine.Environ(), bootEnv+"="+s.Boot, settingsEnv+"="+string(settings)),
 		// Use a separate session, so that Ctrl-C in the node's terminal does not reach it.
 		SysProcAttr: &syscall.SysProcAttr{Setsid: true},
@@ -86,7 +86,7 @@ func Start(s Settings) (*Client, error) {
 		return nil, fmt.Errorf("cannot start the supervisor: %w", err)
 	}
 	c := &Client{
-		conn: conn, cmd: cmd, boot: s.Boot, groups: s.Groups, down: make(chan struct{}), gone: make(chan struct{}),
+		conn: conn, cmd: cmd, boot: s.Boot, groups: s.Groups, down: make(chan struct{}), exited: make(chan struct{}),
 		procs: map[uint64]*Process{}, forkServers: map[uint64]func(ForkServerEvent, string){},
 	}
 	go c.listen()
@@ -99,7 +99,7 @@ func (c *Client) Down() <-chan struct{} { return c.down }
 
 // Gone returns a channel that is closed when the supervisor itself has exited. That may be a while
 // after Down, because it sends its statement first.
-func (c *Client) Gone() <-chan struct{} { return c.gone }
+func (c *Client) Gone() <-chan struct{} { return c.exited }
 
 // PID returns the supervisor's process ID.
 func (c *Client) PID() int { return c.cmd.Process.Pid }
@@ -108,7 +108,7 @@ func (c *Client) PID() int { return c.cmd.Process.Pid }
 func (c *Client) Kill() { c.cmd.Process.Kill() }
 
 // AliveUntil sets the deadline, in nanoseconds of Boottime, at which processes with a lease are
-// killed unless it is called again first. Zero means never.
+// killed unless a later call extends the deadline. Zero means no deadline.
 func (c *Client) AliveUntil(boottime int64) { c.send(message{Op: "alive", Until: boottime}, nil) }
 
 // SetPeers replaces the ordered list of peers that may receive the supervisor's statement.
@@ -121,7 +121,7 @@ func (c *Client) KillAll() { c.send(message{Op: "killall"}, nil) }
 // statement.
 func (c *Client) Quit() { c.send(message{Op: "quit"}, nil) }
 
-// Busy reports whether the exit of any process has not been reported yet.
+// Busy reports whether there is a process whose exit has not been reported yet.
 func (c *Client) Busy() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -166,8 +166,9 @@ const (
 	ForkServerEnded   ForkServerEvent = "forkServerEnded"   // always the last event
 )
 
-// StartForkServer starts a process of our SDK that forks others, for Spec.From. onEvent is called
-// for each event, unless the supervisor exits first. It may block the client only briefly.
+// StartForkServer starts an SDK process that forks other processes (see Spec.From). onEvent is
+// called for each event, unless the supervisor exits first. It blocks the client, so it must return
+// quickly.
 func (c *Client) StartForkServer(argv, env []string, dir string, onEvent func(ForkServerEvent, string)) (uint64, error) {
 	c.mu.Lock()
 	c.lastID++
@@ -230,10 +231,10 @@ func (c *Client) listen() {
 	c.mu.Unlock()
 	if !fenced {
 		c.sweep()
-		c.reportAllGone()
+		c.reportAllExited()
 	}
 	c.cmd.Wait()
-	close(c.gone)
+	close(c.exited)
 }
 
 func (c *Client) handleMessage(m message) {
@@ -305,12 +306,12 @@ func (c *Client) handleMessage(m message) {
 		c.mu.Lock()
 		c.fenced = true
 		c.mu.Unlock()
-		c.reportAllGone()
+		c.reportAllExited()
 	}
 }
 
-// reportAllGone reports the exit of all remaining processes and prevents new ones from starting.
-func (c *Client) reportAllGone() {
+// reportAllExited reports the exit of all remaining processes and prevents new ones from starting.
+func (c *Client) reportAllExited() {
 	c.mu.Lock()
 	procs := c.procs
 	c.procs = nil
@@ -326,8 +327,8 @@ func (c *Client) reportAllGone() {
 	close(c.down)
 }
 
-// sweep kills the processes that a killed supervisor may have left. PDEATHSIG kills only the
-// leaders of its process groups.
+// sweep kills the processes that a killed supervisor may have left behind. PDEATHSIG kills only the
+// process group leaders.
 func (c *Client) sweep() {
 	if c.boot == "" {
 		return

@@ -14,15 +14,15 @@ func TestMain(m *testing.M) {
 
 func TestExitReportedBeforeStartDoesNotBlock(t *testing.T) {
 	t.Parallel()
-	ends := 0
-	p := &Process{started: make(chan error, 1), exited: make(chan struct{}), onExit: func(ExitStatus) { ends++ }}
+	exits := 0
+	p := &Process{started: make(chan error, 1), exited: make(chan struct{}), onExit: func(ExitStatus) { exits++ }}
 	c := &Client{procs: map[uint64]*Process{7: p}}
 	c.handleMessage(message{Op: "exited", ID: 7, Status: &ExitStatus{}})
 	c.handleMessage(message{Op: "started", ID: 7, Pid: 1})
 	select {
 	case err := <-p.started:
-		if err != nil || ends != 1 {
-			t.Errorf("started with %v, exited %d times", err, ends)
+		if err != nil || exits != 1 {
+			t.Errorf("started with %v, exited %d times", err, exits)
 		}
 	default:
 		t.Error("a caller waiting for the start would block forever")

@@ -46,20 +46,20 @@ func (s *server) fork(m message, fds []int) {
 
 func (s *server) requestFork(m message, fds []int) bool {
 	s.mu.Lock()
-	t := s.forkServers[m.From]
-	ok := t != nil && !t.dead
+	forkSrv := s.forkServers[m.From]
+	ok := forkSrv != nil && !forkSrv.dead
 	files := fds
 	if s.ruleset >= 0 {
 		files = append(files, s.ruleset)
 	}
-	if ok && t.send(s.forkRequest(m.ID), files) == nil {
-		t.pending[m.ID] = time.AfterFunc(forkTimeout, func() { s.kill(t.id) })
+	if ok && forkSrv.send(s.forkRequest(m.ID), files) == nil {
+		forkSrv.pending[m.ID] = time.AfterFunc(forkTimeout, func() { s.kill(forkSrv.id) })
 		s.mu.Unlock()
 		return true
 	}
 	s.mu.Unlock()
 	if ok {
-		s.kill(t.id) // it is not reading
+		s.kill(forkSrv.id) // the fork server is not reading its socket
 	}
 	return false
 }
@@ -85,14 +85,14 @@ func (s *server) tryForkServer(m message) error {
 		return err
 	}
 	defer null.Close()
-	mine, theirs, err := controlPair()
+	localEnd, childEnd, err := controlPair()
 	if err != nil {
 		return err
 	}
-	defer theirs.Close()
-	conn, err := controlConn(mine)
+	defer childEnd.Close()
+	conn, err := controlConn(localEnd)
 	if err != nil {
-		mine.Close()
+		localEnd.Close()
 		return err
 	}
 	r, w, err := os.Pipe()
@@ -101,14 +101,14 @@ func (s *server) tryForkServer(m message) error {
 		return err
 	}
 	defer w.Close()
-	t := &forkServer{
+	forkSrv := &forkServer{
 		id: m.ID, conn: conn, outputTail: make(chan string, 1), reaped: make(chan ExitStatus, 1), pending: map[uint64]*time.Timer{},
 	}
-	files := []uintptr{null.Fd(), w.Fd(), w.Fd(), null.Fd(), null.Fd(), theirs.Fd()}
+	files := []uintptr{null.Fd(), w.Fd(), w.Fd(), null.Fd(), null.Fd(), childEnd.Fd()}
 	s.mu.Lock()
-	pid, err := s.exec(t.id, m.Argv, m.Env, m.Dir, files, confine.Limits{})
+	pid, err := s.exec(forkSrv.id, m.Argv, m.Env, m.Dir, files, confine.Limits{})
 	if err == nil {
-		s.forkServers[t.id] = t
+		s.forkServers[forkSrv.id] = forkSrv
 	}
 	s.mu.Unlock()
 	if err != nil {
@@ -116,10 +116,10 @@ func (s *server) tryForkServer(m message) error {
 		r.Close()
 		return err
 	}
-	t.pid = pid
+	forkSrv.pid = pid
 	s.afterStart(pid)
-	go func() { t.outputTail <- readTail(r) }()
-	go s.listenTo(t)
+	go func() { forkSrv.outputTail <- readTail(r) }()
+	go s.listenTo(forkSrv)
 	return nil
 }
 
@@ -154,45 +154,45 @@ func readTail(f *os.File) string {
 	}
 }
 
-// listenTo handles the messages of a fork server until it is gone.
-func (s *server) listenTo(t *forkServer) {
+// listenTo handles the messages of a fork server until it exits.
+func (s *server) listenTo(forkSrv *forkServer) {
 	buf := make([]byte, 4096)
 	for {
-		n, err := t.conn.Read(buf)
+		n, err := forkSrv.conn.Read(buf)
 		if err != nil || n == 0 {
 			break
 		}
-		var a struct {
+		var msg struct {
 			ID      uint64 `json:"id"`
 			Pid     int    `json:"pid"`
 			Ready   bool   `json:"ready"`
 			Refused string `json:"refused"`
 		}
 		switch {
-		case json.Unmarshal(buf[:n], &a) != nil:
-		case a.Ready:
-			t.base = confine.ReadStats(procDir(t.pid) + "status")["RssAnon"]
-			s.out.put(message{Op: string(ForkServerReady), ID: t.id})
-		case a.Refused != "":
-			s.out.put(message{Op: string(ForkServerRefused), ID: t.id, Text: a.Refused})
+		case json.Unmarshal(buf[:n], &msg) != nil:
+		case msg.Ready:
+			forkSrv.base = confine.ReadStats(procDir(forkSrv.pid) + "status")["RssAnon"]
+			s.out.put(message{Op: string(ForkServerReady), ID: forkSrv.id})
+		case msg.Refused != "":
+			s.out.put(message{Op: string(ForkServerRefused), ID: forkSrv.id, Text: msg.Refused})
 		default:
-			s.forked(t, a.ID, a.Pid)
+			s.forked(forkSrv, msg.ID, msg.Pid)
 		}
 	}
 	s.mu.Lock()
-	t.dead = true
-	pending := t.pending
-	t.pending = nil
+	forkSrv.dead = true
+	pending := forkSrv.pending
+	forkSrv.pending = nil
 	s.mu.Unlock()
-	s.kill(t.id)
-	status := <-t.reaped
-	t.conn.Close()
-	why := fmt.Sprintf("it exited (%s)", status)
-	if output := <-t.outputTail; output != "" {
-		why += ": " + output[strings.LastIndexByte(output, '\n')+1:]
+	s.kill(forkSrv.id)
+	status := <-forkSrv.reaped
+	forkSrv.conn.Close()
+	reason := fmt.Sprintf("it exited (%s)", status)
+	if output := <-forkSrv.outputTail; output != "" {
+		reason += ": " + output[strings.LastIndexByte(output, '\n')+1:]
 	}
 	if !s.fencing.Load() {
-		s.out.put(message{Op: string(ForkServerEnded), ID: t.id, Text: why})
+		s.out.put(message{Op: string(ForkServerEnded), ID: forkSrv.id, Text: reason})
 	}
 	for id, timer := range pending {
 		s.notForked(id, timer)
@@ -202,15 +202,15 @@ func (s *server) listenTo(t *forkServer) {
 // forked adopts a new executor. The fork server reports it only once it is a child of the
 // supervisor. The node is notified afterwards and then sends it a job, so no user code runs in a
 // process that the supervisor does not track.
-func (s *server) forked(t *forkServer, id uint64, pid int) {
+func (s *server) forked(forkSrv *forkServer, id uint64, pid int) {
 	s.mu.Lock()
-	timer, ok := t.pending[id]
-	delete(t.pending, id)
+	timer, ok := forkSrv.pending[id]
+	delete(forkSrv.pending, id)
 	// Nothing is reaped while the lock is held, so a child that has exited was either reaped
 	// earlier or is registered by the time it is reaped.
-	known := ok && pid > 0 && s.procs[pid] == 0 && unix.Waitid(unix.P_PID, pid, nil, unix.WEXITED|unix.WNOHANG|unix.WNOWAIT, nil) == nil
-	if known {
-		s.procs[pid], s.meters[id] = id, newMeter(pid, t.base)
+	adopted := ok && pid > 0 && s.procs[pid] == 0 && unix.Waitid(unix.P_PID, pid, nil, unix.WEXITED|unix.WNOHANG|unix.WNOWAIT, nil) == nil
+	if adopted {
+		s.procs[pid], s.meters[id] = id, newMeter(pid, forkSrv.base)
 		unix.Setpgid(pid, pid) // no children yet; the group must exist to be killed
 		if s.User == nil {     // otherwise the executor does both itself
 			setMark(pid, markOf(s.Boot, id))
@@ -221,12 +221,12 @@ func (s *server) forked(t *forkServer, id uint64, pid int) {
 	if !ok {
 		return
 	}
-	if !known {
+	if !adopted {
 		s.notForked(id, timer)
 		return
 	}
 	timer.Stop()
-	s.out.put(message{Op: "started", ID: id, Pid: pid, Memory: t.base})
+	s.out.put(message{Op: "started", ID: id, Pid: pid, Memory: forkSrv.base})
 	s.watch(pid)
 }
 
@@ -235,14 +235,15 @@ func (s *server) notForked(id uint64, timer *time.Timer) {
 	s.out.put(message{Op: "notForked", ID: id})
 }
 
-// forkServerGone records the exit of a fork server. It returns false if id is not a fork server.
-func (s *server) forkServerGone(id uint64, status ExitStatus) bool {
+// recordForkServerExit records the exit of a fork server. It returns false if id is not a fork
+// server.
+func (s *server) recordForkServerExit(id uint64, status ExitStatus) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	t := s.forkServers[id]
+	forkSrv := s.forkServers[id]
 	delete(s.forkServers, id)
-	if t != nil {
-		t.reaped <- status
+	if forkSrv != nil {
+		forkSrv.reaped <- status
 	}
-	return t != nil
+	return forkSrv != nil
 }

@@ -10,11 +10,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// gracePeriods holds the executors whose processes may still exit on their own. The server's mu
-// guards it. A timer ends the grace period; the timer is nil until a process has been asked to
-// terminate.
+// gracePeriods holds the executors whose processes are still allowed to exit on their own. The
+// server's mu guards it. A timer ends the grace period; the timer is nil until a process has been
+// sent SIGTERM.
 //
-// Only the end of a single execution has a grace period. Everything that leases depend on (lease
+// A grace period applies only when a single execution ends. Everything that leases depend on (lease
 // expiry, the node's exit, killall, quit) kills immediately and ends all grace periods
 // (../../node/RULES.md 5).
 type gracePeriods struct{ timers map[uint64]*time.Timer }
@@ -39,9 +39,9 @@ func (s gracePeriods) removeAll() {
 	}
 }
 
-// end sends SIGTERM to an executor's process group, and SIGKILL after the grace period. A second
-// call does not extend the grace period.
-func (s *server) end(id uint64) {
+// terminate sends SIGTERM to an executor's process group, and SIGKILL after the grace period. A
+// second call does not extend the grace period.
+func (s *server) terminate(id uint64) {
 	if s.Grace <= 0 {
 		s.kill(id)
 		return
@@ -73,9 +73,9 @@ func (s *server) grantGrace(id uint64, info *childInfo) bool {
 // Helpers such as the multiprocessing resource tracker detect the parent's exit, clean up and exit.
 const settleTime = 500 * time.Millisecond
 
-// awaitLeftovers waits for an executor's leftover processes until its grace period ends. It asks
-// each of them once to terminate, and returns the commands of those it had to ask. Their own
-// children are discovered later and are not listed.
+// awaitLeftovers waits for an executor's leftover processes until its grace period ends. It sends
+// each of them SIGTERM once, and returns the command lines of the processes that it had to signal.
+// Their own children are discovered later and are not listed.
 func (s *server) awaitLeftovers(id uint64, pgid int) (commands []string) {
 	s.mu.Lock()
 	cancelled := s.grace.timers[id] != nil // its group was already signaled

@@ -17,8 +17,9 @@ import (
 const processName = "coflux-guard"
 
 const (
-	// bootEnv passes the supervisor the boot whose processes it is responsible for. It differs from
-	// BootEnv so that a sweep does not mistake the supervisor for one of them.
+	// bootEnv passes the supervisor the boot ID of the processes that it is responsible for. It
+	// differs from BootEnv so that a sweep does not mistake the supervisor for one of those
+	// processes.
 	bootEnv = "COFLUX_GUARD_BOOT"
 	// settingsEnv passes the supervisor its Settings, as JSON.
 	settingsEnv = "COFLUX_GUARD_SETTINGS"
@@ -72,7 +73,7 @@ func run(starts chan<- func()) error {
 	if err != nil {
 		return err
 	}
-	go s.memory.run()
+	go s.oomWatcher.run()
 	go s.out.run()
 	go s.reapOrphans()
 	go s.sampleAll()
@@ -85,7 +86,7 @@ func run(starts chan<- func()) error {
 		return errors.New("some processes did not exit within 5 s; not sending a statement")
 	}
 	if !quit {
-		makeStatement(s.peers, 10*time.Second)
+		deliverStatement(s.peers, 10*time.Second)
 	}
 	return nil
 }

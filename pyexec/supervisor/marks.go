@@ -13,9 +13,9 @@ import (
 
 // A process's mark identifies the executor that started it. Programs such as timeout create their
 // own process group, daemons create a session, and env -i clears the environment, but every process
-// inherits the file lock limit, which Linux has not enforced since version 2.4. The mark is the
-// soft limit, because that can always be set again. Where it cannot be set, stray processes live
-// until the supervisor exits.
+// inherits the file lock limit, which Linux has not enforced since version 2.4. The mark is stored
+// in the soft limit, because the soft limit can always be changed again. Where it cannot be set,
+// stray processes live until the supervisor exits.
 
 // markOf returns the mark of an executor and its descendants. The marks of fork servers are above
 // 1<<62.

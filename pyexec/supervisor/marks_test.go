@@ -2,7 +2,8 @@ package supervisor
 
 import "testing"
 
-// The mark identifies the supervisor that a process belongs to, and which of its children.
+// The mark identifies the supervisor that a process belongs to, and which of the supervisor's
+// children it belongs to.
 func TestMarks(t *testing.T) {
 	t.Parallel()
 	if err := CanFindStrays(); err != nil {

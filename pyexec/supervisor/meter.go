@@ -20,7 +20,7 @@ const (
 // meter collects the resource usage of one executor.
 type meter struct {
 	pid  int
-	base int64 // resident memory at start that is not the process's own
+	base int64 // resident memory that the process inherited at start
 
 	mu     sync.Mutex // guards the rest
 	group  *confine.Group
@@ -54,11 +54,11 @@ func (m *meter) sample() Usage {
 	if m.reaped {
 		return m.used
 	}
-	before := m.used.CPU
+	prevCPU := m.used.CPU
 	m.used, m.current = m.used.Merge(measured), measured.Sampled
 	m.lostChild, m.ended = m.lostChild || ended > m.ended, ended
 	m.readCgroup()
-	if m.pause = min(2*m.pause+sampleInterval, maxSampleInterval); m.used.CPU > before {
+	if m.pause = min(2*m.pause+sampleInterval, maxSampleInterval); m.used.CPU > prevCPU {
 		m.pause = 0
 	}
 	m.next = start.Add(max(m.pause, samplePauseFactor*time.Since(start)))
@@ -74,9 +74,9 @@ func (m *meter) readCgroup() {
 	}
 }
 
-// end records the usage that the kernel reports when the process is reaped. It is called before the
-// cgroup is removed.
-func (m *meter) end(r *syscall.Rusage) Usage {
+// finish records the usage that the kernel reports when the process is reaped. It is called before
+// the cgroup is removed.
+func (m *meter) finish(r *syscall.Rusage) Usage {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.reaped = true
@@ -121,8 +121,8 @@ func (s *server) sampleAll() {
 		if len(busy) == 0 {
 			continue
 		}
-		s.memory.sampleFiles()
-		oom := s.memory.recent()
+		s.oomWatcher.sampleFiles()
+		oom := s.oomWatcher.recent()
 		for id, m := range busy {
 			if !oom && !m.due(now) {
 				continue
@@ -133,7 +133,7 @@ func (s *server) sampleAll() {
 				s.out.put(message{Op: "memory", ID: id, Memory: memory})
 			}
 			if oom && lostChild {
-				s.out.put(message{Op: "childOOM", ID: id, Memory: s.memory.filesIfLarge()})
+				s.out.put(message{Op: "childOOM", ID: id, Memory: s.oomWatcher.filesIfLarge()})
 			}
 		}
 	}

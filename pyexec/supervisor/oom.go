@@ -15,7 +15,7 @@ import (
 // does not report which process.
 type oomWatch struct {
 	mu           sync.Mutex
-	older, newer int64 // the kernel's counter, one to two seconds and up to one second ago
+	older, newer int64 // the kernel's counter 1-2 seconds ago and 0-1 seconds ago
 	// files holds the last two samples of confine.SharedMemory. A kill may free it at once.
 	files [2]int64
 }

@@ -69,7 +69,7 @@ func (o *outbox) run() {
 		o.mu.Unlock()
 		for _, m := range batch {
 			if sendMessage(o.conn, m, nil, time.Hour) != nil {
-				return // the node is gone; the main loop detects that too
+				return // the node has exited; the main loop detects that too
 			}
 		}
 		if len(batch) == 0 {

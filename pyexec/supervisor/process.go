@@ -15,7 +15,7 @@ import (
 // Spec describes how to start a process.
 type Spec struct {
 	Argv  []string // Argv[0] is an absolute path
-	Env   []string // added to this program's environment, which has no secrets by then
+	Env   []string // added to this program's environment, from which secrets have already been removed
 	Dir   string
 	Files []*os.File // its descriptors 0, 1, 2, ...; the caller keeps and closes its own copies
 
@@ -37,7 +37,7 @@ type Process struct {
 	live    bool // its start was reported; owned by Client.listen
 	started chan error
 	base    int64
-	done    chan message  // the reply to call
+	done    chan message  // receives the reply that call waits for
 	exited  chan struct{} // closed on exit, after used is set
 	used    Usage
 	onExit  func(ExitStatus)
@@ -97,8 +97,7 @@ func (p *Process) Memory() (int64, bool) {
 // Resample updates Memory within about a second.
 func (p *Process) Resample() { p.client.send(message{Op: "resample", ID: p.id}, nil) }
 
-// Base returns the resident memory, in bytes, that the process had at its start and that is not its
-// own.
+// Base returns the resident memory, in bytes, that the process inherited when it started.
 func (p *Process) Base() int64 { return p.base }
 
 // KillStrays kills the process's leftover descendants in other process groups and sessions. It
@@ -129,7 +128,7 @@ func (p *Process) call(m message) (Usage, error) {
 type ExitStatus struct {
 	Code   int  `json:"code"`
 	Signal int  `json:"signal,omitempty"`
-	Gone   bool `json:"gone,omitempty"` // its lease expired, or the supervisor exited and took it down
+	Gone   bool `json:"gone,omitempty"` // its lease expired, or it was killed when the supervisor exited
 
 	CPU int64 `json:"cpu,omitempty"` // CPU seconds, including children that it waited for
 	OOM bool  `json:"oom,omitempty"` // the kernel OOM-killed some process around that time

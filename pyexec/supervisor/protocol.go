@@ -137,9 +137,9 @@ func parsePacket(b, oob []byte) (message, []int, error) {
 	scms, err := unix.ParseSocketControlMessage(oob)
 	if err == nil {
 		for i := range scms {
-			got, err := unix.ParseUnixRights(&scms[i])
+			rights, err := unix.ParseUnixRights(&scms[i])
 			if err == nil {
-				fds = append(fds, got...)
+				fds = append(fds, rights...)
 			}
 		}
 	}

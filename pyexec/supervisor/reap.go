@@ -64,34 +64,34 @@ func (s *server) reapOne() bool {
 	}
 	pid := info.pid()
 	s.mu.Lock()
-	id, ours := s.procs[pid]
-	if ours && !s.grace.active(id) && !s.grantGrace(id, &info) {
+	id, tracked := s.procs[pid]
+	if tracked && !s.grace.active(id) && !s.grantGrace(id, &info) {
 		unix.Kill(-pid, unix.SIGKILL)
 	}
 	var ws syscall.WaitStatus
-	var used syscall.Rusage
-	syscall.Wait4(pid, &ws, 0, &used)
+	var rusage syscall.Rusage
+	syscall.Wait4(pid, &ws, 0, &rusage)
 	delete(s.procs, pid)
 	s.mu.Unlock()
 	s.reaping.Unlock()
-	if ours {
-		s.reportExit(id, pid, ws, &used)
+	if tracked {
+		s.reportExit(id, pid, ws, &rusage)
 	}
 	return true
 }
 
 // reportExit reports a process's exit to the node as soon as none of its descendants is alive.
-func (s *server) reportExit(id uint64, pgid int, ws syscall.WaitStatus, used *syscall.Rusage) {
+func (s *server) reportExit(id uint64, pgid int, ws syscall.WaitStatus, rusage *syscall.Rusage) {
 	status := &ExitStatus{Code: ws.ExitStatus()}
 	if m := s.meterOf(id); m != nil {
-		status.Used = m.end(used)
+		status.Used = m.finish(rusage)
 	}
 	if ws.Signaled() {
-		status.Signal, status.CPU = int(ws.Signal()), int64(used.Utime.Sec+used.Stime.Sec)
-		status.OOM = ws.Signal() == unix.SIGKILL && s.memory.recent()
+		status.Signal, status.CPU = int(ws.Signal()), int64(rusage.Utime.Sec+rusage.Stime.Sec)
+		status.OOM = ws.Signal() == unix.SIGKILL && s.oomWatcher.recent()
 		status.OverLimit = ws.Signal() == unix.SIGKILL && status.Used.Exceeded
 		if status.OOM {
-			status.MemoryFiles = s.memory.filesIfLarge()
+			status.MemoryFiles = s.oomWatcher.filesIfLarge()
 		}
 	}
 	report := func() {
@@ -100,7 +100,7 @@ func (s *server) reportExit(id uint64, pgid int, ws syscall.WaitStatus, used *sy
 		delete(s.meters, id)
 		status.Gone = s.leases.remove(id) || s.fencing.Load()
 		s.mu.Unlock()
-		if !s.forkServerGone(id, *status) {
+		if !s.recordForkServerExit(id, *status) {
 			s.out.put(message{Op: "exited", ID: id, Status: status})
 		}
 	}
@@ -145,7 +145,7 @@ func (s *server) signalStrays(id uint64, signal syscall.Signal) (found []int) {
 			continue
 		}
 		switch pidMark, err := readMark(pid); {
-		case err == unix.ESRCH: // reaped since the listing, which may lack its children
+		case err == unix.ESRCH: // reaped since the listing, so its children may be missing from the list
 			found = append(found, pid)
 		case err == nil && pidMark == mark:
 			found = append(found, pid)
@@ -159,8 +159,8 @@ func (s *server) signalStrays(id uint64, signal syscall.Signal) (found []int) {
 type childInfo [128]byte
 
 // wait checks for an exited child without blocking, and leaves the child a zombie.
-func (i *childInfo) wait(kind, which int) error {
-	_, _, e := unix.Syscall6(unix.SYS_WAITID, uintptr(kind), uintptr(which), uintptr(unsafe.Pointer(i)),
+func (i *childInfo) wait(idType, id int) error {
+	_, _, e := unix.Syscall6(unix.SYS_WAITID, uintptr(idType), uintptr(id), uintptr(unsafe.Pointer(i)),
 		unix.WEXITED|unix.WNOWAIT|unix.WNOHANG, 0, 0)
 	if e != 0 {
 		return e
@@ -199,9 +199,9 @@ func (s *server) killEverything(timeout time.Duration) bool {
 			// alive.
 			unix.Kill(pid, unix.SIGKILL)
 		}
-		left := len(s.procs) + len(children)
+		remaining := len(s.procs) + len(children)
 		s.mu.Unlock()
-		if left > 0 {
+		if remaining > 0 {
 			s.reap()
 			continue
 		}

@@ -29,8 +29,8 @@ type server struct {
 	nice int // the executors' nice value
 	oom  int // their oom_score_adj
 
-	ruleset int // isolates executors of another user (confine.NewRuleset); -1 if none
-	memory  *oomWatch
+	ruleset    int // isolates executors of another user (confine.NewRuleset); -1 if none
+	oomWatcher *oomWatch
 
 	childList int // file listing the main thread's children; -1 if none
 
@@ -46,7 +46,7 @@ type server struct {
 	starts chan<- func() // for the thread that starts processes
 
 	reaping sync.Mutex // serializes reaping; acquired before mu
-	out     *outbox    // for the node
+	out     *outbox    // reports to the node
 
 	// These fields are owned by the serve goroutine.
 	until        int64       // expiry of unextended leases, in Boottime nanoseconds; 0 = never
@@ -59,7 +59,7 @@ func newServer(conn *net.UnixConn, settings Settings, starts chan<- func()) (*se
 		Settings:    settings,
 		conn:        conn,
 		ruleset:     -1,
-		memory:      newOOMWatch(),
+		oomWatcher:  newOOMWatch(),
 		procs:       map[int]uint64{},
 		forkServers: map[uint64]*forkServer{},
 		meters:      map[uint64]*meter{},
@@ -89,7 +89,7 @@ func newServer(conn *net.UnixConn, settings Settings, starts chan<- func()) (*se
 // message might extend it.
 func (s *server) serve() (quit bool) {
 	buf, oob := make([]byte, maxPacket), make([]byte, unix.CmsgSpace(4*maxFiles))
-	late := false // the expiry had passed when the socket was last seen empty
+	expired := false // the expiry had passed when the socket was last seen empty
 	for {
 		m, fds, err := s.receive(buf, oob, s.nextLeaseCheck())
 		switch {
@@ -97,15 +97,15 @@ func (s *server) serve() (quit bool) {
 			continue
 		case errors.Is(err, os.ErrDeadlineExceeded):
 			now := Boottime()
-			if late {
+			if expired {
 				s.expireLeases(now)
 			}
-			late = s.until > 0 && now >= s.until
+			expired = s.until > 0 && now >= s.until
 			continue
 		case err != nil:
 			return false
 		}
-		late = false
+		expired = false
 		if m.Op == "quit" {
 			closeAll(fds)
 			return true
@@ -125,20 +125,20 @@ func (s *server) receive(buf, oob []byte, deadline time.Time) (message, []int, e
 		s.readDeadline = deadline
 		s.conn.SetReadDeadline(deadline)
 	}
-	n, on := 0, 0
+	n, oobn := 0, 0
 	var rerr error
-	take := func(fd uintptr) {
-		n, on, _, _, rerr = unix.Recvmsg(int(fd), buf, oob, unix.MSG_DONTWAIT|unix.MSG_CMSG_CLOEXEC)
+	recv := func(fd uintptr) {
+		n, oobn, _, _, rerr = unix.Recvmsg(int(fd), buf, oob, unix.MSG_DONTWAIT|unix.MSG_CMSG_CLOEXEC)
 	}
 	err = raw.Read(func(fd uintptr) bool {
-		take(fd)
+		recv(fd)
 		return rerr != unix.EAGAIN && rerr != unix.EINTR
 	})
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		// A packet may be pending anyway.
 		s.readDeadline = time.Time{}
 		s.conn.SetReadDeadline(time.Time{})
-		if err = raw.Control(take); err == nil && (rerr == unix.EAGAIN || rerr == unix.EINTR) {
+		if err = raw.Control(recv); err == nil && (rerr == unix.EAGAIN || rerr == unix.EINTR) {
 			err = os.ErrDeadlineExceeded
 		}
 	}
@@ -148,10 +148,10 @@ func (s *server) receive(buf, oob []byte, deadline time.Time) (message, []int, e
 	if rerr != nil {
 		return message{}, nil, rerr
 	}
-	if n == 0 && on == 0 {
-		return message{}, nil, net.ErrClosed // the node is gone
+	if n == 0 && oobn == 0 {
+		return message{}, nil, net.ErrClosed // the node has exited
 	}
-	return parsePacket(buf[:n], oob[:on])
+	return parsePacket(buf[:n], oob[:oobn])
 }
 
 func (s *server) handle(m message, fds []int) {
@@ -166,7 +166,7 @@ func (s *server) handle(m message, fds []int) {
 	case "kill":
 		s.kill(m.ID)
 	case "end":
-		s.end(m.ID)
+		s.terminate(m.ID)
 	case "lease":
 		s.lease(m.ID, time.Duration(m.Extra))
 	case "confine":

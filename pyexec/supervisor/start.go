@@ -39,8 +39,8 @@ func (s *server) exec(id uint64, argv, env []string, dir string, files []uintptr
 		Dir: dir, Env: mergeEnv(os.Environ(), env), Files: files,
 		Sys: &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL},
 	}
-	if own, err := setMark(0, markOf(s.Boot, id)); err == nil { // inherited, so the child is never unmarked
-		defer setMark(0, own)
+	if prevMark, err := setMark(0, markOf(s.Boot, id)); err == nil { // inherited, so the child is never unmarked
+		defer setMark(0, prevMark)
 	}
 	program := argv[0]
 	if s.User != nil {
@@ -69,19 +69,19 @@ func readInt(file string) int {
 	return n
 }
 
-// mergeEnv adds the variables in more to base, replacing duplicates, and drops those that are only
-// for the supervisor.
-func mergeEnv(base, more []string) []string {
+// mergeEnv adds the variables in extra to base, replacing duplicates, and drops the variables that
+// are meant only for the supervisor.
+func mergeEnv(base, extra []string) []string {
 	names := map[string]bool{bootEnv: true, settingsEnv: true}
-	for _, v := range more {
+	for _, v := range extra {
 		name, _, _ := strings.Cut(v, "=")
 		names[name] = true
 	}
-	env := make([]string, 0, len(base)+len(more))
+	env := make([]string, 0, len(base)+len(extra))
 	for _, v := range base {
 		if name, _, _ := strings.Cut(v, "="); !names[name] {
 			env = append(env, v)
 		}
 	}
-	return append(env, more...)
+	return append(env, extra...)
 }

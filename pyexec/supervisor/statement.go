@@ -18,8 +18,9 @@ type Statement struct {
 	Want    string `json:"want,omitempty"`
 }
 
-// makeStatement tries the peers in turn until one sends the expected reply or the timeout expires.
-func makeStatement(peers []Statement, timeout time.Duration) bool {
+// deliverStatement tries the peers in turn until one sends the expected reply or the timeout
+// expires.
+func deliverStatement(peers []Statement, timeout time.Duration) bool {
 	if len(peers) == 0 {
 		return false
 	}

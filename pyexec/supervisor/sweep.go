@@ -22,12 +22,12 @@ const BootEnv = "COFLUX_BOOT"
 // prefix and is not keep. It returns the number killed, and an error if some are still alive after
 // 5 s. Call it after locking the data directory.
 func Sweep(prefix, keep string) (int, error) {
-	old := func(pid int) bool {
+	isStale := func(pid int) bool {
 		return marked(pid, func(boot string) bool { return boot != keep && strings.HasPrefix(boot, prefix) })
 	}
 	total := 0
 	for deadline := time.Now().Add(5 * time.Second); ; time.Sleep(2 * time.Millisecond) {
-		n, err := sweepOnce(old)
+		n, err := sweepOnce(isStale)
 		if err != nil {
 			return total, err
 		}

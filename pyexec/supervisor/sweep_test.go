@@ -52,8 +52,8 @@ func TestSweepOtherUser(t *testing.T) {
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	own := func(mark string) bool { return mark == boot+"1" }
-	for name := ""; !strings.Contains(name, "sleep") || !marked(cmd.Process.Pid, own); { // wait for the exec, which changes the name first
+	hasMark := func(mark string) bool { return mark == boot+"1" }
+	for name := ""; !strings.Contains(name, "sleep") || !marked(cmd.Process.Pid, hasMark); { // wait for the exec, which changes the name first
 		text, err := os.ReadFile(fmt.Sprintf("/proc/%d/comm", cmd.Process.Pid))
 		if err != nil {
 			t.Fatal(err)

@@ -35,11 +35,12 @@ func (u Usage) Merge(o Usage) Usage {
 }
 
 // Memory returns the peak memory that the processes needed. It is exact if the uncertainty is below
-// a twentieth, and a lower bound otherwise.
+// 5%, and a lower bound otherwise.
 //
 // A cgroup is also charged for the page cache of the files it reads and writes, which the kernel
-// reclaims under memory pressure. That must not count, or a task that copies a large file would
-// appear to fill the machine. A written file may be deleted before its cache is sampled.
+// reclaims under memory pressure. The page cache must not count, or a task that copies a large file
+// would appear to use all of the machine's memory. A written file may be deleted before its cache
+// is sampled.
 func (u Usage) Memory() (bytes int64, exact bool) {
 	uncertainty := max(u.Cached, u.Written)
 	if bytes = max(u.Charged-uncertainty, u.Sampled); u.Charged > 0 && uncertainty <= u.Charged/20 {

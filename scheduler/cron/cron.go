@@ -95,7 +95,8 @@ func (t *Timetable) Next(after int64) int64 {
 }
 
 // zoneBounds is t.ZoneBounds with a corrected start. After the last transition that a zone file
-// lists, Go derives the start from the file's rule for later years, even if that lies before it.
+// lists, Go derives the start from the file's rule for later years, even if that start is before
+// the last transition.
 func zoneBounds(t time.Time) (start, end time.Time) {
 	start, end = t.ZoneBounds()
 	for !start.IsZero() {
@@ -114,9 +115,9 @@ func (t *Timetable) next(after time.Time) time.Time {
 	if t.calendar != nil || t.phrase != nil {
 		horizon = after.AddDate(workingYears, 0, 0)
 	}
-	for part := after.In(t.loc); part.Before(horizon); {
-		start, end := zoneBounds(part)
-		_, offset := part.Zone()
+	for period := after.In(t.loc); period.Before(horizon); {
+		start, end := zoneBounds(period)
+		_, offset := period.Zone()
 		if t.fixed && !start.IsZero() { // skip the second occurrence of a repeated hour
 			_, prevOffset := start.Add(-time.Second).Zone()
 			if repeatEnd := start.Add(time.Duration(prevOffset-offset) * time.Second); prevOffset > offset && after.Before(repeatEnd) {
@@ -125,18 +126,18 @@ func (t *Timetable) next(after time.Time) time.Time {
 		}
 		if end.IsZero() {
 			end = horizon
-		} else if !end.After(part) { // on the last day of leap years (golang/go issue 81583)
-			end = part.Truncate(24 * time.Hour).Add(24 * time.Hour)
+		} else if !end.After(period) { // on the last day of leap years (golang/go issue 81583)
+			end = period.Truncate(24 * time.Hour).Add(24 * time.Hour)
 		}
-		part = end.In(t.loc)
-		_, nextOffset := part.Zone()
+		period = end.In(t.loc)
+		_, nextOffset := period.Zone()
 		skipped := time.Duration(max(nextOffset-offset, 0)) * time.Second
 		at, found := t.expression.next(after.In(time.FixedZone("", offset)), end.Add(skipped), t.days)
 		switch {
 		case found && at.Before(end):
 			return at
 		case found && t.fixed:
-			return part // the clock skips this time; use the end of the gap
+			return period // the clock skips this time; use the end of the gap
 		}
 		after = end.Add(-time.Second)
 	}

@@ -45,7 +45,7 @@ func (d *monthDays) add(f *field, entry string) error {
 	case working:
 		n, ok := f.value(day)
 		if !ok {
-			return f.unknown(entry)
+			return f.invalidEntryError(entry)
 		}
 		d.nearest |= 1 << n
 	default:
@@ -85,10 +85,10 @@ func (d *weekDays) add(f *field, entry string) error {
 	switch {
 	case !numbered && !last:
 		err := f.add(&d.days, entry)
-		d.days |= d.days >> 7 & 1 // 7 is Sunday, as 0 is
+		d.days |= d.days >> 7 & 1 // both 0 and 7 mean Sunday
 		return err
 	case !ok:
-		return f.unknown(entry)
+		return f.invalidEntryError(entry)
 	case last && !numbered:
 		d.last |= 1 << (n % 7)
 	case !last && len(nth) == 1 && '1' <= nth[0] && nth[0] <= '5':

@@ -9,27 +9,27 @@ import (
 
 // Syntax used by other schedulers.
 var (
-	interval   = regexp.MustCompile(`^(?:@?every |rate\()(\d+) ?(s|m|h|d)[a-z]*\)?$`)
-	clockTime  = regexp.MustCompile(`^(\d{1,2}):(\d\d)$`)
-	named      = regexp.MustCompile(`^(?:cron_tz|tz)=(\S+) (.+)$`)
-	wrappedIn  = regexp.MustCompile(`^cron\((.+)\)$`)
-	hashed     = regexp.MustCompile(`\bh\b(?:\((\d+)-(\d+)\))?`)
-	twelveHour = regexp.MustCompile(`\b(\d{1,2})(am|pm)\b`)
-	wholeYears = regexp.MustCompile(`^(\*|\?|\d{4}([-,/]\d+)*)$`)
+	intervalPattern    = regexp.MustCompile(`^(?:@?every |rate\()(\d+) ?(s|m|h|d)[a-z]*\)?$`)
+	clockTime          = regexp.MustCompile(`^(\d{1,2}):(\d\d)$`)
+	zonePrefixPattern  = regexp.MustCompile(`^(?:cron_tz|tz)=(\S+) (.+)$`)
+	cronCallPattern    = regexp.MustCompile(`^cron\((.+)\)$`)
+	jenkinsHashPattern = regexp.MustCompile(`\bh\b(?:\((\d+)-(\d+)\))?`)
+	twelveHour         = regexp.MustCompile(`\b(\d{1,2})(am|pm)\b`)
+	yearFieldPattern   = regexp.MustCompile(`^(\*|\?|\d{4}([-,/]\d+)*)$`)
 )
 
 // suggestSyntax suggests how to write an expression from another scheduler in this syntax. It
 // returns "" if the expression is not recognized.
 func suggestSyntax(text string) string {
 	text = strings.Join(strings.Fields(strings.ToLower(text)), " ")
-	if found := interval.FindStringSubmatch(text); found != nil {
-		return fmt.Sprintf("for an interval, use every %s%s instead of an expression", found[1], found[2])
+	if match := intervalPattern.FindStringSubmatch(text); match != nil {
+		return fmt.Sprintf("for an interval, use every %s%s instead of an expression", match[1], match[2])
 	}
 	if text == "@reboot" {
 		return "a mesh has no boot event, so submit the workflow from a service on that machine"
 	}
-	if found := named.FindStringSubmatch(text); found != nil && isValid(found[2]) {
-		return fmt.Sprintf("write %q, and specify the time zone separately", found[2])
+	if match := zonePrefixPattern.FindStringSubmatch(text); match != nil && isValid(match[2]) {
+		return fmt.Sprintf("write %q, and specify the time zone separately", match[2])
 	}
 	if translated := translate(text); translated != text && isValid(translated) {
 		return fmt.Sprintf("write %q", translated)
@@ -42,16 +42,16 @@ func translate(text string) string {
 	if shortcuts["@"+text] != "" {
 		return "@" + text
 	}
-	if at := clockTime.FindStringSubmatch(text); at != nil {
-		hour, _ := strconv.Atoi(at[1])
-		minute, _ := strconv.Atoi(at[2])
+	if match := clockTime.FindStringSubmatch(text); match != nil {
+		hour, _ := strconv.Atoi(match[1])
+		minute, _ := strconv.Atoi(match[2])
 		return fmt.Sprintf("%d %d * * *", minute, hour)
 	}
-	if inner := wrappedIn.FindStringSubmatch(text); inner != nil {
+	if inner := cronCallPattern.FindStringSubmatch(text); inner != nil {
 		text = inner[1]
 	}
 	text = strings.ReplaceAll(text, "h/", "*/") // Jenkins chooses a number for each job
-	text = hashed.ReplaceAllString(text, "$1~$2")
+	text = jenkinsHashPattern.ReplaceAllString(text, "$1~$2")
 	text = twelveHour.ReplaceAllStringFunc(text, func(hour string) string {
 		n, _ := strconv.Atoi(hour[:len(hour)-2])
 		if n %= 12; strings.HasSuffix(hour, "pm") {
@@ -64,11 +64,11 @@ func translate(text string) string {
 		switch last := parts[n-1]; {
 		case n == len(fields)+2 && isValid(strings.Join(parts[1:n-1], " ")): // seconds first, years last
 			parts = parts[1 : n-1]
-		case n == len(fields)+1 && wholeYears.MatchString(last) && (last != "*" || strings.Contains(text, "?") && parts[n-2] == "?"):
+		case n == len(fields)+1 && yearFieldPattern.MatchString(last) && (last != "*" || strings.Contains(text, "?") && parts[n-2] == "?"):
 			parts = parts[:n-1]
 		case n == len(fields)+1 && isValid(strings.Join(parts[1:], " ")):
 			parts = parts[1:]
-		default: // the command of a crontab
+		default: // a crontab line followed by its command
 			parts = parts[:len(fields)]
 		}
 	}

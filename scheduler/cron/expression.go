@@ -13,7 +13,7 @@ type expression struct {
 	minutes, hours, months uint64
 	monthDays              monthDays
 	weekDays               weekDays
-	both                   bool // a day must match both day fields, not just one
+	matchBothDays          bool // a day must match both day fields, not just one
 	// phrase replaces the months and days, if the schedule is written in words.
 	phrase *phrase
 }
@@ -49,8 +49,8 @@ func split(text string) ([]string, error) {
 func parseFields(parts []string) (*expression, error) {
 	// As in cron, a day must match either day field if both are restricted, and both fields if one
 	// starts with `*`.
-	e := &expression{both: parts[2][0] == '*' || parts[4][0] == '*'}
-	for i, read := range []func(f *field, entry string) error{
+	e := &expression{matchBothDays: parts[2][0] == '*' || parts[4][0] == '*'}
+	for i, parseEntry := range []func(f *field, entry string) error{
 		func(f *field, entry string) error { return f.add(&e.minutes, entry) },
 		func(f *field, entry string) error { return f.add(&e.hours, entry) },
 		e.monthDays.add,
@@ -61,7 +61,7 @@ func parseFields(parts []string) (*expression, error) {
 			if entry == "" {
 				return nil, fmt.Errorf("has an invalid %s: %q has an extra comma", fields[i].name, parts[i])
 			}
-			if err := read(&fields[i], entry); err != nil {
+			if err := parseEntry(&fields[i], entry); err != nil {
 				return nil, fmt.Errorf("has an invalid %s: %w", fields[i].name, err)
 			}
 		}
@@ -116,7 +116,7 @@ func (e *expression) allowed(first time.Time, calendar Calendar) uint64 {
 			m.working |= 1 << day
 		}
 	}
-	if e.both {
+	if e.matchBothDays {
 		return e.monthDays.in(m) & e.weekDays.in(m)
 	}
 	return e.monthDays.in(m) | e.weekDays.in(m)

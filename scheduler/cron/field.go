@@ -10,7 +10,7 @@ import (
 type field struct {
 	name     string
 	min, max int
-	last     int      // the greatest distinct value: 7 is Sunday, as 0 is
+	last     int      // the greatest distinct value; for weekdays, both 0 and 7 mean Sunday
 	names    []string // names of the values from min on; three letters suffice
 	valid    string   // for error messages
 }
@@ -55,7 +55,7 @@ func (f *field) add(set *uint64, entry string) error {
 	case strings.Contains(entry, "~"):
 		return fmt.Errorf("%q must be a range from a lower to a higher value, using %s", entry, f.valid)
 	case !ok:
-		return f.unknown(entry)
+		return f.invalidEntryError(entry)
 	case step == 0:
 		return fmt.Errorf("%q requires a step of at least 1", entry)
 	case from > to:
@@ -69,20 +69,20 @@ func (f *field) add(set *uint64, entry string) error {
 
 // span parses the first and last number that an entry allows, and its step.
 func (f *field) span(entry string) (from, to, step int, ok bool) {
-	text, every, stepped := strings.Cut(entry, "/")
+	text, stepText, stepped := strings.Cut(entry, "/")
 	step, ok = 1, true
 	if stepped {
-		step, ok = number(every)
+		step, ok = number(stepText)
 	}
 	if text == "*" || text == "?" {
 		return f.min, f.last, step, ok
 	}
 	first, second, ranged := strings.Cut(text, "-")
-	from, known := f.value(first)
-	to, ok = from, ok && known
+	from, valid := f.value(first)
+	to, ok = from, ok && valid
 	if ranged {
-		to, known = f.value(second)
-		ok = ok && known
+		to, valid = f.value(second)
+		ok = ok && valid
 	} else if stepped {
 		to = f.last
 	}
@@ -109,7 +109,7 @@ func (f *field) wrapped(from, to, step int) string {
 	return strings.Join(numbers, ",")
 }
 
-// unknown returns an error that lists the field's valid values.
-func (f *field) unknown(entry string) error {
+// invalidEntryError returns an error that lists the field's valid values.
+func (f *field) invalidEntryError(entry string) error {
 	return fmt.Errorf("%q must consist of %s", entry, f.valid)
 }

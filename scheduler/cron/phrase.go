@@ -18,8 +18,8 @@ type phrase struct {
 	nth, step int
 	// months is the length of the period in which days are counted, or 0 for a week.
 	months int
-	// from is the day of the month next to which counting starts, or 0 for the period boundary. If
-	// inclusive is set, that day counts too.
+	// from is the day of the month after or before which counting starts, or 0 for the period
+	// boundary. If inclusive is set, that day counts too.
 	from      int
 	inclusive bool
 }
@@ -29,8 +29,8 @@ var (
 	timeOfDay     = regexp.MustCompile(`,? (?:at )?(\d{1,2})(?:[:.](\d\d))? ?(am|pm)?$`)
 	phrasePattern = regexp.MustCompile(`^(?:on )?(?:the |every |each )?(?:(\w+)[ -](?:to[ -])?)??(last )?working day` +
 		`(?: (on or )?(after|before) (?:the )?(\d{1,2})(?:st|nd|rd|th|\.)?)?(?: (?:of|in) (?:the |each |every |a )?(week|month|quarter|year))?$`)
-	numbered = regexp.MustCompile(`^(\d{1,2})(?:st|nd|rd|th)$`)
-	ordinals = []string{"first", "second", "third", "fourth", "fifth", "sixth", "seventh", "eighth", "ninth", "tenth"}
+	numericOrdinal = regexp.MustCompile(`^(\d{1,2})(?:st|nd|rd|th)$`)
+	ordinals       = []string{"first", "second", "third", "fourth", "fifth", "sixth", "seventh", "eighth", "ninth", "tenth"}
 
 	errPhrase = errors.New(`is not recognized: use a phrase such as "last working day at 18:00", "3rd working day of the quarter at 6:00" or "first working day after the 15th at 9:30"`)
 )
@@ -38,24 +38,24 @@ var (
 // parsePhrase parses a lower-case phrase about working days. The time of day defaults to midnight.
 func parsePhrase(text string) (*expression, error) {
 	text = workingDay.ReplaceAllString(strings.Join(strings.Fields(text), " "), "working day")
-	e, found := &expression{minutes: 1, hours: 1}, phrasePattern.FindStringSubmatch(text)
-	if at := timeOfDay.FindStringSubmatch(text); found == nil && at != nil {
-		hour, _ := strconv.Atoi(at[1])
-		minute, _ := strconv.Atoi(at[2])
-		if hour > 23 || minute > 59 || at[3] != "" && (hour < 1 || hour > 12) {
-			return nil, fmt.Errorf("has an invalid time of day: %q", strings.TrimLeft(at[0], ", "))
+	e, match := &expression{minutes: 1, hours: 1}, phrasePattern.FindStringSubmatch(text)
+	if timeMatch := timeOfDay.FindStringSubmatch(text); match == nil && timeMatch != nil {
+		hour, _ := strconv.Atoi(timeMatch[1])
+		minute, _ := strconv.Atoi(timeMatch[2])
+		if hour > 23 || minute > 59 || timeMatch[3] != "" && (hour < 1 || hour > 12) {
+			return nil, fmt.Errorf("has an invalid time of day: %q", strings.TrimLeft(timeMatch[0], ", "))
 		}
-		if at[3] != "" {
-			hour = hour%12 + map[string]int{"pm": 12}[at[3]]
+		if timeMatch[3] != "" {
+			hour = hour%12 + map[string]int{"pm": 12}[timeMatch[3]]
 		}
-		e.minutes, e.hours, found = 1<<minute, 1<<hour, phrasePattern.FindStringSubmatch(strings.TrimSuffix(text, at[0]))
+		e.minutes, e.hours, match = 1<<minute, 1<<hour, phrasePattern.FindStringSubmatch(strings.TrimSuffix(text, timeMatch[0]))
 	}
-	if found == nil {
+	if match == nil {
 		return nil, errPhrase
 	}
-	count, last, side, period := found[1], found[2] != "", found[4], cmp.Or(found[6], "month")
-	p := &phrase{nth: slices.Index(ordinals, count) + 1, step: 1, months: map[string]int{"month": 1, "quarter": 3, "year": 12}[period], inclusive: found[3] != ""}
-	if n := numbered.FindStringSubmatch(count); n != nil {
+	count, last, side, period := match[1], match[2] != "", match[4], cmp.Or(match[6], "month")
+	p := &phrase{nth: slices.Index(ordinals, count) + 1, step: 1, months: map[string]int{"month": 1, "quarter": 3, "year": 12}[period], inclusive: match[3] != ""}
+	if n := numericOrdinal.FindStringSubmatch(count); n != nil {
 		p.nth, _ = strconv.Atoi(n[1])
 	}
 	if count == "" && last {
@@ -64,7 +64,7 @@ func parsePhrase(text string) (*expression, error) {
 	if last || side == Before {
 		p.step = -1
 	}
-	p.from, _ = strconv.Atoi(found[5])
+	p.from, _ = strconv.Atoi(match[5])
 	if count != "" && p.nth == 0 || side != "" && (p.nth == 0 || p.from < 1 || p.from > 31 || p.months != 1 || last && side == After) {
 		return nil, errPhrase
 	}
@@ -93,7 +93,7 @@ func (p *phrase) days(first time.Time, calendar Calendar) (set uint64) {
 			if !p.inclusive {
 				day = day.AddDate(0, 0, p.step)
 			}
-			add(p.count(day, longestBreak, calendar))
+			add(p.count(day, maxNonWorkingDays, calendar))
 		}
 	case p.months == 0:
 		for monday := first.AddDate(0, 0, -(int(first.Weekday())+6)%7); monday.Before(next); monday = monday.AddDate(0, 0, 7) {
@@ -117,9 +117,9 @@ func (p *phrase) within(start, end time.Time, calendar Calendar) (day time.Time,
 
 // count finds the matching day among the given number of days, starting at day.
 func (p *phrase) count(day time.Time, numDays int, calendar Calendar) (_ time.Time, found bool) {
-	for left := p.nth; numDays > 0; day, numDays = day.AddDate(0, 0, p.step), numDays-1 {
+	for remaining := p.nth; numDays > 0; day, numDays = day.AddDate(0, 0, p.step), numDays-1 {
 		if calendar(day) {
-			if left--; left == 0 {
+			if remaining--; remaining == 0 {
 				return day, true
 			}
 		}

@@ -13,13 +13,13 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/timezones"
 )
 
-// wallTime is the local time and date at one minute.
+// wallTime is a local date and time, to the minute.
 type wallTime struct{ minute, hour, day, month, weekday, last int8 }
 
 // fieldEntry is an entry of a cron field, with a straightforward predicate for its meaning.
 type fieldEntry struct {
-	text string
-	in   func(wallTime) bool
+	text    string
+	matches func(wallTime) bool
 }
 
 // clock holds the local time of a time zone for each minute of five years, in order.
@@ -51,27 +51,27 @@ func newClock(t *testing.T, zone string, year int) *clock {
 		s.hour, s.minute = int8(local%86400/3600), int8(local%3600/60)
 		return s
 	}
-	_, before := time.Unix(first, 0).In(loc).Zone()
+	_, prevOffset := time.Unix(first, 0).In(loc).Zone()
 	latest := int64(0)
 	for at := first; at < end; at += 60 {
 		_, offset := time.Unix(at, 0).In(loc).Zone()
-		if offset != before {
+		if offset != prevOffset {
 			c.changes = append(c.changes, len(c.wallTimes))
 		}
-		for ; before < offset; before += 60 {
-			c.skipped[len(c.wallTimes)] = append(c.skipped[len(c.wallTimes)], wallTimeAt(at+int64(before)))
+		for ; prevOffset < offset; prevOffset += 60 {
+			c.skipped[len(c.wallTimes)] = append(c.skipped[len(c.wallTimes)], wallTimeAt(at+int64(prevOffset)))
 		}
 		local := at + int64(offset)
 		c.wallTimes, c.repeated = append(c.wallTimes, wallTimeAt(local)), append(c.repeated, local <= latest)
-		latest, before = max(latest, local), offset
+		latest, prevOffset = max(latest, local), offset
 	}
 	return c
 }
 
 // due returns the minutes at which a schedule fires.
 func (c *clock) due(matches func(wallTime) bool, fixed bool) (due []int64) {
-	for i, now := range c.wallTimes {
-		if matches(now) && !(fixed && c.repeated[i]) || fixed && slices.ContainsFunc(c.skipped[i], matches) {
+	for i, wall := range c.wallTimes {
+		if matches(wall) && !(fixed && c.repeated[i]) || fixed && slices.ContainsFunc(c.skipped[i], matches) {
 			due = append(due, c.start+int64(i))
 		}
 	}
@@ -154,13 +154,13 @@ func dayOfWeek(r *rand.Rand, text string, n int) fieldEntry {
 }
 
 // randomExpression returns a random expression and a predicate for the times that it matches.
-func randomExpression(r *rand.Rand) (text string, fits func(wallTime) bool) {
+func randomExpression(r *rand.Rand) (text string, matches func(wallTime) bool) {
 	local := r.IntN(2) == 0 // neither minute nor hour starts with `*`, so clock changes matter
 	var texts [5]string
 	var lists [5][]fieldEntry
 	for i := range fields {
 		texts[i], lists[i] = "*", []fieldEntry{{"*", func(wallTime) bool { return true }}}
-		if some := r.IntN(3); local && (i < 2 || some == 0) || !local && some > 0 {
+		if roll := r.IntN(3); local && (i < 2 || roll == 0) || !local && roll > 0 {
 			lists[i] = []fieldEntry{randomEntry(r, i)}
 			for local && i < 2 && lists[i][0].text[0] == '*' {
 				lists[i][0] = randomEntry(r, i)
@@ -169,15 +169,17 @@ func randomExpression(r *rand.Rand) (text string, fits func(wallTime) bool) {
 				lists[i] = append(lists[i], randomEntry(r, i))
 			}
 			texts[i] = lists[i][0].text
-			for _, more := range lists[i][1:] {
-				texts[i] += "," + more.text
+			for _, extra := range lists[i][1:] {
+				texts[i] += "," + extra.text
 			}
 		}
 	}
 	both := texts[2][0] == '*' || texts[4][0] == '*'
 	return strings.Join(texts[:], " "), func(s wallTime) bool {
-		fits := func(i int) bool { return slices.ContainsFunc(lists[i], func(a fieldEntry) bool { return a.in(s) }) }
-		return fits(0) && fits(1) && fits(3) && (fits(2) && fits(4) || !both && (fits(2) || fits(4)))
+		fieldMatches := func(i int) bool {
+			return slices.ContainsFunc(lists[i], func(a fieldEntry) bool { return a.matches(s) })
+		}
+		return fieldMatches(0) && fieldMatches(1) && fieldMatches(3) && (fieldMatches(2) && fieldMatches(4) || !both && (fieldMatches(2) || fieldMatches(4)))
 	}
 }
 
@@ -193,15 +195,15 @@ func TestAgreesWithBruteForce(t *testing.T) {
 		r := rand.New(rand.NewPCG(uint64(seed), 0))
 		c := newClock(t, zone, 2012+r.IntN(3))
 		for range count {
-			text, fits := randomExpression(r)
+			text, matches := randomExpression(r)
 			table, err := Parse(text, 0, zone)
 			if err != nil {
-				if !strings.Contains(err.Error(), "never") || slices.ContainsFunc(c.wallTimes, fits) {
+				if !strings.Contains(err.Error(), "never") || slices.ContainsFunc(c.wallTimes, matches) {
 					t.Error(err)
 				}
 				continue
 			}
-			due := c.due(fits, text[0] != '*' && strings.Fields(text)[1][0] != '*')
+			due := c.due(matches, text[0] != '*' && strings.Fields(text)[1][0] != '*')
 			for range 300 {
 				after := c.start + r.Int64N(int64(len(c.wallTimes)))
 				if r.IntN(2) == 0 {

@@ -24,9 +24,9 @@ const (
 const (
 	// workingYears is the search horizon for a due time that depends on working days.
 	workingYears = 40
-	// longestBreak is the maximum number of consecutive non-working days across which a due time is
-	// moved.
-	longestBreak = 366
+	// maxNonWorkingDays is the maximum number of consecutive non-working days across which a due
+	// time is moved.
+	maxNonWorkingDays = 366
 )
 
 // Follow restricts the due times to the working days of a calendar. freeDay is Skip, Before or
@@ -63,8 +63,8 @@ func (t *Timetable) nextInterval(after int64) int64 {
 		if !t.IsNonWorking(at) {
 			return at
 		}
-		// Days have 23 hours or more, so this never passes the next midnight, however the clock is
-		// changed.
+		// Days have at least 23 hours, so this never passes the next midnight, regardless of clock
+		// changes.
 		h, m, s := time.UnixMilli(at).In(t.loc).Clock()
 		after = at + max(0, 22*hour-int64(h*3600+m*60+s)*1000)
 		if h >= 22 {
@@ -99,7 +99,7 @@ func (t *Timetable) days(first time.Time) (set uint64) {
 		if !due && direction == 0 || !t.calendar(day) {
 			continue
 		}
-		for n := 1; !due && n <= longestBreak && !t.calendar(day.AddDate(0, 0, n*direction)); n++ {
+		for n := 1; !due && n <= maxNonWorkingDays && !t.calendar(day.AddDate(0, 0, n*direction)); n++ {
 			due = allows(day.AddDate(0, 0, n*direction))
 		}
 		if due {

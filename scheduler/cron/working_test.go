@@ -7,9 +7,9 @@ import (
 	"time"
 )
 
-// bank reports whether a bank is open on day. It closes on weekends, at New Year, at Easter and on
-// two more Mondays of 2027.
-func bank(day time.Time) bool {
+// bankIsOpen reports whether a bank is open on day. It is closed on weekends, at New Year, at
+// Easter and on two more Mondays of 2027.
+func bankIsOpen(day time.Time) bool {
 	return mondayToFriday(day) && !slices.Contains([]string{"01-01", "03-26", "03-29", "02-15", "05-31"}, day.Format("01-02"))
 }
 
@@ -44,7 +44,7 @@ func TestWorkingDays(t *testing.T) {
 		}
 		table, err := Parse(c.schedule, every, "Europe/Berlin")
 		if err == nil {
-			err = table.Follow(bank, c.freeDay)
+			err = table.Follow(bankIsOpen, c.freeDay)
 		}
 		if err != nil {
 			t.Errorf("%+v: %v", c, err)
@@ -64,7 +64,7 @@ func TestWorkingDays(t *testing.T) {
 func TestIntervalResumesAtMidnight(t *testing.T) {
 	t.Parallel()
 	table, _ := Parse("", 1000, "Asia/Kathmandu")
-	_ = table.Follow(bank, "")
+	_ = table.Follow(bankIsOpen, "")
 	if got := table.Text(table.Next(time.Date(2027, 3, 26, 0, 0, 0, 0, time.UTC).UnixMilli())); got != "2027-03-30T00:00:00+05:45" {
 		t.Error(got)
 	}
@@ -72,7 +72,7 @@ func TestIntervalResumesAtMidnight(t *testing.T) {
 	if at := table.Next(1_800_000_000_000); at != 0 {
 		t.Errorf("without working days: %d", at)
 	}
-	if table.Follow(bank, After) == nil || table.Follow(bank, "later") == nil {
+	if table.Follow(bankIsOpen, After) == nil || table.Follow(bankIsOpen, "later") == nil {
 		t.Error("an interval was moved")
 	}
 }

@@ -19,7 +19,8 @@ var simTargets = []state.DeclaredTarget{
 	{Module: "n", Name: "b", Type: state.TypeTask, Limits: []state.DeclaredLimit{simKey(1)}, Needs: simNeeds["b"]},
 }
 
-// simUser submits runs and cancels executions from outside, and retries unanswered requests.
+// simUser submits runs and cancels executions as an external client, and retries requests that get
+// no reply.
 type simUser struct {
 	*sim
 	n       int
@@ -34,7 +35,7 @@ func (u *simUser) act() {
 	}
 	if u.request == nil {
 		switch {
-		case u.calm:
+		case u.faultsDisabled:
 			return
 		case u.submits < 2 && u.chance(50):
 			u.submits++
@@ -42,13 +43,13 @@ func (u *simUser) act() {
 		case u.chance(5):
 			if id := u.oracle.anyExecution(u.rng); id != "" {
 				step, _ := state.ParseExecutionID(id)
-				u.request = &scheduler.RerunStep{RequestID: u.ulid(u.now), Workspace: u.pick(u.oracle.home(step)), Step: step.StepID().String()}
+				u.request = &scheduler.RerunStep{RequestID: u.ulid(u.now), Workspace: u.pickWorkspace(u.oracle.originWorkspace(step)), Step: step.StepID().String()}
 			}
 		case u.chance(7):
 			u.request = u.changeWorkspaces()
 		case u.chance(6):
 			if id := u.oracle.anyExecution(u.rng); id != "" {
-				u.request = &scheduler.Cancel{Workspace: u.pick(u.oracle.execs[id].workspace), Execution: id}
+				u.request = &scheduler.Cancel{Workspace: u.pickWorkspace(u.oracle.execs[id].workspace), Execution: id}
 			}
 		}
 		if u.request == nil {
@@ -64,9 +65,9 @@ func (u *simUser) submission() scheduler.Request {
 	if u.chance(10) {
 		at -= int64(u.rng.IntN(1_200_000)) - 600_000
 	}
-	r := &scheduler.SubmitRun{RequestID: u.ulid(at), Workspace: u.pick(""), Module: "m", Target: "flow",
+	r := &scheduler.SubmitRun{RequestID: u.ulid(at), Workspace: u.pickWorkspace(""), Module: "m", Target: "flow",
 		Arguments: []state.Value{program(3, u.rng.Uint64())}}
-	r.Requires, r.Memo = drawRequires(u.rng), u.chance(60)
+	r.Requires, r.Memo = randomRequires(u.rng), u.chance(60)
 	r.Recurrent, r.Durable = u.chance(20), u.chance(40)
 	if u.chance(20) {
 		r.Delay = int64(u.rng.IntN(300))
@@ -100,7 +101,7 @@ func program(depth byte, seed uint64) state.Value {
 	return state.Value{Data: binary.BigEndian.AppendUint64([]byte{depth}, seed)}
 }
 
-// simAgent runs executions for one session after another.
+// simAgent runs executions, in one session at a time.
 type simAgent struct {
 	*sim
 	node        string
@@ -120,10 +121,10 @@ type simAgent struct {
 	// stream is the term of the leader that the agent is connected to, or 0 for none. reconciled is
 	// set once that leader has the session.
 	stream         int
-	generation     int // of the stream: replies to an earlier one are lost
+	generation     int // generation of the stream; replies sent on an earlier stream are lost
 	opening        bool
 	frozen         bool // its executions may outlive its lease
-	draining       bool // is stopping, and restarts once faults end
+	draining       bool // the agent is stopping, and restarts once faults end
 	reconciled     bool
 	reconnectDelay int // turns before it tries to connect again
 	// known holds every execution that this session has accepted.
@@ -155,8 +156,8 @@ func (a *simAgent) resetSession() {
 	a.opens++
 	a.session = fmt.Sprintf("%s-s%d", a.node, a.opens)
 	a.draining, a.frozen = false, false
-	a.tag()
-	a.equip()
+	a.assignTags()
+	a.assignResources()
 	a.known, a.procs, a.results = map[string]bool{}, map[string]*simExecution{}, map[string]state.Result{}
 }
 
@@ -201,7 +202,7 @@ func (a *simAgent) fault() {
 	case 3:
 		a.tracef("%s restarts", a.node)
 		for _, id := range slices.Sorted(maps.Keys(a.results)) {
-			a.sent = append(a.sent, a.report(id)) // written to the wire just before the end
+			a.sent = append(a.sent, a.report(id)) // sent just before the node went down
 		}
 		if a.chance(50) {
 			a.send(&scheduler.LoseSession{Session: a.session, Reason: "guard"}, nil)
@@ -211,11 +212,11 @@ func (a *simAgent) fault() {
 }
 
 func (a *simAgent) act() {
-	if a.calm && (a.draining || a.first && !a.universal) { // executions may wait for work that no other agent can run: a drain ends at its timeout
+	if a.faultsDisabled && (a.draining || a.first && !a.universal) { // executions may be waiting for work that no other agent can run, and a real drain ends at its timeout
 		a.restart()
 	}
 	if a.stream == 0 {
-		if a.reconnectDelay > 0 && !a.calm {
+		if a.reconnectDelay > 0 && !a.faultsDisabled {
 			a.reconnectDelay--
 			return
 		}
@@ -226,7 +227,7 @@ func (a *simAgent) act() {
 		return
 	}
 	for _, id := range slices.Sorted(maps.Keys(a.procs)) {
-		if a.calm || a.chance(70) {
+		if a.faultsDisabled || a.chance(70) {
 			a.procs[id].run()
 		}
 	}
@@ -242,7 +243,7 @@ func (a *simAgent) act() {
 }
 
 func (a *simAgent) report(id string) *scheduler.ReportResult {
-	return &scheduler.ReportResult{Session: a.session, Execution: id, Result: a.results[id], Used: a.used(id, a.results[id])}
+	return &scheduler.ReportResult{Session: a.session, Execution: id, Result: a.results[id], Used: a.usageOf(id, a.results[id])}
 }
 
 // sendOnStream sends a request whose reply is lost if the stream disconnects.
@@ -257,7 +258,7 @@ func (a *simAgent) sendOnStream(r scheduler.Request, done func(scheduler.Reply))
 
 // open registers the session with the leader; then both sides reconcile their executions.
 func (a *simAgent) open() {
-	if a.opening || a.calm && a.refused || !a.leases.readmit(a) { // no more workspaces will be created
+	if a.opening || a.faultsDisabled && a.refused || !a.leases.readmit(a) { // no more workspaces will be created
 		return
 	}
 	a.opening = true
@@ -304,7 +305,7 @@ func (a *simAgent) event(e scheduler.Event) {
 	if !a.reconciled || e.Session != a.session {
 		return
 	}
-	if !a.calm && a.chance(3) { // the frame is lost, and with it the stream
+	if !a.faultsDisabled && a.chance(3) { // the frame is lost, and with it the stream
 		a.disconnect()
 		return
 	}

@@ -23,9 +23,9 @@ var assetKeys = func() (keys []string) {
 
 // assetUser is an execution's state for assets. It has its own random source.
 type assetUser struct {
-	rng    *rand.Rand
-	left   int
-	assets []string // assets known to the execution
+	rng       *rand.Rand
+	remaining int
+	assets    []string // assets known to the execution
 }
 
 // maybeUseAssets occasionally performs an asset operation, and reports whether it did.
@@ -33,14 +33,14 @@ func (b *simExecution) maybeUseAssets() bool {
 	k := &b.assetUser
 	n := k.rng.IntN(100)
 	switch {
-	case k.left == 0 || n > 15:
+	case k.remaining == 0 || n > 15:
 		return false
 	case n < 10:
-		k.left--
+		k.remaining--
 		i := k.rng.IntN(len(assetKeys))
 		b.request = &scheduler.PersistAsset{Session: b.session, Execution: b.id, Count: i + 2, Size: int64(i), BlobKey: assetKeys[i]}
 	default:
-		k.left--
+		k.remaining--
 		id, _ := scheduler.AssetID(assetKeys[k.rng.IntN(len(assetKeys))])
 		b.request = &scheduler.UseAsset{Session: b.session, Execution: b.id, Asset: id}
 	}
@@ -48,7 +48,7 @@ func (b *simExecution) maybeUseAssets() bool {
 		if reply.Err != nil && reply.Err.Code == scheduler.CodeNotFound {
 			return
 		}
-		if b.orDie(reply); reply.Err == nil {
+		if b.exitIfRefused(reply); reply.Err == nil {
 			k.assets = append(k.assets, reply.Answer.Asset.ID)
 		}
 	}
@@ -68,29 +68,29 @@ func (k *assetUser) randomRefs() (refs []state.Reference) {
 // simAssetCollector finds unreferenced assets, and later requests their removal.
 type simAssetCollector struct {
 	*sim
-	rng  *rand.Rand
-	held *scheduler.ForgetAssets
+	rng     *rand.Rand
+	pending *scheduler.ForgetAssets
 }
 
 func (f *simAssetCollector) act() {
 	switch {
-	case f.held != nil && f.rng.IntN(3) == 0:
-		f.send(f.held, nil)
-		f.held = nil
-	case f.held == nil && f.rng.IntN(3) == 0:
+	case f.pending != nil && f.rng.IntN(3) == 0:
+		f.send(f.pending, nil)
+		f.pending = nil
+	case f.pending == nil && f.rng.IntN(3) == 0:
 		v := f.stores[f.lead].View()
-		f.held = &scheduler.ForgetAssets{Before: v.Meta().Time - simTouch}
-		used := f.used(v)
+		f.pending = &scheduler.ForgetAssets{Before: v.Meta().Time - simTouch}
+		used := f.usedKeys(v)
 		for a := range v.Assets() {
 			if !used[a.BlobKey] {
-				f.held.Assets = append(f.held.Assets, a.ID)
+				f.pending.Assets = append(f.pending.Assets, a.ID)
 			}
 		}
 	}
 }
 
-// used returns the keys of the lists that rows refer to, in the tables or in packs.
-func (f *simAssetCollector) used(v *state.View) map[string]bool {
+// usedKeys returns the keys of the lists that rows refer to, in the tables or in packs.
+func (f *simAssetCollector) usedKeys(v *state.View) map[string]bool {
 	used := map[string]bool{}
 	for row := range v.Rows() {
 		if _, ok := row.(*state.Asset); !ok {
@@ -119,16 +119,16 @@ func addKeys(set map[string]bool, keys []string) map[string]bool {
 }
 
 // checkAssetReply reports whether a reply is about assets, and checks it if so.
-func (o *oracle) checkAssetReply(r scheduler.Request, reply scheduler.Reply) (ours bool, err error) {
+func (o *oracle) checkAssetReply(r scheduler.Request, reply scheduler.Reply) (handled bool, err error) {
 	switch r := r.(type) {
 	case *scheduler.SaveCheckpoints:
-		return true, o.saved(r, reply)
+		return true, o.recordCheckpoints(r, reply)
 	case *scheduler.PersistAsset:
-		return true, o.checkAssetAnswer(r.Session, r.Execution, reply, r.BlobKey)
+		return true, o.checkAssetResponse(r.Session, r.Execution, reply, r.BlobKey)
 	case *scheduler.UseAsset:
 		for _, key := range assetKeys {
 			if id, _ := scheduler.AssetID(key); id == r.Asset {
-				err = o.checkAssetAnswer(r.Session, r.Execution, reply, key)
+				err = o.checkAssetResponse(r.Session, r.Execution, reply, key)
 			}
 		}
 		return true, err
@@ -141,15 +141,15 @@ func (o *oracle) checkAssetReply(r scheduler.Request, reply scheduler.Reply) (ou
 	return false, nil
 }
 
-func (o *oracle) checkAssetAnswer(session, execution string, reply scheduler.Reply, key string) error {
+func (o *oracle) checkAssetResponse(session, execution string, reply scheduler.Reply, key string) error {
 	e, code := o.authorize(session, execution)
 	switch {
 	case e == nil:
-		return refusedAs(reply, code)
+		return expectRefusal(reply, code)
 	case e.result != "":
-		return refusedAs(reply, scheduler.CodeFenced)
+		return expectRefusal(reply, scheduler.CodeFenced)
 	case e.doomed:
-		return refusedAs(reply, scheduler.CodeCancelled)
+		return expectRefusal(reply, scheduler.CodeCancelled)
 	case reply.Err != nil && reply.Err.Code == scheduler.CodeNotFound:
 		return nil
 	case reply.Err != nil:

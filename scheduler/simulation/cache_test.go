@@ -18,8 +18,8 @@ func randomCache(rng *rand.Rand) *state.Cache {
 	return c
 }
 
-// withCacheKey records the key that a call shares with those whose results it may reuse, or "" for
-// none.
+// withCacheKey records the cache key of a call, or "" if it has none. A call may reuse the results
+// of calls with the same key.
 func (e *oracleExec) withCacheKey(module, target string, c *state.Cache, arguments []state.Value) *oracleExec {
 	if c == nil {
 		return e
@@ -37,17 +37,17 @@ func (e *oracleExec) withCacheKey(module, target string, c *state.Cache, argumen
 	return e
 }
 
-// isCacheHit reports whether c can be a cache hit for e at time now: definitely, or only if c
-// cannot be waiting for e.
+// isCacheHit reports whether c is definitely a cache hit for e at time now, and whether it possibly
+// is, which depends on c not waiting for e.
 func (o *oracle) isCacheHit(c, e *oracleExec, now int64) (definitely, possibly bool) {
 	switch {
 	case e.cacheKey == "" || c.cacheKey != e.cacheKey || step(c.id) == step(e.id) || !o.inherits(e.workspace, c.workspace):
 		return false, false
 	case strings.HasPrefix(c.result, "value"):
-		fresh := e.maxAge == nil || *e.maxAge > 0 && now-c.ended <= *e.maxAge
+		fresh := e.maxAge == nil || *e.maxAge > 0 && now-c.endedAt <= *e.maxAge
 		return fresh, fresh
 	case c.result == "" && !c.doomed:
-		return c.session == "" && !c.waiting && attempt(c.id) == 1, true // a later attempt may be given what it has called
+		return c.session == "" && !c.waiting && attempt(c.id) == 1, true // a later attempt may have been matched with calls that the step made earlier
 	}
 	return false, false
 }
@@ -82,12 +82,12 @@ func (o *oracle) useCache(e *oracleExec, now int64) error {
 	return nil
 }
 
-// due checks an execution that became due in this turn, after the requests.
-func (o *oracle) due(t *turn, _ *state.View, want *oracleExec, e *state.Execution) error {
+// checkDue checks an execution that became due in this turn, after the requests.
+func (o *oracle) checkDue(t *turn, _ *state.View, want *oracleExec, e *state.Execution) error {
 	if e.Attempt > 1 && e.Result != nil && e.Result.Type == state.ResultCached {
 		return errors.New("a later attempt used the cache")
 	}
-	if want.after == 0 || want.becameDue || !e.Due {
+	if want.notBefore == 0 || want.becameDue || !e.Due {
 		return nil
 	}
 	want.becameDue = true

@@ -45,9 +45,9 @@ func (o *oracle) submitRun(r *scheduler.SubmitRun, reply scheduler.Reply, now in
 	if r.IdempotencyKey != "" {
 		o.byKey[key] = oracleKey{run, now + scheduler.IdempotencyWindow}
 	}
-	root := &oracleExec{id: reply.Answer.ExecutionID, workspace: r.Workspace, due: now + r.Delay, retries: r.Retries, after: after(now, r.Delay),
+	root := &oracleExec{id: reply.Answer.ExecutionID, workspace: r.Workspace, due: now + r.Delay, retries: r.Retries, notBefore: earliestStart(now, r.Delay),
 		deferKey: deferKeyOf(r.Module, r.Target, r.Defer, r.Arguments), recurrent: r.Recurrent, delay: r.Delay, durable: r.Durable}
-	root.withCacheKey(r.Module, r.Target, r.Cache, r.Arguments).need(r.Requires, nil)
+	root.withCacheKey(r.Module, r.Target, r.Cache, r.Arguments).setNeeds(r.Requires, nil)
 	o.runTags[run], o.runMemo[run], o.runDurable[run] = r.Requires, r.Memo, r.Durable
 	return o.add(root, run, now)
 }
@@ -89,7 +89,7 @@ func (o *oracle) rerun(r *scheduler.RerunStep, reply scheduler.Reply, now int64)
 	}
 	o.byULID[r.RequestID] = reply.Answer.ExecutionID
 	e := o.addAttempt(first, r.Workspace, now, now)
-	e.lap = o.execs[fmt.Sprintf("%s:%d", r.Step, attempts)].lap
+	e.recurrenceStart = o.execs[fmt.Sprintf("%s:%d", r.Step, attempts)].recurrenceStart
 	o.collapse(e)
 	return o.activate(e, now)
 }
@@ -104,7 +104,7 @@ func (o *oracle) addAttempt(from *oracleExec, workspace string, now, due int64) 
 	e := &oracleExec{id: fmt.Sprintf("%s:%d", step, n), workspace: workspace, number: from.number, parent: from.parent, due: due, retries: from.retries, needs: from.needs,
 		deferKey: o.execs[step+":1"].deferKey, cacheKey: from.cacheKey, maxAge: from.maxAge, createdAt: now, workflow: from.workflow, spawnedBy: from.spawnedBy, memo: from.memo,
 		recurrent: from.recurrent, delay: from.delay, all: from.all, durable: from.durable, once: from.once}
-	e.waiting = o.waits(e)
+	e.waiting = o.mustWait(e)
 	if e.parent != nil {
 		e.parent.children = append(e.parent.children, e)
 	}
@@ -121,9 +121,9 @@ func (o *oracle) add(e *oracleExec, run string, now int64) error {
 	o.execs[e.id] = e
 	o.order = append(o.order, e.id)
 	e.createdAt = now
-	e.waiting = o.waits(e)
+	e.waiting = o.mustWait(e)
 	o.collapse(e)
-	if e.after != 0 {
+	if e.notBefore != 0 {
 		return nil
 	}
 	return o.activate(e, now)
@@ -147,20 +147,20 @@ func (o *oracle) submitStep(r *scheduler.SubmitStep, reply scheduler.Reply, now 
 		}
 		return nil
 	}
-	if err := refusedAs(reply, code); err != nil || code != "" {
+	if err := expectRefusal(reply, code); err != nil || code != "" {
 		return err
 	}
 	memo := o.memoOf(parent, r)
-	if created, err := o.hit(parent, r, memo, reply.Answer.ExecutionID); !created {
+	if created, err := o.checkMemoHit(parent, r, memo, reply.Answer.ExecutionID); !created {
 		return err
 	}
 	child := &oracleExec{id: reply.Answer.ExecutionID, workspace: parent.workspace, number: r.Number, parent: parent, due: now + r.Delay, retries: r.Retries,
-		after: after(now, r.Delay), deferKey: deferKeyOf(r.Module, r.Target, r.Defer, r.Arguments), memo: memo,
+		notBefore: earliestStart(now, r.Delay), deferKey: deferKeyOf(r.Module, r.Target, r.Defer, r.Arguments), memo: memo,
 		recurrent: r.Recurrent, delay: r.Delay}
 	child.workflow = r.Type == state.TypeWorkflow
 	child.once = r.Once
 	child.durable = !r.Once && (o.runDurable[runOf(parent.id)] || child.workflow && r.Durable)
-	child.waitFor(r.WaitFor, r.Arguments).withCacheKey(r.Module, r.Target, r.Cache, r.Arguments).need(o.runTags[reply.Answer.RunID], r.Requires)
+	child.waitFor(r.WaitFor, r.Arguments).withCacheKey(r.Module, r.Target, r.Cache, r.Arguments).setNeeds(o.runTags[reply.Answer.RunID], r.Requires)
 	if r.SameNode {
 		child.needs[sameNode] = map[string]bool{parent.node: true}
 	}

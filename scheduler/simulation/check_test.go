@@ -16,9 +16,9 @@ func (o *oracle) compare(t *turn, v *state.View) error {
 	if err := o.compareWorkspaces(v); err != nil {
 		return err
 	}
-	for pass, check := range []func(*turn, *state.View, *oracleExec, *state.Execution) error{o.due, o.abandoned, o.execution, o.assigned} {
+	for pass, check := range []func(*turn, *state.View, *oracleExec, *state.Execution) error{o.checkDue, o.checkAbandoned, o.checkExecution, o.checkAssigned} {
 		if pass == 1 {
-			if err := o.woken(t); err != nil {
+			if err := o.recordWakeups(t); err != nil {
 				return err
 			}
 		}
@@ -31,7 +31,7 @@ func (o *oracle) compare(t *turn, v *state.View) error {
 		for _, e := range rows {
 			want := o.execs[e.ID().String()]
 			if want == nil && pass < 2 {
-				continue // it follows an execution that is yet to be checked
+				continue // it is the successor of an execution that has not been checked yet
 			}
 			if want == nil {
 				return fmt.Errorf("unexpected execution %s", e.ID())
@@ -63,17 +63,17 @@ func (o *oracle) rows(v *state.View) (rows []*state.Execution) {
 	return rows
 }
 
-// abandoned records abandoned executions in sweep order, because their successors may replace other
-// executions.
-func (o *oracle) abandoned(t *turn, _ *state.View, want *oracleExec, e *state.Execution) error {
-	if want.result != "" || e.Result == nil || e.Result.Type != state.ResultAbandoned && !strings.HasPrefix(resultText(e.Result), gaveUp) {
+// checkAbandoned records abandoned executions in sweep order, because their successors may replace
+// other executions.
+func (o *oracle) checkAbandoned(t *turn, _ *state.View, want *oracleExec, e *state.Execution) error {
+	if want.result != "" || e.Result == nil || e.Result.Type != state.ResultAbandoned && !strings.HasPrefix(resultText(e.Result), tooManyLosses) {
 		return nil
 	}
-	return o.result(t, want, e)
+	return o.checkResult(t, want, e)
 }
 
-// execution checks one row, and records changes that may have happened without a request.
-func (o *oracle) execution(t *turn, v *state.View, want *oracleExec, e *state.Execution) error {
+// checkExecution checks one row, and records changes that may have happened without a request.
+func (o *oracle) checkExecution(t *turn, v *state.View, want *oracleExec, e *state.Execution) error {
 	step := v.Step(e.ID().StepID())
 	parent := ""
 	if want.spawnedBy != nil {
@@ -89,8 +89,8 @@ func (o *oracle) execution(t *turn, v *state.View, want *oracleExec, e *state.Ex
 	if step == nil || step.Parent != parent || step.Request != want.number {
 		return fmt.Errorf("its step is %+v, want the cause (%s, %d)", step, parent, want.number)
 	}
-	if want.before != nil && (max(e.ExecuteAfter, e.CreatedAt) < want.due || e.ExecuteAfter > want.latest) {
-		return fmt.Errorf("is due at %d, want %d to %d", e.ExecuteAfter, want.due, want.latest)
+	if want.previous != nil && (max(e.ExecuteAfter, e.CreatedAt) < want.due || e.ExecuteAfter > want.latestDue) {
+		return fmt.Errorf("is due at %d, want %d to %d", e.ExecuteAfter, want.due, want.latestDue)
 	}
 	if want.result == "suspended" && !want.stopped {
 		if want.stopped = hasEvent(t.out, scheduler.EventAbort, e.Session, e.ID()); !want.stopped {
@@ -98,10 +98,10 @@ func (o *oracle) execution(t *turn, v *state.View, want *oracleExec, e *state.Ex
 		}
 	}
 	want.due = max(want.due, e.ExecuteAfter)
-	return o.result(t, want, e)
+	return o.checkResult(t, want, e)
 }
 
-func (o *oracle) assigned(t *turn, v *state.View, want *oracleExec, e *state.Execution) error {
+func (o *oracle) checkAssigned(t *turn, v *state.View, want *oracleExec, e *state.Execution) error {
 	if e.Session == want.session {
 		return nil
 	}
@@ -113,23 +113,23 @@ func (o *oracle) assigned(t *turn, v *state.View, want *oracleExec, e *state.Exe
 		return fmt.Errorf("assigned to %s although it has finished", e.Session)
 	case o.workspaces[want.workspace].state != state.WorkspaceActive || o.sessions[e.Session].workspace != want.workspace:
 		return fmt.Errorf("assigned to %s although its workspace is %s", e.Session, o.workspaces[want.workspace].state)
-	case o.waits(want):
+	case o.mustWait(want):
 		return fmt.Errorf("assigned although it waits for %v %v", want.all, want.any)
 	case want.due > t.now:
 		return fmt.Errorf("assigned at %d, due at %d", t.now, want.due)
 	case !ready || o.sessions[e.Session].lost || o.sessions[e.Session].draining && !o.awaited(v, want, e):
 		return fmt.Errorf("assigned to session %s, which is not ready", e.Session)
-	case !o.suits(e.Session, want):
+	case !o.tagsMatch(e.Session, want):
 		return fmt.Errorf("needs %v but is assigned to session %s, which is %+v", want.needs, e.Session, o.sessions[e.Session])
 	case !hasEvent(t.out, scheduler.EventAssigned, e.Session, e.ID()):
 		return fmt.Errorf("assigned to session %s, which is not notified", e.Session)
 	}
-	if before := o.liveEarlierAttempt(t, v, e); before != nil {
-		return fmt.Errorf("attempt %d may still be alive on %s", before.Attempt, before.Session)
+	if earlier := o.liveEarlierAttempt(t, v, e); earlier != nil {
+		return fmt.Errorf("attempt %d may still be alive on %s", earlier.Attempt, earlier.Session)
 	}
-	for before := range v.Attempts(e.ID().StepID()) {
-		if before.Workspace == e.Workspace && before.Session != "" && before.Attempt != e.Attempt {
-			o.execs[before.ID().String()].gone = true
+	for earlier := range v.Attempts(e.ID().StepID()) {
+		if earlier.Workspace == e.Workspace && earlier.Session != "" && earlier.Attempt != e.Attempt {
+			o.execs[earlier.ID().String()].exited = true
 		}
 	}
 	want.session, want.node = e.Session, o.sessions[e.Session].node
@@ -137,7 +137,7 @@ func (o *oracle) assigned(t *turn, v *state.View, want *oracleExec, e *state.Exe
 }
 
 // awaited reports whether an execution may be assigned to a draining session: no other session
-// could run it, and its caller stays there until it has ended.
+// could run it, and its caller stays on that session until the execution has ended.
 func (o *oracle) awaited(v *state.View, want *oracleExec, e *state.Execution) bool {
 	if o.eligibleSession(v, want, e) != "" {
 		return false
@@ -152,8 +152,8 @@ func (o *oracle) awaited(v *state.View, want *oracleExec, e *state.Execution) bo
 		if caller.Workspace != e.Workspace || caller.Session != e.Session || caller.Result != nil {
 			continue
 		}
-		by := o.execs[caller.ID().String()]
-		if !by.durable || want.needs[sameNode] != nil || o.awaited(v, by, caller) {
+		callerModel := o.execs[caller.ID().String()]
+		if !callerModel.durable || want.needs[sameNode] != nil || o.awaited(v, callerModel, caller) {
 			return true
 		}
 	}
@@ -163,16 +163,16 @@ func (o *oracle) awaited(v *state.View, want *oracleExec, e *state.Execution) bo
 // liveEarlierAttempt returns an earlier attempt in the same workspace that may still be alive, or
 // nil if there is none.
 func (o *oracle) liveEarlierAttempt(t *turn, v *state.View, e *state.Execution) *state.Execution {
-	for before := range v.Attempts(e.ID().StepID()) {
-		if before.Workspace != e.Workspace || before.Session == "" || before.Attempt == e.Attempt ||
-			v.Session(before.Session) == nil || o.execs[before.ID().String()].gone || before.Lease == state.LeaseEnded {
+	for earlier := range v.Attempts(e.ID().StepID()) {
+		if earlier.Workspace != e.Workspace || earlier.Session == "" || earlier.Attempt == e.Attempt ||
+			v.Session(earlier.Session) == nil || o.execs[earlier.ID().String()].exited || earlier.Lease == state.LeaseEnded {
 			continue
 		}
-		if t.soft.Silence(before.Session) >= scheduler.LeaseOf(v.Session(before.Session), before) {
+		if t.soft.Silence(earlier.Session) >= scheduler.LeaseOf(v.Session(earlier.Session), earlier) {
 			continue
 		}
-		if _, reachable := t.soft.Sessions[before.Session]; !reachable || t.soft.Holds(before.Session, before.ID().String()) {
-			return before
+		if _, reachable := t.soft.Sessions[earlier.Session]; !reachable || t.soft.Holds(earlier.Session, earlier.ID().String()) {
+			return earlier
 		}
 	}
 	return nil
@@ -181,7 +181,7 @@ func (o *oracle) liveEarlierAttempt(t *turn, v *state.View, e *state.Execution) 
 // checkRetryNode checks that a retry prefers another node, if one could take the execution at the
 // end of the turn.
 func (o *oracle) checkRetryNode(t *turn, v *state.View, want *oracleExec, e *state.Execution) error {
-	if want.before == nil || !failure(want.before.result) || want.before.node != want.node {
+	if want.previous == nil || !isFailure(want.previous.result) || want.previous.node != want.node {
 		return nil
 	}
 	assigned := map[string]int{}
@@ -192,7 +192,7 @@ func (o *oracle) checkRetryNode(t *turn, v *state.View, want *oracleExec, e *sta
 	}
 	for id, soft := range t.soft.Sessions {
 		s := v.Session(id)
-		if s != nil && s.State == state.SessionOpen && s.Node != want.node && soft.Serves[e.Class().Untagged()] && o.suits(id, want) && hasCapacity(v, s, e) && soft.Running+assigned[id] < s.Slots &&
+		if s != nil && s.State == state.SessionOpen && s.Node != want.node && soft.Serves[e.Class().Untagged()] && o.tagsMatch(id, want) && hasCapacity(v, s, e) && soft.Running+assigned[id] < s.Slots &&
 			soft.Roots+assigned[id] < scheduler.RootsPerSlot*s.Slots {
 			return fmt.Errorf("assigned to %s, where the previous attempt failed, although %s could take it", want.node, s.Node)
 		}
@@ -200,7 +200,7 @@ func (o *oracle) checkRetryNode(t *turn, v *state.View, want *oracleExec, e *sta
 	return nil
 }
 
-func (o *oracle) result(t *turn, want *oracleExec, e *state.Execution) error {
+func (o *oracle) checkResult(t *turn, want *oracleExec, e *state.Execution) error {
 	if e.Result == nil {
 		if want.result != "" {
 			return fmt.Errorf("has no result, want %s", want.result)
@@ -218,7 +218,7 @@ func (o *oracle) result(t *turn, want *oracleExec, e *state.Execution) error {
 		want.result, want.wasLost = got, true
 		return o.checkSuccessor(want, e)
 	case want.doomed && got == "cancelled":
-	case want.sessionLost && !want.doomed && (got == "abandoned" || want.durable && strings.HasPrefix(got, gaveUp)):
+	case want.sessionLost && !want.doomed && (got == "abandoned" || want.durable && strings.HasPrefix(got, tooManyLosses)):
 	default:
 		return fmt.Errorf("result is %s, which was never reported (doomed %v, session lost %v)", got, want.doomed, want.sessionLost)
 	}
@@ -230,7 +230,7 @@ func (o *oracle) result(t *turn, want *oracleExec, e *state.Execution) error {
 	}
 	want.result = got
 	switch resumed := o.recordLoss(want, e.Result, t.now); {
-	case strings.HasPrefix(got, gaveUp) != strings.HasPrefix(want.result, gaveUp):
+	case strings.HasPrefix(got, tooManyLosses) != strings.HasPrefix(want.result, tooManyLosses):
 		return fmt.Errorf("result is %s after %d losses without progress", got, want.losses)
 	case !resumed:
 		o.recordFailure(want, e.Result, t.now)
@@ -245,7 +245,7 @@ func (o *oracle) checkSuccessor(want *oracleExec, e *state.Execution) error {
 		id, _ := state.ParseExecutionID(want.retry.id)
 		next = id.Attempt
 	}
-	if want.long && want.sessionLost && next != 0 {
+	if want.longLease && want.sessionLost && next != 0 {
 		return fmt.Errorf("had a long lease although attempt %d follows its loss", next)
 	}
 	if e.Result.Retry != next {
@@ -254,8 +254,8 @@ func (o *oracle) checkSuccessor(want *oracleExec, e *state.Execution) error {
 	return nil
 }
 
-// placement checks which executions Step assigned, and which it did not.
-func (o *oracle) placement(t *turn, v *state.View) error {
+// checkPlacement checks which executions Step assigned, and which it did not.
+func (o *oracle) checkPlacement(t *turn, v *state.View) error {
 	assigned := map[string]int{}
 	newRuns := map[string][]*state.Execution{} // runs that started without a long wait
 	for _, ev := range t.out.Events {
@@ -289,7 +289,7 @@ func (o *oracle) placement(t *turn, v *state.View) error {
 			if !e.Queued() || !soft.Serves[e.Class().Untagged()] || o.execs[e.ID().String()].doomed {
 				continue
 			}
-			if o.liveEarlierAttempt(t, v, e) != nil || !o.suits(id, o.execs[e.ID().String()]) || o.held(t, v, e) || !hasCapacity(v, s, e) {
+			if o.liveEarlierAttempt(t, v, e) != nil || !o.tagsMatch(id, o.execs[e.ID().String()]) || o.blockedByLimit(t, v, e) || !hasCapacity(v, s, e) {
 				continue
 			}
 			if mayBeReservedAgainst(v, e) {
@@ -324,8 +324,8 @@ func (o *oracle) assignedCount(session string) (n int) {
 	return n
 }
 
-// final checks the invariants that must hold once the simulation has settled.
-func (o *oracle) final(v *state.View) error {
+// checkFinal checks the invariants that must hold once the simulation has settled.
+func (o *oracle) checkFinal(v *state.View) error {
 	for r := range v.Rows() {
 		if tally, ok := r.(*state.Tally); ok && v.Session(tally.Session) == nil {
 			return fmt.Errorf("the tally of session %s outlives it", tally.Session)
@@ -342,7 +342,7 @@ func (o *oracle) final(v *state.View) error {
 			return fmt.Errorf("session %s still holds %s", s.ID, e.ID())
 		}
 	}
-	if err := o.waitsLeft(v); err != nil {
+	if err := o.checkNoStaleWaits(v); err != nil {
 		return err
 	}
 	for c := range v.Classes() {

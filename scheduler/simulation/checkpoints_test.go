@@ -26,14 +26,14 @@ func (b *simExecution) maybeSaveCheckpoints() bool {
 		}
 		r.Writes = append(r.Writes, w)
 	}
-	b.request, b.onReply = r, b.orDie
+	b.request, b.onReply = r, b.exitIfRefused
 	return true
 }
 
-// saved records written checkpoints.
-func (o *oracle) saved(r *scheduler.SaveCheckpoints, reply scheduler.Reply) error {
+// recordCheckpoints records written checkpoints.
+func (o *oracle) recordCheckpoints(r *scheduler.SaveCheckpoints, reply scheduler.Reply) error {
 	e, code := o.authorize(r.Session, r.Execution)
-	if err := refusedAs(reply, code); err != nil || code != "" || len(r.Writes) == 0 {
+	if err := expectRefusal(reply, code); err != nil || code != "" || len(r.Writes) == 0 {
 		return err
 	}
 	key := step(e.id) + " " + e.workspace
@@ -63,14 +63,14 @@ func (o *oracle) initialCheckpoints(e *oracleExec) map[string]string {
 	return nil
 }
 
-// inherit copies the checkpoints of the latest equal call that failed to a new step of a durable
-// run, if the step has received any.
-func (o *oracle) inherit(v *state.View, e *oracleExec, row *state.Execution) {
+// inheritCheckpoints gives a new step of a durable run the checkpoints of the latest equal call
+// that failed, if the step has received any checkpoints.
+func (o *oracle) inheritCheckpoints(v *state.View, e *oracleExec, row *state.Execution) {
 	if row.MemoKey == "" || o.initialCheckpoints(e) != nil || len(scheduler.Checkpoints(v, row)) == 0 {
 		return
 	}
-	for before := range v.RunExecutions(row.Run, 0) {
-		if known := o.execs[before.ID().String()]; before.Step < row.Step && before.MemoKey == row.MemoKey && before.Result != nil && known != nil && o.initialCheckpoints(known) != nil {
+	for earlier := range v.RunExecutions(row.Run, 0) {
+		if known := o.execs[earlier.ID().String()]; earlier.Step < row.Step && earlier.MemoKey == row.MemoKey && earlier.Result != nil && known != nil && o.initialCheckpoints(known) != nil {
 			o.checkpoints[step(e.id)+" "+e.workspace] = maps.Clone(o.initialCheckpoints(known))
 		}
 	}
@@ -84,7 +84,7 @@ func (o *oracle) compareCheckpoints(v *state.View) error {
 		parsed, _ := state.ParseExecutionID(id)
 		row := v.Execution(parsed)
 		if row != nil && row.Attempt == 1 && row.CreatedAt == v.Time() {
-			o.inherit(v, e, row)
+			o.inheritCheckpoints(v, e, row)
 		}
 		if e.result != "" || e.session != "" || row == nil {
 			continue

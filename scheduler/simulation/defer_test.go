@@ -14,15 +14,16 @@ import (
 // them.
 func randomParams(rng *rand.Rand) *scheduler.Params { return &scheduler.Params{All: rng.IntN(4) == 0} }
 
-// after returns the earliest start time of a call made at now, or 0 for immediately.
-func after(now, delay int64) int64 {
+// earliestStart returns the earliest start time of a call made at now, or 0 for immediately.
+func earliestStart(now, delay int64) int64 {
 	if delay == 0 {
 		return 0
 	}
 	return now + delay
 }
 
-// deferKeyOf returns the key shared by calls of which only the last runs, or "" for none.
+// deferKeyOf returns a call's defer key, or "" if it has none. Of the calls that share a key, only
+// the last one runs.
 func deferKeyOf(module, target string, p *scheduler.Params, arguments []state.Value) string {
 	if p == nil {
 		return ""
@@ -46,7 +47,7 @@ func (o *oracle) collapse(e *oracleExec) {
 			continue
 		}
 		same = append(same, x)
-		if x.after > last.after {
+		if x.notBefore > last.notBefore {
 			last = x
 		}
 	}

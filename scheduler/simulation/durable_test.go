@@ -8,11 +8,11 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// gaveUp is the prefix of the result of a durable execution that was lost too often.
-const gaveUp = "error lost 3 times in a row without completing another step"
+// tooManyLosses is the prefix of the result of a durable execution that was lost too often.
+const tooManyLosses = "error lost 3 times in a row without completing another step"
 
-// durableCall returns the key that equal calls share.
-func durableCall(r *scheduler.SubmitStep) string {
+// durableCallKey returns the key that equal calls share.
+func durableCallKey(r *scheduler.SubmitStep) string {
 	parts := []string{r.Module, r.Target}
 	for _, a := range r.Arguments {
 		parts = append(parts, fmt.Sprintf("%x", a.Data))
@@ -20,18 +20,18 @@ func durableCall(r *scheduler.SubmitStep) string {
 	return strings.Join(parts, " ")
 }
 
-// vanish ends an execution's process without a result of its own.
-func (b *simExecution) vanish() {
+// crash ends an execution's process without a result of its own.
+func (b *simExecution) crash() {
 	b.end(state.Result{Type: state.ResultError, Error: &state.Error{Type: "internal", Message: "EOF " + b.id, Vanished: true}})
 }
 
-// count sets the number of equal calls that the execution has already made, as agents do.
-func (b *simExecution) count(r *scheduler.SubmitStep) {
+// countEqualCalls sets the number of equal calls that the execution has already made, as agents do.
+func (b *simExecution) countEqualCalls(r *scheduler.SubmitStep) {
 	if b.equal == nil {
 		b.equal = map[string]int{}
 	}
-	r.Equal = b.equal[durableCall(r)]
-	b.equal[durableCall(r)]++
+	r.Equal = b.equal[durableCallKey(r)]
+	b.equal[durableCallKey(r)]++
 }
 
 // recordLoss records what follows when a durable execution is lost with its process or node: an
@@ -40,15 +40,15 @@ func (b *simExecution) count(r *scheduler.SubmitStep) {
 func (o *oracle) recordLoss(e *oracleExec, r *state.Result, now int64) bool {
 	vanished := r.Type == state.ResultError && r.Error.Vanished
 	e.wasLost = r.Lost()
-	reportedGaveUp := strings.HasPrefix(resultText(r), gaveUp) // by the sweep of its session, which processed the loss
+	reportedGaveUp := strings.HasPrefix(resultText(r), tooManyLosses) // reported by the sweep of its session, which processed the loss
 	if !e.durable || !o.live(e.workspace) || !vanished && !reportedGaveUp && r.Type != state.ResultAbandoned {
 		return false
 	}
-	if e.losses++; o.progress(e) {
+	if e.losses++; o.madeProgress(e) {
 		e.losses = 0
 	}
 	if e.losses == 3 {
-		if e.result = gaveUp + "; last reason: " + r.Reason; vanished {
+		if e.result = tooManyLosses + "; last reason: " + r.Reason; vanished {
 			e.result += r.Error.Message
 		}
 		if reportedGaveUp {
@@ -60,18 +60,18 @@ func (o *oracle) recordLoss(e *oracleExec, r *state.Result, now int64) bool {
 		e.result = "abandoned" // the expected result
 	}
 	next := o.addAttempt(e, e.workspace, now, now)
-	next.before, next.losses, next.lap, e.retry, next.latest = e, e.losses, e.lap, next, now
+	next.previous, next.losses, next.recurrenceStart, e.retry, next.latestDue = e, e.losses, e.recurrenceStart, next, now
 	e.resumed, next.deferKey, next.replays = true, "", e
 	o.collapse(next)
 	return true
 }
 
-// progress reports whether a step that the execution called or reused produced a value during the
-// execution's lifetime.
-func (o *oracle) progress(e *oracleExec) bool {
+// madeProgress reports whether a step that the execution called or reused produced a value during
+// the execution's lifetime.
+func (o *oracle) madeProgress(e *oracleExec) bool {
 	producedValue := func(id string) bool {
 		last, result := o.outcome(id)
-		return strings.HasPrefix(result, "value") && o.execs[last].ended >= e.createdAt
+		return strings.HasPrefix(result, "value") && o.execs[last].endedAt >= e.createdAt
 	}
 	for _, c := range e.children {
 		if attempt(c.id) == 1 && producedValue(c.id) {
@@ -86,11 +86,11 @@ func (o *oracle) progress(e *oracleExec) bool {
 	return false
 }
 
-// first returns the first attempt in the chain that leads to an execution.
-func (o *oracle) first(id string) string {
+// firstAttempt returns the first attempt in the chain that leads to an execution.
+func (o *oracle) firstAttempt(id string) string {
 	e := o.execs[id]
-	for e.before != nil {
-		e = e.before
+	for e.previous != nil {
+		e = e.previous
 	}
 	return e.id
 }

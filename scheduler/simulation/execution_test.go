@@ -16,11 +16,11 @@ type simExecution struct {
 	depth byte
 	// recurrent means that the step runs again when it returns null.
 	recurrent bool
-	// durable means that the execution is resumed after it vanishes; positional, that its calls are
-	// identified by position.
+	// durable means that the execution is resumed after it crashes. positional means that its calls
+	// are identified by position.
 	durable, positional bool
 	rng                 *rand.Rand
-	left                int // calls still to make
+	callsLeft           int // calls still to make
 	number              int64
 	children            []string
 	equal               map[string]int                   // number of calls made so far, by key
@@ -41,11 +41,11 @@ func newSimExecution(a *simAgent, id string) *simExecution {
 	arguments := step.Arguments[0].Data
 	b := &simExecution{simAgent: a, id: id, calls: map[string]*scheduler.SubmitStep{}, depth: arguments[0], rng: rand.New(rand.NewPCG(binary.BigEndian.Uint64(arguments[1:]), uint64(2+e.Attempt)))}
 	b.recurrent, b.durable, b.positional = step.Recurrent, step.Durable, a.view().Run(e.Run).Durable
-	b.assetUser = assetUser{rng: rand.New(rand.NewPCG(binary.BigEndian.Uint64(arguments[1:]), uint64(2000+e.Attempt))), left: 2}
+	b.assetUser = assetUser{rng: rand.New(rand.NewPCG(binary.BigEndian.Uint64(arguments[1:]), uint64(2000+e.Attempt))), remaining: 2}
 	b.checkpointRNG = rand.New(rand.NewPCG(binary.BigEndian.Uint64(arguments[1:]), uint64(3000+e.Attempt)))
-	b.asker = asker{rng: rand.New(rand.NewPCG(binary.BigEndian.Uint64(arguments[1:]), uint64(1000+e.Attempt))), left: 2}
+	b.asker = asker{rng: rand.New(rand.NewPCG(binary.BigEndian.Uint64(arguments[1:]), uint64(1000+e.Attempt))), remaining: 2}
 	if b.depth > 0 && (e.Attempt <= 3 || b.durable && e.Attempt <= 6) { // a history must terminate
-		b.left = b.rng.IntN(3) + int(b.depth/3)
+		b.callsLeft = b.rng.IntN(3) + int(b.depth/3)
 	}
 	return b
 }
@@ -80,10 +80,10 @@ func (b *simExecution) run() {
 func (b *simExecution) next() {
 	n := b.rng.IntN(100)
 	switch {
-	case b.durable && !b.calm && attempt(b.id) < 8 && b.rng.IntN(6) == 0:
-		b.vanish()
-	case b.left > 0 && n < 60:
-		b.left--
+	case b.durable && !b.faultsDisabled && attempt(b.id) < 8 && b.rng.IntN(6) == 0:
+		b.crash()
+	case b.callsLeft > 0 && n < 60:
+		b.callsLeft--
 		b.call()
 	case len(b.children) > 0 && n < 75:
 		b.wait = b.children[b.rng.IntN(len(b.children))]
@@ -93,11 +93,11 @@ func (b *simExecution) next() {
 		if b.rng.IntN(4) == 0 { // or any other execution, in any project
 			b.request = &scheduler.CancelHandles{Session: b.session, Execution: b.id, Handles: []string{b.oracle.anyExecution(b.rng)}}
 		}
-		b.onReply = b.orDie
-	case n < 83 && attempt(b.id) < maxSimSuspensions && !b.calm:
+		b.onReply = b.exitIfRefused
+	case n < 83 && attempt(b.id) < maxSimSuspensions && !b.faultsDisabled:
 		b.suspend()
-	case n < 84 && !b.calm:
-		b.vanish()
+	case n < 84 && !b.faultsDisabled:
+		b.crash()
 	case n < 86:
 		failure := &state.Error{Type: "ValueError", Message: b.id}
 		if b.rng.IntN(3) == 0 {
@@ -107,14 +107,14 @@ func (b *simExecution) next() {
 		b.end(state.Result{Type: state.ResultError, Error: failure})
 	case n < 89:
 		b.end(state.Result{Type: state.ResultTimeout})
-	case b.left == 0:
+	case b.callsLeft == 0:
 		data := []byte(b.id)
 		if b.recurrent && b.rng.IntN(3) > 0 && attempt(b.id) < 6 || !b.recurrent && b.rng.IntN(20) == 0 {
 			data = []byte("null")
 		}
 		value := &state.Value{Data: data}
 		if string(data) != "null" && b.rng.IntN(3) == 0 {
-			value.References = refer(b.someChildren()).References
+			value.References = refsValue(b.someChildren()).References
 		}
 		if string(data) != "null" {
 			value.References = append(value.References, b.assetUser.randomRefs()...)
@@ -127,7 +127,7 @@ func (b *simExecution) call() {
 	b.number++
 	t := simTargets[b.rng.IntN(len(simTargets))]
 	r := &scheduler.SubmitStep{Session: b.session, Parent: b.id, Number: b.number, Module: t.Module, Target: t.Name, Type: t.Type,
-		Arguments: []state.Value{program(b.depth-1, b.rng.Uint64())}, Options: state.Options{Requires: drawRequires(b.rng)}}
+		Arguments: []state.Value{program(b.depth-1, b.rng.Uint64())}, Options: state.Options{Requires: randomRequires(b.rng)}}
 	r.Recurrent, r.Durable, r.Once = b.rng.IntN(5) == 0, b.rng.IntN(3) == 0, b.rng.IntN(4) == 0
 	if b.rng.IntN(4) > 0 {
 		randomizeMemo(r, b.depth-1, b.rng)
@@ -135,7 +135,7 @@ func (b *simExecution) call() {
 	if len(b.children) > 0 && b.rng.IntN(3) == 0 {
 		b.addHandleArgument(r)
 	}
-	if b.depth > 1 && !b.calm && b.rng.IntN(6) == 0 {
+	if b.depth > 1 && !b.faultsDisabled && b.rng.IntN(6) == 0 {
 		b.raceWithUser(r)
 	}
 	if b.rng.IntN(6) == 0 {
@@ -150,23 +150,23 @@ func (b *simExecution) call() {
 	if b.rng.IntN(3) == 0 {
 		r.Defer = randomParams(b.rng)
 	}
-	if b.positional && b.rng.IntN(2) == 0 { // one of few calls
+	if b.positional && b.rng.IntN(2) == 0 { // pick from a small set of calls
 		r.Type, r.Module, r.Target, r.Memo = state.TypeTask, "m", "a", nil
 		r.Arguments = []state.Value{program(b.depth-1, 1)}
 	}
-	r.SameNode = b.first && r.Type == state.TypeTask && r.Arguments[0].Data[1]%8 == 0 // no other agent can run everything in the end
-	b.count(r)
+	r.SameNode = b.first && r.Type == state.TypeTask && r.Arguments[0].Data[1]%8 == 0 // only the first agent is guaranteed to be able to run everything eventually
+	b.countEqualCalls(r)
 	b.request = r
 	b.onReply = func(reply scheduler.Reply) {
-		b.orDie(reply)
+		b.exitIfRefused(reply)
 		b.children = append(b.children, reply.Answer.ExecutionID)
 		b.calls[reply.Answer.ExecutionID] = r
 	}
 }
 
-// orDie handles a reply. A refusal means that the mesh considers the execution finished, so the
-// agent kills it.
-func (b *simExecution) orDie(r scheduler.Reply) {
+// exitIfRefused handles a reply. A refusal means that the mesh considers the execution finished, so
+// the agent kills it.
+func (b *simExecution) exitIfRefused(r scheduler.Reply) {
 	if r.Err != nil {
 		delete(b.procs, b.id)
 	}
@@ -187,7 +187,7 @@ func (b *simExecution) pollOutcome() bool {
 	if r.Type == state.ResultValue && string(r.Value.Data) != last && string(r.Value.Data) != "null" {
 		b.failf("%s waited for %s and got the value of %s", b.id, b.wait, r.Value.Data)
 	}
-	if r.Type.Failed() && !b.calm && b.rng.IntN(3) == 0 {
+	if r.Type.Failed() && !b.faultsDisabled && b.rng.IntN(3) == 0 {
 		b.send(b.calls[b.wait], nil) // a long-delayed duplicate must not create another call
 	}
 	b.wait = ""

@@ -8,11 +8,12 @@ import (
 )
 
 // maxOvertakes is how often one target of another job may start ahead of a job that has nothing
-// working: once because it has waited longer, and once more if both started in the same millisecond.
+// running: once because it has waited longer, and once more if both started in the same
+// millisecond.
 const maxOvertakes = 2
 
 // checkBoundedWait fails if another job keeps taking the slots of a session for which e is waiting.
-// It is called only if e's job has nothing working, and e lacks nothing but a slot.
+// It is called only if e's job has nothing running, and e is waiting only for a slot.
 func (o *oracle) checkBoundedWait(t *turn, v *state.View, e *state.Execution, session string) error {
 	if o.overtaken[e.JobID()] == nil {
 		o.overtaken[e.JobID()] = map[string]int{}

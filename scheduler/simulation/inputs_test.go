@@ -14,10 +14,10 @@ import (
 // asker is an execution's state for inputs. It has its own random source, so that executions that
 // ask nothing are unaffected.
 type asker struct {
-	rng    *rand.Rand
-	left   int // questions still to ask
-	inputs []string
-	wait   string // the input that it waits for
+	rng       *rand.Rand
+	remaining int // questions still to ask
+	inputs    []string
+	wait      string // the input that it waits for
 }
 
 // maybeUseInputs occasionally performs an input operation, and reports whether it did.
@@ -25,22 +25,22 @@ func (b *simExecution) maybeUseInputs() bool {
 	a := &b.asker
 	n := a.rng.IntN(100)
 	switch {
-	case a.left > 0 && n < 12:
-		a.left--
-		b.question()
+	case a.remaining > 0 && n < 12:
+		a.remaining--
+		b.submitQuestion()
 	case len(a.inputs) > 0 && n < 30:
 		a.wait = a.inputs[a.rng.IntN(len(a.inputs))]
-	case len(a.inputs) > 0 && n < 33 && !b.calm:
-		any := slices.Sorted(maps.Keys(b.oracle.inputs)) // from any run and project
-		b.request = &scheduler.CancelHandles{Session: b.session, Execution: b.id, Handles: []string{"Rnone/i1", any[a.rng.IntN(len(any))]}}
-		b.onReply = b.orDie
+	case len(a.inputs) > 0 && n < 33 && !b.faultsDisabled:
+		inputIDs := slices.Sorted(maps.Keys(b.oracle.inputs)) // from any run and project
+		b.request = &scheduler.CancelHandles{Session: b.session, Execution: b.id, Handles: []string{"Rnone/i1", inputIDs[a.rng.IntN(len(inputIDs))]}}
+		b.onReply = b.exitIfRefused
 	default:
 		return false
 	}
 	return true
 }
 
-func (b *simExecution) question() {
+func (b *simExecution) submitQuestion() {
 	rng := b.asker.rng
 	b.number++
 	b.request = &scheduler.SubmitInput{Session: b.session, Execution: b.id, Number: b.number, Key: []string{"", "k", "k", "l"}[rng.IntN(4)],
@@ -49,7 +49,7 @@ func (b *simExecution) question() {
 		if reply.Err != nil && reply.Err.Code == scheduler.CodeInputMismatch {
 			return
 		}
-		b.orDie(reply)
+		b.exitIfRefused(reply)
 		if reply.Err == nil {
 			b.asker.inputs = append(b.asker.inputs, reply.Answer.InputID)
 		}
@@ -131,18 +131,18 @@ func (p *simResponder) act() {
 	}
 	if p.request == nil {
 		input := p.pending()
-		if !p.calm && len(p.oracle.inputs) > 0 {
+		if !p.faultsDisabled && len(p.oracle.inputs) > 0 {
 			input = ""
 			if p.rng.IntN(4) == 0 {
-				any := append(slices.Sorted(maps.Keys(p.oracle.inputs)), "Rnone/i1")
-				input = any[p.rng.IntN(len(any))]
+				inputIDs := append(slices.Sorted(maps.Keys(p.oracle.inputs)), "Rnone/i1")
+				input = inputIDs[p.rng.IntN(len(inputIDs))]
 			}
 		}
 		if input == "" {
 			return
 		}
 		at := p.now
-		if !p.calm && p.rng.IntN(10) == 0 {
+		if !p.faultsDisabled && p.rng.IntN(10) == 0 {
 			at -= int64(p.rng.IntN(1_200_000))
 		}
 		p.request = &scheduler.RespondInput{RequestID: ulidOf(at, p.rng), Input: input, Value: state.Value{Data: fmt.Append(nil, p.rng.IntN(100))}}
@@ -173,7 +173,7 @@ type oracleInput struct {
 	response       string // "" while it is open
 	request        string // the request that ended it
 	notified       bool   // the waiting execution was notified
-	awaits         map[string]bool
+	awaitedBy      map[string]bool
 }
 
 func responseText(in *state.Input) string {
@@ -187,19 +187,19 @@ func responseText(in *state.Input) string {
 }
 
 func (o *oracle) submitInput(r *scheduler.SubmitInput, reply scheduler.Reply) error {
-	by, code := o.authorize(r.Session, r.Execution)
-	if by != nil && by.asked[r.Number] != "" {
-		if reply.Err != nil || reply.Answer.InputID != by.asked[r.Number] {
-			return fmt.Errorf("the same request already created or found %s", by.asked[r.Number])
+	requester, code := o.authorize(r.Session, r.Execution)
+	if requester != nil && requester.inputIDs[r.Number] != "" {
+		if reply.Err != nil || reply.Answer.InputID != requester.inputIDs[r.Number] {
+			return fmt.Errorf("the same request already created or found %s", requester.inputIDs[r.Number])
 		}
 		return nil
 	}
-	if err := refusedAs(reply, code); err != nil && (code != "" || reply.Err.Code != scheduler.CodeInputMismatch) || code != "" {
+	if err := expectRefusal(reply, code); err != nil && (code != "" || reply.Err.Code != scheduler.CodeInputMismatch) || code != "" {
 		return err
 	}
-	run := runOf(by.id)
+	run := runOf(requester.id)
 	found := ""
-	for w := by.workspace; r.Key != "" && w != "" && found == ""; w = o.workspaces[w].base {
+	for w := requester.workspace; r.Key != "" && w != "" && found == ""; w = o.workspaces[w].base {
 		for id, in := range o.inputs {
 			if in.run == run && in.workspace == w && in.key == r.Key {
 				found = id
@@ -209,7 +209,7 @@ func (o *oracle) submitInput(r *scheduler.SubmitInput, reply scheduler.Reply) er
 	want := found
 	switch {
 	case found != "" && o.inputs[found].template != r.Template:
-		return refusedAs(reply, scheduler.CodeInputMismatch)
+		return expectRefusal(reply, scheduler.CodeInputMismatch)
 	case reply.Err != nil:
 		return errors.New("a valid question was refused")
 	case found == "":
@@ -220,44 +220,44 @@ func (o *oracle) submitInput(r *scheduler.SubmitInput, reply scheduler.Reply) er
 			}
 		}
 		want = fmt.Sprintf("%s/i%d", run, n)
-		o.inputs[want] = &oracleInput{run: run, workspace: by.workspace, key: r.Key, template: r.Template, awaits: map[string]bool{}}
+		o.inputs[want] = &oracleInput{run: run, workspace: requester.workspace, key: r.Key, template: r.Template, awaitedBy: map[string]bool{}}
 	}
 	if reply.Answer.InputID != want {
 		return fmt.Errorf("the input is %s, want %s", reply.Answer.InputID, want)
 	}
-	if by.asked == nil {
-		by.asked = map[int64]string{}
+	if requester.inputIDs == nil {
+		requester.inputIDs = map[int64]string{}
 	}
-	by.asked[r.Number] = want
+	requester.inputIDs[r.Number] = want
 	return nil
 }
 
-// responded records an answer or a dismissal.
-func (o *oracle) responded(input, request, response string, reply scheduler.Reply, now int64) error {
+// recordResponse records an answer or a dismissal.
+func (o *oracle) recordResponse(input, request, response string, reply scheduler.Reply, now int64) error {
 	in := o.inputs[input]
 	switch {
 	case in == nil:
-		return refusedAs(reply, scheduler.CodeNotFound)
+		return expectRefusal(reply, scheduler.CodeNotFound)
 	case in.response != "" && in.request == request && in.response[:5] == response[:5]:
-		return refusedAs(reply, "")
+		return expectRefusal(reply, "")
 	case in.response != "":
-		return refusedAs(reply, scheduler.CodeAlreadyResponded)
+		return expectRefusal(reply, scheduler.CodeAlreadyResponded)
 	case expired(request, now):
-		return refusedAs(reply, scheduler.CodeExpired)
+		return expectRefusal(reply, scheduler.CodeExpired)
 	}
 	in.response, in.request = response, request
-	return refusedAs(reply, "")
+	return expectRefusal(reply, "")
 }
 
-// awaits records what an execution waits for.
-func (o *oracle) awaits(r *scheduler.AddDependency, reply scheduler.Reply) error {
-	by, code := o.authorize(r.Session, r.Execution)
-	if err := refusedAs(reply, code); err != nil || code != "" {
+// recordDependency records what an execution waits for.
+func (o *oracle) recordDependency(r *scheduler.AddDependency, reply scheduler.Reply) error {
+	waiter, code := o.authorize(r.Session, r.Execution)
+	if err := expectRefusal(reply, code); err != nil || code != "" {
 		return err
 	}
 	for _, on := range r.On {
-		if in := o.inputs[on]; in != nil && o.workspaces[in.workspace].project == o.workspaces[by.workspace].project {
-			in.awaits[by.id] = true
+		if in := o.inputs[on]; in != nil && o.workspaces[in.workspace].project == o.workspaces[waiter.workspace].project {
+			in.awaitedBy[waiter.id] = true
 		}
 	}
 	return nil
@@ -265,9 +265,9 @@ func (o *oracle) awaits(r *scheduler.AddDependency, reply scheduler.Reply) error
 
 // cancelInput records that an execution withdraws a question. It returns false if handle is not an
 // input.
-func (o *oracle) cancelInput(by *oracleExec, handle string) bool {
+func (o *oracle) cancelInput(caller *oracleExec, handle string) bool {
 	in := o.inputs[handle]
-	if in != nil && in.response == "" && o.workspaces[in.workspace].project == o.workspaces[by.workspace].project {
+	if in != nil && in.response == "" && o.workspaces[in.workspace].project == o.workspaces[caller.workspace].project {
 		in.response = "cancelled"
 	}
 	return in != nil
@@ -289,15 +289,15 @@ func (o *oracle) compareInputs(t *turn, v *state.View) error {
 			}
 		}
 		awaited := false
-		for by := range want.awaits {
-			e := o.execs[by]
+		for waiterID := range want.awaitedBy {
+			e := o.execs[waiterID]
 			for e.retry != nil {
 				e = e.retry
 			}
 			awaited = awaited || e.result == ""
 		}
 		if got := scheduler.Awaited(v, parsed); got != awaited {
-			return fmt.Errorf("input %s counts as awaited: %v, want %v, requested by %v", id, got, awaited, want.awaits)
+			return fmt.Errorf("input %s counts as awaited: %v, want %v, requested by %v", id, got, awaited, want.awaitedBy)
 		}
 	}
 	for _, workspace := range o.workspaceIDs() {

@@ -26,14 +26,14 @@ func newSimLeases(s *sim, seed uint64) *simLeases {
 }
 
 func (l *simLeases) act() {
-	if l.calm {
+	if l.faultsDisabled {
 		return
 	}
 	a := l.agents[l.rng.IntN(len(l.agents))]
 	switch n := l.rng.IntN(100); {
 	case !a.reconciled:
 	case n < 8:
-		l.fallSilent(a)
+		l.partition(a)
 	case n < 40:
 		for _, id := range slices.Sorted(maps.Keys(a.procs)) {
 			if l.rng.IntN(2) == 0 {
@@ -43,9 +43,9 @@ func (l *simLeases) act() {
 	}
 }
 
-// fallSilent disconnects an agent for the duration of a short lease. Its fence kills the executions
+// partition disconnects an agent for the duration of a short lease. Its fence kills the executions
 // that have no extended lease, and the leader abandons some of them.
-func (l *simLeases) fallSilent(a *simAgent) {
+func (l *simLeases) partition(a *simAgent) {
 	l.tracef("%s is silent for %d ms", a.node, scheduler.ShortLease)
 	a.disconnect()
 	a.reconnectDelay = 2 + l.rng.IntN(6)
@@ -115,21 +115,21 @@ func (o *oracle) recordLeaseEnd(e *oracleExec, reason string, now int64) {
 		return
 	}
 	result := &state.Result{Type: state.ResultAbandoned, Reason: reason}
-	e.result, e.ended, e.sessionLost = resultText(result), now, true
+	e.result, e.endedAt, e.sessionLost = resultText(result), now, true
 	if !o.recordLoss(e, result, now) {
 		o.recordFailure(e, result, now)
 	}
 }
 
 // checkLeaseReply checks and records requests about leases.
-func (o *oracle) checkLeaseReply(r scheduler.Request, reply scheduler.Reply, now int64) (ours bool, err error) {
+func (o *oracle) checkLeaseReply(r scheduler.Request, reply scheduler.Reply, now int64) (handled bool, err error) {
 	switch r := r.(type) {
 	case *scheduler.ExtendLease:
 		e, code := o.authorize(r.Session, r.Execution)
-		if err := refusedAs(reply, code); err != nil || code != "" {
+		if err := expectRefusal(reply, code); err != nil || code != "" {
 			return true, err
 		}
-		e.long = reply.Answer.Lease > 0
+		e.longLease = reply.Answer.Lease > 0
 		return true, nil
 	case *scheduler.EndLease:
 		e := o.execs[r.Execution]
@@ -139,7 +139,7 @@ func (o *oracle) checkLeaseReply(r scheduler.Request, reply scheduler.Reply, now
 		if e == nil || e.session != r.Session {
 			return true, nil
 		}
-		e.gone = true
+		e.exited = true
 		if e.result == "" {
 			o.recordLeaseEnd(e, r.Reason, now)
 		}

@@ -24,7 +24,7 @@ func (l *simLimiter) act() {
 	for _, id := range l.oracle.workspaceIDs() {
 		switch {
 		case !l.oracle.live(id):
-		case l.calm:
+		case l.faultsDisabled:
 			// Calls that need a limit held by their callers would wait forever.
 			if set := l.view().Limit(id, "{any}"); len(l.inbox) == 0 && (set == nil || set.Max < 1000) {
 				l.send(&scheduler.SetLimit{Workspace: id, Name: "{any}", Most: 1000}, nil)
@@ -176,8 +176,8 @@ func rateOf(v *state.View, workspace, name string) *state.Rate {
 	return nil
 }
 
-// held reports whether an execution waits behind a limit or a rate.
-func (o *oracle) held(t *turn, v *state.View, e *state.Execution) bool {
+// blockedByLimit reports whether an execution is waiting for a concurrency limit or a rate limit.
+func (o *oracle) blockedByLimit(t *turn, v *state.View, e *state.Execution) bool {
 	n := map[string]int{}
 	for h := range v.Holds() {
 		for _, name := range h.Limits() {

@@ -9,8 +9,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// drawModules returns random manifests of one or two modules, one of which may have no workflows.
-func drawModules(rng *rand.Rand) (modules []scheduler.ModuleManifest) {
+// randomModules returns random manifests of one or two modules, one of which may have no workflows.
+func randomModules(rng *rand.Rand) (modules []scheduler.ModuleManifest) {
 	for _, name := range []string{"m", "n"}[rng.IntN(2):] {
 		m := scheduler.ModuleManifest{Module: name}
 		for _, flow := range []string{"a", "b", "c"} {
@@ -27,28 +27,28 @@ func drawModules(rng *rand.Rand) (modules []scheduler.ModuleManifest) {
 func (u *simUser) register() scheduler.Request {
 	id := u.ulid(u.now)
 	if u.chance(25) {
-		return &scheduler.ArchiveModule{RequestID: id, Workspace: u.pick(""), Module: "m"}
+		return &scheduler.ArchiveModule{RequestID: id, Workspace: u.pickWorkspace(""), Module: "m"}
 	}
-	return &scheduler.RegisterManifests{RequestID: id, Workspace: u.pick(""), Modules: drawModules(u.rng)}
+	return &scheduler.RegisterManifests{RequestID: id, Workspace: u.pickWorkspace(""), Modules: randomModules(u.rng)}
 }
 
 // register occasionally registers the modules that the agent serves, or claims to serve.
 func (a *simAgent) register() {
 	if a.chance(40) {
-		a.sendOnStream(&scheduler.RegisterManifests{Session: a.session, Modules: drawModules(a.rng)}, func(scheduler.Reply) {})
+		a.sendOnStream(&scheduler.RegisterManifests{Session: a.session, Modules: randomModules(a.rng)}, func(scheduler.Reply) {})
 	}
 }
 
-// registered records a registration.
-func (o *oracle) registered(r *scheduler.RegisterManifests, reply scheduler.Reply, now int64) error {
+// recordRegistration records a registration.
+func (o *oracle) recordRegistration(r *scheduler.RegisterManifests, reply scheduler.Reply, now int64) error {
 	if r.Session != "" {
 		s := o.sessions[r.Session]
 		if s == nil || s.lost {
-			return refusedAs(reply, scheduler.CodeFenced)
+			return expectRefusal(reply, scheduler.CodeFenced)
 		}
 		r = &scheduler.RegisterManifests{Workspace: s.workspace, Modules: r.Modules}
 	}
-	return o.once(r.RequestID, reply, now, func() (string, error) {
+	return o.applyOnce(r.RequestID, reply, now, func() (string, error) {
 		if !o.live(r.Workspace) {
 			return "", nil
 		}

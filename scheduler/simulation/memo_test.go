@@ -11,9 +11,9 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// randomizeMemo sets a call's memo options and usually makes it one of a few, so that other calls
-// equal it. The first argument, the maximum call depth, is always part of the key, so no execution
-// waits for one of its ancestors.
+// randomizeMemo sets a call's memo options and usually picks its target and arguments from a small
+// set, so that other calls equal it. The first argument, the maximum call depth, is always part of
+// the key, so no execution waits for one of its ancestors.
 func randomizeMemo(r *scheduler.SubmitStep, depth byte, rng *rand.Rand) {
 	seed := rng.Uint64()
 	if rng.IntN(5) > 0 {
@@ -30,21 +30,21 @@ func randomizeMemo(r *scheduler.SubmitStep, depth byte, rng *rand.Rand) {
 
 // memoOf returns the key of the calls that may share this call's result, or "" for none.
 func (o *oracle) memoOf(parent *oracleExec, r *scheduler.SubmitStep) string {
-	memo := o.memoAnywhere(parent, r)
+	memo := o.memoIgnoringNode(parent, r)
 	if memo == "" || !r.SameNode || r.Once {
 		return memo
 	}
-	for parent.before != nil && parent.before.result == "suspended" {
-		parent = parent.before
+	for parent.previous != nil && parent.previous.result == "suspended" {
+		parent = parent.previous
 	}
 	return memo + " on " + parent.node
 }
 
-func (o *oracle) memoAnywhere(parent *oracleExec, r *scheduler.SubmitStep) string {
+func (o *oracle) memoIgnoringNode(parent *oracleExec, r *scheduler.SubmitStep) string {
 	indexes, run := []int{}, runOf(parent.id)
 	switch {
 	case r.Memo == nil && o.runDurable[run]:
-		return fmt.Sprintf("%s %d %d", durableCall(r), parent.lap, r.Equal) + " by " + step(parent.id)
+		return fmt.Sprintf("%s %d %d", durableCallKey(r), parent.recurrenceStart, r.Equal) + " by " + step(parent.id)
 	case r.Memo == nil && !o.runMemo[run], r.Memo != nil && r.Memo.Off:
 		return ""
 	case r.Memo == nil || r.Memo.All:
@@ -65,9 +65,10 @@ func (o *oracle) memoAnywhere(parent *oracleExec, r *scheduler.SubmitStep) strin
 	return strings.Join(parts, " ")
 }
 
-// memoCandidates returns the executions that a call with the memo must reuse one of: the newest
-// that are unfinished or returned a value. There are several if they were created at the same time.
-// A caller that repeats a call (own) is also given a lost execution that may not be called again.
+// memoCandidates returns the executions of which a call with this memo key must reuse one: the
+// newest that are unfinished or returned a value. There are several if they were created at the
+// same time. If own is set, the caller is repeating its own call, and a lost execution that may not
+// be called again is also a candidate.
 func (o *oracle) memoCandidates(memo, workspace string, own bool) (ids []string) {
 	newest := int64(0)
 	for _, id := range o.order {
@@ -88,17 +89,17 @@ func (o *oracle) memoCandidates(memo, workspace string, own bool) (ids []string)
 	return ids
 }
 
-// replayedFailures returns the failed calls with the memo that a resumed attempt must be given
-// again.
+// replayedFailures returns the failed calls with this memo key that must be replayed to a resumed
+// attempt.
 func (o *oracle) replayedFailures(parent *oracleExec, memo string) (ids []string) {
-	for by := parent.replays; by != nil; by = by.replays {
-		answers := slices.Collect(maps.Values(by.hits))
-		for _, c := range by.children {
+	for earlier := parent.replays; earlier != nil; earlier = earlier.replays {
+		callIDs := slices.Collect(maps.Values(earlier.hits))
+		for _, c := range earlier.children {
 			if attempt(c.id) == 1 {
-				answers = append(answers, c.id)
+				callIDs = append(callIDs, c.id)
 			}
 		}
-		for _, id := range answers {
+		for _, id := range callIDs {
 			last := o.execs[id]
 			for last.retry != nil {
 				last = last.retry
@@ -113,14 +114,14 @@ func (o *oracle) replayedFailures(parent *oracleExec, memo string) (ids []string
 	return ids
 }
 
-// hit checks a call that may have reused an existing execution. created reports whether it had to
-// create a step instead.
-func (o *oracle) hit(parent *oracleExec, r *scheduler.SubmitStep, memo, answer string) (created bool, err error) {
+// checkMemoHit checks a call that may have reused an existing execution. created reports whether it
+// had to create a step instead.
+func (o *oracle) checkMemoHit(parent *oracleExec, r *scheduler.SubmitStep, memo, gotID string) (created bool, err error) {
 	own := r.Memo == nil && o.runDurable[runOf(parent.id)]
 	found := o.memoCandidates(memo, parent.workspace, own)
 	if own {
 		for i, id := range found {
-			found[i] = o.first(id)
+			found[i] = o.firstAttempt(id)
 		}
 		if failed := o.replayedFailures(parent, memo); len(failed) > 0 {
 			found = failed
@@ -129,7 +130,7 @@ func (o *oracle) hit(parent *oracleExec, r *scheduler.SubmitStep, memo, answer s
 	if len(found) == 0 {
 		return true, nil
 	}
-	if !slices.Contains(found, answer) {
+	if !slices.Contains(found, gotID) {
 		for _, id := range found {
 			if last, result := o.outcome(id); result != "" || o.execs[last].session == "" && last == id && !o.execs[id].waiting {
 				return false, fmt.Errorf("%s has the same memo key", id)
@@ -140,13 +141,13 @@ func (o *oracle) hit(parent *oracleExec, r *scheduler.SubmitStep, memo, answer s
 	if parent.hits == nil {
 		parent.hits = map[int64]string{}
 	}
-	parent.hits[r.Number] = answer
+	parent.hits[r.Number] = gotID
 	return false, nil
 }
 
-// raceWithUser makes a call that equals an existing one, right after a user has either cancelled
-// the caller of that unfinished call, in which case it must not be reused, or rerun it, in which
-// case the new attempt must be reused.
+// raceWithUser makes a call that equals an existing call, right after a user has acted on that
+// call. If the user cancelled the caller of the unfinished call, the call must not be reused. If
+// the user reran it, the new attempt must be reused.
 func (b *simExecution) raceWithUser(r *scheduler.SubmitStep) {
 	rerun := b.rng.IntN(2) == 0
 	for e := range b.view().RunExecutions(runOf(b.id), 2) {

@@ -24,7 +24,8 @@ type oracle struct {
 	runTags    map[string]state.Tags
 	runMemo    map[string]bool
 	inputs     map[string]*oracleInput
-	// overtaken counts, for each waiting job, the starts of other jobs' targets since its last start.
+	// overtaken counts, for each waiting job, the starts of other jobs' targets since its last
+	// start.
 	overtaken map[string]map[string]int
 	// runDurable marks the runs whose calls are identified by position.
 	runDurable map[string]bool
@@ -59,45 +60,45 @@ type oracleExec struct {
 	session   string
 	result    string
 	node      string // of the session
-	gone      bool   // its process is known to be gone
-	long      bool   // it has a longer lease than its session
+	exited    bool   // its process is known to have exited
+	longLease bool   // it has a longer lease than its session
 	retries   *state.Retries
-	before    *oracleExec // the failed attempt that it follows
+	previous  *oracleExec // the failed attempt that it follows
 	retry     *oracleExec // the attempt that follows its failure or recurrence
-	latest    int64       // latest due time allowed for a retry
-	deferKey  string      // shared by calls of which only the last runs
-	after     int64       // earliest start, 0 = immediately
+	latestDue int64       // latest due time allowed for a retry
+	deferKey  string      // of the calls that share it, only the last one runs
+	notBefore int64       // earliest start, 0 = immediately
 	link      *oracleExec // the execution whose outcome it shares
 	workflow  bool        // the call of a workflow
 	// spawnedBy is the call that spawned the run of which this is the root; it counts as the
 	// parent.
-	spawnedBy   *oracleExec
-	cacheKey    string // shared by calls that may be cache hits for it
-	maxAge      *int64 // max age of a cached value, nil = any
-	createdAt   int64
-	ended       int64 // when its result was reported
-	becameDue   bool  // its due time has passed
-	doomed      bool  // under a cancellation
-	sessionLost bool  // its session was lost
-	cancels     bool  // it was cancelled with all its descendants
-	needs       map[string]map[string]bool
-	memo        string
+	spawnedBy     *oracleExec
+	cacheKey      string // shared by calls that may be cache hits for it
+	maxAge        *int64 // max age of a cached value, nil = any
+	createdAt     int64
+	endedAt       int64 // when its result was reported
+	becameDue     bool  // its due time has passed
+	doomed        bool  // under a cancellation
+	sessionLost   bool  // its session was lost
+	cancelledTree bool  // it was cancelled with all its descendants
+	needs         map[string]map[string]bool
+	memo          string
 	// recurrent marks a recurrent step; delay is the time until its next attempt starts.
 	recurrent bool
 	delay     int64
-	hits      map[int64]string // by number of the request
-	asked     map[int64]string // inputs, likewise
+	hits      map[int64]string // memo hits, by request number
+	inputIDs  map[int64]string // inputs, by request number
 	// all lists the handles that must all finish before the execution starts, any lists the handles
-	// of which one is enough, and refs lists the handles that its value refers to.
+	// of which only one must finish, and refs lists the handles that its value refers to.
 	all, any, refs []string
 	waiting        bool // waiting for all or any
 	// durable means that the execution is resumed after a loss. losses counts consecutive losses
-	// without progress, and lap is the attempt with which its recurrence started.
-	durable, resumed bool
-	losses, lap      int
-	once, wasLost    bool        // not called again after a loss; it was lost
-	replays          *oracleExec // the interrupted attempt whose failed calls stay failed
-	stopped          bool        // its agent was asked to stop it, as it is suspended
+	// without progress, and recurrenceStart is the attempt with which its recurrence started.
+	durable, resumed        bool
+	losses, recurrenceStart int
+	once, wasLost           bool        // once: it is not called again after a loss; wasLost: it was lost
+	replays                 *oracleExec // the interrupted attempt whose failed calls stay failed
+	stopped                 bool        // its agent was told to stop it because it is suspended
 }
 
 func newOracle() *oracle {
@@ -130,19 +131,19 @@ func (o *oracle) check(t *turn, v *state.View) error {
 	o.index, o.time, o.view = v.Index(), v.Time(), v
 	for i, reply := range t.out.Replies {
 		r := t.batch[i].request
-		if ours, err := o.checkPackReply(t, r, reply); err != nil {
+		if handled, err := o.checkPackReply(t, r, reply); err != nil {
 			return fmt.Errorf("%s %+v returned %+v %v: %w", scheduler.Name(r), r, reply.Answer, reply.Err, err)
-		} else if ours {
+		} else if handled {
 			continue
 		}
-		if ours, err := o.checkAssetReply(r, reply); err != nil {
+		if handled, err := o.checkAssetReply(r, reply); err != nil {
 			return fmt.Errorf("%s %+v returned %+v %v: %w", scheduler.Name(r), r, reply.Answer, reply.Err, err)
-		} else if ours {
+		} else if handled {
 			continue
 		}
-		if ours, err := o.checkLeaseReply(r, reply, t.now); err != nil {
+		if handled, err := o.checkLeaseReply(r, reply, t.now); err != nil {
 			return fmt.Errorf("%s %+v returned %+v %v: %w", scheduler.Name(r), r, reply.Answer, reply.Err, err)
-		} else if ours {
+		} else if handled {
 			continue
 		}
 		if err := o.request(r, reply, t.now); err != nil {
@@ -152,7 +153,7 @@ func (o *oracle) check(t *turn, v *state.View) error {
 	if err := o.compare(t, v); err != nil {
 		return err // further checks need the model to match
 	}
-	return errors.Join(o.placement(t, v), o.reasons(v), o.compareInputs(t, v), o.compareAssets(v), o.compareCheckpoints(v))
+	return errors.Join(o.checkPlacement(t, v), o.checkReasons(v), o.compareInputs(t, v), o.compareAssets(v), o.compareCheckpoints(v))
 }
 
 func (o *oracle) request(r scheduler.Request, reply scheduler.Reply, now int64) error {
@@ -166,7 +167,7 @@ func (o *oracle) request(r scheduler.Request, reply scheduler.Reply, now int64) 
 	case *scheduler.ReportResult:
 		return o.report(r, reply, now)
 	case *scheduler.Suspend:
-		return o.suspended(r, reply, now)
+		return o.recordSuspension(r, reply, now)
 	case *scheduler.Cancel:
 		e := o.execs[r.Execution]
 		if known := e != nil && e.workspace == r.Workspace && o.live(r.Workspace); known != (reply.Err == nil) {
@@ -179,13 +180,13 @@ func (o *oracle) request(r scheduler.Request, reply scheduler.Reply, now int64) 
 	case *scheduler.SubmitInput:
 		return o.submitInput(r, reply)
 	case *scheduler.RespondInput:
-		return o.responded(r.Input, r.RequestID, "value "+string(r.Value.Data), reply, now)
+		return o.recordResponse(r.Input, r.RequestID, "value "+string(r.Value.Data), reply, now)
 	case *scheduler.DismissInput:
-		return o.responded(r.Input, r.RequestID, "dismissed", reply, now)
+		return o.recordResponse(r.Input, r.RequestID, "dismissed", reply, now)
 	case *scheduler.AddDependency:
-		return o.awaits(r, reply)
+		return o.recordDependency(r, reply)
 	case *scheduler.OpenSession:
-		return o.opened(r, reply)
+		return o.recordOpen(r, reply)
 	case *scheduler.UpdateSession:
 		s := o.sessions[r.Session]
 		if (s == nil || s.lost) != (reply.Err != nil) {
@@ -213,7 +214,7 @@ func expired(request string, now int64) bool {
 // underCancellation reports whether the execution, or an ancestor within the workspace, was ever
 // cancelled with its descendants.
 func (e *oracleExec) underCancellation(workspace string) bool {
-	return e != nil && e.workspace == workspace && (e.cancels || e.parent.underCancellation(workspace))
+	return e != nil && e.workspace == workspace && (e.cancelledTree || e.parent.underCancellation(workspace))
 }
 
 func runOf(execution string) string {
@@ -224,7 +225,7 @@ func runOf(execution string) string {
 func (o *oracle) report(r *scheduler.ReportResult, reply scheduler.Reply, now int64) error {
 	e, code := o.authorize(r.Session, r.Execution)
 	if e == nil {
-		return refusedAs(reply, code)
+		return expectRefusal(reply, code)
 	}
 	if reply.Err != nil {
 		return errors.New("an authorized session was refused")
@@ -234,17 +235,17 @@ func (o *oracle) report(r *scheduler.ReportResult, reply scheduler.Reply, now in
 	case e.doomed:
 		e.result = "cancelled"
 	default:
-		e.result, e.ended = resultText(&r.Result), now
+		e.result, e.endedAt = resultText(&r.Result), now
 		if r.Result.Value != nil {
-			e.refs = referred(r.Result.Value)
+			e.refs = referencedIDs(r.Result.Value)
 		}
 		if !o.recordLoss(e, &r.Result, now) {
 			o.recordFailure(e, &r.Result, now)
 		}
-		o.recurs(e, &r.Result, now)
+		o.recordRecurrence(e, &r.Result, now)
 		if r.Result.Type == state.ResultTimeout || e.result == "cancelled" {
-			for e.doomDescendants(); e.before != nil && (e.before.result == "suspended" || e.before.resumed); {
-				e = e.before
+			for e.doomDescendants(); e.previous != nil && (e.previous.result == "suspended" || e.previous.resumed); {
+				e = e.previous
 				e.doomDescendants()
 			}
 		}
@@ -253,15 +254,15 @@ func (o *oracle) report(r *scheduler.ReportResult, reply scheduler.Reply, now in
 }
 
 func (o *oracle) cancelHandles(r *scheduler.CancelHandles, reply scheduler.Reply) error {
-	by, code := o.authorize(r.Session, r.Execution)
-	if err := refusedAs(reply, code); err != nil || code != "" {
+	caller, code := o.authorize(r.Session, r.Execution)
+	if err := expectRefusal(reply, code); err != nil || code != "" {
 		return err
 	}
 	for _, h := range r.Handles {
-		if o.cancelInput(by, h) {
+		if o.cancelInput(caller, h) {
 			continue
 		}
-		if e := o.execs[h]; e != nil && o.workspaces[e.workspace].project == o.workspaces[by.workspace].project {
+		if e := o.execs[h]; e != nil && o.workspaces[e.workspace].project == o.workspaces[caller.workspace].project {
 			o.cancel(e)
 		}
 	}
@@ -272,12 +273,12 @@ func (o *oracle) cancel(e *oracleExec) {
 	if e == nil {
 		return
 	}
-	for e.before != nil {
-		e = e.before
+	for e.previous != nil {
+		e = e.previous
 	}
-	for n := attempt(e.id) - 1; n > 0 && o.runDurable[runOf(e.id)] && !e.workflow; n-- { // it may continue their calls
+	for n := attempt(e.id) - 1; n > 0 && o.runDurable[runOf(e.id)] && !e.workflow; n-- { // it may have taken over the calls of earlier attempts
 		if earlier := o.execs[fmt.Sprint(step(e.id), ":", n)]; earlier != nil && earlier.workspace == e.workspace {
-			if earlier.lap != e.lap {
+			if earlier.recurrenceStart != e.recurrenceStart {
 				break
 			}
 			earlier.doomDescendants()
@@ -300,7 +301,7 @@ func (o *oracle) cancel(e *oracleExec) {
 }
 
 func (e *oracleExec) doomDescendants() {
-	e.cancels = true
+	e.cancelledTree = true
 	for _, c := range e.children {
 		if c.workspace == e.workspace {
 			c.doomed = c.doomed || c.result == ""

@@ -13,11 +13,11 @@ import (
 // The property under test is that all other actors see them as if they had never left.
 type simPacker struct {
 	*sim
-	blobs  map[string]map[string][]state.Effect // rows by pack key and run
-	packed *state.View                          // view of the packed rows, or nil
-	runs   string                               // what packed holds
-	held   *scheduler.PackRuns                  // written, but not yet submitted
-	n      int
+	blobs   map[string]map[string][]state.Effect // rows by pack key and run
+	packed  *state.View                          // view of the packed rows, or nil
+	runs    string                               // the packs and runs that packed contains
+	pending *scheduler.PackRuns                  // written, but not yet submitted
+	n       int
 }
 
 // view returns the state that all actors see: the tables and the packed rows.
@@ -33,12 +33,12 @@ func (s *sim) view() *state.View {
 func (p *simPacker) act() {
 	v := p.stores[p.lead].View()
 	switch n := p.rng.IntN(100); {
-	case p.calm:
-	case p.held != nil && n < 80:
-		p.send(p.held, nil)
-		p.held = nil
-	case p.held == nil && n < 60:
-		p.held = p.write(v)
+	case p.faultsDisabled:
+	case p.pending != nil && n < 80:
+		p.send(p.pending, nil)
+		p.pending = nil
+	case p.pending == nil && n < 60:
+		p.pending = p.write(v)
 	case n > 96:
 		p.merge(v)
 	}
@@ -52,16 +52,16 @@ func (p *simPacker) file() scheduler.PackFile {
 
 // write makes a pack of some of the finished runs of a workspace.
 func (p *simPacker) write(v *state.View) *scheduler.PackRuns {
-	before := p.now - int64(p.rng.IntN(30))
+	cutoff := p.now - int64(p.rng.IntN(30))
 	workspace, all := "", map[string]bool{}
 	for run := range p.oracle.runs {
 		all[run] = true
 	}
-	r := &scheduler.PackRuns{File: p.file(), Before: before}
+	r := &scheduler.PackRuns{File: p.file(), Before: cutoff}
 	rows := map[string][]state.Effect{}
 	for _, id := range slices.Sorted(maps.Keys(all)) {
 		run := v.Run(id)
-		if run == nil || workspace != "" && run.Workspace != workspace || p.rng.IntN(3) == 0 || !scheduler.Packable(v, id, before, all) && p.rng.IntN(10) > 0 {
+		if run == nil || workspace != "" && run.Workspace != workspace || p.rng.IntN(3) == 0 || !scheduler.Packable(v, id, cutoff, all) && p.rng.IntN(10) > 0 {
 			continue
 		}
 		effects, digest, err := state.EncodeRun(v, id)
@@ -170,7 +170,7 @@ func (p *simPacker) unpack(run string, retry pendingRequest) {
 	p.inbox = append(p.inbox, retry)
 }
 
-// unpackIfNeeded reports whether a reply asks for a packed run, and if so restores the run.
+// unpackIfNeeded reports whether a reply requires a packed run, and if so restores the run.
 func (p *simPacker) unpackIfNeeded(m pendingRequest, r scheduler.Reply) bool {
 	switch m.request.(type) {
 	case *scheduler.UnpackRuns, *scheduler.PackRuns, *scheduler.MergePacks, *scheduler.EraseLeftovers:
@@ -184,7 +184,7 @@ func (p *simPacker) unpackIfNeeded(m pendingRequest, r scheduler.Reply) bool {
 }
 
 // checkPackReply reports whether a reply is about packs, which the oracle does not model.
-func (o *oracle) checkPackReply(t *turn, r scheduler.Request, reply scheduler.Reply) (ours bool, err error) {
+func (o *oracle) checkPackReply(t *turn, r scheduler.Request, reply scheduler.Reply) (handled bool, err error) {
 	switch r.(type) {
 	case *scheduler.UnpackRuns:
 		if reply.Err != nil && reply.Err.Code != scheduler.CodeBusy && reply.Err.Code != scheduler.CodePacked {

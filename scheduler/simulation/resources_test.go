@@ -14,9 +14,9 @@ var simNeeds = map[string]state.Amounts{
 	"b": {"gpu": state.One, "memory": 3 * gib * state.One},
 }
 
-// equip assigns a new session up to two GPUs, or plenty of every resource if it must be able to run
-// everything.
-func (a *simAgent) equip() {
+// assignResources gives a new session up to two GPUs, or plenty of every resource if it must be
+// able to run everything.
+func (a *simAgent) assignResources() {
 	a.resources = state.Amounts{"gpu": int64(a.opens%3) * state.One, "memory": 4 * gib * state.One}
 	if a.universal {
 		a.resources = state.Amounts{"gpu": 1000 * state.One, "memory": 10_000 * gib * state.One}
@@ -25,9 +25,9 @@ func (a *simAgent) equip() {
 
 const gib = 1 << 30
 
-// used returns the usage that an execution reports. In every third history it is high: half of a
+// usageOf returns the usage that an execution reports. In every third history it is high: half of a
 // small machine or more, and occasionally more than the largest machine has.
-func (s *sim) used(id string, result state.Result) *state.Usage {
+func (s *sim) usageOf(id string, result state.Result) *state.Usage {
 	if s.seed%3 != 0 {
 		return nil
 	}
@@ -35,8 +35,8 @@ func (s *sim) used(id string, result state.Result) *state.Usage {
 	return &state.Usage{Memory: []int64{1, 2, 2, 3, 3, 6000, 6000, 20_000}[hash%8] * gib, OOMKilled: result.Error != nil && hash%3 == 0}
 }
 
-// measure returns an agent's memory report. In half of the histories with high usage, agents are too
-// old to send one.
+// measure returns an agent's memory report. In half of the histories with high usage, agents are
+// too old to send one.
 func (a *simAgent) measure() map[string]scheduler.MemoryUse {
 	if a.seed%6 != 0 {
 		return nil
@@ -48,9 +48,9 @@ func (a *simAgent) measure() map[string]scheduler.MemoryUse {
 	return report
 }
 
-// equipped reports whether a session has the resources that an execution needs when none are in
+// hasResources reports whether a session has the resources that an execution needs when none are in
 // use.
-func equipped(s *state.Session, e *state.Execution) bool {
+func hasResources(s *state.Session, e *state.Execution) bool {
 	for name, n := range needsOf(e) {
 		if s.Resources[name] < n {
 			return false
@@ -83,11 +83,11 @@ func hasCapacity(v *state.View, s *state.Session, e *state.Execution) bool {
 	if memory+needs["memory"] > s.Resources["memory"] {
 		return false
 	}
-	wants := cmp.Or(needs["memory"], max(e.ExpectedMemory, scheduler.ExpectedMemory(v.Served(e.Workspace, e.Module, e.Target)))*state.One)
-	if estimated := expected > 0 || needs["memory"] == 0; wants > 0 && estimated && memory+expected+wants > s.Resources["memory"]/10*9 {
+	required := cmp.Or(needs["memory"], max(e.ExpectedMemory, scheduler.ExpectedMemory(v.Served(e.Workspace, e.Module, e.Target)))*state.One)
+	if estimated := expected > 0 || needs["memory"] == 0; required > 0 && estimated && memory+expected+required > s.Resources["memory"]/10*9 {
 		return false // it may still start, and must if it would otherwise wait forever
 	}
-	if wants > 0 && needs["memory"] == 0 && memory+expected > 0 && overdue(v, e.Workspace) {
+	if required > 0 && needs["memory"] == 0 && memory+expected > 0 && overdue(v, e.Workspace) {
 		return false
 	}
 	for gpu := range int(s.Resources["gpu"] / state.One) {
@@ -109,8 +109,8 @@ func overdue(v *state.View, workspace string) bool {
 	return false
 }
 
-// checkResources fails if an agent was assigned an execution that needs more than is left by the
-// executions that may be alive there.
+// checkResources fails if an agent was assigned an execution that needs more resources than remain
+// after those of the executions that may be alive on that agent.
 func (s *sim) checkResources(t *turn) {
 	v := s.view()
 	for h := range v.Holds() {

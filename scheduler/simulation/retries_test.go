@@ -25,19 +25,19 @@ func (s *sim) retries() *state.Retries {
 // count is derived from the attempts themselves, however they were created.
 func (o *oracle) recordFailure(e *oracleExec, r *state.Result, now int64) {
 	c := e.retries
-	if c == nil || e.once && r.Lost() || !o.live(e.workspace) || !failure(e.result) || r.Error != nil && r.Error.Retryable != nil && !*r.Error.Retryable {
+	if c == nil || e.once && r.Lost() || !o.live(e.workspace) || !isFailure(e.result) || r.Error != nil && r.Error.Retryable != nil && !*r.Error.Retryable {
 		return
 	}
 	streak := 0 // consecutive failures before this one
 	for n := attempt(e.id) - 1; n > 0; n-- {
-		before := o.execs[fmt.Sprintf("%s:%d", step(e.id), n)]
-		if before.result == "suspended" {
+		earlier := o.execs[fmt.Sprintf("%s:%d", step(e.id), n)]
+		if earlier.result == "suspended" {
 			continue
 		}
-		if before.workspace == e.workspace && !failure(before.result) {
+		if earlier.workspace == e.workspace && !isFailure(earlier.result) {
 			break
 		}
-		if before.workspace == e.workspace && !before.resumed {
+		if earlier.workspace == e.workspace && !earlier.resumed {
 			streak++
 		}
 	}
@@ -45,11 +45,11 @@ func (o *oracle) recordFailure(e *oracleExec, r *state.Result, now int64) {
 		return
 	}
 	next := o.addAttempt(e, e.workspace, now, now+c.BackoffMin)
-	next.lap = e.lap
-	next.before, e.retry, next.latest = e, next, now+c.BackoffMax
+	next.recurrenceStart = e.recurrenceStart
+	next.previous, e.retry, next.latestDue = e, next, now+c.BackoffMax
 	defer o.collapse(next)
 	if id, _ := state.ParseExecutionID(next.id); o.view.Execution(id) != nil {
-		next.after = o.view.Execution(id).ExecuteAfter // checked against the allowed range later
+		next.notBefore = o.view.Execution(id).ExecuteAfter // checked against the allowed range later
 	}
 	if c.Limit != nil {
 		part := big.NewRat(0, 1)
@@ -60,11 +60,11 @@ func (o *oracle) recordFailure(e *oracleExec, r *state.Result, now int64) {
 		wait.Add(wait, big.NewRat(c.BackoffMin, 1))
 		exact, _ := wait.Float64()
 		next.due = now + int64(exact+0.5)
-		next.latest = next.due
+		next.latestDue = next.due
 	}
 }
 
-func failure(result string) bool {
+func isFailure(result string) bool {
 	kind, _, _ := strings.Cut(result, " ")
 	return kind == "error" || kind == "timeout" || kind == "abandoned"
 }
@@ -77,7 +77,7 @@ func attempt(id string) int {
 }
 
 // outcome returns the outcome that the callers of an execution see.
-func (o *oracle) outcome(id string) (at, result string) {
+func (o *oracle) outcome(id string) (lastID, result string) {
 	e := o.execs[id]
 	for e.retry != nil || e.link != nil {
 		if e.retry != nil {

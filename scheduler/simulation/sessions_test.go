@@ -7,8 +7,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// opened records a session that is opened or reopened.
-func (o *oracle) opened(r *scheduler.OpenSession, reply scheduler.Reply) error {
+// recordOpen records a session that is opened or reopened.
+func (o *oracle) recordOpen(r *scheduler.OpenSession, reply scheduler.Reply) error {
 	s := o.sessions[r.Session]
 	newer := false
 	for _, other := range o.sessions {
@@ -26,7 +26,7 @@ func (o *oracle) opened(r *scheduler.OpenSession, reply scheduler.Reply) error {
 		}
 	}()
 	if s == nil || s.lost { // its row may be gone: then it counts as new
-		if err := o.serves(r, reply.Answer.WorkspaceID); err != nil {
+		if err := o.checkSessionWorkspace(r, reply.Answer.WorkspaceID); err != nil {
 			return err
 		}
 	}
@@ -71,7 +71,7 @@ func (o *oracle) authorize(session, id string) (e *oracleExec, code string) {
 	return e, ""
 }
 
-func refusedAs(reply scheduler.Reply, code string) error {
+func expectRefusal(reply scheduler.Reply, code string) error {
 	got := ""
 	if reply.Err != nil {
 		got = reply.Err.Code
@@ -82,8 +82,8 @@ func refusedAs(reply scheduler.Reply, code string) error {
 	return nil
 }
 
-// impostor returns a copy of an execution's request that names another session.
-func impostor(r scheduler.Request, session string) scheduler.Request {
+// withSession returns a copy of an execution's request that names another session.
+func withSession(r scheduler.Request, session string) scheduler.Request {
 	switch r := r.(type) {
 	case *scheduler.SubmitStep:
 		other := *r

@@ -70,10 +70,10 @@ func TestSimulator(t *testing.T) {
 type sim struct {
 	seed           uint64
 	rng            *rand.Rand
-	ids            *rand.Rand // the leader's
+	ids            *rand.Rand // the leader's random source
 	now            int64
 	stores         []*state.Store
-	lead           int // which store leads
+	lead           int // index of the leader's store
 	term           int
 	oracle         *oracle
 	agents         []*simAgent
@@ -88,10 +88,10 @@ type sim struct {
 	// sent holds copies of requests that may be delivered again, however late.
 	sent []scheduler.Request
 	// starts counts the processes of each execution.
-	starts map[string]int
-	gpus   map[string][]int // GPUs assigned to each execution
-	calm   bool             // no more faults
-	log    func(string, ...any)
+	starts         map[string]int
+	gpus           map[string][]int // GPUs assigned to each execution
+	faultsDisabled bool             // no more faults are injected
+	log            func(string, ...any)
 }
 
 // pendingRequest is a request in flight. done is called with the reply, unless the reply is lost.
@@ -165,7 +165,7 @@ func (s *sim) act() {
 		s.inbox = append(s.inbox, pendingRequest{s.sent[s.rng.IntN(len(s.sent))], nil})
 	}
 	if len(s.sent) > 0 && s.chance(8) {
-		s.inbox = append(s.inbox, pendingRequest{impostor(s.sent[s.rng.IntN(len(s.sent))], s.agents[s.rng.IntN(len(s.agents))].session), nil})
+		s.inbox = append(s.inbox, pendingRequest{withSession(s.sent[s.rng.IntN(len(s.sent))], s.agents[s.rng.IntN(len(s.agents))].session), nil})
 	}
 	switch n := s.rng.IntN(100); {
 	case n < 4:
@@ -177,44 +177,44 @@ func (s *sim) act() {
 	case n < 22:
 		s.agents[s.rng.IntN(len(s.agents))].fault()
 	}
-	s.commitTurn(s.pickFate())
+	s.commitTurn(s.pickTurnOutcome())
 }
 
-// fate is the outcome of a leader's turn.
-type fate int
+// turnOutcome is the outcome of a leader's turn.
+type turnOutcome int
 
 const (
-	fateNormal    fate = iota
-	fateDiscarded      // the leader dies before it proposes
-	fateRefused        // another leader's entry comes first
-	fateSilent         // committed, but no agent is notified
+	turnNormal      turnOutcome = iota
+	turnDiscarded               // the leader dies before it proposes
+	turnRefused                 // another leader's entry comes first
+	turnUnannounced             // committed, but no agent is notified
 )
 
-func (s *sim) pickFate() fate {
+func (s *sim) pickTurnOutcome() turnOutcome {
 	switch n := s.rng.IntN(100); {
 	case n < 3:
-		return fateDiscarded
+		return turnDiscarded
 	case n < 6:
-		return fateRefused
+		return turnRefused
 	case n < 10:
-		return fateSilent
+		return turnUnannounced
 	}
-	return fateNormal
+	return turnNormal
 }
 
 // commitTurn is one turn of the leader's loop.
-func (s *sim) commitTurn(f fate) {
+func (s *sim) commitTurn(f turnOutcome) {
 	n := len(s.inbox)
-	if !s.calm && s.chance(30) {
+	if !s.faultsDisabled && s.chance(30) {
 		n = s.rng.IntN(n + 1)
 	}
 	batch := s.inbox[:n]
 	s.inbox = s.inbox[n:]
 	t := s.decide(batch)
 	switch f {
-	case fateDiscarded:
+	case turnDiscarded:
 		s.changeLeader()
-	case fateRefused:
+	case turnRefused:
 		other := s.decide(nil)
 		if len(batch) > 1 {
 			other = s.decide(batch[1:])
@@ -234,7 +234,7 @@ func (s *sim) commitTurn(f fate) {
 		if !t.empty {
 			s.apply(t)
 		}
-		if f == fateSilent {
+		if f == turnUnannounced {
 			s.changeLeader()
 			return
 		}
@@ -263,7 +263,7 @@ func (s *sim) decide(batch []pendingRequest) *turn {
 		in.Sizes.Sweep, in.Sizes.Erase = 1, 1
 	}
 	for _, m := range batch {
-		in.Requests = append(in.Requests, s.overTheWire(m.request))
+		in.Requests = append(in.Requests, s.roundTrip(m.request))
 	}
 	t.out = scheduler.Step(scratch, in)
 	t.empty = scratch.Empty()
@@ -275,7 +275,7 @@ func (s *sim) decide(batch []pendingRequest) *turn {
 	return t
 }
 
-func (s *sim) overTheWire(r scheduler.Request) scheduler.Request {
+func (s *sim) roundTrip(r scheduler.Request) scheduler.Request {
 	data, err := scheduler.EncodeRequest(r)
 	if err != nil {
 		s.failf("encode %T: %v", r, err)
@@ -294,11 +294,11 @@ func (s *sim) apply(t *turn) {
 		if err := st.Apply(t.entry); err != nil {
 			s.failf("replica %d: %v", i, err)
 		}
-		at, d := st.Digest()
-		if i > 0 && (at != index || d != digest) {
+		replicaIndex, d := st.Digest()
+		if i > 0 && (replicaIndex != index || d != digest) {
 			s.failf("replicas differ at index %d: digest %x and %x", index, digest, d)
 		}
-		index, digest = at, d
+		index, digest = replicaIndex, d
 	}
 	s.tracef("entry %d: %d requests, %d replies, %d events, more %v", index, len(t.batch), len(t.out.Replies), len(t.out.Events), t.out.More)
 	for i, r := range t.out.Replies {
@@ -368,7 +368,7 @@ func (s *sim) snapshot() {
 
 // settle stops all faults; everything that was started must then finish.
 func (s *sim) settle() {
-	s.calm = true
+	s.faultsDisabled = true
 	s.inbox = append([]pendingRequest{{&scheduler.EraseLeftovers{}, nil}}, s.inbox...)
 	s.tracef("calm")
 	for range 1000 {
@@ -378,13 +378,13 @@ func (s *sim) settle() {
 			s.now = max(s.now, next.ExecuteAfter)
 		}
 		s.now++
-		s.commitTurn(fateNormal)
+		s.commitTurn(turnNormal)
 		if s.idle() {
-			if err := s.oracle.final(s.view()); err != nil {
+			if err := s.oracle.checkFinal(s.view()); err != nil {
 				s.failf("at the end: %w", err)
 			}
 			return
 		}
 	}
-	s.failf("the history does not terminate: %s; %v", s.oracle.unfinished(), s.waits())
+	s.failf("the history does not terminate: %s; %v", s.oracle.unfinished(), s.describeWaits())
 }

@@ -11,11 +11,11 @@ func (o *oracle) activate(e *oracleExec, now int64) error {
 	if err := o.useCache(e, now); err != nil {
 		return err
 	}
-	return o.spawns(e, now)
+	return o.recordSpawn(e, now)
 }
 
-// spawns records the run that a workflow call has spawned.
-func (o *oracle) spawns(e *oracleExec, now int64) error {
+// recordSpawn records the run that a workflow call has spawned.
+func (o *oracle) recordSpawn(e *oracleExec, now int64) error {
 	if !e.workflow || e.result != "" || e.doomed || e.waiting || !o.live(e.workspace) {
 		return nil
 	}

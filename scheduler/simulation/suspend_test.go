@@ -25,13 +25,13 @@ func (b *simExecution) suspend() {
 		for _, id := range b.someChildren() {
 			r.Handles = append(r.Handles, state.Reference{Kind: state.KindExecution, ID: id})
 		}
-		if asked := b.asker.inputs; len(asked) > 0 {
-			r.Handles = append(r.Handles, state.Reference{Kind: state.KindInput, ID: asked[b.rng.IntN(len(asked))]})
+		if inputs := b.asker.inputs; len(inputs) > 0 {
+			r.Handles = append(r.Handles, state.Reference{Kind: state.KindInput, ID: inputs[b.rng.IntN(len(inputs))]})
 		}
 	}
 	b.request = r
 	b.onReply = func(reply scheduler.Reply) {
-		b.orDie(reply)
+		b.exitIfRefused(reply)
 		delete(b.procs, b.id)
 	}
 }
@@ -48,15 +48,15 @@ func (b *simExecution) someChildren() (ids []string) {
 // makes the call wait for it.
 func (b *simExecution) addHandleArgument(r *scheduler.SubmitStep) {
 	ids := b.someChildren()
-	r.Arguments = append(r.Arguments, refer(ids))
+	r.Arguments = append(r.Arguments, refsValue(ids))
 	if b.rng.IntN(5) > 0 {
 		r.WaitFor = []int{len(r.Arguments) - 1, 7}
 	}
 }
 
-// refer returns a value that refers to executions. Its data lists them, so that equal data means
-// equal values.
-func refer(ids []string) state.Value {
+// refsValue returns a value that refers to executions. Its data lists them, so that equal data
+// means equal values.
+func refsValue(ids []string) state.Value {
 	v := state.Value{Data: []byte(fmt.Sprint("refs ", ids))}
 	for _, id := range ids {
 		v.References = append(v.References, state.Reference{Kind: state.KindExecution, ID: id})
@@ -64,7 +64,7 @@ func refer(ids []string) state.Value {
 	return v
 }
 
-func referred(v *state.Value) (ids []string) {
+func referencedIDs(v *state.Value) (ids []string) {
 	for _, r := range v.References {
 		if r.Kind != state.KindAsset {
 			ids = append(ids, r.ID)
@@ -73,11 +73,11 @@ func referred(v *state.Value) (ids []string) {
 	return ids
 }
 
-// suspended records the attempt that follows a suspension.
-func (o *oracle) suspended(r *scheduler.Suspend, reply scheduler.Reply, now int64) error {
+// recordSuspension records the attempt that follows a suspension.
+func (o *oracle) recordSuspension(r *scheduler.Suspend, reply scheduler.Reply, now int64) error {
 	e, code := o.authorize(r.Session, r.Execution)
 	if e == nil {
-		return refusedAs(reply, code)
+		return expectRefusal(reply, code)
 	}
 	if reply.Err != nil {
 		return errors.New("an authorized session was refused")
@@ -90,23 +90,23 @@ func (o *oracle) suspended(r *scheduler.Suspend, reply scheduler.Reply, now int6
 		e.result = "suspended"
 		due := max(now, now+r.Delay, r.ExecuteAfter)
 		next := o.addAttempt(e, e.workspace, now, due)
-		next.before, e.retry, next.latest, next.after = e, next, due, after(now, due-now)
+		next.previous, e.retry, next.latestDue, next.notBefore = e, next, due, earliestStart(now, due-now)
 		if len(r.Handles) > 0 && o.runDurable[runOf(e.id)] {
 			next.replays = e
 		}
 		if e.durable {
 			next.deferKey = ""
 		}
-		if next.lap = e.lap; !o.progress(e) {
+		if next.recurrenceStart = e.recurrenceStart; !o.madeProgress(e) {
 			next.losses = e.losses
 		}
 		for _, h := range r.Handles {
 			next.any = append(next.any, h.ID)
 			if in := o.inputs[h.ID]; in != nil {
-				in.awaits[e.id] = true
+				in.awaitedBy[e.id] = true
 			}
 		}
-		next.waiting = o.waits(next)
+		next.waiting = o.mustWait(next)
 		o.collapse(next)
 	}
 	return nil
@@ -116,19 +116,19 @@ func (o *oracle) suspended(r *scheduler.Suspend, reply scheduler.Reply, now int6
 func (e *oracleExec) waitFor(indexes []int, arguments []state.Value) *oracleExec {
 	for _, i := range indexes {
 		if i < len(arguments) {
-			e.all = append(e.all, referred(&arguments[i])...)
+			e.all = append(e.all, referencedIDs(&arguments[i])...)
 		}
 	}
 	return e
 }
 
-// waits reports whether an execution must not start yet, judging by the results themselves. It does
-// not wait for executions that may have to wait for it.
-func (o *oracle) waits(e *oracleExec) bool {
+// mustWait reports whether an execution must not start yet, based on the results themselves. An
+// execution does not wait for executions that may have to wait for it.
+func (o *oracle) mustWait(e *oracleExec) bool {
 	if len(e.any) > 0 {
-		return o.anyOpen(e)
+		return o.noneFinished(e)
 	}
-	open := o.open(e.all, map[string]bool{e.id: true})
+	open := o.unfinishedAmong(e.all, map[string]bool{e.id: true})
 	if len(open) == 0 {
 		return false
 	}
@@ -141,8 +141,8 @@ func (o *oracle) waits(e *oracleExec) bool {
 	return false
 }
 
-// anyOpen reports whether all handles in e.any are unfinished.
-func (o *oracle) anyOpen(e *oracleExec) bool {
+// noneFinished reports whether all handles in e.any are unfinished.
+func (o *oracle) noneFinished(e *oracleExec) bool {
 	for _, id := range e.any {
 		if in := o.inputs[id]; in != nil && in.response != "" {
 			return false
@@ -156,8 +156,9 @@ func (o *oracle) anyOpen(e *oracleExec) bool {
 	return true
 }
 
-// open returns the unfinished executions among ids and among those that their values refer to.
-func (o *oracle) open(ids []string, seen map[string]bool) (open []string) {
+// unfinishedAmong returns the unfinished executions among ids and among the executions that their
+// values refer to.
+func (o *oracle) unfinishedAmong(ids []string, seen map[string]bool) (open []string) {
 	for _, id := range ids {
 		if o.execs[id] == nil || seen[id] {
 			continue
@@ -166,7 +167,7 @@ func (o *oracle) open(ids []string, seen map[string]bool) (open []string) {
 		if last, result := o.outcome(id); result == "" {
 			open = append(open, id)
 		} else {
-			open = append(open, o.open(o.execs[last].refs, seen)...)
+			open = append(open, o.unfinishedAmong(o.execs[last].refs, seen)...)
 		}
 	}
 	return open
@@ -186,7 +187,7 @@ func (o *oracle) waitingFor(e *oracleExec) map[string]bool {
 		todo = append(todo, w.parent)
 		for _, id := range o.order {
 			x := o.execs[id]
-			if x.link == w || x.retry == w || x.waiting && slices.Contains(append(o.open(x.all, map[string]bool{}), x.any...), w.id) {
+			if x.link == w || x.retry == w || x.waiting && slices.Contains(append(o.unfinishedAmong(x.all, map[string]bool{}), x.any...), w.id) {
 				todo = append(todo, x)
 			}
 			for _, found := range x.hits {
@@ -199,8 +200,9 @@ func (o *oracle) waitingFor(e *oracleExec) map[string]bool {
 	return waiting
 }
 
-// woken records the executions that resume in this turn, in order where the order matters.
-func (o *oracle) woken(t *turn) error {
+// recordWakeups records the executions that resume in this turn, preserving their order where it
+// matters.
+func (o *oracle) recordWakeups(t *turn) error {
 	finished := map[string]bool{}
 	var order []string
 	for _, ev := range t.out.Events {
@@ -225,24 +227,24 @@ func (o *oracle) woken(t *turn) error {
 			return fmt.Errorf("%s is waiting but has nothing to wait for", name)
 		case !e.waiting:
 			continue
-		case row.Wait == state.WaitNone && o.waits(e):
+		case row.Wait == state.WaitNone && o.mustWait(e):
 			return fmt.Errorf("%s resumed although not everything it waits for has finished: %v %v", name, e.all, e.any)
 		case row.Wait == state.WaitNone:
 			e.waiting = false
-			if (e.after == 0 || e.becameDue) && !e.doomed {
+			if (e.notBefore == 0 || e.becameDue) && !e.doomed {
 				if err := o.activate(e, t.now); err != nil {
 					return err
 				}
 			}
-		case row.Result == nil && !t.out.More && !(len(e.any) > 0 && o.anyOpen(e)) && len(o.open(e.all, map[string]bool{e.id: true})) == 0:
+		case row.Result == nil && !t.out.More && !(len(e.any) > 0 && o.noneFinished(e)) && len(o.unfinishedAmong(e.all, map[string]bool{e.id: true})) == 0:
 			return fmt.Errorf("%s still waits for %v %v", name, e.all, e.any)
 		}
 	}
 	return nil
 }
 
-// waits describes the handles that executions wait for before they start.
-func (s *sim) waits() (all []string) {
+// describeWaits describes the handles that executions wait for before they start.
+func (s *sim) describeWaits() (all []string) {
 	for _, id := range s.oracle.order {
 		for _, on := range scheduler.WaitsFor(s.view(), execution(s.view(), id)) {
 			all = append(all, id+" waits for "+on.ID)
@@ -251,9 +253,9 @@ func (s *sim) waits() (all []string) {
 	return all
 }
 
-// waitsLeft checks for rows that wait for something finished. Rows that wait for an unanswered
-// question may remain.
-func (o *oracle) waitsLeft(v *state.View) error {
+// checkNoStaleWaits checks that no row waits for something that has finished. Rows that wait for an
+// unanswered question may remain.
+func (o *oracle) checkNoStaleWaits(v *state.View) error {
 	for _, id := range o.order {
 		for w := range v.Waits(execution(v, id).ID()) {
 			if in := o.inputs[w.On]; in == nil || in.response != "" {

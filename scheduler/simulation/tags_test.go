@@ -12,8 +12,8 @@ import (
 // simTags are all the tags in the simulation.
 var simTags = []string{"gpu:a", "gpu:b", "region:eu", "region:us"}
 
-// drawTags selects each of simTags with the given probability in percent.
-func drawTags(rng *rand.Rand, percent int) state.Tags {
+// randomTags selects each of simTags with the given probability in percent.
+func randomTags(rng *rand.Rand, percent int) state.Tags {
 	tags := state.Tags{}
 	for _, t := range simTags {
 		if name, value, _ := strings.Cut(t, ":"); rng.IntN(100) < percent {
@@ -23,33 +23,33 @@ func drawTags(rng *rand.Rand, percent int) state.Tags {
 	return tags
 }
 
-// drawRequires returns random tags for a call: usually none, and sometimes a name without values,
+// randomRequires returns random tags for a call: usually none, and sometimes a name without values,
 // which removes an inherited tag.
-func drawRequires(rng *rand.Rand) state.Tags {
+func randomRequires(rng *rand.Rand) state.Tags {
 	if rng.IntN(100) < 60 {
 		return nil
 	}
-	tags := drawTags(rng, 35)
+	tags := randomTags(rng, 35)
 	if rng.IntN(3) == 0 {
 		tags["gpu"] = nil
 	}
 	return tags
 }
 
-// tag sets the tags of a new session. Once faults have ended, the first agent, which serves all
-// targets, can run everything.
-func (a *simAgent) tag() {
-	a.provides, a.accepts, a.universal = drawTags(a.rng, 50), nil, false
+// assignTags sets the tags of a new session. Once faults have ended, the first agent, which serves
+// all targets, can run everything.
+func (a *simAgent) assignTags() {
+	a.provides, a.accepts, a.universal = randomTags(a.rng, 50), nil, false
 	if a.chance(25) {
-		a.accepts = drawTags(a.rng, 30)
+		a.accepts = randomTags(a.rng, 30)
 	}
-	if a.calm && a.first {
+	if a.faultsDisabled && a.first {
 		a.provides, a.accepts, a.universal = state.Tags{"gpu": {"a", "b"}, "region": {"eu", "us"}}, nil, true
 	}
 }
 
-// need records an execution's requirements, combining the run's tags and its own.
-func (e *oracleExec) need(run, own state.Tags) {
+// setNeeds records an execution's requirements, combining the run's tags and its own.
+func (e *oracleExec) setNeeds(run, own state.Tags) {
 	e.needs = map[string]map[string]bool{}
 	for _, layer := range []state.Tags{run, own} {
 		for name, values := range layer {
@@ -75,8 +75,8 @@ func (o *oracle) callerNodeGone(e *oracleExec) bool {
 	return e.needs[sameNode] != nil
 }
 
-// suits reports whether a session's tags allow an execution.
-func (o *oracle) suits(session string, e *oracleExec) bool {
+// tagsMatch reports whether a session's tags allow an execution.
+func (o *oracle) tagsMatch(session string, e *oracleExec) bool {
 	s := o.sessions[session]
 	for name, oneOf := range e.needs {
 		has := len(oneOf) == 0 || name == sameNode && oneOf[s.node]
@@ -90,20 +90,20 @@ func (o *oracle) suits(session string, e *oracleExec) bool {
 		}
 	}
 	for name, values := range s.accepts {
-		asked := false
+		required := false
 		for _, v := range values {
-			asked = asked || e.needs[name][v]
+			required = required || e.needs[name][v]
 		}
-		if !asked {
+		if !required {
 			return false
 		}
 	}
 	return true
 }
 
-// reasons checks the explanations for queued executions: they say that no session could take an
-// execution if and only if that is true.
-func (o *oracle) reasons(v *state.View) error {
+// checkReasons checks the explanations for queued executions: they say that no session could take
+// an execution if and only if that is true.
+func (o *oracle) checkReasons(v *state.View) error {
 	reasonByClass := map[state.Class]string{}
 	for _, id := range o.order {
 		e := execution(v, id)
@@ -127,7 +127,7 @@ func (o *oracle) reasons(v *state.View) error {
 // capacity, or "" if there is none.
 func (o *oracle) eligibleSession(v *state.View, want *oracleExec, e *state.Execution) (id string) {
 	for s := range v.Sessions() {
-		if s.State == state.SessionOpen && s.Serves(e.Class()) && o.suits(s.ID, want) && equipped(s, e) {
+		if s.State == state.SessionOpen && s.Serves(e.Class()) && o.tagsMatch(s.ID, want) && hasResources(s, e) {
 			id = s.ID
 		}
 	}

@@ -28,15 +28,15 @@ func (s *sim) createInitialWorkspaces() {
 
 // settleInbox lets the leader decide all queued requests, without faults.
 func (s *sim) settleInbox() {
-	calm := s.calm
-	s.calm = true
-	s.commitTurn(fateNormal)
-	s.calm = calm
+	wasDisabled := s.faultsDisabled
+	s.faultsDisabled = true
+	s.commitTurn(turnNormal)
+	s.faultsDisabled = wasDisabled
 }
 
-// pick returns a workspace for a request: usually the preferred one or the first of the first
-// project, and sometimes a random one.
-func (s *sim) pick(prefer string) string {
+// pickWorkspace returns a workspace for a request: usually the preferred one or the first workspace
+// of the first project, and sometimes a random one.
+func (s *sim) pickWorkspace(prefer string) string {
 	if prefer != "" && s.chance(70) {
 		return prefer
 	}
@@ -57,7 +57,7 @@ func (u *simUser) changeWorkspaces() scheduler.Request {
 	name := simWorkspaces[u.rng.IntN(len(simWorkspaces))].name
 	base := ""
 	if u.chance(50) {
-		base = u.pick("")
+		base = u.pickWorkspace("")
 	}
 	switch n := u.rng.IntN(130); {
 	case n >= 100:
@@ -66,17 +66,17 @@ func (u *simUser) changeWorkspaces() scheduler.Request {
 		return &scheduler.CreateWorkspace{RequestID: id, Project: []string{"p", "p", "q"}[u.rng.IntN(3)], Name: name, Base: base,
 			Ensure: u.chance(20), Seed: u.chance(20)}
 	case n < 55:
-		r := &scheduler.UpdateWorkspace{RequestID: id, Workspace: u.pick(""), Rebase: u.chance(60), Base: base}
+		r := &scheduler.UpdateWorkspace{RequestID: id, Workspace: u.pickWorkspace(""), Rebase: u.chance(60), Base: base}
 		if u.chance(50) {
 			r.Name = name
 		}
 		return r
 	case n < 70:
-		return &scheduler.PauseWorkspace{RequestID: id, Workspace: u.pick("")}
+		return &scheduler.PauseWorkspace{RequestID: id, Workspace: u.pickWorkspace("")}
 	case n < 85:
-		return &scheduler.ResumeWorkspace{RequestID: id, Workspace: u.pick("")}
+		return &scheduler.ResumeWorkspace{RequestID: id, Workspace: u.pickWorkspace("")}
 	default:
-		return &scheduler.ArchiveWorkspace{RequestID: id, Workspace: u.pick("")}
+		return &scheduler.ArchiveWorkspace{RequestID: id, Workspace: u.pickWorkspace("")}
 	}
 }
 
@@ -113,8 +113,8 @@ func (o *oracle) live(id string) bool {
 	return r != nil && r.state != state.WorkspaceArchived
 }
 
-// named returns the live workspace with the given name, or "" if there is none.
-func (o *oracle) named(project, name string) string {
+// workspaceByName returns the live workspace with the given name, or "" if there is none.
+func (o *oracle) workspaceByName(project, name string) string {
 	for _, id := range o.workspaceIDs() {
 		if r := o.workspaces[id]; o.live(id) && r.project == project && r.name == name {
 			return id
@@ -138,8 +138,8 @@ func (o *oracle) inherits(id, ancestor string) bool {
 	return false
 }
 
-// home returns the workspace of a step's first execution.
-func (o *oracle) home(e state.ExecutionID) string {
+// originWorkspace returns the workspace of a step's first execution.
+func (o *oracle) originWorkspace(e state.ExecutionID) string {
 	if first := o.execs[e.StepID().String()+":1"]; first != nil {
 		return first.workspace
 	}
@@ -148,18 +148,18 @@ func (o *oracle) home(e state.ExecutionID) string {
 
 // servable reports whether a new session finds a workspace to serve.
 func (o *oracle) servable(r *scheduler.OpenSession) bool {
-	before := o.workspaces[r.WorkspaceID]
-	return before == nil || before.project != r.Project || o.live(r.WorkspaceID) || o.named(r.Project, r.Workspace) != ""
+	previous := o.workspaces[r.WorkspaceID]
+	return previous == nil || previous.project != r.Project || o.live(r.WorkspaceID) || o.workspaceByName(r.Project, r.Workspace) != ""
 }
 
-// serves checks which workspace a new session was assigned, and records the workspace if it was
-// created for the session.
-func (o *oracle) serves(r *scheduler.OpenSession, got string) error {
+// checkSessionWorkspace checks which workspace a new session was assigned, and records the
+// workspace if it was created for the session.
+func (o *oracle) checkSessionWorkspace(r *scheduler.OpenSession, got string) error {
 	if !o.servable(r) {
 		return fmt.Errorf("a session was assigned workspace %s although its own was archived", got)
 	}
-	want := o.named(r.Project, r.Workspace)
-	if before := o.workspaces[r.WorkspaceID]; before != nil && before.project == r.Project && o.live(r.WorkspaceID) {
+	want := o.workspaceByName(r.Project, r.Workspace)
+	if previous := o.workspaces[r.WorkspaceID]; previous != nil && previous.project == r.Project && o.live(r.WorkspaceID) {
 		want = r.WorkspaceID
 	}
 	if want == "" {
@@ -190,14 +190,14 @@ func (o *oracle) badBase(project, id, base string) bool {
 func (o *oracle) checkWorkspaceReply(r scheduler.Request, reply scheduler.Reply, now int64) error {
 	switch r := r.(type) {
 	case *scheduler.CreateWorkspace:
-		return o.once(r.RequestID, reply, now, func() (string, error) { return o.created(r, reply) })
+		return o.applyOnce(r.RequestID, reply, now, func() (string, error) { return o.recordCreate(r, reply) })
 	case *scheduler.UpdateWorkspace:
-		return o.once(r.RequestID, reply, now, func() (string, error) {
+		return o.applyOnce(r.RequestID, reply, now, func() (string, error) {
 			if !o.live(r.Workspace) {
 				return "", nil
 			}
 			ws := o.workspaces[r.Workspace]
-			other := o.named(ws.project, r.Name)
+			other := o.workspaceByName(ws.project, r.Name)
 			if r.Name != "" && other != "" && other != r.Workspace || r.Rebase && o.badBase(ws.project, r.Workspace, r.Base) {
 				return "", nil
 			}
@@ -212,26 +212,26 @@ func (o *oracle) checkWorkspaceReply(r scheduler.Request, reply scheduler.Reply,
 	case *scheduler.SetLimit:
 		return nil // its effects are checked with the assignments
 	case *scheduler.PauseWorkspace:
-		return o.once(r.RequestID, reply, now, func() (string, error) { return o.setState(r.Workspace, state.WorkspacePaused), nil })
+		return o.applyOnce(r.RequestID, reply, now, func() (string, error) { return o.setState(r.Workspace, state.WorkspacePaused), nil })
 	case *scheduler.ResumeWorkspace:
-		return o.once(r.RequestID, reply, now, func() (string, error) { return o.setState(r.Workspace, state.WorkspaceActive), nil })
+		return o.applyOnce(r.RequestID, reply, now, func() (string, error) { return o.setState(r.Workspace, state.WorkspaceActive), nil })
 	case *scheduler.RegisterManifests:
-		return o.registered(r, reply, now)
+		return o.recordRegistration(r, reply, now)
 	case *scheduler.ArchiveModule:
-		return o.registered(&scheduler.RegisterManifests{RequestID: r.RequestID, Workspace: r.Workspace,
+		return o.recordRegistration(&scheduler.RegisterManifests{RequestID: r.RequestID, Workspace: r.Workspace,
 			Modules: []scheduler.ModuleManifest{{Module: r.Module}}}, reply, now)
 	case *scheduler.ArchiveWorkspace:
-		return o.once(r.RequestID, reply, now, func() (string, error) { return o.archive(r.Workspace), nil })
+		return o.applyOnce(r.RequestID, reply, now, func() (string, error) { return o.archive(r.Workspace), nil })
 	}
 	return nil
 }
 
-// once applies a change only if the request ID is new. apply returns the ID of the workspace that
-// the answer must name, or "" if the request must be refused.
-func (o *oracle) once(request string, reply scheduler.Reply, now int64, apply func() (string, error)) error {
+// applyOnce applies a change only if the request ID is new. apply returns the ID of the workspace
+// that the reply must name, or "" if the request must be refused.
+func (o *oracle) applyOnce(request string, reply scheduler.Reply, now int64, apply func() (string, error)) error {
 	known := o.byULID[request]
 	if request != "" && expired(request, now) && (known == "" || reply.Err != nil) {
-		return refusedAs(reply, scheduler.CodeExpired)
+		return expectRefusal(reply, scheduler.CodeExpired)
 	}
 	want := known
 	if known == "" {
@@ -249,11 +249,11 @@ func (o *oracle) once(request string, reply scheduler.Reply, now int64, apply fu
 	return nil
 }
 
-// noWorkspace stands for an accepted answer that names no workspace, because none was created.
+// noWorkspace stands for a successful reply that names no workspace, because none was created.
 const noWorkspace = "-"
 
-func (o *oracle) created(r *scheduler.CreateWorkspace, reply scheduler.Reply) (string, error) {
-	if existing := o.named(r.Project, r.Name); existing != "" {
+func (o *oracle) recordCreate(r *scheduler.CreateWorkspace, reply scheduler.Reply) (string, error) {
+	if existing := o.workspaceByName(r.Project, r.Name); existing != "" {
 		if !r.Ensure {
 			return "", nil
 		}

@@ -1,5 +1,6 @@
 // Package timezones provides the time zone rules: those built into the program, or those of the
-// system if they are newer. time.LoadLocation prefers the system's however old they are.
+// system if they are newer. In contrast, time.LoadLocation prefers the system's rules even if they
+// are outdated.
 //
 // The rules are an immutable snapshot in memory, which only Refresh replaces. A process that never
 // calls Refresh, such as a simulation, uses the built-in rules on every machine.
@@ -68,8 +69,8 @@ func (r *rules) load(name string) (*time.Location, error) {
 	return time.LoadLocation(name)
 }
 
-// Refresh switches to the system's rules if they are newer than the built-in ones. It reads only
-// their version unless that has changed.
+// Refresh switches to the system's rules if they are newer than the built-in ones. It reloads the
+// rules only if their version has changed.
 func Refresh() {
 	dirs := []fs.FS{os.DirFS("/usr/share/zoneinfo"), os.DirFS("/usr/share/lib/zoneinfo"), os.DirFS("/etc/zoneinfo")}
 	if dir := os.Getenv("ZONEINFO"); dir != "" { // as in package time
@@ -114,7 +115,7 @@ func versionOf(dir fs.FS) string {
 			continue
 		}
 		line, _, _ := bufio.NewReader(file).ReadLine()
-		_ = file.Close() // it was only read
+		_ = file.Close() // the file is read-only, so the error does not matter
 		if match := versionLine.FindSubmatch(line); match != nil {
 			return string(match[1])
 		}

@@ -36,7 +36,7 @@ func TestMovedTypesFlattenAsBefore(t *testing.T) {
 		type Page[T any] struct{ Items []T }
 		func (p Page[T]) First() T { return p.Items[0] }
 	`
-	const staying = `
+	const unmoved = `
 		const Version = "0.11"
 		type Former = Run
 		func List(Keep) Page[Former] { return Page[Run]{} }
@@ -46,7 +46,7 @@ func TestMovedTypesFlattenAsBefore(t *testing.T) {
 		type Run = apitype.Run
 		type Page[T any] = apitype.Page[T]
 	`
-	before := flatten(check(t, "example.com/old/client", "package client"+moved+staying, nil), "example.com/old")
+	before := flatten(check(t, "example.com/old/client", "package client"+moved+unmoved, nil), "example.com/old")
 	check(t, "flat", before, nil)
 	for _, want := range []string{`const Version = "0.11"`, "Keep; Parent *Run", ") Done() bool", ") First() T", "func List(Keep) Page[Former]"} {
 		if !strings.Contains(before, want) {
@@ -55,7 +55,7 @@ func TestMovedTypesFlattenAsBefore(t *testing.T) {
 	}
 
 	apitype := check(t, "example.com/new/apitype", "package apitype"+moved+"type Unrelated int", nil)
-	after := flatten(check(t, "example.com/new/client", aliases+"type Keep = apitype.Keep"+staying, apitype), "example.com/new")
+	after := flatten(check(t, "example.com/new/client", aliases+"type Keep = apitype.Keep"+unmoved, apitype), "example.com/new")
 	if after != before {
 		t.Errorf("before the move:\n%s\nafter it:\n%s", before, after)
 	}

@@ -50,26 +50,26 @@ func (b *Bench) backlog(ctx context.Context, w backlogSpec) ([]Result, error) {
 		return nil, ctx.Err()
 	}
 	for i := range 2 * rounds {
-		at, into := b, &after
+		mesh, samples := b, &after
 		if b.Control != nil && (i+i/2)%2 == 0 { // 0 1 1 0: neither side always goes first
-			at, into = b.Control, &before
+			mesh, samples = b.Control, &before
 		} else if b.Control == nil && i >= rounds {
 			break
 		}
-		p, err := at.pair(ctx)
+		p, err := mesh.pair(ctx)
 		if err != nil {
 			return nil, err
 		}
-		*into = append(*into, p)
+		*samples = append(*samples, p)
 	}
 	hello, helloAfter := median(before, func(p pair) Result { return p.hello }), median(after, func(p pair) Result { return p.hello })
 	burst, burstAfter := median(before, func(p pair) Result { return p.burst }), median(after, func(p pair) Result { return p.burst })
-	what := func(before, after Result) string {
+	describe := func(before, after Result) string {
 		return fmt.Sprintf("%v instead of %v %s while %d runs are queued", after.Value, before.Value, before.Unit, b.Queued)
 	}
 	return []Result{
-		{Name: w.title + " W1", What: what(hello, helloAfter), Unit: "x", Count: hello.Count, Value: round(helloAfter.Value / hello.Value)},
-		{Name: w.title + " W4", What: what(burst, burstAfter), Unit: "x", Count: burst.Count, Value: round(burst.Value / burstAfter.Value)},
+		{Name: w.title + " W1", What: describe(hello, helloAfter), Unit: "x", Count: hello.Count, Value: round(helloAfter.Value / hello.Value)},
+		{Name: w.title + " W4", What: describe(burst, burstAfter), Unit: "x", Count: burst.Count, Value: round(burst.Value / burstAfter.Value)},
 	}, nil
 }
 
@@ -103,7 +103,7 @@ func (b *Bench) enqueue(ctx context.Context, w backlogSpec, n int) error {
 	}
 	b.logf("W6: %d runs of %s that cannot start", n, w.target)
 	start := time.Now()
-	err := each(ctx, n, func(ctx context.Context, i int) error {
+	err := forEachParallel(ctx, n, func(ctx context.Context, i int) error {
 		_, err := b.submit(ctx, b.client(i), w.target, i)
 		return err
 	})

@@ -89,7 +89,7 @@ func fdatasyncs(path string) ([]time.Duration, error) {
 	}
 	defer func() { _ = f.Close(); _ = os.Remove(path) }()
 	row := make([]byte, 300)
-	var took []time.Duration
+	var durations []time.Duration
 	for range 300 {
 		if _, err := f.Write(row); err != nil {
 			return nil, fmt.Errorf("measure fdatasync: %w", err)
@@ -98,10 +98,10 @@ func fdatasyncs(path string) ([]time.Duration, error) {
 		if err := syscall.Fdatasync(int(f.Fd())); err != nil {
 			return nil, fmt.Errorf("measure fdatasync: %w", err)
 		}
-		took = append(took, time.Since(start))
+		durations = append(durations, time.Since(start))
 	}
-	slices.Sort(took)
-	return took, nil
+	slices.Sort(durations)
+	return durations, nil
 }
 
 // Memory is the resident memory of the mesh, in MiB.
@@ -125,8 +125,8 @@ func MeasureMemory(pids []int) (Memory, error) {
 		}
 		m.Nodes = append(m.Nodes, round(kib(string(status), "VmRSS:")/1024))
 		m.PeakNode = max(m.PeakNode, round(kib(string(status), "VmHWM:")/1024))
-		own, reaped := cpu(pid)
-		m.CPU, m.ChildCPU = m.CPU+own, m.ChildCPU+reaped
+		self, reaped := cpu(pid)
+		m.CPU, m.ChildCPU = m.CPU+self, m.ChildCPU+reaped
 	}
 	total := 0.0
 	for _, pid := range pidsInTree {
@@ -164,7 +164,7 @@ func stat(pid int) []string {
 
 // cpu returns the CPU time of a process and of its reaped children, in seconds. The kernel counts
 // in units of 1/100 s.
-func cpu(pid int) (own, reaped float64) {
+func cpu(pid int) (self, reaped float64) {
 	f := stat(pid)
 	if len(f) < 15 {
 		return 0, 0

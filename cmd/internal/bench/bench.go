@@ -35,23 +35,23 @@ func WriteModule(dir string) error {
 
 // The names of the default workloads and of all workloads, in the order in which they run.
 var (
-	defaults = []string{"w1", "w2", "w2-reused", "w3", "w3-reused", "w4", "w7", "w8", "w5"}
-	all      = []string{"w1", "w2", "w2-reused", "w3", "w3-reused", "w3-5000", "w3-10000", "w3-reused-10000", "w4", "w6", "w6-limit", "w6-keys", "w7", "w8", "w5"}
+	defaultWorkloads = []string{"w1", "w2", "w2-reused", "w3", "w3-reused", "w4", "w7", "w8", "w5"}
+	allWorkloads     = []string{"w1", "w2", "w2-reused", "w3", "w3-reused", "w3-5000", "w3-10000", "w3-reused-10000", "w4", "w6", "w6-limit", "w6-keys", "w7", "w8", "w5"}
 )
 
 // Workloads validates names and returns them in the order in which they run. If names is empty, it
 // returns the defaults.
 func Workloads(names []string) ([]string, error) {
 	if len(names) == 0 {
-		return defaults, nil
+		return defaultWorkloads, nil
 	}
 	for _, n := range names {
-		if !slices.Contains(all, n) {
-			return nil, fmt.Errorf("unknown workload %q: valid workloads are %v", n, all)
+		if !slices.Contains(allWorkloads, n) {
+			return nil, fmt.Errorf("unknown workload %q: valid workloads are %v", n, allWorkloads)
 		}
 	}
 	var ordered []string
-	for _, n := range all {
+	for _, n := range allWorkloads {
 		if slices.Contains(names, n) {
 			ordered = append(ordered, n)
 		}
@@ -86,34 +86,34 @@ type Result struct {
 func (b *Bench) Run(ctx context.Context, name string) ([]Result, error) {
 	switch name {
 	case "w1":
-		return one(b.hello(ctx))
+		return singleResult(b.hello(ctx))
 	case "w2":
-		return one(b.chain(ctx, false))
+		return singleResult(b.chain(ctx, false))
 	case "w2-reused":
-		return one(b.chain(ctx, true))
+		return singleResult(b.chain(ctx, true))
 	case "w3":
-		return one(b.fanOut(ctx, "W3 fan-out", "fan_out", 1000))
+		return singleResult(b.fanOut(ctx, "W3 fan-out", "fan_out", 1000))
 	case "w3-reused":
-		return one(b.fanOut(ctx, "W3 reused", "fan_out_reused", 1000))
+		return singleResult(b.fanOut(ctx, "W3 reused", "fan_out_reused", 1000))
 	case "w3-reused-10000":
-		return one(b.fanOut(ctx, "W3 reused 10000", "fan_out_reused", 10_000))
+		return singleResult(b.fanOut(ctx, "W3 reused 10000", "fan_out_reused", 10_000))
 	case "w3-5000":
-		return one(b.fanOut(ctx, "W3 fan-out 5000", "fan_out", 5000))
+		return singleResult(b.fanOut(ctx, "W3 fan-out 5000", "fan_out", 5000))
 	case "w3-10000":
-		return one(b.fanOut(ctx, "W3 fan-out 10000", "fan_out", 10_000))
+		return singleResult(b.fanOut(ctx, "W3 fan-out 10000", "fan_out", 10_000))
 	case "w4":
-		return one(b.burst(ctx))
+		return singleResult(b.burst(ctx))
 	case "w7":
-		return one(b.items(ctx))
+		return singleResult(b.items(ctx))
 	case "w8":
-		return one(b.stream(ctx))
+		return singleResult(b.stream(ctx))
 	case "w6", "w6-limit", "w6-keys":
 		return b.backlog(ctx, backlogs[name])
 	}
 	return nil, fmt.Errorf("workload %q cannot be run", name)
 }
 
-func one(f Result, err error) ([]Result, error) { return []Result{f}, err }
+func singleResult(result Result, err error) ([]Result, error) { return []Result{result}, err }
 
 func (b *Bench) logf(format string, args ...any) {
 	if b.Progress != nil {
@@ -129,33 +129,33 @@ func (b *Bench) submit(ctx context.Context, c *client.Client, target string, arg
 	if err != nil {
 		return "", err
 	}
-	got, err := c.Submit(ctx, client.SubmitRequest{WorkspaceID: b.Workspace, Module: Module, Target: target, Arguments: []string{string(text)}})
+	submitted, err := c.Submit(ctx, client.SubmitRequest{WorkspaceID: b.Workspace, Module: Module, Target: target, Arguments: []string{string(text)}})
 	if err != nil {
 		return "", fmt.Errorf("submit %s: %w", target, err)
 	}
-	return got.RunID, nil
+	return submitted.RunID, nil
 }
 
 // await waits for a run to finish, and returns an error unless it produced a value.
 func (b *Bench) await(ctx context.Context, c *client.Client, run string) error {
 	for {
-		got, err := c.AwaitRun(ctx, b.Workspace, run, 30*time.Second)
+		status, err := c.AwaitRun(ctx, b.Workspace, run, 30*time.Second)
 		switch {
 		case err != nil:
 			return fmt.Errorf("wait for run %s: %w", run, err)
-		case !got.Done || got.Result == nil:
+		case !status.Done || status.Result == nil:
 			continue
-		case got.Result.OK():
+		case status.Result.OK():
 			return nil
-		case got.Result.Error != nil:
-			return fmt.Errorf("run %s failed: %s: %s", run, got.Result.Error.Type, got.Result.Error.Message)
+		case status.Result.Error != nil:
+			return fmt.Errorf("run %s failed: %s: %s", run, status.Result.Error.Type, status.Result.Error.Message)
 		}
-		return fmt.Errorf("run %s ended as %s", run, got.Result.Type)
+		return fmt.Errorf("run %s ended as %s", run, status.Result.Type)
 	}
 }
 
-// time runs a workflow to completion and returns the elapsed time.
-func (b *Bench) time(ctx context.Context, c *client.Client, target string, arg any) (run string, took time.Duration, err error) {
+// timeRun runs a workflow to completion and returns the elapsed time.
+func (b *Bench) timeRun(ctx context.Context, c *client.Client, target string, arg any) (run string, elapsed time.Duration, err error) {
 	start := time.Now()
 	if run, err = b.submit(ctx, c, target, arg); err == nil {
 		err = b.await(ctx, c, run)

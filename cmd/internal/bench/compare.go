@@ -38,7 +38,7 @@ type Comparison struct {
 	Ratios []float64 `json:"ratios"`
 }
 
-// runProgram runs the benchmark of a program.
+// runProgram runs 'bench' with the given binary and returns its results.
 func runProgram(ctx context.Context, program string, args []string) ([]Result, error) {
 	cmd := exec.CommandContext(ctx, program, args...)
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) } // lets it stop its nodes
@@ -56,27 +56,27 @@ func runProgram(ctx context.Context, program string, args []string) ([]Result, e
 }
 
 // addRound adds the results of one round. Workloads that only one version measured are omitted.
-func addRound(all []Comparison, current, other []Result) []Comparison {
-	for _, f := range current {
-		i := slices.IndexFunc(other, func(g Result) bool { return g.Name == f.Name })
-		if i < 0 || f.Value <= 0 || other[i].Value <= 0 {
+func addRound(comparisons []Comparison, current, other []Result) []Comparison {
+	for _, result := range current {
+		i := slices.IndexFunc(other, func(r Result) bool { return r.Name == result.Name })
+		if i < 0 || result.Value <= 0 || other[i].Value <= 0 {
 			continue
 		}
-		at := slices.IndexFunc(all, func(c Comparison) bool { return c.Workload == f.Name })
-		if at < 0 {
-			all, at = append(all, Comparison{Workload: f.Name, Unit: f.Unit}), len(all)
+		index := slices.IndexFunc(comparisons, func(c Comparison) bool { return c.Workload == result.Name })
+		if index < 0 {
+			comparisons, index = append(comparisons, Comparison{Workload: result.Name, Unit: result.Unit}), len(comparisons)
 		}
-		c, ratio := &all[at], other[i].Value/f.Value
-		if f.HigherIsBetter {
+		c, ratio := &comparisons[index], other[i].Value/result.Value
+		if result.HigherIsBetter {
 			ratio = 1 / ratio
 		}
-		c.This, c.Other, c.Ratios = append(c.This, f.Value), append(c.Other, other[i].Value), append(c.Ratios, ratio)
+		c.This, c.Other, c.Ratios = append(c.This, result.Value), append(c.Other, other[i].Value), append(c.Ratios, ratio)
 	}
-	return all
+	return comparisons
 }
 
 // ComparisonRows returns the comparisons as a table.
-func ComparisonRows(all []Comparison) [][]string {
+func ComparisonRows(comparisons []Comparison) [][]string {
 	rows := [][]string{{"Workload", "This version", "The other", "Unit", "Times as fast"}}
 	list := func(values []float64, format func(float64) string) string {
 		var texts []string
@@ -85,7 +85,7 @@ func ComparisonRows(all []Comparison) [][]string {
 		}
 		return strings.Join(texts, "  ")
 	}
-	for _, c := range all {
+	for _, c := range comparisons {
 		rows = append(rows, []string{c.Workload, list(c.This, formatNumber), list(c.Other, formatNumber), c.Unit, list(c.Ratios, func(r float64) string { return strconv.FormatFloat(r, 'f', 2, 64) })})
 	}
 	return rows
@@ -93,12 +93,12 @@ func ComparisonRows(all []Comparison) [][]string {
 
 // CheckSlower returns an error listing the workloads for which this version is slower in every
 // round, by more than noise can explain.
-func CheckSlower(all []Comparison) error {
-	if len(all) == 0 {
+func CheckSlower(comparisons []Comparison) error {
+	if len(comparisons) == 0 {
 		return errors.New("the two versions have no workload in common")
 	}
 	var names []string
-	for _, c := range all {
+	for _, c := range comparisons {
 		if slices.Max(c.Ratios) < 1/maxSlowdown {
 			names = append(names, c.Workload)
 		}
@@ -127,7 +127,7 @@ func (o *Runner) Compare(ctx context.Context, dir string) ([]Comparison, error) 
 	if o.Python != "" {
 		args = append(args, "--python", o.Python)
 	}
-	var all []Comparison
+	var comparisons []Comparison
 	for round := range compareRounds {
 		o.Progress(fmt.Sprintf("round %d of %d", round+1, compareRounds))
 		thisResults, err := runProgram(ctx, self, args)
@@ -138,7 +138,7 @@ func (o *Runner) Compare(ctx context.Context, dir string) ([]Comparison, error) 
 		if err != nil {
 			return nil, fmt.Errorf("measure %s: %w", other, err)
 		}
-		all = addRound(all, thisResults, otherResults)
+		comparisons = addRound(comparisons, thisResults, otherResults)
 	}
-	return all, nil
+	return comparisons, nil
 }

@@ -40,22 +40,24 @@ func formatNumber(x float64) string { return strconv.FormatFloat(x, 'f', -1, 64)
 
 func resultRows(r *Report) [][]string {
 	rows := [][]string{{"Workload", "Measured", "p90", "p99", "Gate", "Goal", "What"}}
-	for _, f := range r.Results {
+	for _, result := range r.Results {
 		gate, goal := "-", "-"
-		targets := thresholds[f.Name[:2]]
-		if kind := f.Name[:min(len(f.Name), 9)]; thresholds[kind] != nil {
+		targets := thresholds[result.Name[:2]]
+		if kind := result.Name[:min(len(result.Name), 9)]; thresholds[kind] != nil {
 			targets = thresholds[kind]
 		}
 		if t, ok := targets[r.Nodes]; ok {
 			gate, goal = formatNumber(t[0]), formatNumber(t[1])
-			switch met := func(x float64) bool { return f.HigherIsBetter && f.Value >= x || !f.HigherIsBetter && f.Value <= x }; {
+			switch met := func(x float64) bool {
+				return result.HigherIsBetter && result.Value >= x || !result.HigherIsBetter && result.Value <= x
+			}; {
 			case met(t[1]):
 				goal += " (met)"
 			case met(t[0]):
 				gate += " (met)"
 			}
 		}
-		rows = append(rows, []string{f.Name, formatNumber(f.Value) + " " + f.Unit, formatOptional(f.P90), formatOptional(f.P99), gate, goal, f.What})
+		rows = append(rows, []string{result.Name, formatNumber(result.Value) + " " + result.Unit, formatOptional(result.P90), formatOptional(result.P99), gate, goal, result.What})
 	}
 	return rows
 }

@@ -107,9 +107,9 @@ func (o *Runner) start(ctx context.Context, dir string, report *Report) (b *Benc
 		return nil, func() error { return nil }, err
 	}
 	stop = func() error {
-		stopping, cancel := context.WithTimeout(context.Background(), drainTimeout+10*time.Second)
+		stopCtx, cancel := context.WithTimeout(context.Background(), drainTimeout+10*time.Second)
 		defer cancel()
-		return mesh.Stop(stopping, false)
+		return mesh.Stop(stopCtx, false)
 	}
 	if err := mesh.WaitHealthy(ctx, readyTimeout); err != nil {
 		return nil, stop, err
@@ -147,11 +147,11 @@ func (o *Runner) measure(ctx context.Context, b *Bench, names []string, report *
 		if name == "w5" {
 			continue
 		}
-		f, err := b.Run(ctx, name)
+		results, err := b.Run(ctx, name)
 		if err != nil {
 			return err
 		}
-		report.Results = append(report.Results, f...)
+		report.Results = append(report.Results, results...)
 	}
 	if report.After, err = memory(); err != nil {
 		return err

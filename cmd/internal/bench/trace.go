@@ -27,23 +27,23 @@ type Stage struct {
 // nodes recorded.
 func (b *Bench) Trace(ctx context.Context) ([]Stage, error) {
 	b.logf("trace: %d calls in a row", chainLength)
-	run, _, err := b.time(ctx, b.Clients[0], "chain", chainLength)
+	run, _, err := b.timeRun(ctx, b.Clients[0], "chain", chainLength)
 	if err != nil {
 		return nil, err
 	}
 	since, at := map[string][]time.Duration{}, map[string][]time.Duration{}
-	var turns []time.Duration
-	var ended int64
+	var gaps []time.Duration
+	var prevEnd int64
 	for step := 2; step <= chainLength+1; step++ {
 		events, err := b.events(ctx, fmt.Sprintf("%s:%d:1", run, step))
 		if err != nil {
 			return nil, err
 		}
 		begin, end := addStageTimes(events, since, at)
-		if ended != 0 && begin != 0 {
-			turns = append(turns, time.Duration(begin-ended))
+		if prevEnd != 0 && begin != 0 {
+			gaps = append(gaps, time.Duration(begin-prevEnd))
 		}
-		ended = end
+		prevEnd = end
 	}
 	var out []Stage
 	for _, name := range stages {
@@ -53,10 +53,10 @@ func (b *Bench) Trace(ctx context.Context) ([]Stage, error) {
 			out = append(out, Stage{name, ms(percentile(since[name], 0.5)), ms(percentile(at[name], 0.5)), n})
 		}
 	}
-	if len(turns) > 0 && len(out) > 0 {
-		slices.Sort(turns)
-		turn := ms(percentile(turns, 0.5))
-		out = append(out, Stage{nextCall, turn, round(out[len(out)-1].AtMS + turn), len(turns)})
+	if len(gaps) > 0 && len(out) > 0 {
+		slices.Sort(gaps)
+		gap := ms(percentile(gaps, 0.5))
+		out = append(out, Stage{nextCall, gap, round(out[len(out)-1].AtMS + gap), len(gaps)})
 	}
 	return out, nil
 }

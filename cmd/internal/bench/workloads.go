@@ -9,82 +9,82 @@ import (
 )
 
 const (
-	helloWarm, helloRuns  = 20, 100
-	chainLength           = 100
-	chainRuns             = 3
-	burstRuns, submitters = 500, 32
-	mapItems              = 200_000
-	streamItems           = 50_000
+	helloWarmupRuns, helloRuns = 20, 100
+	chainLength                = 100
+	chainRuns                  = 3
+	burstRuns, submitters      = 500, 32
+	mapItems                   = 200_000
+	streamItems                = 50_000
 )
 
 // hello runs W1: sequential runs of a workflow that calls a task and uses its result, each timed
 // from submission until the client has the result.
 func (b *Bench) hello(ctx context.Context) (Result, error) {
-	b.logf("W1: %d runs to warm up, %d measured", helloWarm, helloRuns)
-	var took []time.Duration
-	for i := range helloWarm + helloRuns {
-		_, d, err := b.time(ctx, b.Clients[0], "hello", "Joe")
+	b.logf("W1: %d runs to warm up, %d measured", helloWarmupRuns, helloRuns)
+	var durations []time.Duration
+	for i := range helloWarmupRuns + helloRuns {
+		_, d, err := b.timeRun(ctx, b.Clients[0], "hello", "Joe")
 		if err != nil {
 			return Result{}, err
 		}
-		if i >= helloWarm {
-			took = append(took, d)
+		if i >= helloWarmupRuns {
+			durations = append(durations, d)
 		}
 	}
-	slices.Sort(took)
-	return Result{Name: "W1 hello", What: "a run of two executions, submission to result", Unit: "ms", Count: len(took),
-		Value: ms(percentile(took, 0.5)), P50: ms(percentile(took, 0.5)), P90: ms(percentile(took, 0.9)), P99: ms(percentile(took, 0.99))}, nil
+	slices.Sort(durations)
+	return Result{Name: "W1 hello", What: "a run of two executions, submission to result", Unit: "ms", Count: len(durations),
+		Value: ms(percentile(durations, 0.5)), P50: ms(percentile(durations, 0.5)), P90: ms(percentile(durations, 0.9)), P99: ms(percentile(durations, 0.99))}, nil
 }
 
 // chain runs W2: a workflow calls a task many times and awaits each call. If reused is set, all
 // calls run in one process.
 func (b *Bench) chain(ctx context.Context, reused bool) (Result, error) {
-	title, what, target := "W2 chain", "an awaited call from one execution to another", "chain"
+	title, description, target := "W2 chain", "an awaited call from one execution to another", "chain"
 	if reused {
-		title, what, target = "W2 reused", "the same with reuse_process=True", "chain_reused"
+		title, description, target = "W2 reused", "the same with reuse_process=True", "chain_reused"
 	}
 	b.logf("%s: %d times %d calls in a row", title, chainRuns, chainLength)
-	if _, _, err := b.time(ctx, b.Clients[0], target, 10); err != nil {
+	if _, _, err := b.timeRun(ctx, b.Clients[0], target, 10); err != nil {
 		return Result{}, err
 	}
-	var took []time.Duration
+	var durations []time.Duration
 	for range chainRuns {
-		_, d, err := b.time(ctx, b.Clients[0], target, chainLength)
+		_, d, err := b.timeRun(ctx, b.Clients[0], target, chainLength)
 		if err != nil {
 			return Result{}, err
 		}
-		took = append(took, d/chainLength)
+		durations = append(durations, d/chainLength)
 	}
-	slices.Sort(took)
-	return Result{Name: title, What: what, Unit: "ms/task",
-		Count: chainRuns * chainLength, Value: ms(percentile(took, 0.5))}, nil
+	slices.Sort(durations)
+	return Result{Name: title, What: description, Unit: "ms/task",
+		Count: chainRuns * chainLength, Value: ms(percentile(durations, 0.5))}, nil
 }
 
 // fanOut runs W3: a workflow submits many tasks and gathers their results.
 func (b *Bench) fanOut(ctx context.Context, title, target string, n int) (Result, error) {
 	b.logf("%s: %d tasks from one workflow", title, n)
-	if _, _, err := b.time(ctx, b.Clients[0], target, 100); err != nil {
+	if _, _, err := b.timeRun(ctx, b.Clients[0], target, 100); err != nil {
 		return Result{}, err
 	}
-	_, d, err := b.time(ctx, b.Clients[0], target, n)
+	_, d, err := b.timeRun(ctx, b.Clients[0], target, n)
 	if err != nil {
 		return Result{}, err
 	}
-	what := fmt.Sprintf("%d tasks submitted by one workflow and gathered", n)
+	description := fmt.Sprintf("%d tasks submitted by one workflow and gathered", n)
 	if target != "fan_out" {
-		what += ", with reuse_process=True"
+		description += ", with reuse_process=True"
 	}
-	return Result{Name: title, What: what, Unit: "tasks/s",
+	return Result{Name: title, What: description, Unit: "tasks/s",
 		Count: n, Value: round(float64(n) / d.Seconds()), HigherIsBetter: true}, nil
 }
 
 // items runs W7: a workflow maps a task over many items that take almost no time.
 func (b *Bench) items(ctx context.Context) (Result, error) {
 	b.logf("W7: task.map of %d items", mapItems)
-	if _, _, err := b.time(ctx, b.Clients[0], "many", 1000); err != nil {
+	if _, _, err := b.timeRun(ctx, b.Clients[0], "many", 1000); err != nil {
 		return Result{}, err
 	}
-	_, d, err := b.time(ctx, b.Clients[0], "many", mapItems)
+	_, d, err := b.timeRun(ctx, b.Clients[0], "many", mapItems)
 	if err != nil {
 		return Result{}, err
 	}
@@ -95,10 +95,10 @@ func (b *Bench) items(ctx context.Context) (Result, error) {
 // stream runs W8: one task streams small items while another reads them.
 func (b *Bench) stream(ctx context.Context) (Result, error) {
 	b.logf("W8: a stream of %d items", streamItems)
-	if _, _, err := b.time(ctx, b.Clients[0], "streamed", 1000); err != nil {
+	if _, _, err := b.timeRun(ctx, b.Clients[0], "streamed", 1000); err != nil {
 		return Result{}, err
 	}
-	_, d, err := b.time(ctx, b.Clients[0], "streamed", streamItems)
+	_, d, err := b.timeRun(ctx, b.Clients[0], "streamed", streamItems)
 	if err != nil {
 		return Result{}, err
 	}
@@ -111,13 +111,13 @@ func (b *Bench) burst(ctx context.Context) (Result, error) {
 	b.logf("W4: %d concurrent runs", burstRuns)
 	runs := make([]string, burstRuns)
 	start := time.Now()
-	err := each(ctx, burstRuns, func(ctx context.Context, i int) (err error) {
+	err := forEachParallel(ctx, burstRuns, func(ctx context.Context, i int) (err error) {
 		runs[i], err = b.submit(ctx, b.client(i), "hello", "Joe")
 		return err
 	})
 	submitted := time.Since(start)
 	if err == nil {
-		err = each(ctx, burstRuns, func(ctx context.Context, i int) error { return b.await(ctx, b.client(i), runs[i]) })
+		err = forEachParallel(ctx, burstRuns, func(ctx context.Context, i int) error { return b.await(ctx, b.client(i), runs[i]) })
 	}
 	if err != nil {
 		return Result{}, err
@@ -128,8 +128,8 @@ func (b *Bench) burst(ctx context.Context) (Result, error) {
 		Count: burstRuns, Value: round(burstRuns / d.Seconds()), HigherIsBetter: true}, nil
 }
 
-// each calls f concurrently for 0 through n-1 and returns the first error.
-func each(ctx context.Context, n int, f func(ctx context.Context, i int) error) error {
+// forEachParallel calls f concurrently for 0 through n-1 and returns the first error.
+func forEachParallel(ctx context.Context, n int, f func(ctx context.Context, i int) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	var wg sync.WaitGroup

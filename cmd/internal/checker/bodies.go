@@ -16,14 +16,14 @@ func checkBodies(h *History, f *finding) {
 		}
 	}
 	for _, id := range slices.Sorted(maps.Keys(starts)) {
-		if all := starts[id]; id != "" && len(all) > 1 {
-			f.problem("%s ran %d times: on %s (pid %d) and on %s (pid %d)", id, len(all), all[0].Node, all[0].PID, all[1].Node, all[1].PID)
+		if startEvents := starts[id]; id != "" && len(startEvents) > 1 {
+			f.problem("%s ran %d times: on %s (pid %d) and on %s (pid %d)", id, len(startEvents), startEvents[0].Node, startEvents[0].PID, startEvents[1].Node, startEvents[1].PID)
 		}
 	}
 	allowed, bodies := map[string]int{}, map[string]int{}
 	for _, e := range h.Finals {
-		if all := starts[e.Execution]; e.Link != "" && len(all) > 0 {
-			f.problem("%s ran on %s (pid %d), although it is %s and has the outcome of %s", e.Execution, all[0].Node, all[0].PID, e.Status, e.Link)
+		if startEvents := starts[e.Execution]; e.Link != "" && len(startEvents) > 0 {
+			f.problem("%s ran on %s (pid %d), although it is %s and has the outcome of %s", e.Execution, startEvents[0].Node, startEvents[0].PID, e.Status, e.Link)
 		}
 		step := stepOf(e.Execution)
 		allowed[step] = max(allowed[step], attemptOf(e.Execution))
@@ -86,8 +86,8 @@ func checkAttempts(h *History, f *finding) {
 				f.problem("step %s has %d attempts, but attempt %d is missing", step, len(attempts), n)
 				break
 			}
-			next, more := attempts[n+1]
-			if !more {
+			next, hasNext := attempts[n+1]
+			if !hasNext {
 				continue
 			}
 			if e.Status == "value" || e.Status == "cancelled" || e.Link != "" {

@@ -52,7 +52,7 @@ var checks = []struct {
 	{"I4", "the first result is final", checkResults},                      // results.go
 	{"I5", "at most one body per execution", checkBodies},                  // bodies.go
 	{"I6", "fenced sessions change nothing", checkFencing},                 // stream.go
-	{"I7", "every execution terminates", checkEnds},                        // results.go
+	{"I7", "every execution terminates", checkTermination},                 // results.go
 	{"I8", "a handle yields its own child's outcome", checkHandles},        // results.go
 	{"I9", "cancellation reaches all descendants", checkCancellation},      // stream.go
 	{"I10", "attempts as configured", checkAttempts},                       // bodies.go

@@ -124,8 +124,8 @@ func TestReadRefusesInvalidHistory(t *testing.T) {
 func TestRetriedOutcomes(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
-		seen, value string
-		broken      bool
+		seen, value   string
+		wantViolation bool
 	}{"the last attempt": {"value", "1", false}, "the first failure": {"error", "E: no", true}} {
 		h, err := New([]Event{
 			{Type: TypeFinal, Node: "n1", Run: "R1", Execution: "R1:1:1", Status: "error", Value: "E: no", Retries: 1, Retry: 2},
@@ -142,7 +142,7 @@ func TestRetriedOutcomes(t *testing.T) {
 		for i, check := range []func(*History, *finding){checkResults, checkHandles} {
 			f := &finding{}
 			check(h, f)
-			if f.checked == 0 || (f.found > 0) != c.broken {
+			if f.checked == 0 || (f.found > 0) != c.wantViolation {
 				t.Errorf("%s, check %d: %v", name, i, f.problems)
 			}
 		}

@@ -136,7 +136,7 @@ func New(events []Event) (*History, error) {
 	for _, e := range events {
 		switch e.Type {
 		case TypeOp:
-			if err := h.op(invoked, e); err != nil {
+			if err := h.addOp(invoked, e); err != nil {
 				return nil, err
 			}
 		case TypeEffect:
@@ -161,8 +161,8 @@ func New(events []Event) (*History, error) {
 	return h, nil
 }
 
-func (h *History) op(invoked map[int64]Event, e Event) error {
-	b, known := invoked[e.ID]
+func (h *History) addOp(invoked map[int64]Event, e Event) error {
+	invocation, known := invoked[e.ID]
 	switch {
 	case e.Phase == "invoke" && known:
 		return fmt.Errorf("operation %d is invoked twice", e.ID)
@@ -178,7 +178,7 @@ func (h *History) op(invoked map[int64]Event, e Event) error {
 	if e.Phase == "info" {
 		e.At = never
 	}
-	h.Ops = append(h.Ops, Operation{Event: e, Begin: b.At})
+	h.Ops = append(h.Ops, Operation{Event: e, Begin: invocation.At})
 	return nil
 }
 

@@ -18,14 +18,14 @@ func checkLinks(h *History, f *finding) {
 				continue
 			}
 			f.countFact()
-			to, known := byID[e.Link]
+			target, known := byID[e.Link]
 			switch {
 			case !linked || e.Link == "":
 				f.problem("%s is %s and has the link %q", e.Execution, e.Status, e.Link)
 			case !known:
 				f.problem("%s is %s, and %s does not exist on %s", e.Execution, e.Status, e.Link, e.Node)
-			case to.Call != e.Call:
-				f.problem("%s is %s as %s, which is a different call: %s instead of %s", e.Execution, e.Status, e.Link, to.Call, e.Call)
+			case target.Call != e.Call:
+				f.problem("%s is %s as %s, which is a different call: %s instead of %s", e.Execution, e.Status, e.Link, target.Call, e.Call)
 			case byID[resolve(e.Execution)].Link != "":
 				f.problem("%s is %s, and its links form a cycle", e.Execution, e.Status)
 			}

@@ -28,8 +28,8 @@ func checkResults(h *History, f *finding) {
 			assigned[e.Execution] = true
 		case "result":
 			f.countFact()
-			if was, ended := results[e.Execution]; ended && was != e.outcome() {
-				f.problem("%s has the result %v, and %v at index %d", e.Execution, was, e.outcome(), e.Index)
+			if previous, ended := results[e.Execution]; ended && previous != e.outcome() {
+				f.problem("%s has the result %v, and %v at index %d", e.Execution, previous, e.outcome(), e.Index)
 			}
 			if !assigned[e.Execution] && !withoutBody[e.Status] {
 				f.problem("%s was never assigned but ends as %s at index %d", e.Execution, e.Status, e.Index)
@@ -39,8 +39,8 @@ func checkResults(h *History, f *finding) {
 	}
 	for _, e := range h.Finals {
 		f.countFact()
-		if was, known := results[e.Execution]; known && was != e.outcome() {
-			f.problem("%s ended as %v but is %v on %s", e.Execution, was, e.outcome(), e.Node)
+		if previous, known := results[e.Execution]; known && previous != e.outcome() {
+			f.problem("%s ended as %v but is %v on %s", e.Execution, previous, e.outcome(), e.Node)
 		}
 		results[e.Execution] = e.outcome()
 	}
@@ -54,15 +54,15 @@ func checkResults(h *History, f *finding) {
 			execution = resolve(op.Run + ":1:1")
 		}
 		f.countFact()
-		if was, known := results[execution]; known && was != op.outcome() {
-			f.problem("%s ended as %v, %s showed %v (operation %d)", execution, was, op.Node, op.outcome(), op.ID)
+		if previous, known := results[execution]; known && previous != op.outcome() {
+			f.problem("%s ended as %v, %s showed %v (operation %d)", execution, previous, op.Node, op.outcome(), op.ID)
 		}
 		results[execution] = op.outcome()
 	}
 }
 
-// checkEnds checks that every execution has a result once the mesh is quiescent.
-func checkEnds(h *History, f *finding) {
+// checkTermination checks that every execution has a result once the mesh is quiescent.
+func checkTermination(h *History, f *finding) {
 	for _, e := range h.Finals {
 		f.countFact()
 		if e.Status == "" {
@@ -85,8 +85,8 @@ func checkHandles(h *History, f *finding) {
 			continue
 		}
 		f.countFact()
-		if was, known := final[resolve(e.Child)]; known && was != e.outcome() {
-			f.problem("%s read %v from %s, which ended as %v", e.Execution, e.outcome(), e.Child, was)
+		if expected, known := final[resolve(e.Child)]; known && expected != e.outcome() {
+			f.problem("%s read %v from %s, which ended as %v", e.Execution, e.outcome(), e.Child, expected)
 		}
 	}
 	for _, e := range h.Finals {
@@ -107,14 +107,14 @@ func checkHandles(h *History, f *finding) {
 // checkDigestsAndFinals checks that digests at the same index are equal and that all nodes have the
 // same final state.
 func checkDigestsAndFinals(h *History, f *finding) {
-	type seen struct{ node, digest string }
-	at := map[uint64]seen{}
+	type nodeDigest struct{ node, digest string }
+	byIndex := map[uint64]nodeDigest{}
 	for _, e := range h.Digests {
 		f.countFact()
-		if was, known := at[e.Index]; known && was.digest != e.Digest {
-			f.problem("at index %d the digest is %s on %s and %s on %s", e.Index, was.digest, was.node, e.Digest, e.Node)
+		if previous, known := byIndex[e.Index]; known && previous.digest != e.Digest {
+			f.problem("at index %d the digest is %s on %s and %s on %s", e.Index, previous.digest, previous.node, e.Digest, e.Node)
 		}
-		at[e.Index] = seen{e.Node, e.Digest}
+		byIndex[e.Index] = nodeDigest{e.Node, e.Digest}
 	}
 	byNode := h.finalsByNode()
 	if len(byNode) < 2 {

@@ -6,7 +6,7 @@ func checkFencing(h *History, f *finding) {
 	lost, ended := map[string]uint64{}, map[string]uint64{}
 	for _, e := range h.Commits {
 		f.countFact()
-		if at, gone := lost[e.Session]; gone && e.Event != "session_lost" {
+		if at, isLost := lost[e.Session]; isLost && e.Event != "session_lost" {
 			f.problem("session %s was lost at index %d, but at %d it has the event %s for %s", e.Session, at, e.Index, e.Event, e.Execution)
 		}
 		switch e.Event {
@@ -26,9 +26,9 @@ func checkFencing(h *History, f *finding) {
 			continue
 		}
 		f.countFact()
-		for before, a := range bodies {
-			if stepOf(before) == stepOf(id) && attemptOf(before) < attemptOf(id) && a.end > b.begin {
-				f.problem("%s kept running until %d ms after %s started", before, (a.end-b.begin)/1e6, id)
+		for earlier, a := range bodies {
+			if stepOf(earlier) == stepOf(id) && attemptOf(earlier) < attemptOf(id) && a.end > b.begin {
+				f.problem("%s kept running until %d ms after %s started", earlier, (a.end-b.begin)/1e6, id)
 			}
 		}
 	}
@@ -61,13 +61,13 @@ func checkCancellation(h *History, f *finding) {
 	}
 	for _, op := range h.Ops {
 		if op.Op == "cancel" && op.Phase == "ok" {
-			h.cancelledByClient(op, isWithin, f)
+			h.checkClientCancellation(op, isWithin, f)
 		}
 	}
-	h.cancelledInStream(isWithin, f)
+	h.checkCommittedCancellations(isWithin, f)
 }
 
-func (h *History) cancelledByClient(op Operation, isWithin func(id, subject string) bool, f *finding) {
+func (h *History) checkClientCancellation(op Operation, isWithin func(id, subject string) bool, f *finding) {
 	subject := op.Execution
 	if subject == "" {
 		subject = op.Run + ":1:1"
@@ -85,7 +85,7 @@ func (h *History) cancelledByClient(op Operation, isWithin func(id, subject stri
 	}
 }
 
-func (h *History) cancelledInStream(isWithin func(id, subject string) bool, f *finding) {
+func (h *History) checkCommittedCancellations(isWithin func(id, subject string) bool, f *finding) {
 	cancelled, ended := map[string]uint64{}, map[string]bool{}
 	for _, e := range h.Commits {
 		switch e.Event {
@@ -94,9 +94,9 @@ func (h *History) cancelledInStream(isWithin func(id, subject string) bool, f *f
 			cancelled[e.Execution] = e.Index
 		case "assigned", "created", "result":
 			for subject, at := range cancelled {
-				strict := e.Execution != subject && isWithin(e.Execution, subject)
+				isDescendant := e.Execution != subject && isWithin(e.Execution, subject)
 				switch {
-				case !strict || e.Index <= at || ended[e.Execution]:
+				case !isDescendant || e.Index <= at || ended[e.Execution]:
 				case e.Event == "result" && e.Status == "cancelled":
 				case e.Event == "created" && attemptOf(e.Execution) > 1: // a re-run
 				default:

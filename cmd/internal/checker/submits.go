@@ -37,19 +37,19 @@ func checkAcknowledged(h *History, f *finding) {
 // checkCauses checks that every run comes from a submission or a workflow call, every child from
 // its parent, and every later attempt from a re-run, retry, suspension or recurrence.
 func checkCauses(h *History, f *finding) {
-	acknowledged, open := map[string]bool{}, 0
+	acknowledged, inDoubt := map[string]bool{}, 0
 	reruns := map[string]int{}
 	for _, op := range h.Ops {
 		switch {
 		case op.Op == "submit" && op.Phase == "ok":
 			acknowledged[op.Run] = true
 		case op.Op == "submit" && op.Phase == "info":
-			open++
+			inDoubt++
 		case op.Op == "rerun" && op.Phase != "fail":
 			reruns[op.Step]++
 		}
 	}
-	submits := len(acknowledged) > 0 || open > 0
+	hasSubmits := len(acknowledged) > 0 || inDoubt > 0
 	for node, finals := range h.finalsByNode() {
 		known, unknown, called, continued := map[string]bool{}, map[string]bool{}, map[string]bool{}, map[string]int{}
 		for _, e := range finals {
@@ -61,7 +61,7 @@ func checkCauses(h *History, f *finding) {
 		for _, e := range finals {
 			f.countFact()
 			called[runOf(e.Execution)] = called[runOf(e.Execution)] || e.Parent != "" && runOf(e.Parent) != runOf(e.Execution)
-			if submits && !acknowledged[runOf(e.Execution)] {
+			if hasSubmits && !acknowledged[runOf(e.Execution)] {
 				unknown[runOf(e.Execution)] = true
 			}
 			if e.Parent != "" && !known[e.Parent] {
@@ -74,8 +74,8 @@ func checkCauses(h *History, f *finding) {
 			}
 		}
 		maps.DeleteFunc(unknown, func(run string, _ bool) bool { return called[run] })
-		if len(unknown) > open {
-			f.problem("%s has %d runs that were not acknowledged, but only %d submissions are in doubt: %v", node, len(unknown), open,
+		if len(unknown) > inDoubt {
+			f.problem("%s has %d runs that were not acknowledged, but only %d submissions are in doubt: %v", node, len(unknown), inDoubt,
 				slices.Sorted(maps.Keys(unknown)))
 		}
 	}
@@ -85,11 +85,11 @@ func checkCauses(h *History, f *finding) {
 // return the same run, regardless of which came first.
 func checkKeys(h *History, f *finding) {
 	const day = 24 * 60 * 60 * int64(1e9)
-	type first struct {
+	type firstSubmit struct {
 		run string
 		at  int64
 	}
-	keys := map[string]first{}
+	keys := map[string]firstSubmit{}
 	for _, op := range slices.SortedFunc(slices.Values(h.Ops), func(a, b Operation) int { return cmp.Compare(a.Begin, b.Begin) }) {
 		if op.Op != "submit" || op.Key == "" || op.Phase != "ok" {
 			continue
@@ -97,7 +97,7 @@ func checkKeys(h *History, f *finding) {
 		f.countFact()
 		k, known := keys[op.Key]
 		if !known || op.Begin-k.at > day {
-			keys[op.Key] = first{op.Run, op.Begin}
+			keys[op.Key] = firstSubmit{op.Run, op.Begin}
 			continue
 		}
 		if k.run != op.Run {

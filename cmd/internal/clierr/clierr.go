@@ -31,16 +31,16 @@ func (e *HintError) Unwrap() error { return e.Err }
 // wrapping layers of a failed request.
 func Message(err error) string {
 	text := err.Error()
-	if refused := (*client.Error)(nil); errors.As(err, &refused) && refused.Code != "" && (refused.Message != "" || len(refused.Details) == 0) {
-		text = strings.Replace(text, refused.Error(), cmp.Or(refused.Message, strings.ReplaceAll(refused.Code, "_", " ")), 1)
+	if apiErr := (*client.Error)(nil); errors.As(err, &apiErr) && apiErr.Code != "" && (apiErr.Message != "" || len(apiErr.Details) == 0) {
+		text = strings.Replace(text, apiErr.Error(), cmp.Or(apiErr.Message, strings.ReplaceAll(apiErr.Code, "_", " ")), 1)
 	}
-	if request := (*url.Error)(nil); errors.As(err, &request) {
-		reason := request.Err
+	if urlErr := (*url.Error)(nil); errors.As(err, &urlErr) {
+		reason := urlErr.Err
 		for inner := reason; inner != nil; inner = errors.Unwrap(inner) {
 			reason = inner
 		}
-		if at, parseErr := url.Parse(request.URL); parseErr == nil {
-			text = strings.Replace(text, "request failed: "+request.Error(), fmt.Sprintf("the node at %s cannot be reached: %v", at.Host, reason), 1)
+		if parsed, parseErr := url.Parse(urlErr.URL); parseErr == nil {
+			text = strings.Replace(text, "request failed: "+urlErr.Error(), fmt.Sprintf("the node at %s cannot be reached: %v", parsed.Host, reason), 1)
 		}
 	}
 	return text
@@ -54,6 +54,6 @@ func Failed(err error) error { return OutcomeError{err} }
 
 // AlreadyExists reports whether a schedule was refused because it already exists.
 func AlreadyExists(err error) bool {
-	var refused *client.Error
-	return errors.As(err, &refused) && strings.Contains(string(refused.Details), `"exists"`)
+	var apiErr *client.Error
+	return errors.As(err, &apiErr) && strings.Contains(string(apiErr.Details), `"exists"`)
 }

@@ -95,12 +95,12 @@ func differences(recorded Transcript, current Lookup) (found []string) {
 			continue
 		}
 		for _, key := range slices.Sorted(maps.Keys(e.Facts)) {
-			now, ok := facts[key]
+			actual, ok := facts[key]
 			if !ok {
-				now = "gone"
+				actual = "gone"
 			}
-			if now != e.Facts[key] {
-				found = append(found, fmt.Sprintf("%s | %s: %s -> %s", e.Name, key, e.Facts[key], now))
+			if actual != e.Facts[key] {
+				found = append(found, fmt.Sprintf("%s | %s: %s -> %s", e.Name, key, e.Facts[key], actual))
 			}
 		}
 	}

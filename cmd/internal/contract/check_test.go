@@ -17,32 +17,32 @@ func TestCheck(t *testing.T) {
 		oldest  = "# It was 1.\na | scenario | run | status: 1 -> 2\n"
 		changed = "a | scenario | run | status: 1 -> 3\nb c | scenario | run | status: 2 -> 3\n"
 	)
-	same := Transcript{{"run", Facts{"status": "2", "id": "string"}}}
-	three := Transcript{{"run", Facts{"status": "3", "id": "string"}}}
+	unchanged := Transcript{{"run", Facts{"status": "2", "id": "string"}}}
+	status3 := Transcript{{"run", Facts{"status": "3", "id": "string"}}}
 	for name, tt := range map[string]struct {
 		current         Transcript
 		listed, without string
 		want            string
 	}{
-		"listed":            {current: same, listed: oldest},
+		"listed":            {current: unchanged, listed: oldest},
 		"additions":         {current: Transcript{{"new", nil}, {"run", Facts{"status": "2", "id": "string", "more": "1"}}}, listed: oldest},
-		"unlisted":          {current: same, want: "breaks compatibility with a | scenario | run | status: 1 -> 2"},
-		"changed again":     {current: three, listed: oldest, want: "breaks compatibility with a | scenario | run | status: 1 -> 3"},
+		"unlisted":          {current: unchanged, want: "breaks compatibility with a | scenario | run | status: 1 -> 2"},
+		"changed again":     {current: status3, listed: oldest, want: "breaks compatibility with a | scenario | run | status: 1 -> 3"},
 		"fact removed":      {current: Transcript{{"run", Facts{"status": "2"}}}, listed: oldest, want: "c | scenario | run | id: string -> gone"},
 		"entry removed":     {listed: oldest, want: "c | scenario | run | gone"},
-		"stale":             {current: same, listed: oldest + "b | scenario | run | status: 1 -> 2\n", want: "does not occur: b |"},
-		"frozen":            {current: three, listed: "# Nicer.\n" + changed, want: "what c offered must keep working"},
-		"correction":        {current: three, listed: correction + " it was lost.\n" + changed},
-		"no reason":         {current: same, listed: "a | scenario | run | status: 1 -> 2\n", want: "below a comment"},
-		"unknown part":      {current: same, listed: oldest + "a | scene | run | gone\n", want: "is not COMMIT"},
-		"unknown commit":    {current: same, listed: oldest + "d | scenario | run | gone\n", want: "d is not in .ci/baseline"},
-		"missing recording": {current: same, listed: oldest, without: Dir + "/c/scenario.txt", want: "read the scenario recording of c"},
+		"stale":             {current: unchanged, listed: oldest + "b | scenario | run | status: 1 -> 2\n", want: "does not occur: b |"},
+		"frozen":            {current: status3, listed: "# Nicer.\n" + changed, want: "what c offered must keep working"},
+		"correction":        {current: status3, listed: correction + " it was lost.\n" + changed},
+		"no reason":         {current: unchanged, listed: "a | scenario | run | status: 1 -> 2\n", want: "below a comment"},
+		"unknown part":      {current: unchanged, listed: oldest + "a | scene | run | gone\n", want: "is not COMMIT"},
+		"unknown commit":    {current: unchanged, listed: oldest + "d | scenario | run | gone\n", want: "d is not in .ci/baseline"},
+		"missing recording": {current: unchanged, listed: oldest, without: Dir + "/c/scenario.txt", want: "read the scenario recording of c"},
 	} {
 		repository := fstest.MapFS{
 			".ci/baseline":           {Data: []byte("a\nb\nc\n")},
 			Dir + "/a/scenario.txt":  {Data: []byte("run\n  status: 1\n")},
-			Dir + "/b/scenario.txt":  {Data: []byte(same.String())},
-			Dir + "/c/scenario.txt":  {Data: []byte(same.String())},
+			Dir + "/b/scenario.txt":  {Data: []byte(unchanged.String())},
+			Dir + "/c/scenario.txt":  {Data: []byte(unchanged.String())},
 			Dir + "/differences.txt": {Data: []byte(tt.listed)},
 		}
 		delete(repository, tt.without)

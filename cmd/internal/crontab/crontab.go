@@ -55,8 +55,8 @@ func Parse(text string, system bool) File {
 			f.Problems[i+1] = errors.New("it is not valid UTF-8, which 'iconv -f latin1' may fix")
 			continue
 		}
-		if set := variable.FindStringSubmatch(line); set != nil {
-			env[unquoted(set[1])] = unquoted(set[2])
+		if assignment := variable.FindStringSubmatch(line); assignment != nil {
+			env[unquoted(assignment[1])] = unquoted(assignment[2])
 			continue
 		}
 		job, err := parseLine(line, system)

@@ -27,10 +27,10 @@ RANDOM_DELAY=30
 0/5 * * * * /opt/some
 0 1 * * * echo Gr` + "\xfc\xdf" + `e
 `
-	env := func(more ...string) map[string]string {
+	env := func(pairs ...string) map[string]string {
 		out := map[string]string{"MAILTO": "ops@example.com", "PATH": "/usr/local/bin:/usr/bin"}
-		for i := 0; i < len(more); i += 2 {
-			out[more[i]] = more[i+1]
+		for i := 0; i < len(pairs); i += 2 {
+			out[pairs[i]] = pairs[i+1]
 		}
 		return out
 	}
@@ -79,8 +79,8 @@ func FuzzParse(f *testing.F) {
 			if file.Problems[job.Line] != nil || job.When == "" || job.Delay < 0 || !utf8.ValidString(job.Command+job.Stdin) {
 				t.Errorf("%+v, %v", job, file.Problems[job.Line])
 			}
-			written := func(text string) string { return strings.ReplaceAll(strings.ReplaceAll(text, `\%`, "%"), "%", "\n") }
-			if line := written(lines[job.Line-1]); !strings.Contains(line+"\n", written(strings.TrimSpace(job.Command+"\n"+job.Stdin))) {
+			normalize := func(text string) string { return strings.ReplaceAll(strings.ReplaceAll(text, `\%`, "%"), "%", "\n") }
+			if line := normalize(lines[job.Line-1]); !strings.Contains(line+"\n", normalize(strings.TrimSpace(job.Command+"\n"+job.Stdin))) {
 				t.Errorf("%q became %q and %q", lines[job.Line-1], job.Command, job.Stdin)
 			}
 			if name := ShortName(job.Command); name == "" || len(name) > 40 || invalidNameChars.MatchString(name) {

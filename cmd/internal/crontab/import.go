@@ -89,9 +89,9 @@ type ImportedLine struct {
 
 // create creates a schedule for each of the user's lines. It returns an error if the import was
 // aborted, or if lines were refused and none was imported.
-func (o *Importer) create(ctx context.Context, c *client.Client, workspace string, at targetNode, tabs []Source) (out Result, err error) {
+func (o *Importer) create(ctx context.Context, c *client.Client, workspace string, node targetNode, tabs []Source) (out Result, err error) {
 	out = Result{Created: []ImportedLine{}, Existing: []ImportedLine{}, Skipped: []SkippedLine{}, Older: []ImportedLine{}, Others: []string{}}
-	others := 0
+	otherUserLines := 0
 	for _, t := range tabs {
 		for line, problem := range t.Problems {
 			out.Skipped = append(out.Skipped, SkippedLine{Position{t.Name, line}, problem.Error()})
@@ -102,8 +102,8 @@ func (o *Importer) create(ctx context.Context, c *client.Client, workspace strin
 				out.Skipped = append(out.Skipped, SkippedLine{line, "it has no user before the command, so omit --user if this is a single user's crontab"})
 			} else if job.User != t.User {
 				out.Skipped = append(out.Skipped, SkippedLine{line, "it runs as " + job.User})
-				others++
-			} else if err = o.createLine(ctx, c, workspace, at, line, job, &out); err != nil {
+				otherUserLines++
+			} else if err = o.createLine(ctx, c, workspace, node, line, job, &out); err != nil {
 				err = fmt.Errorf("the import stopped at %s: %w", line, err)
 				break
 			}
@@ -113,7 +113,7 @@ func (o *Importer) create(ctx context.Context, c *client.Client, workspace strin
 		}
 	}
 	slices.SortStableFunc(out.Skipped, func(a, b SkippedLine) int { return cmp.Or(strings.Compare(a.File, b.File), a.Line-b.Line) })
-	if err == nil && len(out.Created)+len(out.Existing) == 0 && len(out.Skipped) > others {
+	if err == nil && len(out.Created)+len(out.Existing) == 0 && len(out.Skipped) > otherUserLines {
 		err = clierr.Failed(errors.New("no line was imported"))
 	}
 	return out, err
@@ -121,7 +121,7 @@ func (o *Importer) create(ctx context.Context, c *client.Client, workspace strin
 
 // createLine creates the schedule for a line. The schedule's name is derived from the line, so it
 // is created only once per node.
-func (o *Importer) createLine(ctx context.Context, c *client.Client, workspace string, at targetNode, from Position, job Job, out *Result) error {
+func (o *Importer) createLine(ctx context.Context, c *client.Client, workspace string, node targetNode, pos Position, job Job, out *Result) error {
 	named := map[string]string{}
 	for name, value := range map[string]any{"command": job.Command, "env": job.Env, "stdin": job.Stdin, "variables": job.Variables()} {
 		text, err := json.Marshal(value)
@@ -139,7 +139,7 @@ func (o *Importer) createLine(ctx context.Context, c *client.Client, workspace s
 		return err
 	}
 	suffix := "-" + Fingerprint(job.When, zone, named["command"], named["variables"], string(input))
-	name := at.name + "." + ShortName(job.Command) + suffix
+	name := node.name + "." + ShortName(job.Command) + suffix
 	for _, old := range o.previous { // an older version may have abbreviated the command differently
 		if old.Command == job.Command && strings.HasSuffix(old.Name, suffix) {
 			name = old.Name
@@ -147,9 +147,9 @@ func (o *Importer) createLine(ctx context.Context, c *client.Client, workspace s
 	}
 	delete(named, "variables")
 	if o.onOtherNode[name] { // another node with this name has the same line
-		name += "-" + Fingerprint(at.id)
+		name += "-" + Fingerprint(node.id)
 	}
-	options := map[string]any{"cron": cron.ResolveRandom(job.When, name), "timezone": zone, "requires": at.requires(), "paused": o.Paused}
+	options := map[string]any{"cron": cron.ResolveRandom(job.When, name), "timezone": zone, "requires": node.requires(), "paused": o.Paused}
 	if job.Delay > 0 {
 		options["jitter"] = job.Delay.Milliseconds()
 	}
@@ -157,18 +157,18 @@ func (o *Importer) createLine(ctx context.Context, c *client.Client, workspace s
 	ctx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
 	defer cancel()
 	err = c.CreateSchedule(ctx, client.ScheduleRequest{WorkspaceID: workspace, Name: name, Module: ShellModule, Target: "run", Arguments: []string{}, Named: named, Options: options})
-	line := ImportedLine{from, name, job.When, job.Command}
-	var refused *client.Error
+	line := ImportedLine{pos, name, job.When, job.Command}
+	var apiErr *client.Error
 	switch {
 	case err == nil:
 		out.Created = append(out.Created, line)
 	case clierr.AlreadyExists(err):
 		out.Existing = append(out.Existing, line)
 		if o.unbound[name] {
-			return c.UpdateSchedule(ctx, client.ScheduleRequest{WorkspaceID: workspace, Name: name, Options: map[string]any{"requires": at.requires()}})
+			return c.UpdateSchedule(ctx, client.ScheduleRequest{WorkspaceID: workspace, Name: name, Options: map[string]any{"requires": node.requires()}})
 		}
-	case errors.As(err, &refused) && slices.Contains([]int{http.StatusBadRequest, http.StatusRequestEntityTooLarge, http.StatusInternalServerError}, refused.Status):
-		out.Skipped = append(out.Skipped, SkippedLine{from, refused.Message})
+	case errors.As(err, &apiErr) && slices.Contains([]int{http.StatusBadRequest, http.StatusRequestEntityTooLarge, http.StatusInternalServerError}, apiErr.Status):
+		out.Skipped = append(out.Skipped, SkippedLine{pos, apiErr.Message})
 	default:
 		return err
 	}
@@ -201,15 +201,15 @@ func MachineZone() (string, error) {
 
 // Import creates the schedules. If it stops partway, it returns the partial result with the error.
 func (o *Importer) Import(ctx context.Context, c *client.Client, workspace, workspaceName string, tabs []Source) (*Result, error) {
-	at, err := o.findNode(ctx, c, workspace, workspaceName)
+	node, err := o.findNode(ctx, c, workspace, workspaceName)
 	if err != nil {
 		return nil, err
 	}
-	if o.previous, err = o.previousImports(ctx, c, workspace, at); err != nil {
+	if o.previous, err = o.previousImports(ctx, c, workspace, node); err != nil {
 		return nil, err
 	}
-	o.reportUser(ctx, c, workspace, at, tabs)
-	out, err := o.create(ctx, c, workspace, at, tabs)
+	o.reportUser(ctx, c, workspace, node, tabs)
+	out, err := o.create(ctx, c, workspace, node, tabs)
 	if err == nil {
 		out.compare(o.previous)
 	}

@@ -128,17 +128,17 @@ func (o *Importer) onThisMachine(ctx context.Context, c *client.Client, found []
 
 // isLocal reports whether a URL points to this machine.
 func isLocal(ctx context.Context, rawURL string) bool {
-	at, err := url.Parse(rawURL)
+	parsed, err := url.Parse(rawURL)
 	if err != nil {
 		return false
 	}
-	if client.IsLoopback(at.Hostname()) {
+	if client.IsLoopback(parsed.Hostname()) {
 		return true
 	}
-	found, _ := net.DefaultResolver.LookupIPAddr(ctx, at.Hostname()) // a host that does not resolve counts as remote
-	own, _ := net.InterfaceAddrs()
-	return slices.ContainsFunc(own, func(a net.Addr) bool {
+	resolved, _ := net.DefaultResolver.LookupIPAddr(ctx, parsed.Hostname()) // a host that does not resolve counts as remote
+	localAddrs, _ := net.InterfaceAddrs()
+	return slices.ContainsFunc(localAddrs, func(a net.Addr) bool {
 		n, ok := a.(*net.IPNet)
-		return ok && slices.ContainsFunc(found, func(f net.IPAddr) bool { return f.IP.Equal(n.IP) })
+		return ok && slices.ContainsFunc(resolved, func(f net.IPAddr) bool { return f.IP.Equal(n.IP) })
 	})
 }

@@ -14,7 +14,7 @@ import (
 
 // previousImports returns the schedules that earlier imports created for a node, sorted by name.
 // Their names start with the node's name.
-func (o *Importer) previousImports(ctx context.Context, c *client.Client, workspace string, at targetNode) ([]ImportedLine, error) {
+func (o *Importer) previousImports(ctx context.Context, c *client.Client, workspace string, node targetNode) ([]ImportedLine, error) {
 	doc, err := c.Schedules(ctx, workspace)
 	if err != nil {
 		return nil, fmt.Errorf("failed to get schedules: %w", err)
@@ -27,10 +27,10 @@ func (o *Importer) previousImports(ctx context.Context, c *client.Client, worksp
 	var out []ImportedLine
 	for _, name := range slices.Sorted(maps.Keys(doc.Value)) {
 		s := doc.Value[name]
-		if s.Module != ShellModule || !strings.HasPrefix(name, at.name+".") || len(s.Arguments) == 0 {
+		if s.Module != ShellModule || !strings.HasPrefix(name, node.name+".") || len(s.Arguments) == 0 {
 			continue
 		}
-		if !slices.Contains(s.Requires["node"], at.id) {
+		if !slices.Contains(s.Requires["node"], node.id) {
 			if slices.ContainsFunc(nodes.Value.Nodes, func(n client.Node) bool { return slices.Contains(s.Requires["node"], n.ID) }) {
 				o.onOtherNode[name] = true
 				continue
@@ -50,21 +50,22 @@ func (o *Importer) previousImports(ctx context.Context, c *client.Client, worksp
 	return out, nil
 }
 
-// compare finds the schedules from earlier imports that no longer correspond to a line. One with
-// the same command as a line is probably an older version of that line. The others are not errors:
-// their lines were removed so that cron does not run them as well, or are in another crontab.
-func (out *Result) compare(before []ImportedLine) {
+// compare finds the schedules from earlier imports that no longer correspond to a line. A schedule
+// with the same command as a line is probably an older version of that line. The remaining
+// schedules are not errors: their lines were removed so that cron does not run them as well, or are
+// in another crontab.
+func (out *Result) compare(previous []ImportedLine) {
 	lines := slices.Concat(out.Created, out.Existing)
-	for _, old := range before {
+	for _, old := range previous {
 		if slices.ContainsFunc(lines, func(l ImportedLine) bool { return l.Name == old.Name }) {
 			continue
 		}
-		same := slices.IndexFunc(lines, func(l ImportedLine) bool { return l.Command == old.Command })
-		if same < 0 {
+		match := slices.IndexFunc(lines, func(l ImportedLine) bool { return l.Command == old.Command })
+		if match < 0 {
 			out.Others = append(out.Others, old.Name)
 			continue
 		}
-		old.Position = lines[same].Position
+		old.Position = lines[match].Position
 		out.Older = append(out.Older, old)
 	}
 }

@@ -25,11 +25,11 @@ var cronFile = regexp.MustCompile(`^[A-Za-z0-9_-]+$`)
 func (o *Importer) Read(names []string) (tabs []Source, err error) {
 	var files []string
 	for _, name := range names {
-		found, err := os.ReadDir(name)
-		if err != nil { // a file; otherwise reading it reports the error
+		entries, err := os.ReadDir(name)
+		if err != nil { // probably a file; any other error is reported when it is read
 			files = append(files, name)
 		}
-		for _, e := range found {
+		for _, e := range entries {
 			switch {
 			case e.IsDir() || e.Name()[0] == '.':
 			case cronFile.MatchString(e.Name()):

@@ -22,13 +22,13 @@ const userTimeout = 15 * time.Second
 
 // runsAs returns the user that runs the node's commands, or "" if the node does not report it in
 // time.
-func (o *Importer) runsAs(ctx context.Context, c *client.Client, workspace string, at targetNode) string {
+func (o *Importer) runsAs(ctx context.Context, c *client.Client, workspace string, node targetNode) string {
 	if !o.reportsUser {
 		return ""
 	}
 	ctx, cancel := context.WithTimeout(ctx, 2*userTimeout)
 	defer cancel()
-	requires, err := json.Marshal(at.requires())
+	requires, err := json.Marshal(node.requires())
 	if err != nil {
 		return ""
 	}
@@ -36,21 +36,21 @@ func (o *Importer) runsAs(ctx context.Context, c *client.Client, workspace strin
 	if err != nil {
 		return ""
 	}
-	done, err := c.AwaitRun(ctx, workspace, run.RunID, userTimeout)
-	if err != nil || !done.Done {
+	status, err := c.AwaitRun(ctx, workspace, run.RunID, userTimeout)
+	if err != nil || !status.Done {
 		_ = c.CancelExecution(ctx, workspace, run.ExecutionID) // the result is no longer needed
 		return ""
 	}
 	var name string
-	if done.Result != nil && done.Result.Value != nil {
-		_ = json.Unmarshal(done.Result.Value.Data, &name)
+	if status.Result != nil && status.Result.Value != nil {
+		_ = json.Unmarshal(status.Result.Value.Data, &name)
 	}
 	return name
 }
 
 // reportUser tells the user which account runs the commands, and what to do if a crontab belongs to
 // a different account.
-func (o *Importer) reportUser(ctx context.Context, c *client.Client, workspace string, at targetNode, tabs []Source) {
+func (o *Importer) reportUser(ctx context.Context, c *client.Client, workspace string, node targetNode, tabs []Source) {
 	var wanted []string
 	for _, t := range tabs {
 		if !slices.ContainsFunc(t.Jobs, func(job Job) bool { return job.User == t.User }) {
@@ -67,23 +67,23 @@ func (o *Importer) reportUser(ctx context.Context, c *client.Client, workspace s
 	if len(wanted) == 0 {
 		return
 	}
-	runs := o.runsAs(ctx, c, workspace, at)
+	actual := o.runsAs(ctx, c, workspace, node)
 	for _, name := range wanted {
-		o.Notify("%s", userText(runs, name, at.name))
+		o.Notify("%s", userMessage(actual, name, node.name))
 	}
 }
 
-// userText returns the message for commands that run as the user name and are meant to run as
-// wanted.
-func userText(name, wanted, tag string) string {
-	switch name {
+// userMessage returns the message for commands that run as the user actual and are meant to run as
+// the user wanted.
+func userMessage(actual, wanted, tag string) string {
+	switch actual {
 	case "":
 		return fmt.Sprintf("The commands run as the user that runs tasks on %s, even if the crontab belongs to a different user.", tag)
 	case wanted:
-		return fmt.Sprintf("The commands run as %s.", name)
+		return fmt.Sprintf("The commands run as %s.", actual)
 	}
 	return fmt.Sprintf("warning: the commands run as %s, not as %s. If that is wrong, delete the new schedules, start "+
-		"'coflux worker --run-as %[2]s --name %[3]s-%[2]s coflux.shell' as root on that machine, and import the crontab with --node %[3]s-%[2]s.", name, wanted, tag)
+		"'coflux worker --run-as %[2]s --name %[3]s-%[2]s coflux.shell' as root on that machine, and import the crontab with --node %[3]s-%[2]s.", actual, wanted, tag)
 }
 
 // hasUserField reports whether every command starts with the name of a local user, as in system

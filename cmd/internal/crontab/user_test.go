@@ -7,7 +7,7 @@ import (
 
 func TestUserWarning(t *testing.T) {
 	t.Parallel()
-	if text := userText("root", "backup", "alpha"); !strings.Contains(text, "as root, not as backup.") {
+	if text := userMessage("root", "backup", "alpha"); !strings.Contains(text, "as root, not as backup.") {
 		t.Error(text)
 	}
 }

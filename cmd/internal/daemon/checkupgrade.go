@@ -48,14 +48,14 @@ func checkUpgradeMain(program string, args []string, env func(string) (string, b
 }
 
 func printUpgrade(out io.Writer, s *settings, u node.Upgrade) {
-	format, how := "a build of December 2026 or later", "Old and new nodes can run side by side: upgrade one machine at a time."
+	format, instructions := "a build of December 2026 or later", "Old and new nodes can run side by side: upgrade one machine at a time."
 	if u.LegacyFormat {
-		format, how = "a build of November 2026", "Old and new nodes cannot talk to each other: stop all nodes, upgrade them, and start them again."
+		format, instructions = "a build of November 2026", "Old and new nodes cannot talk to each other: stop all nodes, upgrade them, and start them again."
 	}
 	if u.Nodes < 2 {
-		how = "The mesh has no other nodes: stop this one, upgrade it, and start it again."
+		instructions = "The mesh has no other nodes: stop this one, upgrade it, and start it again."
 	}
-	fmt.Fprintf(out, "%s was written by %s. Version %s can open it.\n%s\n", s.cfg.DataDir, format, version.String(), how)
+	fmt.Fprintf(out, "%s was written by %s. Version %s can open it.\n%s\n", s.cfg.DataDir, format, version.String(), instructions)
 	if u.Converts {
 		fmt.Fprintln(out, "Workflow options are converted at startup. Runs, results, files and logs are unchanged.")
 	}

@@ -271,24 +271,24 @@ func run(cfg node.Config, logger hclog.Logger, signals <-chan os.Signal) error {
 	if err != nil {
 		return err
 	}
-	starting, cancel := context.WithCancel(context.Background())
+	startCtx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	started := make(chan error, 1)
-	go func() { started <- n.Start(starting) }()
-	ended := make(chan error, 1)
+	go func() { started <- n.Start(startCtx) }()
+	exited := make(chan error, 1)
 	select {
 	case err := <-started:
 		if err != nil {
 			return firstError(err, stop(n, signals, logger))
 		}
-		go func() { ended <- n.Wait() }()
+		go func() { exited <- n.Wait() }()
 	case <-signals:
 		cancel()
 		<-started
 		return stop(n, signals, logger)
 	}
 	select {
-	case err := <-ended:
+	case err := <-exited:
 		return firstError(err, stop(n, signals, logger))
 	case s := <-signals:
 		logger.Info("stopping", "signal", s.String())

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// FuzzSettings starts with an arbitrary configuration file. Any error is one sentence that names
+// FuzzSettings parses an arbitrary configuration file. Any error must be one sentence that names
 // the file or the setting.
 func FuzzSettings(f *testing.F) {
 	f.Add("repo = [\"shop.flows\"]\nname = \"alpha\"\nhttp-port = 1000\ngossip_port = 1001\nreload = true\ndrain_timeout = \"7s\"\nprovides = [\"gpu\", \"region:eu\"]")
@@ -21,11 +21,11 @@ func FuzzSettings(f *testing.F) {
 		}
 		s := newSettings()
 		err := s.parse([]string{"--config", file}, environment(nil))
-		where := file
+		wantMention := file
 		if err == nil {
-			err, where = s.check(), "--"
+			err, wantMention = s.check(), "--"
 		}
-		if err != nil && !strings.Contains(err.Error(), where) {
+		if err != nil && !strings.Contains(err.Error(), wantMention) {
 			t.Errorf("%q: %v", text, err)
 		}
 	})

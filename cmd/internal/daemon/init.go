@@ -113,9 +113,9 @@ func printInvitation(out io.Writer, cfg node.Config, i node.Invitation) {
 	for _, r := range cfg.Repos {
 		modules += " --repo " + r
 	}
-	here, _ := filepath.Abs(".")
+	cwd, _ := filepath.Abs(".")
 	for _, p := range cfg.Path {
-		if dir, err := filepath.Abs(p); err == nil && dir != here {
+		if dir, err := filepath.Abs(p); err == nil && dir != cwd {
 			modules += " --path " + p
 		}
 	}

@@ -102,12 +102,12 @@ func (o *recoverOptions) run(ctx context.Context, out io.Writer) error {
 	if o.apply && stopped.Healthy() {
 		return fmt.Errorf("the node in %s is the only voter of its mesh and needs no recovery: start it", o.dir)
 	}
-	if answering := stopped.RespondingVoters(ctx); o.apply && len(answering) > 0 {
-		return fmt.Errorf("voting node %s is still responding, so nothing was changed: its mesh may be able to continue without this node. If it cannot, stop that node first, and recover the one that holds more", answering[0])
+	if responding := stopped.RespondingVoters(ctx); o.apply && len(responding) > 0 {
+		return fmt.Errorf("voting node %s is still responding, so nothing was changed: its mesh may be able to continue without this node. If it cannot, stop that node first, and recover the one that holds more", responding[0])
 	}
-	kept := ""
+	oldStatePath := ""
 	if o.apply {
-		if kept, err = stopped.Recover(); err != nil {
+		if oldStatePath, err = stopped.Recover(); err != nil {
 			return err
 		}
 	}
@@ -116,11 +116,11 @@ func (o *recoverOptions) run(ctx context.Context, out io.Writer) error {
 			*recovery.Offline
 			Applied bool   `json:"applied"`
 			Kept    string `json:"kept,omitempty"`
-		}{stopped, o.apply, kept})
+		}{stopped, o.apply, oldStatePath})
 	}
 	printOffline(out, o.dir, stopped)
 	if o.apply {
-		fmt.Fprintf(out, "\nThis node is now the first node of a successor mesh. Start it as usual. It is paused: check 'coflux queue', then run 'coflux resume'.\nThe old state is kept in %s.\n", kept)
+		fmt.Fprintf(out, "\nThis node is now the first node of a successor mesh. Start it as usual. It is paused: check 'coflux queue', then run 'coflux resume'.\nThe old state is kept in %s.\n", oldStatePath)
 		return nil
 	}
 	fmt.Fprintf(out, "\nNothing was changed. To recover from this node: coflux-node recover --data-dir %s --apply\n", o.dir)
@@ -150,13 +150,13 @@ func printOffline(out io.Writer, dir string, o *recovery.Offline) {
 }
 
 func (o *recoverOptions) runGiveUp(out io.Writer) error {
-	kept, err := consensus.GiveUp(o.dir, hclog.NewNullLogger())
+	oldStatePath, err := consensus.GiveUp(o.dir, hclog.NewNullLogger())
 	if err != nil {
 		return err
 	}
 	if o.json {
-		return json.NewEncoder(out).Encode(map[string]string{"kept": kept})
+		return json.NewEncoder(out).Encode(map[string]string{"kept": oldStatePath})
 	}
-	fmt.Fprintf(out, "This node has given up its copy of the state and will join the mesh specified by --join. The old state is kept in %s.\n", kept)
+	fmt.Fprintf(out, "This node has given up its copy of the state and will join the mesh specified by --join. The old state is kept in %s.\n", oldStatePath)
 	return nil
 }

@@ -46,19 +46,19 @@ func TestReference(t *testing.T) {
 	out.WriteString(referenceHead)
 	s := newSettings()
 	for _, g := range s.groups {
-		var only []*pflag.Flag // command-line-only flags
+		var commandLineOnly []*pflag.Flag // command-line-only flags
 		for i, f := range flaghelp.Visible(g.flags) {
 			if i == 0 {
 				fmt.Fprintf(&out, "\n## %s\n", g.title)
 			}
 			if !configurable(f.Name) {
-				only = append(only, f)
+				commandLineOnly = append(commandLineOnly, f)
 				continue
 			}
 			out.WriteString(setting(f))
 		}
-		if len(only) > 0 {
-			out.WriteString("\n## Only on the command line\n\n" + reference.Flags(only))
+		if len(commandLineOnly) > 0 {
+			out.WriteString("\n## Only on the command line\n\n" + reference.Flags(commandLineOnly))
 		}
 	}
 	o := newRecoverOptions(func(string) (string, bool) { return "", false })
@@ -72,14 +72,14 @@ func TestReference(t *testing.T) {
 // setting formats a flag and the other ways to set it.
 func setting(f *pflag.Flag) string {
 	name, usage := pflag.UnquoteUsage(f)
-	_, list := f.Value.(pflag.SliceValue)
+	_, isList := f.Value.(pflag.SliceValue)
 	key, flagText, env := f.Name+" = \""+name+"\"", "--"+f.Name+" "+name, envName(f.Name)+"="+name
 	switch kind := f.Value.Type(); {
 	case kind == "bool":
 		key, flagText, env = f.Name+" = true", "--"+f.Name, envName(f.Name)+"=true"
 	case kind == "int":
 		key = f.Name + " = " + name
-	case list:
+	case isList:
 		key = f.Name + " = [\"" + name + "\"]"
 	}
 	return fmt.Sprintf("\n### %s\n\n%s.%s\n\n`%s` · `%s` · `%s`\n", f.Name, sentence(usage), defaultOf(f), flagText, env, key)

@@ -130,42 +130,42 @@ func (s *settings) values() map[string]string {
 // parse reads the settings. Flags take precedence over the environment, then the configuration
 // file, then the defaults.
 func (s *settings) parse(args []string, env func(string) (string, bool)) error {
-	all := pflag.NewFlagSet("node", pflag.ContinueOnError)
-	all.SetOutput(io.Discard)
-	all.Usage = func() {}
+	flagSet := pflag.NewFlagSet("node", pflag.ContinueOnError)
+	flagSet.SetOutput(io.Discard)
+	flagSet.Usage = func() {}
 	for _, g := range s.groups {
-		all.AddFlagSet(g.flags)
+		flagSet.AddFlagSet(g.flags)
 	}
 	if slices.ContainsFunc(args, trust.ContainsToken) {
 		return fmt.Errorf("do not pass a token on the command line, where every user of this machine can read it: put it in the environment variable %s, or in a file for --join-token-file", keys.JoinEnvVar)
 	}
-	if err := all.Parse(args); err != nil {
-		return fmt.Errorf("%w; --help explains the flags", flaghint.Explain(all, err))
+	if err := flagSet.Parse(args); err != nil {
+		return fmt.Errorf("%w; --help explains the flags", flaghint.Explain(flagSet, err))
 	}
-	if all.NArg() > 0 {
-		return fmt.Errorf("unexpected argument %q: specify modules with --repo", all.Arg(0))
+	if flagSet.NArg() > 0 {
+		return fmt.Errorf("unexpected argument %q: specify modules with --repo", flagSet.Arg(0))
 	}
 	if s.help || s.version {
 		return nil
 	}
 	given := map[string]bool{}
-	all.Visit(func(f *pflag.Flag) { s.markSet(f, given) })
-	var bad error
-	all.VisitAll(func(f *pflag.Flag) {
+	flagSet.Visit(func(f *pflag.Flag) { s.markSet(f, given) })
+	var envErr error
+	flagSet.VisitAll(func(f *pflag.Flag) {
 		name := envName(f.Name)
 		v, ok := env(name)
-		if given[flaghint.Name(f)] || !ok || v == "" || !configurable(f.Name) && f.Name != "config" || bad != nil {
+		if given[flaghint.Name(f)] || !ok || v == "" || !configurable(f.Name) && f.Name != "config" || envErr != nil {
 			return
 		}
 		s.markSet(f, given)
 		if err := f.Value.Set(v); err != nil {
-			bad = fmt.Errorf("%s=%q is not valid for --%s: %w", name, v, f.Name, err)
+			envErr = fmt.Errorf("%s=%q is not valid for --%s: %w", name, v, f.Name, err)
 		}
 	})
-	if bad != nil || s.config == "" {
-		return bad
+	if envErr != nil || s.config == "" {
+		return envErr
 	}
-	return s.readFile(all, given)
+	return s.readFile(flagSet, given)
 }
 
 // markSet records that a setting was provided, and adds a warning if its name is deprecated.
@@ -198,9 +198,9 @@ func envName(flag string) string {
 // command line.
 func configurable(flag string) bool { return flag != "help" && flag != "version" && flag != "config" }
 
-// readFile reads the settings not already given from the TOML file. Keys may be written with - or
-// _.
-func (s *settings) readFile(all *pflag.FlagSet, given map[string]bool) error {
+// readFile reads, from the TOML file, the settings that are not already set. Keys may be written
+// with hyphens or underscores.
+func (s *settings) readFile(flagSet *pflag.FlagSet, given map[string]bool) error {
 	var file map[string]any
 	if _, err := toml.DecodeFile(s.config, &file); err != nil {
 		if errors.Is(err, fs.ErrNotExist) {
@@ -214,9 +214,9 @@ func (s *settings) readFile(all *pflag.FlagSet, given map[string]bool) error {
 	}
 	sort.Strings(keys)
 	for _, key := range keys {
-		f := all.Lookup(strings.ReplaceAll(key, "_", "-"))
+		f := flagSet.Lookup(strings.ReplaceAll(key, "_", "-"))
 		if f == nil || !configurable(f.Name) {
-			return fmt.Errorf("unknown key %q in %s%s: the keys are the flag names, see --help", key, s.config, flaghint.Key(all, strings.ReplaceAll(key, "_", "-")))
+			return fmt.Errorf("unknown key %q in %s%s: the keys are the flag names, see --help", key, s.config, flaghint.Key(flagSet, strings.ReplaceAll(key, "_", "-")))
 		}
 		if given[flaghint.Name(f)] {
 			continue

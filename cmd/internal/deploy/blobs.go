@@ -15,8 +15,8 @@ import (
 func StoreBlob(ctx context.Context, c *client.Client, key string, content []byte) error {
 	ctx, cancel := context.WithTimeout(ctx, max(wait.RequestTimeout, time.Duration(len(content)/100_000)*time.Second))
 	defer cancel()
-	has, err := holdBlob(ctx, c, key)
-	if err == nil && !has {
+	exists, err := holdBlob(ctx, c, key)
+	if err == nil && !exists {
 		err = c.UploadBlob(ctx, key, bytes.NewReader(content))
 	}
 	if err != nil {
@@ -32,10 +32,10 @@ const holdTimeout = 3 * time.Second
 // holdBlob reports whether the mesh has a blob, and keeps the blob until the deployment refers to
 // it. If the check times out, holdBlob returns false, so that the blob is uploaded again.
 func holdBlob(ctx context.Context, c *client.Client, key string) (bool, error) {
-	short, cancel := context.WithTimeout(ctx, holdTimeout)
+	holdCtx, cancel := context.WithTimeout(ctx, holdTimeout)
 	defer cancel()
-	err := c.HoldBlobs(short, []string{key})
-	if client.IsCode(err, client.CodeNotFound) || err != nil && short.Err() != nil && ctx.Err() == nil {
+	err := c.HoldBlobs(holdCtx, []string{key})
+	if client.IsCode(err, client.CodeNotFound) || err != nil && holdCtx.Err() != nil && ctx.Err() == nil {
 		return false, nil
 	}
 	return err == nil, err

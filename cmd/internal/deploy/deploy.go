@@ -40,37 +40,37 @@ var ErrSuperseded = errors.New("someone else has deployed in the meantime")
 
 // conflictingDeployment returns the deployment if a new version was refused because another version
 // became current in the meantime. Two jobs may deploy the same commit.
-func conflictingDeployment(ctx context.Context, c *client.Client, workspace, name string, refusal error) (now client.Deployment) {
+func conflictingDeployment(ctx context.Context, c *client.Client, workspace, name string, refusal error) (current client.Deployment) {
 	if client.IsCode(refusal, client.CodeDeployedMeanwhile) {
 		if doc, err := c.Deployments(ctx, workspace); err == nil {
-			now = doc.Value[name]
+			current = doc.Value[name]
 		}
 	}
-	return now
+	return current
 }
 
 // explainError adds a hint on how to resolve a refusal.
 func explainError(err error, name string) error {
-	var refused *client.Error
+	var apiErr *client.Error
 	if errors.As(err, new(*client.LostError)) {
 		return clierr.WithHint(fmt.Errorf("failed to deploy %s: %w", name, err),
 			"No other node was asked to import the code, because the import may be why that node stopped. Check that node's log. 'coflux deployments' shows what is deployed")
 	}
-	if !errors.As(err, &refused) {
+	if !errors.As(err, &apiErr) {
 		return fmt.Errorf("failed to deploy %s: %w", name, err)
 	}
 	var details struct{ Traceback string }
-	_ = json.Unmarshal(refused.Details, &details) // not every refusal has a traceback
-	switch refused.Code {
+	_ = json.Unmarshal(apiErr.Details, &details) // not every refusal has a traceback
+	switch apiErr.Code {
 	case client.CodeDeployedMeanwhile:
-		return clierr.WithHint(errors.New(refused.Message), "'coflux deployments' shows the versions. Merge the changes, and repeat the command to deploy your version")
+		return clierr.WithHint(errors.New(apiErr.Message), "'coflux deployments' shows the versions. Merge the changes, and repeat the command to deploy your version")
 	case client.CodeModuleServed:
-		return clierr.WithHint(errors.New(refused.Message), "rename your module, or move it into a package. To replace the existing module for new runs, add --replace")
+		return clierr.WithHint(errors.New(apiErr.Message), "rename your module, or move it into a package. To replace the existing module for new runs, add --replace")
 	case client.CodeImportFailed:
 		if details.Traceback != "" {
-			return clierr.WithHint(fmt.Errorf("%s\n%s\nNothing was changed", strings.TrimRight(details.Traceback, "\n"), refused.Message), refused.Hint)
+			return clierr.WithHint(fmt.Errorf("%s\n%s\nNothing was changed", strings.TrimRight(details.Traceback, "\n"), apiErr.Message), apiErr.Hint)
 		}
-		return clierr.WithHint(fmt.Errorf("%s\nNothing was changed", refused.Message), refused.Hint)
+		return clierr.WithHint(fmt.Errorf("%s\nNothing was changed", apiErr.Message), apiErr.Hint)
 	}
 	return fmt.Errorf("failed to deploy %s: %w", name, err)
 }
@@ -79,28 +79,28 @@ func explainError(err error, name string) error {
 const failedPrefix = "cannot "
 
 // awaitNodes waits until every node serves version or has reported why it cannot.
-func awaitNodes(ctx context.Context, c *client.Client, workspace string, version client.Deployed, show func(string)) (now client.Deployment, err error) {
+func awaitNodes(ctx context.Context, c *client.Client, workspace string, version client.Deployed, show func(string)) (current client.Deployment, err error) {
 	for {
 		doc, err := c.Deployments(ctx, workspace)
 		if err != nil {
-			return now, fmt.Errorf("%s %d is deployed, but its status on the nodes cannot be read: %w", version.Name, version.Version, err)
+			return current, fmt.Errorf("%s %d is deployed, but its status on the nodes cannot be read: %w", version.Name, version.Version, err)
 		}
-		now = doc.Value[version.Name]
-		if now.Version > version.Version {
-			return now, clierr.Failed(fmt.Errorf("%s %d was deployed, but was replaced by version %d before all nodes had it", version.Name, version.Version, now.Version))
+		current = doc.Value[version.Name]
+		if current.Version > version.Version {
+			return current, clierr.Failed(fmt.Errorf("%s %d was deployed, but was replaced by version %d before all nodes had it", version.Name, version.Version, current.Version))
 		}
 		var busy []string
-		for _, node := range slices.Sorted(maps.Keys(now.Nodes)) {
-			if state := now.Nodes[node]; state != "" && !strings.HasPrefix(state, failedPrefix) {
+		for _, node := range slices.Sorted(maps.Keys(current.Nodes)) {
+			if state := current.Nodes[node]; state != "" && !strings.HasPrefix(state, failedPrefix) {
 				busy = append(busy, node+": "+strings.TrimPrefix(state, "it is "))
 			}
 		}
 		if len(busy) == 0 {
-			return now, nil
+			return current, nil
 		}
 		show(strings.Join(busy, "; "))
 		if err := wait.Sleep(ctx, pollInterval); err != nil {
-			return now, clierr.Failed(fmt.Errorf("%s %d is deployed. Not all nodes have it yet: %s", version.Name, version.Version, strings.Join(busy, "; ")))
+			return current, clierr.Failed(fmt.Errorf("%s %d is deployed. Not all nodes have it yet: %s", version.Name, version.Version, strings.Join(busy, "; ")))
 		}
 	}
 }
@@ -130,11 +130,11 @@ type Deployer struct {
 func (o *Deployer) Deploy(ctx context.Context, p *Project) (*Result, error) {
 	c, workspace, show := o.Client, o.WorkspaceID, o.Progress
 	defer show("")
-	before, err := c.Deployments(ctx, workspace)
+	deployments, err := c.Deployments(ctx, workspace)
 	if err != nil {
 		return nil, fmt.Errorf("failed to get the deployments: %w", err)
 	}
-	current := before.Value[p.Name]
+	current := deployments.Value[p.Name]
 	if o.Last > 0 && current.Version != o.Last {
 		return nil, clierr.WithHint(fmt.Errorf("%w: version %d of %s is not yours", ErrSuperseded, current.Version, p.Name), "'coflux deployments' shows the versions. Repeat the command to continue with your version")
 	}
@@ -170,8 +170,8 @@ func (o *Deployer) Deploy(ctx context.Context, p *Project) (*Result, error) {
 				Expects: current.Version, Replace: o.Replace, Script: o.Script, Repair: o.Repair, Renames: renames})
 			return err
 		})
-		if now := conflictingDeployment(ctx, c, workspace, p.Name, err); p.isCurrent(now, spec) {
-			d.Deployed, d.Changed, err = client.Deployed{Name: p.Name, Version: now.Version}, false, nil
+		if conflicting := conflictingDeployment(ctx, c, workspace, p.Name, err); p.isCurrent(conflicting, spec) {
+			d.Deployed, d.Changed, err = client.Deployed{Name: p.Name, Version: conflicting.Version}, false, nil
 		}
 		if err != nil {
 			if o.Script && client.IsCode(err, client.CodeModuleServed) {
@@ -184,8 +184,8 @@ func (o *Deployer) Deploy(ctx context.Context, p *Project) (*Result, error) {
 	if p.single { // one node has it, and the run need not wait for the others
 		return d, nil
 	}
-	now, err := awaitNodes(ctx, c, workspace, d.Deployed, show)
-	d.Nodes, d.Unmet = now.Nodes, now.Unmet
+	deployed, err := awaitNodes(ctx, c, workspace, d.Deployed, show)
+	d.Nodes, d.Unmet = deployed.Nodes, deployed.Unmet
 	return d, err
 }
 

@@ -44,19 +44,19 @@ func (p *Project) prepare(ctx context.Context, c *client.Client, workspace strin
 	if err != nil {
 		return nil, fmt.Errorf("failed to get the nodes: %w", err)
 	}
-	all := installTargets(nodes.Value.Nodes, workspace)
-	if len(all) == 0 {
+	targets := installTargets(nodes.Value.Nodes, workspace)
+	if len(targets) == 0 {
 		return nil, clierr.WithHint(fmt.Errorf("no node with Python serves workspace %s, so nothing can run the code", workspace),
 			fmt.Sprintf("start one on a machine that has Python: coflux-node --join HOST:7946 --workspace %s", human.ShellQuote(workspace)))
 	}
 	for _, v := range current.Versions {
 		var spec environment.Spec
-		if v.Version == current.Version && json.Unmarshal(v.Environment, &spec) == nil && spec.Lock == source.Lock && spec.Covers(all) {
+		if v.Version == current.Version && json.Unmarshal(v.Environment, &spec) == nil && spec.Lock == source.Lock && spec.Covers(targets) {
 			return &Packages{spec: v.Environment, From: source.From, Packages: spec.Packages()}, nil
 		}
 	}
 	show("resolving packages from " + source.From)
-	spec, wheels, err := source.Resolve(ctx, environment.Kinds(all))
+	spec, wheels, err := source.Resolve(ctx, environment.Kinds(targets))
 	if err != nil {
 		return nil, err
 	}
@@ -70,13 +70,13 @@ func (p *Project) prepare(ctx context.Context, c *client.Client, workspace strin
 
 // installTargets returns a target for each node that needs the packages of a workspace's
 // deployments.
-func installTargets(nodes []client.Node, workspace string) (all []environment.Target) {
+func installTargets(nodes []client.Node, workspace string) (targets []environment.Target) {
 	for _, n := range nodes {
 		if n.Python != "" && n.State != "gone" && n.Workspace == workspace {
-			all = append(all, environment.Target{Python: n.Python, Platform: n.Platform})
+			targets = append(targets, environment.Target{Python: n.Python, Platform: n.Platform})
 		}
 	}
-	return all
+	return targets
 }
 
 // sendWheels downloads the wheels that the mesh lacks and uploads them to it. It returns how many
@@ -87,8 +87,8 @@ func sendWheels(ctx context.Context, c *client.Client, wheels []environment.Whee
 	group.SetLimit(4)
 	for _, w := range wheels {
 		group.Go(func() error {
-			has, err := holdBlob(ctx, c, w.Key)
-			if err != nil || has {
+			exists, err := holdBlob(ctx, c, w.Key)
+			if err != nil || exists {
 				return err
 			}
 			file, err := os.CreateTemp("", "coflux-wheel-*")
@@ -119,7 +119,7 @@ func sameJSON(a, b json.RawMessage) bool {
 	if len(a) > 0 && json.Unmarshal(a, &x) != nil || len(b) > 0 && json.Unmarshal(b, &y) != nil {
 		return false
 	}
-	one, errOne := json.Marshal(x)
-	two, errTwo := json.Marshal(y)
-	return errOne == nil && errTwo == nil && slices.Equal(one, two)
+	jsonA, errA := json.Marshal(x)
+	jsonB, errB := json.Marshal(y)
+	return errA == nil && errB == nil && slices.Equal(jsonA, jsonB)
 }

@@ -51,14 +51,14 @@ type Settings struct {
 type stringList []string
 
 func (w *stringList) UnmarshalTOML(value any) error {
-	all, isList := value.([]any)
+	items, isList := value.([]any)
 	if !isList {
-		all = []any{value}
+		items = []any{value}
 	}
-	for _, each := range all {
-		text, isString := each.(string)
+	for _, item := range items {
+		text, isString := item.(string)
 		if !isString {
-			return fmt.Errorf("%v is not a string: use [\"a\", \"b\"]", each)
+			return fmt.Errorf("%v is not a string: use [\"a\", \"b\"]", item)
 		}
 		*w = append(*w, text)
 	}
@@ -109,9 +109,9 @@ func ReadProject(dir, name string, maxSize int64) (*Project, error) {
 		return nil, err
 	}
 	p := &Project{Dir: dir, Name: name, Modules: s.Tool.Coflux.Modules}
-	for _, other := range []string{s.Tool.Coflux.Name, s.Project.Name, invalidNameChars.ReplaceAllString(filepath.Base(dir), "-")} {
+	for _, fallback := range []string{s.Tool.Coflux.Name, s.Project.Name, invalidNameChars.ReplaceAllString(filepath.Base(dir), "-")} {
 		if p.Name == "" {
-			p.Name = other
+			p.Name = fallback
 		}
 	}
 	if !deploymentName.MatchString(p.Name) {
@@ -119,8 +119,8 @@ func ReadProject(dir, name string, maxSize int64) (*Project, error) {
 			"set another name with --name, or in pyproject.toml: [tool.coflux] name = \"shop\"")
 	}
 	if p.Bundle, err = bundle.Pack(dir, bundle.Options{Include: s.Tool.Coflux.Include, MaxSize: maxSize}); err != nil {
-		var large *bundle.TooLargeError
-		if errors.As(err, &large) {
+		var tooLarge *bundle.TooLargeError
+		if errors.As(err, &tooLarge) {
 			err = clierr.WithHint(err, "exclude files with .gitignore, or raise the limit with --max-size")
 		}
 		return nil, err

@@ -25,7 +25,7 @@ func FuzzProject(f *testing.F) {
 		}
 		p, err := ReadProject(dir, "", 1<<20)
 		if err != nil {
-			mentions := func(what string) bool { return strings.Contains(err.Error(), what) }
+			mentions := func(substring string) bool { return strings.Contains(err.Error(), substring) }
 			if !slices.ContainsFunc([]string{dir, "include", "is not a valid deployment name"}, mentions) {
 				t.Errorf("%q: %v", text, err)
 			}

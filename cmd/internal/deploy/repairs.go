@@ -39,15 +39,15 @@ func UndoneFiles(ctx context.Context, c *client.Client, p *Project, d client.Dep
 	return slices.DeleteFunc(ChangedFiles(before, repaired), func(name string) bool { return keepsChange(before[name], repaired[name], next[name]) }), nil
 }
 
-// keepsChange reports whether next has the lines that a repair has added to a file, and lacks those
-// that it has removed. Other edits of the file do not matter.
+// keepsChange reports whether next contains the lines that a repair added to a file, and lacks the
+// lines that it removed. Other edits to the file are ignored.
 func keepsChange(before, repaired, next string) bool {
 	if next == before {
-		return false // also if the repair has only moved lines
+		return false // this also covers a repair that only moved lines
 	}
-	was, want, has := lineCounts(before), lineCounts(repaired), lineCounts(next)
-	for _, line := range slices.Concat(slices.Collect(maps.Keys(was)), slices.Collect(maps.Keys(want))) {
-		if want[line] > was[line] && has[line] < want[line] || want[line] < was[line] && has[line] > want[line] {
+	original, want, got := lineCounts(before), lineCounts(repaired), lineCounts(next)
+	for _, line := range slices.Concat(slices.Collect(maps.Keys(original)), slices.Collect(maps.Keys(want))) {
+		if want[line] > original[line] && got[line] < want[line] || want[line] < original[line] && got[line] > want[line] {
 			return false
 		}
 	}
@@ -98,10 +98,10 @@ func bundleFiles(content io.Reader) (map[string]string, error) {
 }
 
 // ChangedFiles returns the sorted names whose values differ between the two maps.
-func ChangedFiles(before, now map[string]string) (changed []string) {
-	for _, files := range []map[string]string{before, now} {
+func ChangedFiles(before, after map[string]string) (changed []string) {
+	for _, files := range []map[string]string{before, after} {
 		for name := range files {
-			if before[name] != now[name] {
+			if before[name] != after[name] {
 				changed = append(changed, name)
 			}
 		}

@@ -46,11 +46,11 @@ var noModule = regexp.MustCompile(`No module named '(\w+)`)
 // ExplainMissingModule adds a hint on how to deploy a module that is in the same directory as a
 // single file, if the file cannot be imported without that module.
 func (p *Project) ExplainMissingModule(err error) error {
-	found := noModule.FindStringSubmatch(err.Error())
-	if found == nil {
+	match := noModule.FindStringSubmatch(err.Error())
+	if match == nil {
 		return err
 	}
-	for _, sibling := range []string{found[1] + ".py", found[1]} {
+	for _, sibling := range []string{match[1] + ".py", match[1]} {
 		if _, statErr := os.Stat(filepath.Join(p.Dir, sibling)); statErr == nil {
 			return clierr.WithHint(err, fmt.Sprintf("'coflux run' sends only one file. %s is in the same directory: send both with 'coflux deploy %s', and start the workflow with 'coflux submit %s/WORKFLOW'", sibling, human.ShortPath(p.Dir), p.Name))
 		}

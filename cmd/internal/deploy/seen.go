@@ -33,14 +33,14 @@ func (s SeenVersions) Record(workspace, name string, version int) {
 // user, and is newer than the last version that this user has seen.
 func (s SeenVersions) checkSuperseded(workspace, name string, d client.Deployment, now time.Time) error {
 	seen := s.Versions[workspace+"/"+name]
-	row := func(number int) *client.DeploymentVersion {
+	findVersion := func(number int) *client.DeploymentVersion {
 		if i := slices.IndexFunc(d.Versions, func(v client.DeploymentVersion) bool { return v.Version == number }); i >= 0 {
 			return &d.Versions[i]
 		}
 		return nil
 	}
-	mine, current := row(seen), row(d.Version) // mine is nil if it is too old to be retained
-	if seen == 0 || seen >= d.Version || current == nil || current.CreatedBy == nil || mine != nil && mine.CreatedBy != nil && *mine.CreatedBy == *current.CreatedBy {
+	lastSeen, current := findVersion(seen), findVersion(d.Version) // lastSeen is nil if it is too old to be retained
+	if seen == 0 || seen >= d.Version || current == nil || current.CreatedBy == nil || lastSeen != nil && lastSeen.CreatedBy != nil && *lastSeen.CreatedBy == *current.CreatedBy {
 		return nil
 	}
 	s.Record(workspace, name, d.Version)

@@ -18,8 +18,9 @@ import (
 // unsafeInFileName matches the characters that are replaced in the names of a bundle's files.
 var unsafeInFileName = regexp.MustCompile(`[^\w.-]`)
 
-// WriteBundle writes a gzipped tar file with the report, the list of nodes, and each node's settings
-// and recent log. It returns the nodes whose settings and log are missing, with the reason.
+// WriteBundle writes a gzipped tar file with the report, the list of nodes, and each node's
+// settings and recent log. It returns the nodes whose settings and log are missing, with the
+// reason.
 func WriteBundle(ctx context.Context, c *client.Client, path, version string, f Facts, report Report) (missing []string, err error) {
 	doc, err := c.Support(ctx)
 	if unsupported(err) {

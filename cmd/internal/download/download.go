@@ -46,11 +46,11 @@ const maxParallel = 8
 type Dir struct {
 	root  *os.Root
 	force bool
-	from  *client.Client
+	api   *client.Client
 }
 
 // Open creates dir if necessary. With force, existing files may be overwritten.
-func Open(dir string, force bool, from *client.Client) (*Dir, error) {
+func Open(dir string, force bool, api *client.Client) (*Dir, error) {
 	if err := os.MkdirAll(dir, 0o777); err != nil {
 		return nil, fmt.Errorf("cannot create the directory: %w", err)
 	}
@@ -58,7 +58,7 @@ func Open(dir string, force bool, from *client.Client) (*Dir, error) {
 	if err != nil {
 		return nil, fmt.Errorf("cannot write to the directory: %w", err)
 	}
-	return &Dir{root, force, from}, nil
+	return &Dir{root, force, api}, nil
 }
 
 // Close releases the directory.
@@ -116,7 +116,7 @@ func (d *Dir) fetchFile(ctx context.Context, path, key string) error {
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	content, err := d.from.OpenBlob(ctx, key)
+	content, err := d.api.OpenBlob(ctx, key)
 	if err != nil {
 		return err
 	}
@@ -125,19 +125,19 @@ func (d *Dir) fetchFile(ctx context.Context, path, key string) error {
 	if err := d.root.MkdirAll(dir, 0o777); err != nil {
 		return err
 	}
-	part := filepath.Join(dir, ".coflux-"+rand.Text())
-	to, err := d.root.OpenFile(part, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o666)
+	tmpPath := filepath.Join(dir, ".coflux-"+rand.Text())
+	tmp, err := d.root.OpenFile(tmpPath, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o666)
 	if err != nil {
 		return err
 	}
-	defer d.root.Remove(part) // already renamed on success
+	defer d.root.Remove(tmpPath) // already renamed on success
 	sum := sha256.New()
-	_, err = io.Copy(io.MultiWriter(to, sum), content)
-	if err = errors.Join(err, to.Close()); err == nil {
+	_, err = io.Copy(io.MultiWriter(tmp, sum), content)
+	if err = errors.Join(err, tmp.Close()); err == nil {
 		err = VerifyChecksum(key, sum.Sum(nil))
 	}
 	if err != nil {
 		return err
 	}
-	return d.root.Rename(part, path)
+	return d.root.Rename(tmpPath, path)
 }

@@ -34,11 +34,11 @@ func accessibilityScript(t *testing.T) string {
 		t.Fatal(err)
 	}
 	defer file.Close()
-	plain, err := gzip.NewReader(file)
+	decompressed, err := gzip.NewReader(file)
 	if err != nil {
 		t.Fatal(err)
 	}
-	for files := tar.NewReader(plain); ; {
+	for files := tar.NewReader(decompressed); ; {
 		switch entry, err := files.Next(); {
 		case errors.Is(err, io.EOF):
 			t.Fatalf("%s has no script", checkerPackage)
@@ -62,10 +62,10 @@ func TestWebUIAccessibility(t *testing.T) {
 	chromium(t)
 	script := accessibilityScript(t)
 	n := startSampleNode(t)
-	newest := func(flow, status string) string {
-		doc := document[struct{ Runs []struct{ RunID string } }](n, "runs", "list", "--workflow", flow, "--status", status, "--limit", "1")
+	newest := func(workflow, status string) string {
+		doc := document[struct{ Runs []struct{ RunID string } }](n, "runs", "list", "--workflow", workflow, "--status", status, "--limit", "1")
 		if len(doc.Runs) == 0 {
-			t.Fatalf("no run of %s is %s", flow, status)
+			t.Fatalf("no run of %s is %s", workflow, status)
 		}
 		return doc.Runs[0].RunID
 	}

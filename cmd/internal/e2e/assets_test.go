@@ -13,7 +13,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// keepingModule is a module that creates assets and passes them on.
+// keepingModule is a module that creates assets and passes them between tasks.
 const keepingModule = `
 from pathlib import Path
 
@@ -68,17 +68,17 @@ def smuggle(key):
 
 // createdAssets returns the assets that a run's executions created, by name.
 func createdAssets(run *client.Run) map[string]string {
-	made := map[string]string{}
+	assets := map[string]string{}
 	for _, s := range run.Steps {
 		for _, x := range s.Executions {
 			for id, a := range x.Assets {
 				if a.Name != nil {
-					made[*a.Name] = id
+					assets[*a.Name] = id
 				}
 			}
 		}
 	}
-	return made
+	return assets
 }
 
 // TestAssets creates multi-file assets, passes them between nodes and splits them. It reads and
@@ -104,17 +104,17 @@ func TestAssets(t *testing.T) {
 	if o := n.cli("runs", "result", id); !strings.Contains(o.stdout, "first 59") || strings.Count(o.stdout, "all/d") != files {
 		t.Errorf("some files are missing: %s", o)
 	}
-	made := createdAssets(&run)
-	doc := document[client.Asset](m.nodes[1], "assets", "inspect", made["again"])
+	assets := createdAssets(&run)
+	doc := document[client.Asset](m.nodes[1], "assets", "inspect", assets["again"])
 	if len(doc.Entries) != files+2 || doc.Entries["one.txt"].BlobKey != doc.Entries["all/d0/f0.txt"].BlobKey ||
 		doc.Entries["two.txt"].BlobKey != doc.Entries["all/d1/f1.txt"].BlobKey || doc.Entries["one.txt"].Metadata["type"] != "text/plain" {
 		t.Errorf("%+v", doc)
 	}
-	n.expectCLI(`Name: again\nMatched 2 of 62 entries.\nPath +Size +Type +Blob key\none.txt +8 bytes +text/plain`, "assets", "inspect", made["again"], "--match", "*")
+	n.expectCLI(`Name: again\nMatched 2 of 62 entries.\nPath +Size +Type +Blob key\none.txt +8 bytes +text/plain`, "assets", "inspect", assets["again"], "--match", "*")
 	n.expectCLI(`reading \{"asset": "\w+", "name": "again", "files": 62, `, "logs", id)
 
 	m.nodes[1].hardKill()
-	m.checkAssetDownload(m.nodes[2], made["first"], "first", files)
+	m.checkAssetDownload(m.nodes[2], assets["first"], "first", files)
 	m.nodes[1].start()
 	m.ready()
 	await(t, waitTimeout, func() string {
@@ -130,7 +130,7 @@ func TestAssets(t *testing.T) {
 		n.start()
 	}
 	m.ready()
-	m.checkAssetDownload(m.nodes[1], made["first"], "first", files)
+	m.checkAssetDownload(m.nodes[1], assets["first"], "first", files)
 	m.checkAssetEdgeCases(n, doc.Entries["one.txt"].BlobKey)
 }
 

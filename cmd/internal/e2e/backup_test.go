@@ -22,14 +22,14 @@ func TestBackup(t *testing.T) {
 	}
 	m.ready()
 	n := m.nodes[0]
-	one, two := filepath.Join(t.TempDir(), "one.backup"), filepath.Join(t.TempDir(), "two.backup")
+	firstBackup, secondBackup := filepath.Join(t.TempDir(), "one.backup"), filepath.Join(t.TempDir(), "two.backup")
 
 	want := map[string]string{} // results by run
 	for i := range 6 {
 		token := fmt.Sprintf("before%d", i)
 		want[m.submit(n, "parent", token, "")] = fmt.Sprintf(`["%s","%s.1"]`, token, token)
 	}
-	made := n.expectCLI("^R", "submit", "keeping/pass_on", "40", `"first"`)
+	assetRun := n.expectCLI("^R", "submit", "keeping/pass_on", "40", `"first"`)
 	keyed, err := m.submitWithKey(t.Context(), m.nodes, "the key", "single", "keyed", "")
 	if err != nil {
 		t.Fatal(err)
@@ -41,7 +41,7 @@ func TestBackup(t *testing.T) {
 		}
 		return ""
 	})
-	n.expectCLI(`(?s)^Saved .*Runs: \d+, and 8 archived`, "backup", "save", one)
+	n.expectCLI(`(?s)^Saved .*Runs: \d+, and 8 archived`, "backup", "save", firstBackup)
 	held := m.submitRetried(m.nodes[1], 2, "single", "held", "held")
 	m.awaitStart("held")
 	ctx, cancel := context.WithCancel(t.Context())
@@ -56,10 +56,10 @@ func TestBackup(t *testing.T) {
 	if got := m.value(m.nodes[2], last); compact(got) != want[last] {
 		t.Errorf("%s", got)
 	}
-	m.nodes[1].expectCLI(`(?s)^Saved .*Builds on: \w+ \(one.backup\)`, "backup", "save", two, "--base", one)
+	m.nodes[1].expectCLI(`(?s)^Saved .*Builds on: \w+ \(one.backup\)`, "backup", "save", secondBackup, "--base", firstBackup)
 	cancel()
 	load.Wait()
-	checkBackupFiles(t, n, one, two)
+	checkBackupFiles(t, n, firstBackup, secondBackup)
 	for _, n := range m.nodes {
 		n.hardKill()
 	}
@@ -67,14 +67,14 @@ func TestBackup(t *testing.T) {
 	restored := newMesh(t)
 	restored.write("keeping.py", keepingModule)
 	dir := filepath.Join(restored.dir, "n1")
-	if o := n.cli("backup", "restore", two, "--data-dir", dir); o.status == 0 || !strings.Contains(o.stderr, "which was named one.backup: specify that backup too") {
+	if o := n.cli("backup", "restore", secondBackup, "--data-dir", dir); o.status == 0 || !strings.Contains(o.stderr, "which was named one.backup: specify that backup too") {
 		t.Error(o)
 	}
 	if _, err := os.Stat(dir); err == nil {
 		t.Error("the failed restore left a directory behind")
 	}
-	n.expectCLI(`^Restored into `, "backup", "restore", one, two, "--data-dir", dir) // the state comes from the newer one
-	if o := n.cli("backup", "restore", two, one, "--data-dir", dir); o.status == 0 || !strings.Contains(o.stderr, "is not empty") {
+	n.expectCLI(`^Restored into `, "backup", "restore", firstBackup, secondBackup, "--data-dir", dir) // the state comes from the newer backup
+	if o := n.cli("backup", "restore", secondBackup, firstBackup, "--data-dir", dir); o.status == 0 || !strings.Contains(o.stderr, "is not empty") {
 		t.Error(o)
 	}
 	restored.openGate("held")
@@ -89,7 +89,7 @@ func TestBackup(t *testing.T) {
 				t.Errorf("%s: result of run %s is %s, want %s", n.name, run, got, value)
 			}
 		}
-		restored.checkAssetDownload(n, createdAssets(restored.document(n, made))["first"], "first", 40)
+		restored.checkAssetDownload(n, createdAssets(restored.document(n, assetRun))["first"], "first", 40)
 		if got := compact(restored.value(n, held)); got != `"held"` {
 			t.Errorf("the interrupted run returned %s", got)
 		}
@@ -103,24 +103,24 @@ func TestBackup(t *testing.T) {
 }
 
 // checkBackupFiles checks the output of commands for valid and invalid backup files.
-func checkBackupFiles(t *testing.T, n *node, one, two string) {
+func checkBackupFiles(t *testing.T, n *node, firstBackup, secondBackup string) {
 	t.Helper()
-	n.expectCLI(`(?s)Blobs: \d+, of which \d+ are in the file .*Builds on: `, "backup", "inspect", two)
-	if doc := document[struct{ Blobs, Stored, PackedRuns int }](n, "backup", "inspect", one); doc.PackedRuns != 8 || doc.Blobs != doc.Stored || doc.Blobs < 40 {
+	n.expectCLI(`(?s)Blobs: \d+, of which \d+ are in the file .*Builds on: `, "backup", "inspect", secondBackup)
+	if doc := document[struct{ Blobs, Stored, PackedRuns int }](n, "backup", "inspect", firstBackup); doc.PackedRuns != 8 || doc.Blobs != doc.Stored || doc.Blobs < 40 {
 		t.Errorf("%+v", doc)
 	}
-	if doc := document[struct{ Blobs, Stored int }](n, "backup", "inspect", two); doc.Blobs < 40 || doc.Stored > doc.Blobs/2 {
+	if doc := document[struct{ Blobs, Stored int }](n, "backup", "inspect", secondBackup); doc.Blobs < 40 || doc.Stored > doc.Blobs/2 {
 		t.Errorf("the second backup stores too much: %+v", doc)
 	}
-	if o := n.cli("backup", "save", one); o.status == 0 || !strings.Contains(o.stderr, "already exists (use --force") {
+	if o := n.cli("backup", "save", firstBackup); o.status == 0 || !strings.Contains(o.stderr, "already exists (use --force") {
 		t.Error(o)
 	}
-	whole, err := os.ReadFile(one)
+	original, err := os.ReadFile(firstBackup)
 	if err != nil {
 		t.Fatal(err)
 	}
 	bad := filepath.Join(t.TempDir(), "bad")
-	for name, content := range map[string][]byte{"cut off": whole[:len(whole)/2], "changed": append(append([]byte{}, whole[:len(whole)/2]...), whole[len(whole)/2+1:]...)} {
+	for name, content := range map[string][]byte{"cut off": original[:len(original)/2], "changed": append(append([]byte{}, original[:len(original)/2]...), original[len(original)/2+1:]...)} {
 		if err := os.WriteFile(bad, content, 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -133,7 +133,7 @@ func checkBackupFiles(t *testing.T, n *node, one, two string) {
 			t.Errorf("%s: %s", name, o)
 		}
 	}
-	if o := n.cli("backup", "save", "-"); o.status != 0 || len(o.stdout) < len(whole)/2 {
+	if o := n.cli("backup", "save", "-"); o.status != 0 || len(o.stdout) < len(original)/2 {
 		t.Errorf("to stdout: status %d, %d bytes, %s", o.status, len(o.stdout), o.stderr)
 	}
 }

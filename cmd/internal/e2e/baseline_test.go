@@ -56,7 +56,7 @@ func repository(t *testing.T) string {
 	return root
 }
 
-// baseline returns the commits in .ci/baseline. The one at index i wrote data format i+1.
+// baseline returns the commits in .ci/baseline. The commit at index i wrote data format i+1.
 func baseline(t *testing.T) []string {
 	t.Helper()
 	commits, err := contract.Baseline(os.DirFS(repository(t)))
@@ -68,7 +68,7 @@ func baseline(t *testing.T) []string {
 
 // programs is one build of coflux and coflux-node.
 type programs struct {
-	bin    string // the directory of both
+	bin    string // the directory that contains both binaries
 	source string // the tree they were built from
 }
 
@@ -97,7 +97,7 @@ func checkout(t *testing.T, commit string) string {
 	return source
 }
 
-// goBuild runs go build in source. The programs report the given commit as theirs.
+// goBuild runs go build in source, and stamps the binaries with the given commit.
 func goBuild(t *testing.T, source, commit string, args ...string) {
 	t.Helper()
 	const internal = "-X github.com/coflux-mesh/coflux/cmd/internal/" // older programs keep their commit in package daemon

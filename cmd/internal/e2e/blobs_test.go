@@ -17,8 +17,8 @@ func (n *node) blobFile(key string) string {
 	return filepath.Join(n.dir, "blobs", key[:2], key[2:4], key[4:])
 }
 
-// randomFile creates a file with random content that no node has any part of, and returns its blob
-// key.
+// randomFile creates a file with random content, no part of which is stored on any node, and
+// returns its blob key.
 func randomFile(t *testing.T, path string, mib int) (key string) {
 	t.Helper()
 	f, err := os.Create(path)
@@ -74,25 +74,25 @@ func TestBlobFaults(t *testing.T) {
 	}
 	n1.start()
 	m.ready()
-	if left, _ := filepath.Glob(filepath.Join(n1.dir, "blobs", "tmp", "*")); len(left) > 0 {
-		t.Errorf("partially written files remain: %v", left)
+	if leftover, _ := filepath.Glob(filepath.Join(n1.dir, "blobs", "tmp", "*")); len(leftover) > 0 {
+		t.Errorf("partially written files remain: %v", leftover)
 	}
 	n1.expectCLI("^"+key, "blobs", "put", file)
 
 	// Bit rot: the served blob is intact, and the corrupted copy is repaired.
 	for _, n := range m.nodes {
 		path := n.blobFile(key)
-		whole, err := os.ReadFile(path)
+		original, err := os.ReadFile(path)
 		if err != nil {
 			t.Fatal(err)
 		}
-		corrupted := bytes.Clone(whole)
+		corrupted := bytes.Clone(original)
 		corrupted[len(corrupted)/2] ^= 1
 		if err := errors.Join(os.Chmod(path, 0o600), os.WriteFile(path, corrupted, 0o600)); err != nil {
 			t.Fatal(err)
 		}
 		n.checkBlob(key, file)
-		if again, err := os.ReadFile(path); err != nil || !bytes.Equal(again, whole) {
+		if repaired, err := os.ReadFile(path); err != nil || !bytes.Equal(repaired, original) {
 			t.Errorf("%s was not repaired: %v", n.name, err)
 		}
 	}

@@ -17,17 +17,17 @@ import (
 	"github.com/coder/websocket/wsjson"
 )
 
-// chromium returns the path of the browser. COFLUX_BROWSER names one that must exist, or is "none"
-// to skip the rest of each test that needs one. .ci/browser runs the tests that call this or
-// openTab.
+// chromium returns the path of the browser. COFLUX_BROWSER either names a browser, which must
+// exist, or is "none", which skips the rest of each test that needs a browser. .ci/browser runs the
+// tests that call chromium or openTab.
 func chromium(t *testing.T) string {
 	t.Helper()
-	named := os.Getenv("COFLUX_BROWSER")
-	if named == "none" {
+	configured := os.Getenv("COFLUX_BROWSER")
+	if configured == "none" {
 		t.Skip("COFLUX_BROWSER is none")
 	}
-	path, err := exec.LookPath(cmp.Or(named, "chromium"))
-	if err != nil && named != "" {
+	path, err := exec.LookPath(cmp.Or(configured, "chromium"))
+	if err != nil && configured != "" {
 		t.Fatal(err)
 	} else if err != nil {
 		t.Skip("no chromium on the PATH and none named by COFLUX_BROWSER")
@@ -52,7 +52,7 @@ func openTab(t *testing.T, url string, flags ...string) *tab {
 		"--user-data-dir="+dir, url)
 	p := launch(t, filepath.Join(dir, "browser.log"), dir, append([]string{chromium(t)}, args...))
 	t.Cleanup(func() {
-		_ = syscall.Kill(-p.pid(), syscall.SIGKILL) // its children too, which write to dir while it is removed
+		_ = syscall.Kill(-p.pid(), syscall.SIGKILL) // also kill its children, which would write to dir while it is being removed
 		<-p.done
 	})
 	var socket string
@@ -108,24 +108,24 @@ func (b *tab) call(method string, params map[string]any) json.RawMessage {
 		b.t.Fatal(err)
 	}
 	for {
-		var answer struct {
+		var response struct {
 			ID             int
 			Method         string
 			Params, Result json.RawMessage
 			Error          *struct{ Message string }
 		}
-		if err := wsjson.Read(ctx, b.conn, &answer); err != nil {
+		if err := wsjson.Read(ctx, b.conn, &response); err != nil {
 			b.t.Fatal(err)
 		}
 		switch {
-		case answer.Method == "Runtime.exceptionThrown":
-			b.scriptErrors = append(b.scriptErrors, string(answer.Params))
-		case answer.ID == b.lastRequestID && answer.Error != nil && strings.Contains(answer.Error.Message, "navigated"):
+		case response.Method == "Runtime.exceptionThrown":
+			b.scriptErrors = append(b.scriptErrors, string(response.Params))
+		case response.ID == b.lastRequestID && response.Error != nil && strings.Contains(response.Error.Message, "navigated"):
 			return json.RawMessage("{}") // this or an earlier expression navigated away
-		case answer.ID == b.lastRequestID && answer.Error != nil:
-			b.t.Fatalf("%s: %s", method, answer.Error.Message)
-		case answer.ID == b.lastRequestID:
-			return answer.Result
+		case response.ID == b.lastRequestID && response.Error != nil:
+			b.t.Fatalf("%s: %s", method, response.Error.Message)
+		case response.ID == b.lastRequestID:
+			return response.Result
 		}
 	}
 }
@@ -133,17 +133,17 @@ func (b *tab) call(method string, params map[string]any) json.RawMessage {
 // eval evaluates an expression in the page and returns the result as a string.
 func (b *tab) eval(expression string) string {
 	b.t.Helper()
-	var answer struct {
+	var response struct {
 		Result           struct{ Value any }
 		ExceptionDetails any
 	}
-	if err := json.Unmarshal(b.call("Runtime.evaluate", map[string]any{"expression": expression, "awaitPromise": true}), &answer); err != nil {
+	if err := json.Unmarshal(b.call("Runtime.evaluate", map[string]any{"expression": expression, "awaitPromise": true}), &response); err != nil {
 		b.t.Fatal(err)
 	}
-	if answer.ExceptionDetails != nil {
-		b.t.Fatalf("%s: %v", expression, answer.ExceptionDetails)
+	if response.ExceptionDetails != nil {
+		b.t.Fatalf("%s: %v", expression, response.ExceptionDetails)
 	}
-	return fmt.Sprint(answer.Result.Value)
+	return fmt.Sprint(response.Result.Value)
 }
 
 // shows waits until the page shows all of the strings.
@@ -257,10 +257,10 @@ func (b *tab) checkAssetList(n *node) {
 // checkPrompts answers one run's prompt in the web UI, and dismisses another's.
 func (b *tab) checkPrompts(n *node) {
 	b.t.Helper()
-	ask := func() string {
+	submitOrder := func() string {
 		return document[struct{ RunID string }](n, "submit", "questions/order", `"<i>Joe</i>"`, "--no-wait").RunID
 	}
-	first := ask()
+	first := submitOrder()
 	b.eval(`location.hash = "#/run/` + first + `"`)
 	b.shows("Waiting for an answer", "An order of <i>Joe</i>")
 	b.eval(`location.hash = "#/questions"`)
@@ -273,7 +273,7 @@ func (b *tab) checkPrompts(n *node) {
 	if got := compact(n.m.value(n, first)); got != `{"type":"dict","items":["a",12345678901234567890]}` {
 		b.t.Errorf("the answer is %s", got)
 	}
-	second := ask()
+	second := submitOrder()
 	await(b.t, waitTimeout, func() string {
 		if b.eval(`document.querySelector("form[data-input='`+second+`/i1'] .dismiss")?.click() ?? document.querySelectorAll("form").length`) != "1" {
 			return "the question is not shown"

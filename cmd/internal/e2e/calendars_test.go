@@ -8,7 +8,7 @@ import (
 )
 
 // A schedule that is due every second starts no runs while its calendar has no working days, and
-// starts them once it has some.
+// starts runs once the calendar has working days again.
 func TestScheduleFollowsCalendar(t *testing.T) {
 	t.Parallel()
 	slow(t)

@@ -39,7 +39,7 @@ type chaos struct {
 }
 
 // TestChaos submits, reads and cancels runs through all nodes while nodes are killed, stopped and
-// restarted at random. The seed determines the actions; set COFLUX_SEED to repeat one.
+// restarted at random. The seed determines the actions; set COFLUX_SEED to reproduce them.
 func TestChaos(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -129,14 +129,14 @@ func (c *chaos) healAndSettle() {
 }
 
 // unfinishedBodies returns the task bodies that started but did not finish.
-func (m *mesh) unfinishedBodies() (left []effect) {
+func (m *mesh) unfinishedBodies() (unfinished []effect) {
 	_, ended := m.counts()
 	for _, e := range m.effects() {
 		if e.Event == "start" && ended[e.Token] == 0 {
-			left = append(left, e)
+			unfinished = append(unfinished, e)
 		}
 	}
-	return left
+	return unfinished
 }
 
 // wait sleeps for d and reports whether the chaos phase is still running.
@@ -166,7 +166,7 @@ func (c *chaos) nemesis(r *rand.Rand) {
 		case kind < 4:
 			c.m.hist.nemesis("kill", n)
 			n.hardKill()
-			if kind == 0 { // kill a second node, which loses the majority
+			if kind == 0 { // kill a second node, so that the mesh loses quorum
 				other := c.m.nodes[r.IntN(3)]
 				c.m.hist.nemesis("kill", other)
 				other.hardKill()
@@ -195,8 +195,8 @@ func (c *chaos) nemesis(r *rand.Rand) {
 	}
 }
 
-// rollBack starts a node with an older copy of its data directory, once the other nodes have seen
-// what the copy lacks.
+// rollBack restarts a node with an older copy of its data directory, once the other nodes have seen
+// newer state that the copy lacks.
 func (c *chaos) rollBack(n *node, r *rand.Rand) {
 	t := c.m.t
 	n.hardKill()
@@ -213,14 +213,14 @@ func (c *chaos) rollBack(n *node, r *rand.Rand) {
 		log, _ := os.ReadFile(n.log)
 		return strings.Count(string(log), "it is missing data that this node once had")
 	}
-	before, old := countWarnings(), n.id
+	warningsBefore, oldID := countWarnings(), n.id
 	n.id = ""
 	n.start()
 	c.m.ready()
-	if countWarnings() == before {
+	if countWarnings() == warningsBefore {
 		t.Errorf("%s participates with an outdated copy of its data", n.name)
 	}
-	c.m.awaitRemoval(old) // until it votes again, the mesh cannot survive another fault
+	c.m.awaitRemoval(oldID) // until the node is a voter again, the mesh cannot survive another fault
 }
 
 // client sends requests to random nodes until the chaos phase ends.

@@ -187,8 +187,8 @@ func (m *mesh) checkCLIFailures(n *node) {
 	}
 }
 
-// TestSubmitThroughEachNode submits runs through each of three nodes, which agree on what they can
-// run.
+// TestSubmitThroughEachNode submits a run through each of three nodes, and checks that they all
+// list the same workflows.
 func TestSubmitThroughEachNode(t *testing.T) {
 	slow(t)
 	t.Parallel()

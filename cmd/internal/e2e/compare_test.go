@@ -21,8 +21,8 @@ def train(rate, fails=False):
     return [rate]
 `
 
-// TestComparingRuns checks that a run is shown beside the last successful run, or one that the user
-// chooses, with both in one chart.
+// TestComparingRuns checks that a run is shown beside the last successful run, or a run that the
+// user chooses, with both in one chart.
 func TestComparingRuns(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -51,7 +51,7 @@ func TestComparingRuns(t *testing.T) {
 	page.eval(`[...document.querySelectorAll(".actions a")].find((a) => a.textContent === "Compare").click()`)
 	page.shows(good, "7, true", "[2]", "ValueError: no such rate", "learn", "loss, before", "loss, this run")
 	page.awaitEval("true", `document.querySelector(".compare canvas")?.width > 100`)
-	page.awaitEval("0", `streams.size`) // more would block a second window: a browser allows six connections
+	page.awaitEval("0", `streams.size`) // open streams would block a second window: a browser allows six connections
 	page.eval(`(() => { const s = document.querySelector(".compare select"); s.value = "` + first + `"; s.dispatchEvent(new Event("change", { bubbles: true })); })()`)
 	page.shows("[1]")
 	page.awaitEval("true", `location.hash.endsWith("with=`+first+`")`)

@@ -148,7 +148,7 @@ func (s *scenario) columns(line string) {
 	st.facts["columns"] = regexp.MustCompile(` {2,}`).ReplaceAllString(strings.TrimSpace(header), ", ")
 }
 
-// values records the exit status of a command, and the JSON that it prints with all values.
+// values records the exit status of a command, and the JSON that it prints, including all values.
 func (s *scenario) values(line string) {
 	s.t.Helper()
 	s.run(line).exact = true
@@ -162,7 +162,7 @@ func (s *scenario) send(line, body string, header ...string) *step {
 	return roundTrip(s.node, method, target, s.expand(body), header...)
 }
 
-// roundTrip sends a node a request with a JSON body, and headers given as pairs of name and value.
+// roundTrip sends a request with a JSON body to a node. Headers are given as name/value pairs.
 func roundTrip(n *node, method, target, body string, header ...string) *step {
 	n.m.t.Helper()
 	ctx, cancel := context.WithTimeout(n.m.t.Context(), 2*waitTimeout)
@@ -248,7 +248,7 @@ func (s *scenario) blocks(line string) {
 	s.gates++
 	gate := "g" + strconv.Itoa(s.gates)
 	command := strings.ReplaceAll(line, "{gate}", gate)
-	started := func() {
+	awaitStart := func() {
 		await(s.t, waitTimeout, func() string {
 			if _, err := os.Stat(filepath.Join(s.code, "started-"+gate)); err != nil {
 				return line + ": the run has not started"
@@ -259,7 +259,7 @@ func (s *scenario) blocks(line string) {
 	}
 	if strings.Contains(line, "{running}") {
 		s.execute(`coflux submit --no-wait shop/gated "`+gate+`"`, s.node.host())
-		started()
+		awaitStart()
 		command = strings.ReplaceAll(line, "{running}", s.ids[gate])
 	}
 
@@ -292,7 +292,7 @@ func (s *scenario) blocks(line string) {
 	st.facts["waits for the run"] = strconv.FormatBool(opened.Load())
 	st.stdout, st.stderr = "", "" // the run's progress is not deterministic
 	open()
-	started()
+	awaitStart()
 	s.finished(gate)
 }
 
@@ -303,17 +303,17 @@ func (s *scenario) transcript() (all contract.Transcript) {
 	for _, name := range slices.SortedFunc(maps.Keys(s.ids), longestFirst) {
 		pairs = append(pairs, s.ids[name], "{"+name+"}")
 	}
-	named := strings.NewReplacer(pairs...)
+	idsToNames := strings.NewReplacer(pairs...)
 	for _, st := range s.steps {
 		facts := contract.Facts{"status": strconv.Itoa(st.status)}
 		for key, value := range st.facts {
-			facts[key] = named.Replace(value)
+			facts[key] = idsToNames.Replace(value)
 		}
 		if st.exact || st.header != nil || strings.Contains(st.name, "-o json") {
 			lines := strings.Split(strings.TrimSpace(st.stderr), "\n")
 			for root, text := range map[string]string{"json": st.stdout, "stderr": lines[len(lines)-1]} {
 				var document any
-				if json.Unmarshal([]byte(named.Replace(text)), &document) == nil {
+				if json.Unmarshal([]byte(idsToNames.Replace(text)), &document) == nil {
 					flatten(facts, root, "", document, st.exact)
 				}
 			}
@@ -325,7 +325,7 @@ func (s *scenario) transcript() (all contract.Transcript) {
 
 var (
 	// stableField matches the JSON fields whose values are the same in every run of the scenario,
-	// on every machine. Of other strings and numbers, only the type is recorded.
+	// on every machine. For other strings and numbers, only the type is recorded.
 	stableField = regexp.MustCompile(`^(` + strings.Join([]string{
 		"type", "kind", "status", "state", "role", "error", "level", "outcome", "name", "module", "target", "workflow",
 		"title", "template", "attempt", "priority", "limit", "size", "path", "blobKey", "default", "cron", "every",

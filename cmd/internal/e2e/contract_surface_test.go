@@ -37,11 +37,11 @@ func commandSurface(t *testing.T, p programs) contract.Transcript {
 	}
 	surface := contract.Transcript{{Name: "coflux", Facts: contract.FlagsInHelp(globals)}}
 	for _, m := range regexp.MustCompile(`(?m)^  ([a-z][a-z.-]*(?: [a-z-]+)?) +[A-Z][a-z]`).FindAllStringSubmatch(overview, -1) {
-		own, _, ok := strings.Cut(stdoutOf(p.client(), append([]string{"help"}, strings.Fields(m[1])...)...), "\nGlobal flags:")
+		commandHelp, _, ok := strings.Cut(stdoutOf(p.client(), append([]string{"help"}, strings.Fields(m[1])...)...), "\nGlobal flags:")
 		if !ok {
-			t.Fatalf("cannot parse the help of coflux %s:\n%s", m[1], own)
+			t.Fatalf("cannot parse the help of coflux %s:\n%s", m[1], commandHelp)
 		}
-		surface = append(surface, contract.Entry{Name: "coflux " + m[1], Facts: contract.FlagsInHelp(own)})
+		surface = append(surface, contract.Entry{Name: "coflux " + m[1], Facts: contract.FlagsInHelp(commandHelp)})
 	}
 	return surface
 }

@@ -50,8 +50,8 @@ client = coflux.Client(sys.argv[1])
 print([(c.name, c.attempts) for c in client.run(sys.argv[2]).costs() if c.memory_highest > 190 << 20], client.costs("node", since="1d")[0].runs)
 `
 
-// TestCosts checks that the resource usage of tasks is measured, shown everywhere and archived, and
-// that it holds back work that would not fit.
+// TestCosts checks that the resource usage of tasks is measured, shown in every interface and
+// archived, and that it is used to delay work that would not fit on the node.
 func TestCosts(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -59,8 +59,8 @@ func TestCosts(t *testing.T) {
 	m.write("costly.py", costly)
 	n := m.add("--repo", "costly", "--resource", "memory=500M", "--concurrency", "8")
 	m.ready()
-	top := t.TempDir()
-	folder, hold := filepath.Join(top, "there"), filepath.Join(top, "hold")
+	root := t.TempDir()
+	folder, hold := filepath.Join(root, "there"), filepath.Join(root, "hold")
 	if err := os.Mkdir(folder, 0o755); err != nil {
 		t.Fatal(err)
 	}
@@ -102,12 +102,12 @@ func TestCosts(t *testing.T) {
 	})
 
 	for path, want := range map[string]string{"/metrics": `coflux_task_memory_bytes_bucket{task="costly/load",le="1.34217728e+08"} 0`, "/api/costs.csv?by=task&workspaceId=" + m.workspace: "\ncostly/load,"} {
-		reply, err := http.Get("http://" + n.host() + path)
+		resp, err := http.Get("http://" + n.host() + path)
 		if err != nil {
 			t.Fatal(err)
 		}
-		text, _ := io.ReadAll(reply.Body)
-		if reply.Body.Close(); !strings.Contains(string(text), want) {
+		text, _ := io.ReadAll(resp.Body)
+		if resp.Body.Close(); !strings.Contains(string(text), want) {
 			t.Errorf("%s does not contain %q", path, want)
 		}
 	}

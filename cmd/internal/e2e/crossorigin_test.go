@@ -10,10 +10,10 @@ import (
 	"testing"
 )
 
-// evil serves web pages under its own host name, evil.test, which the browser resolves to
+// serveEvilSite serves web pages under its own host name, evil.test, which the browser resolves to
 // 127.0.0.2. It forwards everything except page requests to the same port on 127.0.0.1, so the
 // browser sees what it would see after DNS rebinding.
-func evil(t *testing.T, port int) net.Addr {
+func serveEvilSite(t *testing.T, port int) net.Addr {
 	t.Helper()
 	ln, err := net.Listen("tcp", net.JoinHostPort("127.0.0.2", strconv.Itoa(port)))
 	if err != nil {
@@ -96,34 +96,34 @@ func TestCrossOriginRequestsAreRefused(t *testing.T) {
 		}
 		return id
 	}
-	before := session()
-	page := openTab(t, "http://"+strings.Replace(evil(t, 0).String(), "127.0.0.2", "evil.test", 1)+"/", "--host-resolver-rules=MAP evil.test 127.0.0.2")
+	originalSession := session()
+	page := openTab(t, "http://"+strings.Replace(serveEvilSite(t, 0).String(), "127.0.0.2", "evil.test", 1)+"/", "--host-resolver-rules=MAP evil.test 127.0.0.2")
 	page.shows("evil")
-	unharmed := func(how string) {
+	checkUnaffected := func(description string) {
 		t.Helper()
-		if after := session(); after != before || before == "" {
-			t.Errorf("%s: the session %q became %q", how, before, after)
+		if after := session(); after != originalSession || originalSession == "" {
+			t.Errorf("%s: the session %q became %q", description, originalSession, after)
 		}
 		if o := n.cli("runs", "list"); strings.Contains(o.stdout, "hello") {
-			t.Errorf("%s: the page started a run\n%s", how, o)
+			t.Errorf("%s: the page started a run\n%s", description, o)
 		}
 	}
 	for port, number := range map[string]int{"HTTP": n.http, "peer": n.peer, "gossip": n.gossip} {
-		page.attack(fmt.Sprintf("http://127.0.0.1:%d", number), "no-cors", before)
-		unharmed("a foreign page at the " + port + " port")
+		page.attack(fmt.Sprintf("http://127.0.0.1:%d", number), "no-cors", originalSession)
+		checkUnaffected("a foreign page at the " + port + " port")
 	}
 	for port, number := range map[string]int{"HTTP": n.http, "peer": n.peer, "gossip": n.gossip} {
-		evil(t, number)
+		serveEvilSite(t, number)
 		page.eval(fmt.Sprintf(`location.href = "http://evil.test:%d/"`, number))
 		await(t, waitTimeout, func() string {
-			if at := page.eval("location.port + document.body?.innerText"); at != strconv.Itoa(number)+"evil" {
-				return "the page is still " + at
+			if location := page.eval("location.port + document.body?.innerText"); location != strconv.Itoa(number)+"evil" {
+				return "the page is still " + location
 			}
 			return ""
 		})
-		if read := page.attack(fmt.Sprintf("http://evil.test:%d", number), "same-origin", before); read != "" {
+		if read := page.attack(fmt.Sprintf("http://evil.test:%d", number), "same-origin", originalSession); read != "" {
 			t.Errorf("the page read from the %s port:\n%s", port, read)
 		}
-		unharmed("DNS rebinding at the " + port + " port")
+		checkUnaffected("DNS rebinding at the " + port + " port")
 	}
 }

@@ -28,20 +28,20 @@ func flipAll(t *testing.T, file, text string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var places []int
-	for at := 0; ; at++ {
-		i := bytes.Index(raw[at:], []byte(text))
+	var offsets []int
+	for offset := 0; ; offset++ {
+		i := bytes.Index(raw[offset:], []byte(text))
 		if i < 0 {
 			break
 		}
-		at += i
-		places = append(places, at)
+		offset += i
+		offsets = append(offsets, offset)
 	}
-	if len(places) == 0 {
+	if len(offsets) == 0 {
 		t.Fatalf("%s does not contain %q", file, text)
 	}
-	for _, at := range places {
-		if _, err := f.WriteAt([]byte{raw[at] ^ 1}, int64(at)); err != nil {
+	for _, offset := range offsets {
+		if _, err := f.WriteAt([]byte{raw[offset] ^ 1}, int64(offset)); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -90,13 +90,13 @@ func TestRolledBackNodeRejoins(t *testing.T) {
 // copy.
 func (n *node) copyDataDir() (restore func()) {
 	n.m.t.Helper()
-	to := n.dir + ".copy"
-	if err := os.CopyFS(to, os.DirFS(n.dir)); err != nil {
+	copyDir := n.dir + ".copy"
+	if err := os.CopyFS(copyDir, os.DirFS(n.dir)); err != nil {
 		n.m.t.Fatal(err)
 	}
 	return func() {
 		n.m.t.Helper()
-		if err := errors.Join(os.RemoveAll(n.dir), os.Rename(to, n.dir)); err != nil {
+		if err := errors.Join(os.RemoveAll(n.dir), os.Rename(copyDir, n.dir)); err != nil {
 			n.m.t.Fatal(err)
 		}
 	}
@@ -117,9 +117,9 @@ func (n *node) lineage() (l lineage) {
 	return l
 }
 
-// lastSeenBoot returns the last boot in which the given node took part, as recorded by n. The two
-// may be the same node.
-func (n *node) lastSeenBoot(of *node) string { return n.lineage().Seen[of.id].Boot }
+// lastSeenBoot returns the last boot in which the given node participated, as recorded by n. The
+// given node may be n itself.
+func (n *node) lastSeenBoot(subject *node) string { return n.lineage().Seen[subject.id].Boot }
 
 // awaitPeers waits until the node has recorded the addresses of its peers.
 func (n *node) awaitPeers() {
@@ -140,35 +140,36 @@ func (n *node) checkSawBoot(other *node, after string) string {
 	return ""
 }
 
-// TestRunningLeaderFindsDamage corrupts the log of the running leader, which detects that when it
-// sends a node the entries that it missed. The leader stops, and recovers in the same process.
+// TestRunningLeaderFindsDamage corrupts the log of the running leader, which detects the corruption
+// when it sends missed entries to a lagging node. The leader stops, and recovers in the same
+// process.
 func TestRunningLeaderFindsDamage(t *testing.T) {
 	slow(t)
 	t.Parallel()
 	m := startMesh(t, 3)
 	victim := m.leader()
-	behind := m.others(victim)[0]
+	lagging := m.others(victim)[0]
 	victim.awaitPeers()
-	behind.gracefulStop()
-	want := m.submit(victim, "single", "flip-me", "")
-	m.value(victim, want)
+	lagging.gracefulStop()
+	run := m.submit(victim, "single", "flip-me", "")
+	m.value(victim, run)
 	for i := range 600 { // more entries than are kept in memory
 		definition := client.Definition{Parameters: []client.Parameter{}, WaitFor: []int{}, Delay: int64(i)}
 		if err := victim.client.RegisterManifests(t.Context(), m.workspace, map[string]map[string]client.Definition{"filler": {"f": definition}}); err != nil {
 			t.Fatal(err)
 		}
 	}
-	old, pid := victim.id, victim.pid()
+	oldID, pid := victim.id, victim.pid()
 	flipAll(t, filepath.Join(victim.dir, "raft", "log.db"), "flip-me")
 	victim.id = ""
-	behind.start()
-	m.awaitRemoval(old)
+	lagging.start()
+	m.awaitRemoval(oldID)
 	m.ready()
-	if victim.id == old || victim.pid() != pid || !victim.running() {
-		t.Fatalf("%s has ID %s, previously %s", victim.name, victim.id, old)
+	if victim.id == oldID || victim.pid() != pid || !victim.running() {
+		t.Fatalf("%s has ID %s, previously %s", victim.name, victim.id, oldID)
 	}
 	for _, n := range m.nodes {
-		m.value(n, want)
+		m.value(n, run)
 		m.value(n, m.submit(n, "parent", "late-"+n.name, ""))
 	}
 	m.settle(waitTimeout)
@@ -195,14 +196,14 @@ func (m *mesh) makeLeader(n *node) {
 func (m *mesh) checkRejoinsAfterDamage(victim *node, damage func()) {
 	m.t.Helper()
 	t := m.t
-	rest, old := m.others(victim), victim.id
-	before := map[string]string{}
+	rest, oldID := m.others(victim), victim.id
+	wantResults := map[string]string{}
 	for i, n := range m.nodes {
 		token := fmt.Sprintf("flip-me-%d.%d", victim.starts.Load(), i)
-		before[m.submit(n, "parent", token, "")] = fmt.Sprintf(`["%s","%s.1"]`, token, token)
+		wantResults[m.submit(n, "parent", token, "")] = fmt.Sprintf(`["%s","%s.1"]`, token, token)
 	}
-	talkRun := m.runTalkOn(victim, "talk"+old)
-	rest[0].expectCLI(`(?s)begin talk.*end talk`, "logs", talkRun) // lines once shown persist; unread ones may lag by half a second
+	talkRun := m.runTalkOn(victim, "talk"+oldID)
+	rest[0].expectCLI(`(?s)begin talk.*end talk`, "logs", talkRun) // lines that were shown once are durable; unread lines may lag by half a second
 	big := m.submit(victim, "single", fmt.Sprintf("big%d-%s", victim.starts.Load(), strings.Repeat("v", 20000)), "")
 	m.settle(waitTimeout)
 	victim.awaitPeers()
@@ -213,12 +214,12 @@ func (m *mesh) checkRejoinsAfterDamage(victim *node, damage func()) {
 	victim.start()
 	m.ready()
 	t.Logf("%s is a voter again %s after its start", victim.name, time.Since(start).Round(time.Millisecond))
-	if victim.id == old {
+	if victim.id == oldID {
 		t.Fatalf("%s still has its old ID", victim.name)
 	}
-	m.awaitRemoval(old)
+	m.awaitRemoval(oldID)
 	for _, n := range m.nodes {
-		for run, want := range before {
+		for run, want := range wantResults {
 			if got := compact(m.value(n, run)); got != want {
 				t.Errorf("%s: result of run %s is %s, want %s", n.name, run, got, want)
 			}
@@ -231,7 +232,7 @@ func (m *mesh) checkRejoinsAfterDamage(victim *node, damage func()) {
 		t.Errorf("the log of %s does not explain what happened, or has a stack trace:\n%s", victim.name, victim.tail(20))
 	}
 	m.value(rest[0], m.submit(victim, "parent", fmt.Sprintf("through%d", victim.starts.Load()), ""))
-	m.runTalkOn(victim, "again"+old)
+	m.runTalkOn(victim, "again"+oldID)
 	m.settle(waitTimeout)
 	m.verify(true)
 }

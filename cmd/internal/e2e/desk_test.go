@@ -80,11 +80,11 @@ func (p fakeMailServer) Data(r io.Reader) error {
 // chooseFiles sets the files of a field, as the browser's file dialog does.
 func (b *tab) chooseFiles(field string, files ...string) {
 	b.t.Helper()
-	var found struct{ Result struct{ ObjectID string } }
-	if err := json.Unmarshal(b.call("Runtime.evaluate", map[string]any{"expression": `document.getElementById("field-` + field + `")`}), &found); err != nil {
+	var element struct{ Result struct{ ObjectID string } }
+	if err := json.Unmarshal(b.call("Runtime.evaluate", map[string]any{"expression": `document.getElementById("field-` + field + `")`}), &element); err != nil {
 		b.t.Fatal(err)
 	}
-	b.call("DOM.setFileInputFiles", map[string]any{"objectId": found.Result.ObjectID, "files": files})
+	b.call("DOM.setFileInputFiles", map[string]any{"objectId": element.Result.ObjectID, "files": files})
 }
 
 // fillAndClick fills in fields, given by their IDs, and clicks a button or a link.
@@ -97,8 +97,9 @@ func (b *tab) fillAndClick(button string, fields ...string) {
 	b.eval(`pressed.click()`)
 }
 
-// hides fails if a secret is in the tab's URL, its back and forward history, or the page's markup.
-func (b *tab) hides(secret string) {
+// checkNotLeaked fails the test if a secret is in the tab's URL, its navigation history, or the
+// page's markup.
+func (b *tab) checkNotLeaked(secret string) {
 	b.t.Helper()
 	var history struct{ Entries []struct{ URL string } }
 	if err := json.Unmarshal(b.call("Page.getNavigationHistory", nil), &history); err != nil || len(history.Entries) == 0 {
@@ -225,15 +226,15 @@ func TestDesk(t *testing.T) {
 	page.call("Page.navigate", map[string]any{"url": link})
 	page.shows("December in the north")
 
-	given := document[struct{ ID, Link string }](n, "links", "create", "office/payroll", "--expires", "1d")
-	_, token, _ := strings.Cut(given.Link, "#")
-	shared := strings.Replace(given.Link, "http://"+n.host(), proxy.URL+"/flows", 1)
+	created := document[struct{ ID, Link string }](n, "links", "create", "office/payroll", "--expires", "1d")
+	_, token, _ := strings.Cut(created.Link, "#")
+	shared := strings.Replace(created.Link, "http://"+n.host(), proxy.URL+"/flows", 1)
 	page.call("Page.navigate", map[string]any{"url": shared})
 	page.shows("Not for the office.")
-	page.hides(token)
+	page.checkNotLeaked(token)
 	page.fillAndClick("Start")
 	page.shows("Done", "slip.txt")
-	page.hides(token)
+	page.checkNotLeaked(token)
 	result := page.eval("location.href")
 	page.reload()
 	page.shows("Done", "slip.txt")
@@ -242,7 +243,7 @@ func TestDesk(t *testing.T) {
 	page.shows("Not for the office.", "Your runs")
 	page.fillAndClick("Start")
 	page.shows("Done", "slip.txt")
-	page.hides(token)
+	page.checkNotLeaked(token)
 
 	// The URL of a result opens neither the result nor the form in another browser.
 	recipient := openTab(t, result, "--ignore-certificate-errors")
@@ -252,12 +253,12 @@ func TestDesk(t *testing.T) {
 	recipient.awaitEval("false", `document.body.innerText.includes("Your runs")`)
 
 	// A bookmark of a result from a version that kept the token in the URL still works.
-	page.call("Page.navigate", map[string]any{"url": strings.Replace(result, "&link="+given.ID, "#"+token, 1)})
+	page.call("Page.navigate", map[string]any{"url": strings.Replace(result, "&link="+created.ID, "#"+token, 1)})
 	page.awaitEval(result, "location.href")
 	page.shows("Done", "slip.txt")
-	page.hides(token)
+	page.checkNotLeaked(token)
 
-	n.expectCLI("revoked", "tokens", "revoke", given.ID)
+	n.expectCLI("revoked", "tokens", "revoke", created.ID)
 	page.fillAndClick("Back to the form")
 	page.shows("This link does not work")
 	page.call("Page.navigate", map[string]any{"url": proxy.URL + "/flows/do"})

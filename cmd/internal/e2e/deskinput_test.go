@@ -30,7 +30,8 @@ def book(sales: File, fee: Decimal, days: list[date] = []):
     return {"total": sum(amounts(sales)) + fee, "noise": 0.1 + 0.2, "days": days}
 `
 
-// TestDeskInput enters locale-specific formats and uploads questionable files in a German browser.
+// TestDeskInput enters values in locale-specific formats and uploads problematic files in a browser
+// with a German locale.
 func TestDeskInput(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -52,7 +53,7 @@ func TestDeskInput(t *testing.T) {
 	page.shows("Fee")
 	page.awaitEval("1,5", "(1.5).toLocaleString()")
 
-	// No file system here can hold this name.
+	// This file name is too long for any file system here.
 	page.eval(`{
 		const dragged = new DataTransfer();
 		dragged.items.add(new File(["x"], "` + strings.Repeat("請", 120) + `.csv"));
@@ -75,13 +76,13 @@ func TestDeskInput(t *testing.T) {
 
 	// The second run takes the amounts from the cache, and still has the warning.
 	const warning = "The column due of sales.csv has years with two digits"
-	for _, again := range []string{"Change something and try again", "Back to the form"} {
-		page.fillAndClick(again)
+	for _, button := range []string{"Change something and try again", "Back to the form"} {
+		page.fillAndClick(button)
 		page.chooseFiles("sales", file("sales.csv", "Amount;Due\r\n1.200;31.12.26\r\n3.450,00;\r\n"))
 		page.fillAndClick("Start")
 		page.shows("Done", "5884.56", "2026-12-31", "Please check", warning)
 		page.awaitEval("false", `/for programmers|0\.30000/.test(document.body.innerText)`)
-		if run := page.eval(`new URLSearchParams(location.search).get("run")`); again != "Back to the form" {
+		if run := page.eval(`new URLSearchParams(location.search).get("run")`); button != "Back to the form" {
 			n.expectCLI(warning, "logs", run)
 		} else if log := n.expectCLI("for programmers", "logs", run); strings.Contains(log, warning) {
 			t.Errorf("the file was read again: %s", log)

@@ -28,8 +28,8 @@ func (m *mesh) smallDisk(name string, mib int) {
 	m.t.Cleanup(func() { _ = exec.Command("umount", "-l", dir).Run() })
 }
 
-// fillDisk fills the node's disk until the given number of bytes is left. freeDisk undoes it.
-func (n *node) fillDisk(left int64) {
+// fillDisk fills the node's disk until the given number of bytes is free. freeDisk reverses this.
+func (n *node) fillDisk(freeBytes int64) {
 	n.m.t.Helper()
 	ballast := filepath.Join(n.dir, "ballast")
 	_ = os.Remove(ballast)
@@ -43,7 +43,7 @@ func (n *node) fillDisk(left int64) {
 	}
 	defer f.Close()
 	chunk := make([]byte, 64<<10)
-	for size := int64(s.Bavail)*s.Bsize - left; size > 0; size -= int64(len(chunk)) {
+	for size := int64(s.Bavail)*s.Bsize - freeBytes; size > 0; size -= int64(len(chunk)) {
 		if _, err := f.Write(chunk[:min(size, int64(len(chunk)))]); err != nil {
 			return // the disk is full
 		}
@@ -69,7 +69,7 @@ func TestFullDisks(t *testing.T) {
 		m.add("--repo", "flows", "--disk-reserve", "40MiB")
 	}
 	m.ready()
-	large := func(n *node, token string) {
+	runLarge := func(n *node, token string) {
 		t.Helper()
 		token += strings.Repeat("v", 50_000)
 		run := m.submit(n, "single", token, "")
@@ -78,10 +78,10 @@ func TestFullDisks(t *testing.T) {
 		}
 		n.expectCLI(token[:1000], "runs", "result", run)
 	}
-	large(m.nodes[0], "before")
+	runLarge(m.nodes[0], "before")
 
-	// The leader's disk: leadership moves to a node with free space, work continues, and bulk data
-	// is stored elsewhere.
+	// Fill the leader's disk: leadership moves to a node with free space, work continues, and bulk
+	// data is stored elsewhere.
 	first := m.leader()
 	rest := m.others(first)
 	first.fillDisk(reserve - 5<<20)
@@ -92,7 +92,7 @@ func TestFullDisks(t *testing.T) {
 		return ""
 	})
 	for i, n := range m.nodes {
-		large(n, fmt.Sprint("one", i))
+		runLarge(n, fmt.Sprint("one", i))
 		m.submit(n, "parent", fmt.Sprint("p", i), "")
 	}
 	rest[0].expectCLI(first.name+`.*alive, disk full`, "nodes")
@@ -106,7 +106,7 @@ func TestFullDisks(t *testing.T) {
 	rest[0].expectCLI(`^[0-9a-f]{64}`, "blobs", "put", file)
 	m.settle(waitTimeout)
 
-	// All disks: nothing new starts, running work continues, and existing data can be read.
+	// Fill all disks: nothing new starts, running work continues, and existing data can be read.
 	held := m.submit(m.nodes[1], "single", "held", "held")
 	m.awaitStart("held")
 	for _, n := range rest {
@@ -170,7 +170,7 @@ func TestFullDisks(t *testing.T) {
 			t.Errorf("%s was started %d times", n.name, starts)
 		}
 	}
-	large(m.nodes[0], "after")
+	runLarge(m.nodes[0], "after")
 	m.settle(waitTimeout)
 	m.verify(true)
 }

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// divergent has workflows that the generator of TestLedger never writes, because they are wrong.
+// divergent has incorrect workflows, which the generator of TestLedger never produces.
 const divergent = `
 import os, uuid
 from concurrent.futures import ThreadPoolExecutor

@@ -25,9 +25,9 @@ def stays(token):
     return moves.fn(token)
 `
 
-// TestDrainWithPendingInput stops nodes that may wait forever for their executions. A durable run
-// that waits for user input resumes on another node. For any other run, the node reports what it is
-// waiting for until a second signal stops it.
+// TestDrainWithPendingInput stops nodes that have no drain timeout. A durable run that waits for
+// user input resumes on another node. For any other run, the node reports what it is waiting for
+// until a second signal stops it.
 func TestDrainWithPendingInput(t *testing.T) {
 	t.Parallel()
 	slow(t)
@@ -38,27 +38,27 @@ func TestDrainWithPendingInput(t *testing.T) {
 	}
 	m.ready()
 	run := submitNoWait(m.nodes[0], "curious/moves", `"durable"`)
-	at := m.nodeOfEffect(m.awaitStart("durable"))
+	runner := m.nodeOfEffect(m.awaitStart("durable"))
 	question := m.nodes[0].awaitPrompt(run)
-	at.gracefulStop()
-	other := m.others(at)[0]
+	runner.gracefulStop()
+	other := m.others(runner)[0]
 	other.expectCLI(``, "inputs", "respond", question, `"yes"`)
 	if got := m.value(other, run); got != `"yes"` {
 		t.Errorf("the durable run returned %s", got)
 	}
-	at.start()
+	runner.start()
 	m.ready()
 
 	run = submitNoWait(other, "curious/stays", `"plain"`)
-	at = m.nodeOfEffect(m.awaitStart("plain"))
+	runner = m.nodeOfEffect(m.awaitStart("plain"))
 	question = other.awaitPrompt(run)
-	at.signal(t, syscall.SIGTERM)
+	runner.signal(t, syscall.SIGTERM)
 	await(t, waitTimeout, func() string {
-		if text, _ := os.ReadFile(at.log); strings.Contains(string(text), "is waiting for an answer to input "+question) {
+		if text, _ := os.ReadFile(runner.log); strings.Contains(string(text), "is waiting for an answer to input "+question) {
 			return ""
 		}
 		return "the stopping node does not report what it is waiting for"
 	})
-	at.signal(t, syscall.SIGTERM)
-	at.wait(t, 30*time.Second)
+	runner.signal(t, syscall.SIGTERM)
+	runner.wait(t, 30*time.Second)
 }

@@ -26,7 +26,7 @@ func TestDurable(t *testing.T) {
 	run := m.submitTunnel(m.nodes[0], "deep", durableSteps)
 	for k := range durableSteps {
 		body := m.awaitStepResult("deep", k)
-		at := m.nodeOfEffect(body)
+		runner := m.nodeOfEffect(body)
 		if k%3 == 2 {
 			if err := syscall.Kill(body.PID, syscall.SIGKILL); err != nil {
 				t.Fatal(err)
@@ -34,12 +34,12 @@ func TestDurable(t *testing.T) {
 			m.openGate(fmt.Sprintf("deep-%d", k))
 			continue
 		}
-		at.hardKill()
+		runner.hardKill()
 		m.openGate(fmt.Sprintf("deep-%d", k))
 		if k+1 < durableSteps {
 			m.awaitStepResult("deep", k+1) // while the node is down
 		}
-		at.start()
+		runner.start()
 	}
 	sum := strconv.Itoa(durableSteps * (durableSteps - 1) / 2)
 	if got := m.value(m.nodes[1], run); got != sum {
@@ -61,14 +61,14 @@ func TestDurable(t *testing.T) {
 	}
 }
 
-// TestDurableGivesUp kills the process of a durable workflow that makes no progress. The third loss
-// ends the run with an error message.
+// TestDurableGivesUp repeatedly kills the process of a durable workflow that makes no progress.
+// After the third loss, the run ends with an error.
 func TestDurableGivesUp(t *testing.T) {
 	t.Parallel()
 	m := startMesh(t, 1)
 	n := m.nodes[0]
 	run := m.submitTunnel(n, "stuck", 3)
-	for attempt := 1; attempt <= 4; attempt++ { // the first one completes a step
+	for attempt := 1; attempt <= 4; attempt++ { // the first attempt completes a step
 		var body effect
 		await(t, waitTimeout, func() string {
 			for _, e := range m.effects() {
@@ -92,7 +92,7 @@ func TestDurableGivesUp(t *testing.T) {
 	}
 }
 
-// errands has a durable workflow with a task that may be called again and one that may not.
+// errands has a durable workflow with one task that may be restarted and one that may not.
 const errands = `
 import flows
 from coflux import ExecutionAbandoned, task, workflow
@@ -129,7 +129,7 @@ func TestDurableSurvivesTaskNodeLoss(t *testing.T) {
 	var task effect
 	for n := 0; run == ""; n++ {
 		token = fmt.Sprintf("errand-%d", n)
-		r := m.nodes[n%3].ask(http.MethodPost, "/api/submit_workflow",
+		r := m.nodes[n%3].doRequest(http.MethodPost, "/api/submit_workflow",
 			fmt.Sprintf(`{"workspaceId":%q,"module":"errands","target":"errand","arguments":[["json","\"%s\""]]}`, m.workspace, token))
 		var submitted client.Submitted
 		if err := json.Unmarshal([]byte(r.body), &submitted); err != nil || r.status != http.StatusOK {
@@ -147,15 +147,15 @@ func TestDurableSurvivesTaskNodeLoss(t *testing.T) {
 		return ""
 	})
 	m.openGate(token + "-again")
-	once := m.nodeOfEffect(m.awaitStart(token + ".once"))
+	chargeNode := m.nodeOfEffect(m.awaitStart(token + ".once"))
 	for _, n := range m.nodes {
-		if n != once && !slices.Contains(m.running(), n) {
+		if n != chargeNode && !slices.Contains(m.running(), n) {
 			n.start()
 		}
 	}
 	m.ready()
-	once.hardKill()
-	if got := compact(m.value(m.others(once)[0], run)); got != fmt.Sprintf(`["%s.again","abandoned"]`, token) {
+	chargeNode.hardKill()
+	if got := compact(m.value(m.others(chargeNode)[0], run)); got != fmt.Sprintf(`["%s.again","abandoned"]`, token) {
 		t.Errorf("the workflow returned %s", got)
 	}
 	started, ended := m.counts()

@@ -35,8 +35,8 @@ func TestLeaderDiesWhileChildRuns(t *testing.T) {
 	}
 	leader.hardKill()
 	start := time.Now()
-	through := m.others(leader)[0]
-	other := m.submit(through, "single", "after", "")
+	survivor := m.others(leader)[0]
+	laterRun := m.submit(survivor, "single", "after", "")
 	t.Logf("a submission was accepted %s after the leader died", time.Since(start).Round(time.Millisecond))
 	m.openGate(token)
 	want := fmt.Sprintf(`["%s","%s.1"]`, token, token)
@@ -44,7 +44,7 @@ func TestLeaderDiesWhileChildRuns(t *testing.T) {
 		if got := compact(m.value(n, run)); got != want {
 			t.Errorf("%s: the run's value is %s, want %s", n.name, got, want)
 		}
-		if got := m.value(n, other); got != `"after"` {
+		if got := m.value(n, laterRun); got != `"after"` {
 			t.Errorf("%s: the later run's value is %s", n.name, got)
 		}
 	}
@@ -61,23 +61,23 @@ func TestFailoverTimes(t *testing.T) {
 		name, target string
 		trials       int
 		bound        time.Duration // of the median
-		end          func(*node)
+		inject       func(*node)
 	}{
 		{"F1 kill", "p50 0.7 s, p99 1.5 s", 7, 2 * time.Second, (*node).hardKill},
 		{"F2 stop", "p50 0.8 s, p99 1.5 s", 5, 2 * time.Second, func(n *node) { n.signal(t, syscall.SIGSTOP) }},
 		{"F3 terminate", "p99 0.1 s", 5, time.Second, func(n *node) { n.signal(t, syscall.SIGTERM) }},
 	} {
-		var gaps, known []time.Duration
+		var gaps, detections []time.Duration
 		for i := range tt.trials {
 			m.settle(waitTimeout) // so that the last trial's runs are not lost with this leader
 			leader := m.leader()
 			survivors := m.others(leader)
-			tt.end(leader)
+			tt.inject(leader)
 			start := time.Now()
-			noticed := make(chan time.Duration)
-			go func() { noticed <- m.awaitFailureDetected(start, leader, survivors) }()
+			detected := make(chan time.Duration)
+			go func() { detected <- m.awaitFailureDetected(start, leader, survivors) }()
 			gaps = append(gaps, m.firstAccepted(start, survivors, fmt.Sprintf("%s%d", tt.name, i)))
-			known = append(known, <-noticed)
+			detections = append(detections, <-detected)
 			switch {
 			case tt.name == "F2 stop":
 				leader.signal(t, syscall.SIGCONT)
@@ -87,7 +87,7 @@ func TestFailoverTimes(t *testing.T) {
 			}
 			m.ready()
 		}
-		t.Logf("%s: gap %s (target %s); detected by all %s (F5: p50 1.0 s, p99 1.6 s)", tt.name, formatPercentiles(gaps), tt.target, formatPercentiles(known))
+		t.Logf("%s: gap %s (target %s); detected by all %s (F5: p50 1.0 s, p99 1.6 s)", tt.name, formatPercentiles(gaps), tt.target, formatPercentiles(detections))
 		if p50 := gaps[len(gaps)/2]; p50 > tt.bound {
 			t.Errorf("%s: the median is %s, more than %s", tt.name, p50, tt.bound)
 		}
@@ -103,10 +103,10 @@ func formatPercentiles(d []time.Duration) string {
 	return fmt.Sprintf("p50 %s, p90 %s, worst of %d %s", ms(len(d)/2), ms(len(d)*9/10), len(d), ms(len(d)-1))
 }
 
-// awaitFailureDetected waits until all nodes in by have detected that gone is unhealthy.
-func (m *mesh) awaitFailureDetected(start time.Time, gone *node, by []*node) time.Duration {
+// awaitFailureDetected waits until all observers have detected that the failed node is unhealthy.
+func (m *mesh) awaitFailureDetected(start time.Time, failed *node, observers []*node) time.Duration {
 	poll(waitTimeout, func() string {
-		for _, n := range by {
+		for _, n := range observers {
 			ctx, cancel := context.WithTimeout(m.t.Context(), time.Second)
 			doc, err := n.client.Nodes(ctx)
 			cancel()
@@ -114,7 +114,7 @@ func (m *mesh) awaitFailureDetected(start time.Time, gone *node, by []*node) tim
 				return err.Error()
 			}
 			for _, o := range doc.Value.Nodes {
-				if o.ID == gone.id && o.State == "alive" {
+				if o.ID == failed.id && o.State == "alive" {
 					return "not noticed yet"
 				}
 			}
@@ -135,11 +135,11 @@ func (m *mesh) firstAccepted(start time.Time, survivors []*node, trial string) t
 	for i, n := range survivors {
 		wg.Go(func() {
 			for k := 0; ctx.Err() == nil; k++ {
-				// A few pending requests per node are enough: each is answered as soon as there is
-				// a leader.
-				short, end := context.WithTimeout(ctx, 5*time.Second)
-				_, err := m.try(short, n, "single", fmt.Sprintf("%s.%d.%d", trial, i, k), "")
-				end()
+				// A few pending requests per node are enough: each gets a response as soon as there
+				// is a leader.
+				requestCtx, cancelRequest := context.WithTimeout(ctx, 5*time.Second)
+				_, err := m.try(requestCtx, n, "single", fmt.Sprintf("%s.%d.%d", trial, i, k), "")
+				cancelRequest()
 				if err == nil {
 					select {
 					case accepted <- time.Since(start):

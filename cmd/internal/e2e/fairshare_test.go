@@ -33,8 +33,8 @@ def sweep(name, calls):
     return len([handle.result() for handle in handles])
 `
 
-// A single call does not wait for a sweep of the same task, which would take many minutes. That also
-// holds under a new leader.
+// A single call does not wait for a sweep of the same task, which would take many minutes. That
+// also holds under a new leader.
 func TestSingleCallOvertakesASweep(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -67,8 +67,8 @@ func TestSingleCallOvertakesASweep(t *testing.T) {
 		if got := m.value(n, submitNoWait(n, "sharing/sweep", strconv.Quote(name), "1")); got != "1" {
 			t.Errorf("the single call of %s returned %s", name, got)
 		}
-		if left := queued(); left < calls/2 {
-			t.Errorf("only %d calls of %s were left when the single one had finished", left, name)
+		if remaining := queued(); remaining < calls/2 {
+			t.Errorf("only %d calls of %s were left when the single one had finished", remaining, name)
 		}
 		n.expectCLI("", "runs", "cancel", sweep)
 	}

@@ -192,14 +192,14 @@ def after():
 	expectStderr(deploy("a", csv+`, DROP + "/*.CSV", name="books", expect="0 8 * * *"`), "trigger changed: books/a", "including old ones", "no alert on 'missed'")
 	m.awaitSeenLines("booked", "a 1.csv", "b 2.csv", "a 3.CSV")
 
-	n.cli("triggers", "pause", "books") // its name=
+	n.cli("triggers", "pause", "books") // "books" is the trigger's name= argument
 	expectStderr(deploy("c", csv+`, name="books"`), "trigger renamed: books/a to books/c, with its state (paused)")
 	expectStderr(deploy("d", `DROP + "/1.csv", DROP + "/0*"`), "warning: trigger books/d appears to be books/c", "no longer paused", "trigger removed: books/c")
 	m.awaitSeenLines("booked", "a 1.csv", "b 2.csv", "a 3.CSV", "d 1.csv")
 }
 
-// Each node in turn has an empty mount point in place of the share, so that one of them is the node
-// that would poll.
+// On each node in turn, the share is replaced by an empty mount point, so that the test covers the
+// node that would poll.
 func TestUnmountedShare(t *testing.T) {
 	t.Parallel()
 	slow(t)
@@ -236,13 +236,13 @@ def load_copy(file: File):
 	m.ready()
 	files := 0
 	for i, unmounted := range m.nodes {
-		inside := func(args ...string) {
+		runInNamespace := func(args ...string) {
 			t.Helper()
 			if out, err := exec.Command("nsenter", append([]string{"--mount", "--target", strconv.Itoa(unmounted.cmd.Process.Pid)}, args...)...).CombinedOutput(); err != nil {
 				t.Fatalf("%v: %s", err, out)
 			}
 		}
-		inside("mount", "-t", "tmpfs", "none", drop)
+		runInNamespace("mount", "-t", "tmpfs", "none", drop)
 		if i == 0 {
 			unmounted.cli("triggers", "resume", "load", "load_copy")
 		}
@@ -266,6 +266,6 @@ def load_copy(file: File):
 			}
 			return ""
 		})
-		inside("umount", drop)
+		runInNamespace("umount", drop)
 	}
 }

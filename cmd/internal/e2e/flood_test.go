@@ -60,15 +60,15 @@ def endless(token):
 const memoryBound = 96 << 20
 
 // resident returns the peak or current memory usage of a process, in bytes.
-func resident(t *testing.T, pid int, what string) int {
+func resident(t *testing.T, pid int, field string) int {
 	t.Helper()
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	if err != nil {
 		t.Fatal(err)
 	}
-	m := regexp.MustCompile(what + `:\s+(\d+) kB`).FindSubmatch(b)
+	m := regexp.MustCompile(field + `:\s+(\d+) kB`).FindSubmatch(b)
 	if m == nil {
-		t.Fatalf("no %s in\n%s", what, b)
+		t.Fatalf("no %s in\n%s", field, b)
 	}
 	n, _ := strconv.Atoi(string(m[1]))
 	return n << 10
@@ -91,14 +91,14 @@ func TestFloodOfOutput(t *testing.T) {
 		seconds = "3"
 	}
 	run := submitNoWait(n, "floods/all_ways", seconds)
-	others := 0
+	otherRuns := 0
 	await(t, waitTimeout, func() string {
 		start := time.Now()
 		o := n.cli("submit", "flows/hello", `"Joe"`, "-o", "json")
 		if o.status != 0 || !strings.Contains(o.stdout, "Hello, Joe!") || time.Since(start) > 10*time.Second {
 			t.Fatalf("another run during the flood, after %s: %s", time.Since(start), o)
 		}
-		others++
+		otherRuns++
 		if o := n.cli("runs", "result", run); o.status != 0 {
 			return "the flooding run has not finished: " + o.String()
 		} else if o.stdout != "\"flooded\"\n" {
@@ -107,7 +107,7 @@ func TestFloodOfOutput(t *testing.T) {
 		return ""
 	})
 	peak := resident(t, n.pid(), "VmHWM")
-	t.Logf("%d other runs; the node's memory grew from %d to %d MiB", others, before>>20, peak>>20)
+	t.Logf("%d other runs; the node's memory grew from %d to %d MiB", otherRuns, before>>20, peak>>20)
 	if peak-before > memoryBound {
 		t.Errorf("the node's memory grew from %d to %d MiB", before>>20, peak>>20)
 	}

@@ -43,12 +43,12 @@ func (f *format) answer(prompt, value string) {
 // without repeating an effect. The gate must be open.
 func (f *format) replay() {
 	f.t.Helper()
-	// The result has the comment of the old call, which is not part of the key.
+	// The result contains the old call's comment, which is not part of the cache key.
 	f.expectResult(submitNoWait(f.queried, "replay/cached", "after", "1"), `[[],"before","1 chair in CHF",2,"in a file"]`)
 	f.expectResult(submitNoWait(f.queried, "replay/cached", "after", "2"), `[[],"before","1 chair in CHF",3,"in a file"]`)
 	f.expectOutput(`^3\s*$`, "submit", "--result", "replay/cached_workflow", `{"b": 1, "a": 2}`)
 
-	// A repeated first prompt, or a second one with a new key, would leave this run waiting.
+	// If the first prompt were repeated, or the second had a new key, this run would keep waiting.
 	f.answer(f.runs["calls"]+"/i2", `"ship"`)
 	f.expectResult(f.runs["calls"], `[[],[1,2,3],true,"from the child",5,"ship",4]`)
 	f.expectResult(f.runs["batches"], `[8955050,[0,10,20,30,40,50,60,70,80]]`)

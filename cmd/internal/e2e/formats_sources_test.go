@@ -15,7 +15,7 @@ import (
 )
 
 // triggers checks that the triggers of testdata/formats/code/sources.py start runs for a new file
-// and a new order, and none for the two that they had processed.
+// and a new order, but not for the two that they had already processed.
 func (f *format) triggers() {
 	f.t.Helper()
 	staged := filepath.Join(f.notes, "c.csv")
@@ -38,8 +38,8 @@ func (f *format) triggers() {
 		for _, name := range []string{"a", "b", "c"} {
 			want = append(want, `"`+strings.ReplaceAll(result, "?", name)+`"`)
 		}
-		// A poll starts its runs in order, so a repeated one exists by the time the new one has
-		// ended.
+		// A poll starts its runs in order, so any duplicate run exists by the time the new run has
+		// finished.
 		poll(waitTimeout, func() string {
 			if got = f.results("sources/" + workflow); !slices.Contains(got, want[2]) {
 				return "the run for c"
@@ -70,7 +70,7 @@ func (f *format) results(workflow string) (all []string) {
 // calendars checks that schedules still skip or move the non-working days of their calendar.
 func (f *format) calendars() {
 	f.t.Helper()
-	working := func(day time.Time) bool {
+	isWorkingDay := func(day time.Time) bool {
 		closed := day.Month() == time.December && day.Day() >= 24 && day.Day() <= 26
 		return !closed && day.Weekday() != time.Friday && day.Weekday() != time.Saturday
 	}
@@ -83,7 +83,7 @@ func (f *format) calendars() {
 	}
 	daily := next("sources/daily", "100")
 	for i, day := 0, daily[0]; i < len(daily); day = day.AddDate(0, 0, 1) {
-		if !working(day) {
+		if !isWorkingDay(day) {
 			continue
 		}
 		if !daily[i].Equal(day) {
@@ -93,7 +93,7 @@ func (f *format) calendars() {
 	}
 	for _, due := range next("moved", "7") {
 		want := time.Date(due.Year(), time.December, 25, 9, 0, 0, 0, time.UTC)
-		for !working(want) {
+		for !isWorkingDay(want) {
 			want = want.AddDate(0, 0, -1)
 		}
 		if !due.Equal(want) {
@@ -146,18 +146,18 @@ func (f *format) webhooks() {
 // desk checks that a desk token keeps its role and its runs, with their uploaded files.
 func (f *format) desk() {
 	f.t.Helper()
-	run, ann := f.runs["desk"], []string{"Authorization", "Bearer " + f.runs["desk token"]}
+	run, authHeader := f.runs["desk"], []string{"Authorization", "Bearer " + f.runs["desk token"]}
 	f.expectResult(run, `"sales.csv has north in December"`)
 	var desk struct{ Workflows []struct{ Target string } }
-	r := roundTrip(f.queried, http.MethodGet, "/api/desk", "", ann...)
+	r := roundTrip(f.queried, http.MethodGet, "/api/desk", "", authHeader...)
 	if err := json.Unmarshal([]byte(r.stdout), &desk); err != nil || len(desk.Workflows) != 1 || desk.Workflows[0].Target != "summary" {
 		f.t.Errorf("the desk offers %s, want only summary", r.stdout)
 	}
-	f.expectReply(http.StatusForbidden, "", http.MethodGet, "/api/nodes", "", ann...)
+	f.expectReply(http.StatusForbidden, "", http.MethodGet, "/api/nodes", "", authHeader...)
 	f.expectReply(http.StatusNotFound, "", http.MethodGet, "/api/desk/run?runId="+run, "")
 	if f.retained(90 * 24 * time.Hour) {
-		f.expectReply(http.StatusOK, run, http.MethodGet, "/api/desk", "", ann...)
-		f.expectReply(http.StatusOK, "sales.csv has north in December", http.MethodGet, "/api/desk/run?runId="+run, "", ann...)
+		f.expectReply(http.StatusOK, run, http.MethodGet, "/api/desk", "", authHeader...)
+		f.expectReply(http.StatusOK, "sales.csv has north in December", http.MethodGet, "/api/desk/run?runId="+run, "", authHeader...)
 	}
 	// The rerun reads the uploaded file again.
 	f.coflux("runs", "rerun", run)

@@ -13,9 +13,9 @@ import (
 	"testing"
 )
 
-// TestFormats opens the data that each commit in .ci/baseline has written
-// (testdata/formats/make.py) and checks that it behaves as it did there: finished runs are
-// complete, runs in flight resume, due runs start, and the options of unchanged code still apply.
+// TestFormats opens the data written by each commit in .ci/baseline (testdata/formats/make.py) and
+// checks that it behaves as it did under that commit: finished runs are complete, in-flight runs
+// resume, due runs start, and the options of unchanged code still apply.
 func TestFormats(t *testing.T) {
 	t.Parallel()
 	for i := range baseline(t) {
@@ -26,9 +26,9 @@ func TestFormats(t *testing.T) {
 	}
 }
 
-// TestFormatsWithFreshData repeats TestFormats with data that the last baseline commit writes now.
-// Webhook deliveries and desk runs expire, so the committed data cannot show forever that they
-// survive an upgrade.
+// TestFormatsWithFreshData repeats TestFormats with data freshly written by the last baseline
+// commit. Webhook deliveries and desk runs expire, so the committed data eventually stops showing
+// that they survive an upgrade.
 func TestFormatsWithFreshData(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -64,9 +64,9 @@ func TestFormatsOfThreeNodes(t *testing.T) {
 		t.Run(strconv.Itoa(i+1), func(t *testing.T) {
 			t.Parallel()
 			f := openFormat(t, i+1, formatArchive(i+1))
-			more := append([]string{"--secret-file", filepath.Join(f.queried.dir, "mesh-secret")}, f.flags...)
-			f.add(more...)
-			f.add(append([]string{"--workspace", "quiet"}, more...)...)
+			joinFlags := append([]string{"--secret-file", filepath.Join(f.queried.dir, "mesh-secret")}, f.flags...)
+			f.add(joinFlags...)
+			f.add(append([]string{"--workspace", "quiet"}, joinFlags...)...)
 			f.workspace = "default"
 			f.ready()
 			if out := f.coflux("-w", "quiet", "runs", "list"); !strings.Contains(out, "queued") {
@@ -99,7 +99,7 @@ func openFormat(t *testing.T, number int, archive string) *format {
 	t.Helper()
 	lockFormat(t, number)
 	f := &format{mesh: newMesh(t), number: number}
-	here, err := filepath.Abs(filepath.Join("testdata", "formats"))
+	formatsDir, err := filepath.Abs(filepath.Join("testdata", "formats"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -118,7 +118,7 @@ func openFormat(t *testing.T, number int, archive string) *format {
 	}
 	f.notes = filepath.Join(f.dir, "notes")
 	f.env = []string{"PROMISE=" + f.notes}
-	f.flags = []string{"--path", filepath.Join(here, "code"), "--provides", "printer:yes", "--repo", "promise"}
+	f.flags = []string{"--path", filepath.Join(formatsDir, "code"), "--provides", "printer:yes", "--repo", "promise"}
 	if number >= 2 {
 		f.flags = append(f.flags, "--repo", "later")
 	}
@@ -131,8 +131,9 @@ func openFormat(t *testing.T, number int, archive string) *format {
 	return f
 }
 
-// lockFormat keeps other tests on this machine from opening the same data until the test ends. All
-// copies have the same node id, and a node that starts kills the Python processes that have its id.
+// lockFormat prevents other tests on this machine from opening the same data until the test ends.
+// All copies have the same node ID, and a starting node kills the Python processes that have its
+// ID.
 func lockFormat(t *testing.T, number int) {
 	t.Helper()
 	file, err := os.OpenFile(filepath.Join(os.TempDir(), fmt.Sprintf("coflux-format-%d-%d.lock", number, os.Getuid())), os.O_CREATE|os.O_RDONLY, 0o600)
@@ -150,17 +151,17 @@ func lockFormat(t *testing.T, number int) {
 func (f *format) checkUpgradeNeeds() {
 	f.t.Helper()
 	for _, tt := range []struct {
-		args   []string
-		first  string // expected output for the first format
-		status int
-		others string
+		args              []string
+		firstFormatOutput string // expected output for the first format
+		firstFormatStatus int
+		laterFormatOutput string
 	}{
 		{[]string{"--data-dir", "n1"}, "(?s)November 2026.*no other nodes.*Workflow options are converted", 0, "(?s)December 2026.*no other nodes"},
 		{[]string{"--data-dir", "second", "--bind", "0.0.0.0", "--insecure"}, "(?s)stop all nodes.*Before upgrading: the 2 nodes of this mesh need a shared secret.*coflux-node init", 1, "one machine at a time"},
 	} {
-		want, status := tt.others, 0
+		want, status := tt.laterFormatOutput, 0
 		if f.number == 1 {
-			want, status = tt.first, tt.status
+			want, status = tt.firstFormatOutput, tt.firstFormatStatus
 		}
 		o := exe(f.t, f.dir, nil, waitTimeout, "coflux-node", append([]string{"check-upgrade"}, tt.args...)...)
 		if o.status != status || !regexp.MustCompile(want).MatchString(o.stdout) {
@@ -170,9 +171,9 @@ func (f *format) checkUpgradeNeeds() {
 }
 
 // coflux returns the output of a command, even if it fails.
-func (f *format) coflux(words ...string) string {
+func (f *format) coflux(args ...string) string {
 	f.t.Helper()
-	o := exe(f.t, f.dir, nil, waitTimeout, "coflux", append([]string{"--host", f.queried.host()}, words...)...)
+	o := exe(f.t, f.dir, nil, waitTimeout, "coflux", append([]string{"--host", f.queried.host()}, args...)...)
 	return o.stdout + o.stderr
 }
 
@@ -187,33 +188,33 @@ func (f *format) until(command, want string) {
 	})
 }
 
-func (f *format) expectOutput(want string, words ...string) {
+func (f *format) expectOutput(want string, args ...string) {
 	f.t.Helper()
-	if out := f.coflux(words...); !regexp.MustCompile(`(?s)` + want).MatchString(out) {
-		f.t.Errorf("%s printed %s, want %s", strings.Join(words, " "), out, want)
+	if out := f.coflux(args...); !regexp.MustCompile(`(?s)` + want).MatchString(out) {
+		f.t.Errorf("%s printed %s, want %s", strings.Join(args, " "), out, want)
 	}
 }
 
-// timesRun returns how often something has run, before and after the upgrade.
-func (f *format) timesRun(what string) int {
-	text, _ := os.ReadFile(filepath.Join(f.notes, what))
+// timesRun returns how many times the named task has run, before and after the upgrade.
+func (f *format) timesRun(name string) int {
+	text, _ := os.ReadFile(filepath.Join(f.notes, name))
 	return len(text)
 }
 
 // checkFinishedRuns checks the runs that had finished, in archive files and in the tables.
 func (f *format) checkFinishedRuns() {
 	f.t.Helper()
-	for _, where := range []string{"archived ", "live "} {
-		f.expectOutput(`"sum": 5,\s+"square": 16,\s+"text": "für alle",\s+"large": "`+strings.Repeat("x", 20_000)+`"`, "runs", "result", f.runs[where+"finished"])
-		f.expectOutput("It was 4 degrees.*printed by 4", "logs", f.runs[where+"finished"])
-		f.expectOutput("KeyError: 'planted'", "runs", "result", f.runs[where+"failed"])
+	for _, storage := range []string{"archived ", "live "} {
+		f.expectOutput(`"sum": 5,\s+"square": 16,\s+"text": "für alle",\s+"large": "`+strings.Repeat("x", 20_000)+`"`, "runs", "result", f.runs[storage+"finished"])
+		f.expectOutput("It was 4 degrees.*printed by 4", "logs", f.runs[storage+"finished"])
+		f.expectOutput("KeyError: 'planted'", "runs", "result", f.runs[storage+"failed"])
 		var file struct{ Asset string }
-		if err := json.Unmarshal([]byte(f.coflux("runs", "result", f.runs[where+"file"])), &file); err != nil {
+		if err := json.Unmarshal([]byte(f.coflux("runs", "result", f.runs[storage+"file"])), &file); err != nil {
 			f.t.Fatal(err)
 		}
-		to := filepath.Join(f.t.TempDir(), "files")
-		f.coflux("assets", "download", file.Asset, "--to", to)
-		if text, err := os.ReadFile(filepath.Join(to, "report.txt")); string(text) != "four pages" {
+		dest := filepath.Join(f.t.TempDir(), "files")
+		f.coflux("assets", "download", file.Asset, "--to", dest)
+		if text, err := os.ReadFile(filepath.Join(dest, "report.txt")); string(text) != "four pages" {
 			f.t.Errorf("the file contains %q, %v", text, err)
 		}
 	}
@@ -256,8 +257,8 @@ func (f *format) options() {
 // checkLaterFeatures checks the features that the first format did not have.
 func (f *format) checkLaterFeatures() {
 	f.t.Helper()
-	for _, where := range []string{"archived ", "live "} {
-		f.expectOutput(`^3\s+5\s+8\s*$`, "runs", "result", f.runs[where+"numbers"])
+	for _, storage := range []string{"archived ", "live "} {
+		f.expectOutput(`^3\s+5\s+8\s*$`, "runs", "result", f.runs[storage+"numbers"])
 	}
 	f.until("runs result "+f.runs["pages"], "7")
 	f.expectOutput("13", "submit", "--result", "later/secret")

@@ -18,7 +18,7 @@ import (
 // history records what the clients of a mesh did and saw.
 type history struct {
 	mu     sync.Mutex
-	last   int64
+	lastID int64
 	events []checker.Event
 }
 
@@ -37,8 +37,8 @@ func boottime() int64 {
 // filled in since.
 func (h *history) invoke(e checker.Event) (end func(seen checker.Event, err error)) {
 	h.mu.Lock()
-	h.last++
-	e.Type, e.ID, e.Phase = checker.TypeOp, h.last, "invoke"
+	h.lastID++
+	e.Type, e.ID, e.Phase = checker.TypeOp, h.lastID, "invoke"
 	h.mu.Unlock()
 	h.add(e)
 	return func(seen checker.Event, err error) {
@@ -65,8 +65,8 @@ func (h *history) add(e checker.Event) {
 }
 
 // nemesis records a fault.
-func (h *history) nemesis(what string, n *node) {
-	h.add(checker.Event{Type: checker.TypeNemesis, Event: what, Node: n.name})
+func (h *history) nemesis(event string, n *node) {
+	h.add(checker.Event{Type: checker.TypeNemesis, Event: event, Node: n.name})
 }
 
 // all returns the history so far.
@@ -89,31 +89,31 @@ func arguments(values ...any) (texts []string) {
 }
 
 // try submits a run whose first argument is the token, and records it.
-func (m *mesh) try(ctx context.Context, n *node, target, token string, more ...any) (run string, err error) {
+func (m *mesh) try(ctx context.Context, n *node, target, token string, extraArgs ...any) (run string, err error) {
 	end := m.hist.invoke(checker.Event{Op: "submit", Client: token, Node: n.name, Token: token})
 	got, err := n.client.Submit(ctx, client.SubmitRequest{WorkspaceID: m.workspace, Module: "flows", Target: target,
-		Arguments: arguments(append([]any{token}, more...)...)})
+		Arguments: arguments(append([]any{token}, extraArgs...)...)})
 	end(checker.Event{Run: got.RunID}, err)
 	return got.RunID, err
 }
 
 // submitWithFailover submits a run like a client with several nodes: if one does not respond, it
 // tries the next with the same request ID.
-func (m *mesh) submitWithFailover(ctx context.Context, nodes []*node, target, token string, more ...any) (run string, err error) {
-	return m.submitWithKey(ctx, nodes, "", target, token, more...)
+func (m *mesh) submitWithFailover(ctx context.Context, nodes []*node, target, token string, extraArgs ...any) (run string, err error) {
+	return m.submitWithKey(ctx, nodes, "", target, token, extraArgs...)
 }
 
 // submitWithKey is like submitWithFailover, with an idempotency key.
-func (m *mesh) submitWithKey(ctx context.Context, nodes []*node, key, target, token string, more ...any) (run string, err error) {
+func (m *mesh) submitWithKey(ctx context.Context, nodes []*node, key, target, token string, extraArgs ...any) (run string, err error) {
 	end := m.hist.invoke(checker.Event{Op: "submit", Client: token, Node: nodes[0].name, Token: token, Key: key})
 	q := client.SubmitRequest{WorkspaceID: m.workspace, Module: "flows", Target: target, RequestID: ulid.Make().String(), IdempotencyKey: key,
-		Arguments: arguments(append([]any{token}, more...)...)}
+		Arguments: arguments(append([]any{token}, extraArgs...)...)}
 	if target == "trek" {
 		q.Options = map[string]json.RawMessage{"durable": json.RawMessage("true")}
 	}
 	for i := 0; ; i++ {
-		short, stop := context.WithTimeout(ctx, 2*time.Second)
-		got, err := nodes[i%len(nodes)].client.Submit(short, q)
+		attemptCtx, stop := context.WithTimeout(ctx, 2*time.Second)
+		got, err := nodes[i%len(nodes)].client.Submit(attemptCtx, q)
 		stop()
 		var refused *client.Error
 		if err == nil || ctx.Err() != nil || errors.As(err, &refused) && refused.Status < 500 {
@@ -128,11 +128,11 @@ func (m *mesh) submitWithKey(ctx context.Context, nodes []*node, key, target, to
 }
 
 // submit submits a run that must be accepted.
-func (m *mesh) submit(n *node, target, token string, more ...any) string {
+func (m *mesh) submit(n *node, target, token string, extraArgs ...any) string {
 	m.t.Helper()
 	ctx, cancel := context.WithTimeout(m.t.Context(), waitTimeout)
 	defer cancel()
-	run, err := m.try(ctx, n, target, token, more...)
+	run, err := m.try(ctx, n, target, token, extraArgs...)
 	if err != nil {
 		m.t.Fatalf("submit %s through %s: %v", token, n.name, err)
 	}
@@ -150,7 +150,7 @@ func (m *mesh) result(n *node, run string, timeout time.Duration) (*client.Resul
 func awaitResult(ctx context.Context, n *node, workspace, run string, timeout time.Duration) (*client.Result, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	var last error
+	var lastErr error
 	for ctx.Err() == nil {
 		got, err := n.client.AwaitRun(ctx, workspace, run, 10*time.Second)
 		switch {
@@ -159,14 +159,14 @@ func awaitResult(ctx context.Context, n *node, workspace, run string, timeout ti
 		case client.IsCode(err, client.CodeNotFound):
 			return nil, err
 		case err != nil:
-			last = err
+			lastErr = err
 			select {
 			case <-time.After(20 * time.Millisecond):
 			case <-ctx.Done():
 			}
 		}
 	}
-	return nil, fmt.Errorf("no outcome of %s within %s through %s; the last error: %w", run, timeout, n.name, errors.Join(last, ctx.Err()))
+	return nil, fmt.Errorf("no outcome of %s within %s through %s; the last error: %w", run, timeout, n.name, errors.Join(lastErr, ctx.Err()))
 }
 
 // outcome converts a result to a checker event.
@@ -182,8 +182,8 @@ func outcome(r *client.Result) checker.Event {
 	return checker.Event{Status: r.Type}
 }
 
-// final returns the outcome that a waiting client sees: the result that links lead to, or
-// unfinished if that has no outcome yet.
+// final returns the outcome that a waiting client sees: the result at the end of the chain of
+// links, or "unfinished" if there is none yet.
 func final(r *client.Result) checker.Event {
 	for r != nil && !r.Open() && r.Execution != nil {
 		r = r.Result

@@ -42,7 +42,7 @@ def look(execution):
 // TestHugeValue passes a value between tasks on two nodes, which must use little memory for it, and
 // reads it after the node that created it is killed. COFLUX_HUGE_MIB sets its size.
 func TestHugeValue(t *testing.T) {
-	slow(t) // not parallel: with other meshes running, Python gets too little time for this much memory
+	slow(t) // not parallel: with other meshes running, Python gets too little CPU time to process this much data
 	mib, err := strconv.Atoi(cmp.Or(os.Getenv("COFLUX_HUGE_MIB"), "200"))
 	if err != nil {
 		t.Fatal(err)
@@ -77,10 +77,10 @@ func TestHugeValue(t *testing.T) {
 	}
 	t.Logf("the value was read on another node in %s", time.Since(start).Round(time.Millisecond))
 	for _, n := range m.nodes[1:] {
-		if grown := resident(t, n.pid(), "VmHWM")>>20 - before[n]; grown > 100 {
-			t.Errorf("%s used %d MiB more", n.name, grown)
+		if growth := resident(t, n.pid(), "VmHWM")>>20 - before[n]; growth > 100 {
+			t.Errorf("%s used %d MiB more", n.name, growth)
 		} else {
-			t.Logf("%s used %d MiB more", n.name, grown)
+			t.Logf("%s used %d MiB more", n.name, growth)
 		}
 	}
 }

@@ -171,25 +171,25 @@ func TestInputs(t *testing.T) {
 		}
 		token := fmt.Sprint("t", i)
 		run = document[struct{ RunID string }](m.others(leader)[i%2], "submit", "questions/asks", `"`+token+`"`, "--no-wait").RunID
-		asks, hears := m.awaitStart(token), m.awaitStart(token+".1")
-		if m.nodeOfEffect(asks) != leader && m.nodeOfEffect(hears) != leader {
+		parentBody, childBody := m.awaitStart(token), m.awaitStart(token+".1")
+		if m.nodeOfEffect(parentBody) != leader && m.nodeOfEffect(childBody) != leader {
 			break
 		}
 		leader.expectCLI(`^Execution cancelled\.\n$`, "runs", "cancel", run+":1:1")
 	}
 	input := leader.awaitPrompt(run)
 	leader.hardKill()
-	there, here := m.others(leader)[0], m.others(leader)[1]
-	if again := here.awaitPrompt(run); again != input {
-		t.Errorf("after the leader died, %s is listed, want %s", again, input)
+	nodeA, nodeB := m.others(leader)[0], m.others(leader)[1]
+	if listed := nodeB.awaitPrompt(run); listed != input {
+		t.Errorf("after the leader died, %s is listed, want %s", listed, input)
 	}
-	here.expectCLI(`(?s)^Input: R\w+/i1\nTitle: When\?\nKey: \w{16}\n.*Requires: team:eu\nPrompt: Ship \*\*\["t\d+"\]\*\* when\?\n.*Status: pending\n$`, "inputs", "inspect", input)
-	here.expectRefusal("validation_failed", "inputs", "respond", input, `"tomorrow"`)
-	here.expectRefusal("validation_failed", "inputs", "respond", input, `5`)
-	here.expectRefusal("not_found", "inputs", "respond", input+"0", `5`)
-	there.expectCLI(`^Input 'R\w+/i1' responded\.\n$`, "inputs", "respond", input, `"2026-11-30"`)
-	here.expectRefusal("already_responded", "inputs", "respond", input, `"2026-12-01"`)
-	there.expectRefusal("already_responded", "inputs", "dismiss", input)
+	nodeB.expectCLI(`(?s)^Input: R\w+/i1\nTitle: When\?\nKey: \w{16}\n.*Requires: team:eu\nPrompt: Ship \*\*\["t\d+"\]\*\* when\?\n.*Status: pending\n$`, "inputs", "inspect", input)
+	nodeB.expectRefusal("validation_failed", "inputs", "respond", input, `"tomorrow"`)
+	nodeB.expectRefusal("validation_failed", "inputs", "respond", input, `5`)
+	nodeB.expectRefusal("not_found", "inputs", "respond", input+"0", `5`)
+	nodeA.expectCLI(`^Input 'R\w+/i1' responded\.\n$`, "inputs", "respond", input, `"2026-11-30"`)
+	nodeB.expectRefusal("already_responded", "inputs", "respond", input, `"2026-12-01"`)
+	nodeA.expectRefusal("already_responded", "inputs", "dismiss", input)
 	for _, n := range m.running() {
 		if got := compact(m.value(n, run)); got != `["2026-11-30","2026-11-30",true]` {
 			t.Errorf("%s: the run returned %s", n.name, got)
@@ -238,23 +238,23 @@ func TestInputsEnd(t *testing.T) {
 		})
 	}
 	n.checkNestedPrompt()
-	no := submit("declined")
-	n.expectCLI(`responded\.\n$`, "inputs", "respond", n.awaitPrompt(no), "false")
-	expectValue(no, "false")
-	for i, end := range [][]string{{"respond", "", `{"a":0}`}, {"dismiss", ""}} { // suspended meanwhile
+	declinedRun := submit("declined")
+	n.expectCLI(`responded\.\n$`, "inputs", "respond", n.awaitPrompt(declinedRun), "false")
+	expectValue(declinedRun, "false")
+	for i, command := range [][]string{{"respond", "", `{"a":0}`}, {"dismiss", ""}} { // the run is suspended while it waits
 		token := fmt.Sprint("p", i)
 		run := submit("patient", `"`+token+`"`)
-		end[1] = n.awaitPrompt(run)
+		command[1] = n.awaitPrompt(run)
 		await(t, waitTimeout, func() string {
 			if m.document(n, run).Steps[run+":1"].Executions["1"].Result == nil {
 				return "the run is not suspended"
 			}
 			return ""
 		})
-		if again := n.awaitPrompt(run); again != end[1] {
-			t.Errorf("while the run is suspended, %s is listed, want %s", again, end[1])
+		if listed := n.awaitPrompt(run); listed != command[1] {
+			t.Errorf("while the run is suspended, %s is listed, want %s", listed, command[1])
 		}
-		n.expectCLI(`ed\.\n$`, append([]string{"inputs"}, end...)...)
+		n.expectCLI(`ed\.\n$`, append([]string{"inputs"}, command...)...)
 		expectValue(run, []string{`{"type":"dict","items":["a",0]}`, `"dismissed"`}[i])
 		if started, _ := m.counts(); started[token] != 2 {
 			t.Errorf("the workflow started %d times, want 2", started[token])
@@ -274,11 +274,11 @@ func (n *node) checkNestedPrompt() {
 	t.Helper()
 	log := filepath.Join(n.m.dir, "asked")
 	waiter := launch(t, log, n.m.dir, []string{bin + "/coflux", "--host", n.host(), "submit", "questions/calls"})
-	answer := regexp.MustCompile(`(?s)^(R\w+)\n.*calling\n.*waiting for an answer: Go on\?\n  answer it with: coflux --host \S+ (inputs respond R\w+/i1 true)\n`)
+	promptPattern := regexp.MustCompile(`(?s)^(R\w+)\n.*calling\n.*waiting for an answer: Go on\?\n  answer it with: coflux --host \S+ (inputs respond R\w+/i1 true)\n`)
 	var match []string
 	await(t, waitTimeout, func() string {
 		text, _ := os.ReadFile(log)
-		if match = answer.FindStringSubmatch(string(text)); match == nil {
+		if match = promptPattern.FindStringSubmatch(string(text)); match == nil {
 			return "submit does not print the prompt: " + string(text)
 		}
 		return ""

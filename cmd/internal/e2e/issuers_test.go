@@ -33,12 +33,12 @@ func startProvider(m *mesh, page string) (port string) {
 	if err := os.WriteFile(server, providerServer, 0o600); err != nil {
 		m.t.Fatal(err)
 	}
-	free, err := net.Listen("tcp", "127.0.0.1:0")
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		m.t.Fatal(err)
 	}
-	port = fmt.Sprint(free.Addr().(*net.TCPAddr).Port)
-	free.Close()
+	port = fmt.Sprint(listener.Addr().(*net.TCPAddr).Port)
+	listener.Close()
 	p := launch(m.t, filepath.Join(m.dir, "provider.log"), m.dir, []string{nodeJS, server}, "PORT="+port, "REDIRECT_URI="+page+"login/done")
 	m.t.Cleanup(func() { p.kill(m.t) })
 	await(m.t, waitTimeout, func() string {
@@ -66,9 +66,9 @@ func (b *tab) login(user, port string) {
 func TestLoginWithAProvider(t *testing.T) {
 	slow(t)
 	chromium(t)
-	at := newVirtualNetwork(t, 0).subnet + "254"
+	address := newVirtualNetwork(t, 0).subnet + "254"
 	m := newMesh(t)
-	n := m.addAt(at, "", "--repo", "flows", "--bind", at, "--new-mesh")
+	n := m.addAt(address, "", "--repo", "flows", "--bind", address, "--new-mesh")
 	m.useHTTPS(n.awaitLog(`admin token: (\S+)`))
 	m.ready()
 	port := startProvider(m, "https://"+n.host()+"/")

@@ -83,7 +83,7 @@ func (n *node) goroutines() (count int) {
 func TestNothingLeaks(t *testing.T) {
 	slow(t)
 	t.Parallel()
-	var baselineCount, after int
+	var baselineCount, finalCount int
 	for _, runs := range []int{0, 300} {
 		m := newMesh(t)
 		n := m.add("--repo", "flows")
@@ -112,25 +112,25 @@ func TestNothingLeaks(t *testing.T) {
 		}
 		m.load(n, "run", runs)
 		m.transport.CloseIdleConnections()
-		var now resourceCounts
-		left := poll(30*time.Second, func() string {
-			if now = n.countResources(); now.processes > before.processes || now.descriptors > before.descriptors || now.files > before.files {
+		var current resourceCounts
+		problem := poll(30*time.Second, func() string {
+			if current = n.countResources(); current.processes > before.processes || current.descriptors > before.descriptors || current.files > before.files {
 				return "the node holds more resources than before"
 			}
 			return ""
 		})
-		t.Logf("before %d runs %+v, after them %+v", runs, before, now)
-		if left != "" {
+		t.Logf("before %d runs %+v, after them %+v", runs, before, current)
+		if problem != "" {
 			scratch, _ := filepath.Glob(filepath.Join(n.dir, "scratch", "*"))
-			t.Errorf("before %d runs the node held %+v, after them %+v; %v %v", runs, before, now, scratch, executorPIDs(n.id))
+			t.Errorf("before %d runs the node held %+v, after them %+v; %v %v", runs, before, current, scratch, executorPIDs(n.id))
 		}
 		m.verify(true)
 		m.transport.CloseIdleConnections()
-		after = n.goroutines()
+		finalCount = n.goroutines()
 	}
-	t.Logf("goroutines: %d after few runs, %d after 300 more", baselineCount, after)
-	if after > baselineCount+10 {
-		t.Errorf("%d goroutines after few runs, %d after 300 more", baselineCount, after)
+	t.Logf("goroutines: %d after few runs, %d after 300 more", baselineCount, finalCount)
+	if finalCount > baselineCount+10 {
+		t.Errorf("%d goroutines after few runs, %d after 300 more", baselineCount, finalCount)
 	}
 }
 
@@ -142,30 +142,30 @@ func TestNothingSurvivesItsNode(t *testing.T) {
 	m := newMesh(t)
 	n := m.add("--repo", "flows")
 	m.ready()
-	for _, end := range []struct {
+	for _, shutdown := range []struct {
 		name string
-		how  func(*node)
+		stop func(*node)
 	}{{"SIGTERM", (*node).gracefulStop}, {"kill", (*node).hardKill}} {
-		m.submit(n, "spawner", end.name, "never")
+		m.submit(n, "spawner", shutdown.name, "never")
 		child := 0
 		await(t, waitTimeout, func() string {
 			for _, e := range m.effects() {
-				if e.Event == "spawned" && e.Token == end.name {
+				if e.Event == "spawned" && e.Token == shutdown.name {
 					child, _ = strconv.Atoi(e.Value)
 					return ""
 				}
 			}
 			return "the body has no child process"
 		})
-		end.how(n)
+		shutdown.stop(n)
 		start := time.Now()
 		await(t, 2*time.Second, func() string {
 			if pids := executorPIDs(n.id); len(pids) > 0 || alive(child) {
-				return fmt.Sprintf("after %s of %s processes %v are alive, its child process: %v", end.name, n.name, pids, alive(child))
+				return fmt.Sprintf("after %s of %s processes %v are alive, its child process: %v", shutdown.name, n.name, pids, alive(child))
 			}
 			return ""
 		})
-		t.Logf("%s: nothing is alive %s later", end.name, time.Since(start).Round(time.Millisecond))
+		t.Logf("%s: nothing is alive %s later", shutdown.name, time.Since(start).Round(time.Millisecond))
 		n.start()
 		m.ready()
 	}

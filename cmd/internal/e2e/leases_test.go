@@ -14,14 +14,14 @@ func TestLongJobSurvivesUnresponsiveNode(t *testing.T) {
 	slow(t)
 	t.Parallel()
 	m := startMesh(t, 3)
-	run, body, on := m.runOnFollower("l")
-	time.Sleep(15 * time.Second) // it gets the longer lease after five seconds
-	before := m.sessions(m.leader())
-	on.signal(t, syscall.SIGSTOP)
+	run, body, runner := m.runOnFollower("l")
+	time.Sleep(15 * time.Second) // the job gets the longer lease after five seconds
+	sessionsBefore := m.sessions(m.leader())
+	runner.signal(t, syscall.SIGSTOP)
 	stopped := time.Now()
 	other := m.leader()
 	await(t, abandonAfter+abandonSlack, func() string {
-		if o := other.cli("nodes"); !strings.Contains(o.stdout, on.name) || !strings.Contains(o.stdout, "out of contact since") {
+		if o := other.cli("nodes"); !strings.Contains(o.stdout, runner.name) || !strings.Contains(o.stdout, "out of contact since") {
 			return "the node is not shown as out of contact: " + o.stdout
 		}
 		return ""
@@ -35,10 +35,10 @@ func TestLongJobSurvivesUnresponsiveNode(t *testing.T) {
 	}
 	m.openGate(body.Token)
 	time.Sleep(time.Second) // the job finishes while the node is suspended
-	on.signal(t, syscall.SIGCONT)
+	runner.signal(t, syscall.SIGCONT)
 	m.value(other, run)
 	for id := range m.sessions(other) {
-		if !before[id] {
+		if !sessionsBefore[id] {
 			t.Errorf("session %s is new", id)
 		}
 	}

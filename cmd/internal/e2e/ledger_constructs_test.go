@@ -48,7 +48,7 @@ func (s scope) equalCalls() {
 	s.effect("$")
 }
 
-// start submits a racer, which has its effect unless it is cancelled.
+// start submits a racer task, whose effect occurs unless it is cancelled.
 func (s scope) start(handle string, fast bool) {
 	s.emit(`$_%s = racer.submit(ledger, "$.%[1]s", fast=%s)`, handle, map[bool]string{true: "True", false: "False"}[fast])
 }
@@ -63,7 +63,8 @@ func (s scope) finish(handles ...string) {
 	s.point()
 }
 
-// race submits a slow racer a and a fast one b. If both have finished, a wins, because it is first.
+// race submits a slow racer a and a fast racer b. If both have finished, a wins, because it is
+// listed first.
 func (s scope) race() {
 	s.start("a", false)
 	s.start("b", true)
@@ -73,7 +74,7 @@ func (s scope) race() {
 
 // branch writes a decision between two branches, in which racers may still be running.
 func (s scope) branch(condition string) (yes, no scope) {
-	s.busy = s.busy || s.visits > 1 // after the first pass, nothing holds the racers back
+	s.busy = s.busy || s.visits > 1 // after the first pass, nothing blocks the racers
 	branch := s.decide()
 	return branch("if "+condition+":", "$.yes"), branch("else:", "$.no")
 }
@@ -182,8 +183,8 @@ func (s scope) caughtCancellation() {
 	failed.expect("$.charge", 0, 1)
 }
 
-// items returns the size of a map, and its option: a step for each item, batches of a fixed size,
-// or batches whose size depends on timing.
+// items returns the size of a map and its chunksize option, which yields one step per item,
+// fixed-size batches, or batches whose size depends on timing.
 func (s scope) items() (count int, option string) {
 	switch n := s.rand.IntN(5); {
 	case n == 0 && s.visits == 1:
@@ -241,19 +242,19 @@ func (s scope) repeatedPrompt() { s.ask(", reuse_answer=False", 2) }
 // checkpointed writes a loop with equal calls before, inside and after it. The before and after
 // functions add code to each iteration, before and after it sets the checkpoint.
 func (s scope) checkpointed(header, next string, before, after func(scope)) {
-	turns := 2 + s.rand.IntN(2)
+	iterations := 2 + s.rand.IntN(2)
 	s.emit(`$_done = Checkpoint("$", default=0)`)
 	s.effect("$")
-	turn := s.loop(turns, header, turns)
-	turn.effect("$")
-	before(turn)
+	iteration := s.loop(iterations, header, iterations)
+	iteration.effect("$")
+	before(iteration)
 	if s.chance(2) { // work that the function does itself
-		turn.emit(`note(ledger, "effect", "$.own")`+"\n$_done.set(%s)\ncoflux.flush()", next)
-		turn.expect("$.own", 1, 1)
+		iteration.emit(`note(ledger, "effect", "$.own")`+"\n$_done.set(%s)\ncoflux.flush()", next)
+		iteration.expect("$.own", 1, 1)
 	} else {
-		turn.emit("$_done.set(%s)", next)
+		iteration.emit("$_done.set(%s)", next)
 	}
-	after(turn)
+	after(iteration)
 	s.effect("$")
 }
 
@@ -269,9 +270,9 @@ func (s scope) checkpointedFor() {
 // observations.
 func (s scope) suspendingLoop() {
 	f := s.function("$_task", "@task", s.chance(3))
-	f.checkpointed("while $_done.get() < %d:", "$_done.get() + 1", func(scope) {}, func(turn scope) {
-		turn.point()
-		turn.emit("suspend()")
+	f.checkpointed("while $_done.get() < %d:", "$_done.get() + 1", func(scope) {}, func(iteration scope) {
+		iteration.point()
+		iteration.emit("suspend()")
 	})
 	s.emit("%s", s.call("$_task"))
 	s.point()
@@ -289,9 +290,9 @@ func (s scope) readStream() {
 	if s.async {
 		header = "async " + header
 	}
-	turn := reader.loop(3, "%s", header)
-	turn.effect("$", s.oneOf("$_item", `"equal"`))
-	turn.maybeBody()
+	iteration := reader.loop(3, "%s", header)
+	iteration.effect("$", s.oneOf("$_item", `"equal"`))
+	iteration.maybeBody()
 	s.point()
 }
 

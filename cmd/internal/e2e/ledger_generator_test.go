@@ -20,14 +20,14 @@ type generated struct {
 	statements int // so far
 }
 
-// site is a place at which a fault can be injected: a point between two statements, or the start
-// of the task effect.
+// site is a place at which a fault can be injected: a point between two statements, or the start of
+// the task named "effect".
 type site struct {
-	visits  int  // max in an uninterrupted run
+	visits  int  // maximum number of visits in an uninterrupted run
 	call    bool // inside the task named effect
 	nested  bool // outside the outermost workflow's process
-	batched bool // its process may hold finished items of a map, which a loss may repeat
-	busy    bool // other tasks may be finishing, which the loss of their node may repeat
+	batched bool // its process may hold finished items of a map, which may be repeated if the process is lost
+	busy    bool // other tasks may be finishing, and may be repeated if their node is lost
 }
 
 const (
@@ -35,8 +35,8 @@ const (
 	maxStatements = 7 // a block has at least one, so a program may have a few more
 )
 
-// generate returns the program of a seed. Consecutive seeds start with consecutive constructs, so
-// the first seeds cover them all.
+// generate returns the program for a seed. Consecutive seeds start with consecutive constructs, so
+// the first seeds cover all constructs.
 func generate(seed int) *generated {
 	first, round := seed%len(constructs()), seed/len(constructs())
 	g := &generated{seed: seed, strict: (first+round)%2 == 0 && !againstBaseline(), sites: map[string]site{}, rand: rand.New(rand.NewPCG(uint64(seed), 0))}
@@ -71,7 +71,7 @@ func (g *generated) workflowDecorator() string {
 	return "@workflow(durable=True)"
 }
 
-// chance returns true once in n calls.
+// chance returns true with probability 1/n.
 func (g *generated) chance(n int) bool { return g.rand.IntN(n) == 0 }
 
 func (g *generated) oneOf(choices ...string) string { return choices[g.rand.IntN(len(choices))] }
@@ -95,8 +95,8 @@ type scope struct {
 	indent string
 	id     string // statement ID; replaces $ in source and names
 	want   *block
-	times  int // passes through this place for each pass through want
-	visits int // passes through this place in a run
+	times  int // number of times this position is executed per execution of the block want
+	visits int // number of times this position is executed in a run
 	depth  int
 
 	async, nested, busy, interleaved bool
@@ -104,8 +104,8 @@ type scope struct {
 
 func (s scope) has(p property) bool {
 	holds := map[property]bool{inAsync: s.async, onlyOnce: s.visits == 1, sequential: !s.interleaved, nestable: s.depth < maxDepth, current: !againstBaseline()}
-	for one, ok := range holds {
-		if p&one != 0 && !ok {
+	for flag, ok := range holds {
+		if p&flag != 0 && !ok {
 			return false
 		}
 	}
@@ -129,8 +129,8 @@ func (s scope) open(format string, args ...any) scope {
 }
 
 // loop is like open, for a block that runs several times.
-func (s scope) loop(turns int, format string, args ...any) scope {
-	s.times, s.visits, s.interleaved = s.times*turns, s.visits*turns, true
+func (s scope) loop(iterations int, format string, args ...any) scope {
+	s.times, s.visits, s.interleaved = s.times*iterations, s.visits*iterations, true
 	return s.open(format, args...)
 }
 
@@ -166,11 +166,11 @@ func (s scope) expect(name string, atLeast, atMost int) {
 	s.want.effects = append(s.want.effects, expectedEffect{s.expand(name), atLeast * s.times, atMost * s.times})
 }
 
-func (s scope) addSite(name string, at site) {
+func (s scope) addSite(name string, info site) {
 	name = s.expand(name)
-	at.visits = s.sites[name].visits + s.visits
-	at.nested, at.busy = at.call || s.nested, at.busy || s.busy || s.sites[name].busy
-	s.sites[name] = at
+	info.visits = s.sites[name].visits + s.visits
+	info.nested, info.busy = info.call || s.nested, info.busy || s.busy || s.sites[name].busy
+	s.sites[name] = info
 }
 
 // point writes a fault injection site.
@@ -180,7 +180,7 @@ func (s scope) point() {
 	s.emit(`point(ledger, %q)`, name)
 }
 
-// effect writes a call of the task effect, and a point after it.
+// effect writes a call to the task named "effect", followed by a fault injection site.
 func (s scope) effect(name string, args ...string) {
 	s.expect(name, 1, 1)
 	s.addSite(name, site{call: true})

@@ -28,7 +28,7 @@ func (l ledger) text() string {
 	return string(text)
 }
 
-// find returns the lines of a kind, as words and without the kind.
+// find returns the lines of the given kind, split into words and without the leading kind.
 func (l ledger) find(kind string) (lines [][]string) {
 	for line := range strings.Lines(l.text()) {
 		if words := strings.Fields(line); len(words) > 1 && words[0] == kind {
@@ -67,21 +67,22 @@ type decision struct {
 // violations returns the reasons why no uninterrupted run of b can have these effects.
 func (b *block) violations(effects map[string]int) []string {
 	allowed := map[string]expectedEffect{}
-	found := b.allow(1, effects, allowed)
+	problems := b.allow(1, effects, allowed)
 	for _, name := range slices.Sorted(maps.Keys(allowed)) {
 		switch want, got := allowed[name], effects[name]; {
 		case got < want.min:
-			found = append(found, fmt.Sprintf("%s is missing: it happened %d times, want %d", name, got, want.min))
+			problems = append(problems, fmt.Sprintf("%s is missing: it happened %d times, want %d", name, got, want.min))
 		case got > want.max:
-			found = append(found, fmt.Sprintf("%s is repeated: it happened %d times, want %d", name, got, want.max))
+			problems = append(problems, fmt.Sprintf("%s is repeated: it happened %d times, want %d", name, got, want.max))
 		}
 	}
-	return found
+	return problems
 }
 
-// allow adds the effects of some passes through b to allowed. It follows the branches that the
-// ledger shows, and returns the decisions that were taken too often or too rarely.
-func (b *block) allow(passes int, effects map[string]int, allowed map[string]expectedEffect) (found []string) {
+// allow adds the effects of the given number of passes through b to allowed. It follows the
+// branches that the ledger shows, and returns a violation for each decision that was made too many
+// or too few times.
+func (b *block) allow(passes int, effects map[string]int, allowed map[string]expectedEffect) (problems []string) {
 	for _, e := range b.effects {
 		sum := allowed[e.name]
 		allowed[e.name] = expectedEffect{e.name, sum.min + passes*e.min, sum.max + passes*e.max}
@@ -91,11 +92,11 @@ func (b *block) allow(passes int, effects map[string]int, allowed map[string]exp
 		for first, branch := range d.branches {
 			taken[first] = effects[first]
 			total += effects[first]
-			found = append(found, branch.allow(effects[first], effects, allowed)...)
+			problems = append(problems, branch.allow(effects[first], effects, allowed)...)
 		}
 		if total != passes*d.times {
-			found = append(found, fmt.Sprintf("a decision took the branches %v, want %d in total", taken, passes*d.times))
+			problems = append(problems, fmt.Sprintf("a decision took the branches %v, want %d in total", taken, passes*d.times))
 		}
 	}
-	return found
+	return problems
 }

@@ -58,16 +58,16 @@ func (f fault) String() string { return fmt.Sprintf("%s@%s#%d", f.kind, f.site, 
 
 var noFault = fault{"none", "-", 0}
 
-// faults returns a fault for each visit of a site in the ledger of an uninterrupted run. Each visit
-// gets one of the kinds that fit its site, if there are any.
+// faults returns a fault for each visit to a site in the ledger of an uninterrupted run. Each visit
+// gets one of the fault kinds that apply to its site, if there are any.
 func (g *generated) faults(uninterrupted ledger, kinds func(site) []string) (all []fault) {
 	visits := uninterrupted.count("visit")
 	for _, name := range slices.Sorted(maps.Keys(visits)) {
-		at := g.sites[name]
-		for visit := range min(visits[name], at.visits) {
-			if fit := kinds(at); len(fit) > 0 {
-				choice := crc32.ChecksumIEEE(fmt.Append(nil, g.seed, name, visit)) % uint32(len(fit))
-				all = append(all, fault{fit[choice], name, visit + 1})
+		info := g.sites[name]
+		for visit := range min(visits[name], info.visits) {
+			if applicable := kinds(info); len(applicable) > 0 {
+				choice := crc32.ChecksumIEEE(fmt.Append(nil, g.seed, name, visit)) % uint32(len(applicable))
+				all = append(all, fault{applicable[choice], name, visit + 1})
 			}
 		}
 	}
@@ -75,13 +75,13 @@ func (g *generated) faults(uninterrupted ledger, kinds func(site) []string) (all
 }
 
 // crashes returns the kinds of faults that kill a process.
-func (g *generated) crashes(at site) []string {
+func (g *generated) crashes(info site) []string {
 	switch {
-	case at.batched:
+	case info.batched:
 		return []string{"kill-workflow"}
-	case at.call:
+	case info.call:
 		return []string{"kill-workflow", "kill-workflow", "kill"}
-	case at.nested:
+	case info.nested:
 		return []string{"kill", "kill-twice", "kill", "kill-workflow"}
 	}
 	return []string{"kill", "kill", "kill-twice"}
@@ -89,14 +89,14 @@ func (g *generated) crashes(at site) []string {
 
 // recoveries returns the ways to continue a run after an uncaught failure. With "-kill", a process
 // is killed as soon as the run has made progress.
-func (g *generated) recoveries(at site) []string {
+func (g *generated) recoveries(info site) []string {
 	switch {
-	case !at.call, g.catches && againstBaseline():
+	case !info.call, g.catches && againstBaseline():
 		return nil
 	case !g.catches || g.strict:
 		return []string{"rerun", "rerun-kill", "repair", "repair-kill", "fix", "retry"}
 	}
-	return []string{"keep-failures", "keep-failures-kill"} // the others rerun caught failures, as documented
+	return []string{"keep-failures", "keep-failures-kill"} // the other recoveries rerun caught failures, as documented
 }
 
 // TestLedger kills processes and injects failures on one node.
@@ -122,7 +122,7 @@ func TestLedger(t *testing.T) {
 					r := m.startTrial(t, g, f)
 					r.recover(t)
 					r.check(t)
-					if len(r.ledger.find("interrupted")) > 0 { // a race may have led it past the site
+					if len(r.ledger.find("interrupted")) > 0 { // because of a race, the run may have bypassed the site
 						combinations.Add(1)
 					}
 				})
@@ -131,7 +131,8 @@ func TestLedger(t *testing.T) {
 	}
 }
 
-// TestLedgerOnThreeNodes parks many runs at their sites, and kills or drains a node under them.
+// TestLedgerOnThreeNodes parks many runs at their fault sites, and then kills or drains a node that
+// runs them.
 func TestLedgerOnThreeNodes(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -152,8 +153,8 @@ func TestLedgerOnThreeNodes(t *testing.T) {
 			for _, kind := range []string{"kill-node", "drain"} {
 				var trials []*trial
 				for _, g := range group {
-					faults := g.faults(references[g].ledger, func(at site) []string {
-						if at.busy {
+					faults := g.faults(references[g].ledger, func(info site) []string {
+						if info.busy {
 							return nil
 						}
 						return []string{kind}
@@ -191,7 +192,7 @@ func (m *mesh) interruptNode(t *testing.T, kind string, trials []*trial) {
 	} else {
 		victim.hardKill()
 	}
-	await(t, waitTimeout, func() string { // they exit shortly after their node, and must not continue
+	await(t, waitTimeout, func() string { // the processes exit shortly after their node, and must not continue
 		if pids := executorPIDs(victim.id); len(pids) > 0 {
 			return fmt.Sprintf("the processes %v have outlived their node", pids)
 		}
@@ -237,7 +238,7 @@ func startLedgerMesh(t *testing.T, nodes int, all ...*generated) *mesh {
 // answerPrompts answers yes before a run is interrupted, and no afterwards. A question consists of
 // the ledger path and the name of an effect. Failed requests are retried by the next poll.
 func answerPrompts(ctx context.Context, c *client.Client, workspace string) {
-	noted := map[string]bool{}
+	recorded := map[string]bool{}
 	for ; ctx.Err() == nil; time.Sleep(20 * time.Millisecond) {
 		open, _ := c.Inputs(ctx, workspace)
 		for id := range open.Value {
@@ -246,8 +247,8 @@ func answerPrompts(ctx context.Context, c *client.Client, workspace string) {
 				continue
 			}
 			path, name, _ := strings.Cut(input.Value.Template, " ")
-			if l := ledger(path); noted[id] || l.note("effect", name, id) == nil {
-				noted[id] = true
+			if l := ledger(path); recorded[id] || l.note("effect", name, id) == nil {
+				recorded[id] = true
 				_ = c.RespondInput(ctx, id, json.RawMessage(strconv.FormatBool(len(l.find("interrupted")) == 0)))
 			}
 		}
@@ -256,19 +257,19 @@ func answerPrompts(ctx context.Context, c *client.Client, workspace string) {
 
 // trial is a run of a program with a fault.
 type trial struct {
-	m       *mesh
-	program *generated
-	fault   fault
-	ledger  ledger
-	run     string
-	repeat  string // the command that reproduces the trial
+	m            *mesh
+	program      *generated
+	fault        fault
+	ledger       ledger
+	run          string
+	reproCommand string // the command that reproduces the trial
 }
 
 func (m *mesh) startTrial(t *testing.T, g *generated, f fault) *trial {
 	t.Helper()
 	r := &trial{m: m, program: g, fault: f, ledger: ledger(filepath.Join(m.dir, fmt.Sprintf("ledger-%d-%s", g.seed, f)))}
 	seeds := strings.Split(t.Name(), "/")[1]
-	r.repeat = fmt.Sprintf("COFLUX_SLOW=1 COFLUX_LEDGER_SEEDS=%s go test ./cmd/internal/e2e -run '^%s$'", seeds, strings.Replace(t.Name(), "/", "$/", 1))
+	r.reproCommand = fmt.Sprintf("COFLUX_SLOW=1 COFLUX_LEDGER_SEEDS=%s go test ./cmd/internal/e2e -run '^%s$'", seeds, strings.Replace(t.Name(), "/", "$/", 1))
 	r.note(t, "fault", f.kind, f.site, f.visit)
 	request := client.SubmitRequest{WorkspaceID: m.workspace, Module: g.module(), Target: "main", Arguments: arguments(r.ledger)}
 	if f.kind == "retry" {
@@ -291,7 +292,7 @@ func (r *trial) note(t *testing.T, words ...any) {
 
 func (r *trial) report(problems ...string) string {
 	return fmt.Sprintf("seed %d, fault %s, run %s:\n%s\n\nprogram:\n%s\nledger:\n%s\nreplay: %s",
-		r.program.seed, r.fault, r.run, strings.Join(problems, "\n"), r.program.source(), r.ledger.text(), r.repeat)
+		r.program.seed, r.fault, r.run, strings.Join(problems, "\n"), r.program.source(), r.ledger.text(), r.reproCommand)
 }
 
 func (r *trial) result(t *testing.T) *client.Result {

@@ -23,11 +23,11 @@ func TestLogsOutliveTheirHolders(t *testing.T) {
 	}
 	m.ready()
 	run := m.submit(m.leader(), "chatter", "c", "c")
-	on := m.nodeOfEffect(m.awaitStart("c"))
-	others := m.others(on)
-	awaitMoreLines := func(more int) {
+	runner := m.nodeOfEffect(m.awaitStart("c"))
+	others := m.others(runner)
+	awaitMoreLines := func(count int) {
 		t.Helper()
-		want := m.linesPrintedBefore("c", time.Now()) + more
+		want := m.linesPrintedBefore("c", time.Now()) + count
 		await(t, waitTimeout, func() string {
 			if m.linesPrintedBefore("c", time.Now()) < want {
 				return "the body is not printing"
@@ -44,19 +44,19 @@ func TestLogsOutliveTheirHolders(t *testing.T) {
 	others[1].start()
 	m.ready()
 	awaitMoreLines(300)
-	on.fillDisk(0) // the executing node: the others store the lines
+	runner.fillDisk(0) // the executing node: the others store the lines
 	awaitMoreLines(300)
-	on.freeDisk()
+	runner.freeDisk()
 	m.openGate("c")
-	all := compact(m.value(others[0], run))
+	total := compact(m.value(others[0], run))
 	text, err := os.ReadFile(filepath.Join(m.code, "said-c"))
-	if err != nil || fmt.Sprint(strings.Count(string(text), "\n")) != all {
-		t.Fatalf("the body printed %s lines, but recorded a different number: %v", all, err)
+	if err != nil || fmt.Sprint(strings.Count(string(text), "\n")) != total {
+		t.Fatalf("the body printed %s lines, but recorded a different number: %v", total, err)
 	}
 	for _, n := range m.nodes {
 		await(t, waitTimeout, func() string {
-			if got := fmt.Sprint(m.lines(n, run)); got != all {
-				return fmt.Sprintf("%s shows %s lines of %s", n.name, got, all)
+			if got := fmt.Sprint(m.lines(n, run)); got != total {
+				return fmt.Sprintf("%s shows %s lines of %s", n.name, got, total)
 			}
 			return ""
 		})

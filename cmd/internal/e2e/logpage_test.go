@@ -47,19 +47,19 @@ const (
 // drag moves the mouse along a path with its button pressed.
 func (b *tab) drag(points ...[2]float64) {
 	b.t.Helper()
-	for i, at := range points {
+	for i, point := range points {
 		kind := "mouseMoved"
 		if i == 0 {
 			kind = "mousePressed"
 		}
-		b.call("Input.dispatchMouseEvent", map[string]any{"type": kind, "x": at[0], "y": at[1], "button": "left", "buttons": 1, "clickCount": 1})
+		b.call("Input.dispatchMouseEvent", map[string]any{"type": kind, "x": point[0], "y": point[1], "button": "left", "buttons": 1, "clickCount": 1})
 	}
 }
 
 // release ends a drag.
-func (b *tab) release(at [2]float64) {
+func (b *tab) release(point [2]float64) {
 	b.t.Helper()
-	b.call("Input.dispatchMouseEvent", map[string]any{"type": "mouseReleased", "x": at[0], "y": at[1], "button": "left", "clickCount": 1})
+	b.call("Input.dispatchMouseEvent", map[string]any{"type": "mouseReleased", "x": point[0], "y": point[1], "button": "left", "clickCount": 1})
 }
 
 // TestLogPage reads a long log from its end, searches it, copies from it, downloads it, and opens
@@ -75,8 +75,8 @@ func TestLogPage(t *testing.T) {
 	}
 	m.ready()
 	n := m.nodes[0]
-	const all = 20_000
-	run := document[struct{ RunID string }](n, "submit", "printing/count", fmt.Sprint(all), "--no-wait").RunID
+	const lineCount = 20_000
+	run := document[struct{ RunID string }](n, "submit", "printing/count", fmt.Sprint(lineCount), "--no-wait").RunID
 	n.expectCLI("", "runs", "inspect", "--wait", run)
 	page := openTab(t, "http://"+n.host()+"/")
 	page.shows("Run a workflow")
@@ -85,7 +85,7 @@ func TestLogPage(t *testing.T) {
 	// A run with a single step leaves the space to the log, which opens at its end.
 	page.emulate(1400, 900, "light")
 	page.eval(`location.hash = "#/run/` + run + `"`)
-	page.awaitEval(fmt.Sprint("line ", all-1), logText+`.at(-1)`)
+	page.awaitEval(fmt.Sprint("line ", lineCount-1), logText+`.at(-1)`)
 	page.awaitEval("true", `document.querySelector(".log-pane").offsetHeight > 500`)
 	page.awaitEval("500", logLines)
 
@@ -94,7 +94,7 @@ func TestLogPage(t *testing.T) {
 	page.awaitEval("500", logLines)
 	page.eval(`document.querySelector(".log-lines").scrollTop = 0`)
 	page.awaitEval("1000", logLines)
-	page.awaitEval("true", logText+fmt.Sprintf(`.includes("line %d")`, all-500))
+	page.awaitEval("true", logText+fmt.Sprintf(`.includes("line %d")`, lineCount-500))
 
 	// The node searches all lines, including the words between color codes.
 	search := func(text string) {
@@ -110,7 +110,7 @@ func TestLogPage(t *testing.T) {
 
 	// A drag beyond the edge selects lines that were not drawn before.
 	search("")
-	page.awaitEval(fmt.Sprint("line ", all-1), logText+`.at(-1)`)
+	page.awaitEval(fmt.Sprint("line ", lineCount-1), logText+`.at(-1)`)
 	page.eval(`addEventListener("copy", (event) => { top.copied = event.clipboardData.getData("text/plain").split("\n"); })`)
 	page.drag([2]float64{800, 700}, [2]float64{800, 650}, [2]float64{800, 20})
 	page.awaitEval("true", `Number(document.querySelector(".log-pane [role=status]")?.textContent.split(" ")[0]) > 100`)
@@ -118,9 +118,9 @@ func TestLogPage(t *testing.T) {
 	page.eval(`document.execCommand("copy")`)
 	page.awaitEval("true", `top.copied.length > 100 && top.copied.every((line, i) => line === "line " + (Number(top.copied[0].slice(5)) + i))`)
 
-	page.awaitEval(fmt.Sprint(all+1, " │ line ", all-1), `fetch(document.querySelector(".log-pane [download]").href).then((r) => r.text()).then((text) => { const lines = text.trimEnd().split("\n"); return lines.length + lines.at(-1).slice(-13); })`)
+	page.awaitEval(fmt.Sprint(lineCount+1, " │ line ", lineCount-1), `fetch(document.querySelector(".log-pane [download]").href).then((r) => r.text()).then((text) => { const lines = text.trimEnd().split("\n"); return lines.length + lines.at(-1).slice(-13); })`)
 
-	// The time of a line is a link to it.
+	// A line's timestamp is a link to that line.
 	search("line 1234")
 	page.awaitEval("11", logLines)
 	link := page.eval(`document.querySelectorAll(".line a")[0].closest(".rows").querySelector(".line a").href`)

@@ -35,7 +35,7 @@ def chatter(token, gate):
 func (m *mesh) linesPrintedBefore(token string, at time.Time) (count int) {
 	m.t.Helper()
 	text, err := os.ReadFile(filepath.Join(m.code, "said-"+token))
-	if err != nil && !errors.Is(err, fs.ErrNotExist) { // it may have started without printing yet
+	if err != nil && !errors.Is(err, fs.ErrNotExist) { // the task may have started without printing yet
 		m.t.Fatal(err)
 	}
 	for line := range strings.Lines(string(text)) {
@@ -71,9 +71,9 @@ func (m *mesh) lines(n *node, run string) (count int) {
 	}
 }
 
-// TestLogsOutliveTheirNode kills the node of a task body that is logging. Lines printed up to half
-// a second earlier can be read from each other node, even after one of those has died too and the
-// first node is back.
+// TestLogsOutliveTheirNode kills the node of a task body that is logging. Lines printed at least
+// half a second before the kill can be read from every other node, even after one of those nodes
+// has died too and the first node has restarted.
 func TestLogsOutliveTheirNode(t *testing.T) {
 	t.Parallel()
 	slow(t)
@@ -84,7 +84,7 @@ func TestLogsOutliveTheirNode(t *testing.T) {
 	}
 	m.ready()
 	run := m.submit(m.leader(), "chatter", "c", "never")
-	on := m.nodeOfEffect(m.awaitStart("c"))
+	runner := m.nodeOfEffect(m.awaitStart("c"))
 	await(t, waitTimeout, func() string {
 		if m.linesPrintedBefore("c", time.Now()) < 1000 {
 			return "the body is not printing"
@@ -92,9 +92,9 @@ func TestLogsOutliveTheirNode(t *testing.T) {
 		return ""
 	})
 	killed := time.Now()
-	on.hardKill()
+	runner.hardKill()
 	want := m.linesPrintedBefore("c", killed.Add(-500*time.Millisecond))
-	others := m.others(on)
+	others := m.others(runner)
 	for _, n := range others {
 		start := time.Now()
 		got := m.lines(n, run)
@@ -103,9 +103,9 @@ func TestLogsOutliveTheirNode(t *testing.T) {
 			t.Errorf("%s shows %d lines of %d", n.name, got, want)
 		}
 	}
-	on.start()
+	runner.start()
 	m.ready()
-	total := m.lines(on, run)
+	total := m.lines(runner, run)
 	others[0].hardKill()
 	if got := m.lines(others[1], run); got != total || got < want {
 		t.Errorf("after one node restarted and another died, %d lines are shown, previously %d", got, total)
@@ -124,8 +124,8 @@ func TestLogsAreFollowedFromAnyNode(t *testing.T) {
 	slow(t)
 	m := startMesh(t, 3)
 	run := m.submit(m.leader(), "talk", "f", "f")
-	on := m.nodeOfEffect(m.awaitStart("f"))
-	n := m.others(on)[0]
+	runner := m.nodeOfEffect(m.awaitStart("f"))
+	n := m.others(runner)[0]
 	received := make(chan string, 16)
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()

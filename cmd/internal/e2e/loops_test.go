@@ -9,7 +9,7 @@ import (
 //go:embed testdata/loops/loops.py
 var loops string
 
-// TestCheckpointedLoops runs shapes of loops that the generator of TestLedger does not write.
+// TestCheckpointedLoops runs kinds of loops that the generator of TestLedger does not produce.
 func TestCheckpointedLoops(t *testing.T) {
 	slow(t)
 	t.Parallel()

@@ -19,15 +19,15 @@ const (
 )
 
 // runOnFollower submits runs until one executes on a follower.
-func (m *mesh) runOnFollower(prefix string) (run string, body effect, on *node) {
+func (m *mesh) runOnFollower(prefix string) (run string, body effect, runner *node) {
 	m.t.Helper()
 	leader := m.leader()
 	for i := range 50 {
 		token := prefix + strconv.Itoa(i)
 		run = m.submit(leader, "single", token, token)
 		body = m.awaitStart(token)
-		if on = m.nodeOfEffect(body); on != leader {
-			return run, body, on
+		if runner = m.nodeOfEffect(body); runner != leader {
+			return run, body, runner
 		}
 		m.openGate(token)
 		m.value(leader, run)
@@ -64,15 +64,15 @@ func (m *mesh) sessions(n *node) map[string]bool {
 	return ids
 }
 
-// TestExecutingNodeDies kills the executing node. Its guard reports that, and the execution is
+// TestExecutingNodeDies kills the executing node. Its guard reports the death, and the execution is
 // abandoned immediately.
 func TestExecutingNodeDies(t *testing.T) {
 	t.Parallel()
 	m := startMesh(t, 3)
-	run, body, on := m.runOnFollower("d")
+	run, body, runner := m.runOnFollower("d")
 	leader := m.leader()
 	start := time.Now()
-	on.hardKill()
+	runner.hardKill()
 	m.awaitAbandoned(leader, run, abandonAfter+abandonSlack)
 	took := time.Since(start)
 	t.Logf("F6b: abandoned %s after kill -9 of the executing node", took.Round(time.Millisecond))
@@ -90,7 +90,7 @@ func TestExecutingNodeDies(t *testing.T) {
 		t.Errorf("runs list shows %q", got)
 	}
 	// The node comes back with a new session and serves again.
-	on.start()
+	runner.start()
 	m.ready()
 	m.settle(waitTimeout)
 	m.verify(false)
@@ -106,13 +106,13 @@ func TestWaitingClientLearnsOfLoss(t *testing.T) {
 		token := "w" + strconv.Itoa(i)
 		log := m.dir + "/cli-" + token
 		p := launch(t, log, m.dir, []string{bin + "/coflux", "--host", leader.host(), "submit", "flows/single", `"` + token + `"`, `"` + token + `"`})
-		on := m.nodeOfEffect(m.awaitStart(token))
-		if on == leader {
+		runner := m.nodeOfEffect(m.awaitStart(token))
+		if runner == leader {
 			m.openGate(token)
 			p.wait(t, waitTimeout)
 			continue
 		}
-		on.hardKill()
+		runner.hardKill()
 		if status := p.wait(t, abandonAfter+abandonSlack); status != 1 {
 			t.Errorf("the exit status is %d, want 1", status)
 		}
@@ -130,15 +130,15 @@ func TestExecutingNodeAndGuardDie(t *testing.T) {
 	slow(t)
 	t.Parallel()
 	m := startMesh(t, 3)
-	run, body, on := m.runOnFollower("g")
+	run, body, runner := m.runOnFollower("g")
 	leader := m.leader()
 	start := time.Now()
-	for _, pid := range guards(on.id) {
+	for _, pid := range guards(runner.id) {
 		if err := syscall.Kill(pid, syscall.SIGKILL); err != nil {
 			t.Fatal(err)
 		}
 	}
-	on.hardKill()
+	runner.hardKill()
 	await(t, 2*time.Second, func() string {
 		if alive(body.PID) {
 			return "the body outlives node and guard"
@@ -159,11 +159,11 @@ func TestExecutingNodeHangs(t *testing.T) {
 	slow(t)
 	t.Parallel()
 	m := startMesh(t, 3)
-	run, body, on := m.runOnFollower("h")
+	run, body, runner := m.runOnFollower("h")
 	leader := m.leader()
-	before := m.sessions(leader)
+	sessionsBefore := m.sessions(leader)
 	start := time.Now()
-	on.signal(t, syscall.SIGSTOP)
+	runner.signal(t, syscall.SIGSTOP)
 	outlived := make(chan bool, 1) // whether the body was alive when it was abandoned
 	go func() {
 		_, _ = awaitResult(t.Context(), leader, m.workspace, run, abandonAfter+abandonSlack)
@@ -175,31 +175,31 @@ func TestExecutingNodeHangs(t *testing.T) {
 		}
 		return ""
 	})
-	fenced := time.Since(start)
+	fencedAfter := time.Since(start)
 	m.openGate(body.Token)
 	if <-outlived {
 		t.Error("the body was alive when it was abandoned (I6)")
 	}
 	m.awaitAbandoned(leader, run, abandonAfter+abandonSlack)
-	lost := time.Since(start)
-	t.Logf("a hung node: body dead after %s, abandoned after %s", fenced.Round(time.Millisecond), lost.Round(time.Millisecond))
-	if fenced >= abandonAfter {
-		t.Errorf("the body lived for %s, its lease is %s", fenced, abandonAfter)
+	abandonedAfter := time.Since(start)
+	t.Logf("a hung node: body dead after %s, abandoned after %s", fencedAfter.Round(time.Millisecond), abandonedAfter.Round(time.Millisecond))
+	if fencedAfter >= abandonAfter {
+		t.Errorf("the body lived for %s, its lease is %s", fencedAfter, abandonAfter)
 	}
-	on.signal(t, syscall.SIGCONT)
+	runner.signal(t, syscall.SIGCONT)
 	m.ready()
-	fresh := 0
+	newSessions := 0
 	for id := range m.sessions(leader) {
-		if !before[id] {
-			fresh++
+		if !sessionsBefore[id] {
+			newSessions++
 		}
 	}
-	if fresh != 1 {
-		t.Errorf("%d sessions are new after the node resumed, want 1", fresh)
+	if newSessions != 1 {
+		t.Errorf("%d sessions are new after the node resumed, want 1", newSessions)
 	}
-	m.awaitAbandoned(on, run, waitTimeout) // a late result was ignored
-	again := m.submit(on, "single", "again", "")
-	m.value(on, again)
+	m.awaitAbandoned(runner, run, waitTimeout) // a late result was ignored
+	nextRun := m.submit(runner, "single", "again", "")
+	m.value(runner, nextRun)
 	m.settle(waitTimeout)
 	m.verify(false)
 }
@@ -210,13 +210,13 @@ func TestGuardDies(t *testing.T) {
 	slow(t)
 	t.Parallel()
 	m := startMesh(t, 3)
-	run, body, on := m.runOnFollower("u")
-	old := guards(on.id)
-	if len(old) != 1 {
-		t.Fatalf("%s has guards %v", on.name, old)
+	run, body, runner := m.runOnFollower("u")
+	oldGuards := guards(runner.id)
+	if len(oldGuards) != 1 {
+		t.Fatalf("%s has guards %v", runner.name, oldGuards)
 	}
 	start := time.Now()
-	if err := syscall.Kill(old[0], syscall.SIGKILL); err != nil {
+	if err := syscall.Kill(oldGuards[0], syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
 	await(t, 2*time.Second, func() string {
@@ -229,15 +229,15 @@ func TestGuardDies(t *testing.T) {
 	t.Logf("abandoned %s after kill -9 of the guard", time.Since(start).Round(time.Millisecond))
 	for i := range 50 {
 		token := "v" + strconv.Itoa(i)
-		m.value(on, m.submit(on, "single", token, ""))
-		if m.nodeOfEffect(m.awaitStart(token)) == on {
-			if now := guards(on.id); len(now) != 1 || now[0] == old[0] {
-				t.Errorf("%s has guards %v", on.name, now)
+		m.value(runner, m.submit(runner, "single", token, ""))
+		if m.nodeOfEffect(m.awaitStart(token)) == runner {
+			if newGuards := guards(runner.id); len(newGuards) != 1 || newGuards[0] == oldGuards[0] {
+				t.Errorf("%s has guards %v", runner.name, newGuards)
 			}
 			m.settle(waitTimeout)
 			m.verify(false)
 			return
 		}
 	}
-	t.Errorf("%s no longer gets work", on.name)
+	t.Errorf("%s no longer gets work", runner.name)
 }

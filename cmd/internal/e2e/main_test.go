@@ -62,22 +62,22 @@ func slow(t *testing.T) {
 	}
 }
 
-// await polls until missing, which describes what is still missing, returns "".
-func await(t *testing.T, timeout time.Duration, missing func() string) {
+// await polls check until it returns "". A non-empty result describes what is still missing.
+func await(t *testing.T, timeout time.Duration, check func() string) {
 	t.Helper()
-	if what := poll(timeout, missing); what != "" {
-		t.Fatalf("after %s: %s", timeout, what)
+	if problem := poll(timeout, check); problem != "" {
+		t.Fatalf("after %s: %s", timeout, problem)
 	}
 }
 
-func poll(timeout time.Duration, missing func() string) string {
+func poll(timeout time.Duration, check func() string) string {
 	start := time.Now()
 	for {
-		what := missing()
-		if what == "" || time.Since(start) > timeout {
-			return what
+		problem := check()
+		if problem == "" || time.Since(start) > timeout {
+			return problem
 		}
-		// Back off, or the polls take more CPU time than what they wait for.
+		// Back off, or polling would use more CPU time than the work being waited for.
 		time.Sleep(min(5*time.Millisecond+time.Since(start)/10, 40*time.Millisecond))
 	}
 }

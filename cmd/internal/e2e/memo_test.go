@@ -90,12 +90,12 @@ func TestMemo(t *testing.T) {
 // post sends a POST request to a node and expects status 200.
 func post(t *testing.T, n *node, path, body string) {
 	t.Helper()
-	rep, err := http.Post("http://"+n.host()+"/api/"+path, "application/json", strings.NewReader(body))
+	resp, err := http.Post("http://"+n.host()+"/api/"+path, "application/json", strings.NewReader(body))
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer rep.Body.Close()
-	if text, _ := io.ReadAll(rep.Body); rep.StatusCode != 200 {
-		t.Fatalf("%s returned %d: %s", path, rep.StatusCode, text)
+	defer resp.Body.Close()
+	if text, _ := io.ReadAll(resp.Body); resp.StatusCode != 200 {
+		t.Fatalf("%s returned %d: %s", path, resp.StatusCode, text)
 	}
 }

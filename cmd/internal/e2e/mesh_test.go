@@ -158,8 +158,8 @@ func (n *node) tail(lines int) string {
 // crashLog returns the latest stack trace in the node's log, or else the end of the log.
 func (n *node) crashLog() string {
 	text, _ := os.ReadFile(n.log)
-	for _, word := range []string{"\npanic: ", "\nfatal error: "} {
-		if i := strings.LastIndex(string(text), word); i >= 0 {
+	for _, marker := range []string{"\npanic: ", "\nfatal error: "} {
+		if i := strings.LastIndex(string(text), marker); i >= 0 {
 			return string(text[i+1 : min(i+4000, len(text))])
 		}
 	}
@@ -261,7 +261,7 @@ func (n *node) repos() (count int) {
 	return count
 }
 
-// unserved describes how many nodes do not serve the module yet.
+// unserved returns a message if some nodes do not serve the module yet, or "" if all do.
 func (m *mesh) unserved(ctx context.Context, up []*node) string {
 	workspaces, err := up[0].client.Workspaces(ctx)
 	if err != nil {
@@ -357,7 +357,7 @@ func freePorts(t *testing.T) int {
 	for range 500 {
 		base := ports.next
 		ports.next += 3
-		if free(base) && free(base+1) && free(base+2) {
+		if isPortFree(base) && isPortFree(base+1) && isPortFree(base+2) {
 			return base
 		}
 	}
@@ -365,7 +365,7 @@ func freePorts(t *testing.T) int {
 	return 0
 }
 
-func free(port int) bool {
+func isPortFree(port int) bool {
 	address := net.JoinHostPort("127.0.0.1", strconv.Itoa(port))
 	tcp, err := net.Listen("tcp", address)
 	if err != nil {

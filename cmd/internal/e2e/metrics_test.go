@@ -73,7 +73,7 @@ func TestMetricsOutliveTheirNode(t *testing.T) {
 	}
 }
 
-// TestWorkerMetrics checks that the metrics of an agent-only process arrive too.
+// TestWorkerMetrics checks that metrics recorded in an agent-only process are delivered too.
 func TestWorkerMetrics(t *testing.T) {
 	t.Parallel()
 	slow(t)

@@ -26,8 +26,8 @@ type reply struct {
 	took   time.Duration
 }
 
-// ask sends one request, without retries.
-func (n *node) ask(method, path, body string) reply {
+// doRequest sends one request, without retries.
+func (n *node) doRequest(method, path, body string) reply {
 	n.m.t.Helper()
 	start := time.Now()
 	req, err := http.NewRequestWithContext(n.m.t.Context(), method, n.client.Base+path, strings.NewReader(body))
@@ -67,23 +67,23 @@ func (n *node) readStale(ctx context.Context, workspace, run string) (doc client
 	return doc, json.NewDecoder(res.Body).Decode(&doc.Value)
 }
 
-// TestMinority kills two of three nodes. The last one refuses requests that need a majority, and
-// serves its local data.
+// TestMinority kills two of three nodes. The surviving node refuses requests that need a majority,
+// and serves its local data.
 func TestMinority(t *testing.T) {
 	slow(t)
 	t.Parallel()
 	m := startMesh(t, 3)
-	last := m.nodes[2]
-	run := m.submit(last, "single", "before", "")
-	m.value(last, run)
+	survivor := m.nodes[2]
+	run := m.submit(survivor, "single", "before", "")
+	m.value(survivor, run)
 	m.nodes[0].hardKill()
 	m.nodes[1].hardKill()
 
 	submit := `{"workspaceId":"` + m.workspace + `","module":"flows","target":"single","arguments":[["json","\"alone\""],["json","\"\""]]}`
 	read := "/topics/workspaces/" + m.workspace + "/runs/" + run
 	refusals := make(chan reply, 2)
-	go func() { refusals <- last.ask(http.MethodPost, "/api/submit_workflow", submit) }()
-	go func() { refusals <- last.ask(http.MethodGet, read, "") }()
+	go func() { refusals <- survivor.doRequest(http.MethodPost, "/api/submit_workflow", submit) }()
+	go func() { refusals <- survivor.doRequest(http.MethodGet, read, "") }()
 	for range 2 {
 		r := <-refusals
 		t.Logf("refused after %s: %s", r.took.Round(time.Millisecond), r.body)
@@ -98,7 +98,7 @@ func TestMinority(t *testing.T) {
 		}
 	}
 
-	r := last.ask(http.MethodGet, read+"?consistency=stale", "")
+	r := survivor.doRequest(http.MethodGet, read+"?consistency=stale", "")
 	if r.status != http.StatusOK || !strings.Contains(r.body, `\"before\"`) && !strings.Contains(r.body, `"before"`) {
 		t.Errorf("stale read: status %d: %s", r.status, r.body)
 	}
@@ -113,26 +113,26 @@ func TestMinority(t *testing.T) {
 	if r.took > 2*time.Second {
 		t.Errorf("a stale read took %s", r.took)
 	}
-	m.minorityCLI(last, run)
+	m.minorityCLI(survivor, run)
 
 	// One of the two restarts, which restores the majority.
 	m.nodes[0].start()
-	m.value(last, m.submit(last, "single", "after", ""))
+	m.value(survivor, m.submit(survivor, "single", "after", ""))
 	m.settle(waitTimeout)
 	m.verify(true)
 }
 
-// minorityCLI checks what a user sees when querying the last node.
-func (m *mesh) minorityCLI(last *node, run string) {
+// minorityCLI checks what a user sees when querying the surviving node.
+func (m *mesh) minorityCLI(survivor *node, run string) {
 	m.t.Helper()
-	o := exe(m.t, m.dir, nil, 3*noQuorumTimeout, "coflux", "--host", last.host(), "runs", "list")
+	o := exe(m.t, m.dir, nil, 3*noQuorumTimeout, "coflux", "--host", survivor.host(), "runs", "list")
 	if o.status != 0 || !strings.Contains(o.stdout, run) {
 		m.t.Errorf("runs list: %s", o)
 	}
 	if want := `(?m)^no quorum: showing this node's local copy, last in contact with a leader \S+ ago$`; !regexp.MustCompile(want).MatchString(o.stderr) {
 		m.t.Errorf("runs list does not report that its data is stale: %s", o)
 	}
-	o = exe(m.t, m.dir, nil, noQuorumTimeout, "coflux", "--host", last.host(), "nodes")
+	o = exe(m.t, m.dir, nil, noQuorumTimeout, "coflux", "--host", survivor.host(), "nodes")
 	if o.status != 0 || !strings.Contains(o.stdout, "gone") && !strings.Contains(o.stdout, "suspect") {
 		m.t.Errorf("nodes: %s", o)
 	}

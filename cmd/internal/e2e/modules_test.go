@@ -43,8 +43,8 @@ func (m *mesh) call(n *node, token string) string {
 	return ""
 }
 
-// TestReload edits a module: new executions use the new code, a running one finishes on the old,
-// and broken code leaves the last good one serving.
+// TestReload edits a module: new executions use the new code, a running execution finishes on the
+// old code, and if the code is broken, the last good version is still served.
 func TestReload(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -107,7 +107,8 @@ func TestReload(t *testing.T) {
 	if o := n.cli("nodes"); strings.Contains(o.stdout, "failed") {
 		t.Errorf("after the repair: %s", o)
 	}
-	// Broken code does not count, and nothing is logged when the code is unchanged after startup.
+	// Broken code does not count as a generation, and nothing is logged when the code is unchanged
+	// after startup.
 	if log := n.tail(1000); strings.Count(log, "serving module: module=versions") != 3 || !strings.Contains(log, "generation=3") {
 		t.Errorf("the log does not report that the module was served three times:\n%s", log)
 	}

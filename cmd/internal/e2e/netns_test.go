@@ -85,8 +85,8 @@ func (w *virtualNetwork) ns(i int) string   { return fmt.Sprintf("%sn%d", w.pref
 func (w *virtualNetwork) port(i int) string { return fmt.Sprintf("%sv%d", w.prefix, i) }
 func (w *virtualNetwork) ip(i int) string   { return fmt.Sprintf("%s%d", w.subnet, i+1) }
 
-// cut disconnects a node from the network, or reconnects it.
-func (w *virtualNetwork) cut(i int, state string) {
+// setLinkState disconnects a node from the network ("down"), or reconnects it ("up").
+func (w *virtualNetwork) setLinkState(i int, state string) {
 	w.t.Helper()
 	if err := ip("link", "set", w.port(i), state); err != nil {
 		w.t.Fatal(err)
@@ -142,15 +142,15 @@ func (m *mesh) partition(t *testing.T, w *virtualNetwork, role string) {
 		m.value(leader, run)
 	}
 	rest := m.others(isolated)
-	k := 0
+	isolatedIndex := 0
 	for i, n := range m.nodes {
 		if n == isolated {
-			k = i
+			isolatedIndex = i
 		}
 	}
 	m.hist.nemesis("cut", isolated)
 	start := time.Now()
-	w.cut(k, "down")
+	w.setLinkState(isolatedIndex, "down")
 	m.transport.CloseIdleConnections()
 	outlived := make(chan bool, 1)
 	abandoned := make(chan time.Duration, 1)
@@ -159,9 +159,9 @@ func (m *mesh) partition(t *testing.T, w *virtualNetwork, role string) {
 		outlived <- alive(body.PID)
 		abandoned <- time.Since(start)
 	}()
-	after := m.submit(rest[1], "single", "during-"+isolated.name+body.Token, "")
+	partitionRun := m.submit(rest[1], "single", "during-"+isolated.name+body.Token, "")
 	t.Logf("partitioned: the other nodes accepted a submission after %s", time.Since(start).Round(time.Millisecond))
-	m.value(rest[0], after)
+	m.value(rest[0], partitionRun)
 	await(t, abandonAfter, func() string {
 		if alive(body.PID) {
 			return "the body on the isolated node is alive"
@@ -179,7 +179,7 @@ func (m *mesh) partition(t *testing.T, w *virtualNetwork, role string) {
 	}
 	m.awaitAbandoned(rest[1], run, waitTimeout)
 	m.hist.nemesis("heal", isolated)
-	w.cut(k, "up")
+	w.setLinkState(isolatedIndex, "up")
 	m.transport.CloseIdleConnections()
 	healed := time.Now()
 	m.ready()

@@ -82,7 +82,7 @@ func checkOptions(t *testing.T, program string, generation int) {
 	wantRuns := 1
 	for _, tt := range []struct {
 		command, option string
-		from            int
+		minGeneration   int
 	}{
 		{"runs list", "", from5e4fd66},
 		{"logs " + run, "", from5e4fd66},
@@ -98,7 +98,7 @@ func checkOptions(t *testing.T, program string, generation int) {
 	} {
 		out := coflux(strings.Fields(tt.command)...)
 		switch {
-		case generation < tt.from:
+		case generation < tt.minGeneration:
 			if out.status != 2 || !strings.Contains(out.stderr, tt.option) || !strings.Contains(out.stderr, n.host()) || !strings.Contains(out.stderr, "upgrade that node") {
 				t.Errorf("coflux %s was not refused as it should be: %s", tt.command, out)
 			}
@@ -116,13 +116,13 @@ func checkOptions(t *testing.T, program string, generation int) {
 	python := exec.CommandContext(t.Context(), "python3", "-B", "-c", labelProgram)
 	python.Dir = m.dir
 	python.Env = append(environment(), "COFLUX_HOST="+n.host(), "PYTHONPATH="+filepath.Join(repository(t), "pyexec", "sdk"))
-	printed, err := python.CombinedOutput()
+	out, err := python.CombinedOutput()
 	want := "submitted\nsubmitted\n"
 	if generation < from9a33083f {
 		want = "submitted\nthe node at http://" + n.host() + " runs an older version that does not support labels: upgrade"
 	}
-	if err != nil || !strings.HasPrefix(string(printed), want) {
-		t.Errorf("the Python client: %v\n%s", err, printed)
+	if err != nil || !strings.HasPrefix(string(out), want) {
+		t.Errorf("the Python client: %v\n%s", err, out)
 	}
 
 	all := runs(client.RunQuery{})

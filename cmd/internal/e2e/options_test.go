@@ -35,14 +35,15 @@ var (
 
 const yearly = `schedule="0 3 29 2 *"`
 
-// operations are the things that can happen to a run. Each function receives submitted runs, and
-// returns when they can finish. The other half is in testdata/ledger/options.py.
+// operations are the things that can happen to a run. Each function is called once the runs are
+// submitted, and returns when they are able to finish. The Python side is in
+// testdata/ledger/options.py.
 var operations = map[string]func(*matrix){
 	"crash-task":     func(*matrix) {},
 	"crash-workflow": func(*matrix) {},
 	"suspend":        func(*matrix) {},
 	"drain": func(x *matrix) {
-		x.parked()
+		x.awaitParked()
 		first := x.nodes[0]
 		first.serves = true
 		for range 2 {
@@ -53,7 +54,7 @@ var operations = map[string]func(*matrix){
 		x.release()
 	},
 	"cancel": func(x *matrix) {
-		x.parked()
+		x.awaitParked()
 		x.each(func(p *pair) { p.do("runs", "cancel", p.run) })
 		x.each(func(p *pair) {
 			if result := p.result(); result.Type != client.ResultCancelled {
@@ -65,18 +66,18 @@ var operations = map[string]func(*matrix){
 		x.each(func(p *pair) { p.do("runs", "rerun", p.run, "--no-wait") })
 	},
 	"deploy": func(x *matrix) {
-		x.parked()
+		x.awaitParked()
 		x.write("options.py", strings.Replace(x.source, "VERSION = 1", "VERSION = 2", 1))
 		x.nodes[0].expectCLI("", "deploy", x.code)
 		x.release()
 	},
 	"rerun": func(x *matrix) {
-		x.failed()
+		x.awaitFailed()
 		x.release()
 		x.each(func(p *pair) { p.do("runs", "rerun", p.run, "--no-wait") })
 	},
 	"repair": func(x *matrix) {
-		x.failed()
+		x.awaitFailed()
 		x.release()
 		x.each(func(p *pair) {
 			p.note("effect", "second", 1)
@@ -84,7 +85,7 @@ var operations = map[string]func(*matrix){
 		})
 	},
 	"fix": func(x *matrix) {
-		x.failed()
+		x.awaitFailed()
 		x.each(func(p *pair) {
 			if o := p.cli("fix", p.run); !strings.Contains(o.stdout+o.stderr, "Injected: second") {
 				p.problem = "fix does not reproduce the failure: " + o.String()
@@ -94,7 +95,7 @@ var operations = map[string]func(*matrix){
 		x.each(func(p *pair) { p.do("fix", p.run, "--done", "--no-wait") })
 	},
 	"archive": func(x *matrix) {
-		x.failed()
+		x.awaitFailed()
 		x.nodes[0].expectCLI("", "history", "set", "--archive-after", "1s")
 		await(x.t, waitTimeout, func() string {
 			if got, want := x.packedRuns(x.nodes[0]), len(x.runs(x.nodes[0])); got != want {
@@ -107,8 +108,8 @@ var operations = map[string]func(*matrix){
 	},
 }
 
-// documented lists the pairs that must not simply complete with each effect once, and a pattern for
-// the error or refusal that the documentation promises instead.
+// documented lists the pairs that are not expected to complete with each effect exactly once. Each
+// value is a pattern for the error or refusal that the documentation specifies instead.
 var documented = map[string]string{
 	"crash-task task_restart":         "ExecutionCrashed",
 	"drain task_restart":              "ExecutionAbandoned",
@@ -157,14 +158,14 @@ func TestOptionsAreListed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for kind, own := range map[string][]string{"task": taskOptions, "workflow": workflowOptions} {
+	for kind, specificOptions := range map[string][]string{"task": taskOptions, "workflow": workflowOptions} {
 		signature := regexp.MustCompile(`(?s)\n` + kind + `\(\n.*?\n\)`).Find(reference)
 		names := regexp.MustCompile(`\w+=`).FindAllString(string(signature), -1)
 		if len(names) == 0 {
 			t.Errorf("the reference has no signature of %s", kind)
 		}
 		for _, name := range names {
-			if !slices.ContainsFunc(slices.Concat(commonOptions, own), func(option string) bool { return strings.HasPrefix(option, name) }) {
+			if !slices.ContainsFunc(slices.Concat(commonOptions, specificOptions), func(option string) bool { return strings.HasPrefix(option, name) }) {
 				t.Errorf("add the %s option %s to the tables in options_test.go", kind, name)
 			}
 		}
@@ -262,10 +263,10 @@ func (x *matrix) each(f func(*pair)) {
 	}
 }
 
-func (x *matrix) parked()  { x.each(func(p *pair) { p.await("parked") }) }
-func (x *matrix) release() { x.each(func(p *pair) { p.note("interrupted", "second") }) }
+func (x *matrix) awaitParked() { x.each(func(p *pair) { p.await("parked") }) }
+func (x *matrix) release()     { x.each(func(p *pair) { p.note("interrupted", "second") }) }
 
-func (x *matrix) failed() {
+func (x *matrix) awaitFailed() {
 	x.each(func(p *pair) {
 		if result := p.result(); result.Type != client.ResultError || result.Error.Message != "second" {
 			p.problem = "want the injected failure, got " + string(result.Raw)
@@ -273,7 +274,7 @@ func (x *matrix) failed() {
 	})
 }
 
-// submit starts the run in the way that its option is meant for.
+// submit starts the run in the way that its option requires.
 func (p *pair) submit() {
 	c, ctx := p.x.nodes[0].client, p.x.t.Context()
 	request := client.SubmitRequest{WorkspaceID: p.x.workspace, Module: "options", Target: p.name, Arguments: arguments(p.ledger)}
@@ -300,7 +301,7 @@ func (p *pair) note(words ...any) {
 	}
 }
 
-// await returns the first line of a kind, as soon as there is one.
+// await waits for the first ledger line of the given kind, and returns it.
 func (p *pair) await(kind string) []string {
 	await(p.x.t, waitTimeout, func() string {
 		if len(p.ledger.find(kind)) == 0 {
@@ -341,7 +342,8 @@ func (p *pair) result() *client.Result {
 	return result
 }
 
-// check expects that the run completes with each effect once, all from the code it started with.
+// check verifies that the run completes with each effect exactly once, all produced by the code
+// version that it started with.
 func (p *pair) check() {
 	result := p.result()
 	if effects := fmt.Sprint(p.ledger.find("effect")); result.Type == client.ResultError {

@@ -16,13 +16,13 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// published lists the packages installed from the registry: those that programs for Coflux 0.11 and
-// 0.12 use. They are run, never read.
+// published lists the packages installed from the registry, which programs written for Coflux 0.11
+// and 0.12 use. The tests only run them and never read their source.
 var published = []string{"coflux>=0.11,<0.12", "coflux>=0.12,<0.13"}
 
-// TestPackages runs one script with each package that task bodies may use: ours when embedded, ours
-// when installed from its directory and driven like any other adapter, the published ones, and all
-// of them in one mesh.
+// TestPackages runs one script with each package that task bodies may use: our embedded package,
+// our package installed from its directory and driven like any other adapter, the published
+// packages, and all of them together in one mesh.
 func TestPackages(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -38,7 +38,7 @@ func TestPackages(t *testing.T) {
 	t.Run("installed", func(t *testing.T) {
 		t.Parallel()
 		venv := install(t, source)
-		sameFiles(t, filepath.Join(source, "coflux"), venv)
+		checkSameFiles(t, filepath.Join(source, "coflux"), venv)
 		runScript(t, adapter(venv))
 	})
 	t.Run("published", func(t *testing.T) {
@@ -70,8 +70,8 @@ func pip(venv string, args ...string) ([]byte, error) {
 	return exec.Command(venv+"/bin/python3", append([]string{"-m", "pip", "--disable-pip-version-check", "-q"}, args...)...).CombinedOutput()
 }
 
-// sameFiles compares the package's source directory with the installed files.
-func sameFiles(t *testing.T, source, venv string) {
+// checkSameFiles compares the package's source directory with the installed files.
+func checkSameFiles(t *testing.T, source, venv string) {
 	t.Helper()
 	installed, _ := filepath.Glob(venv + "/lib/python3*/site-packages/coflux")
 	if len(installed) != 1 {
@@ -113,7 +113,7 @@ func runScript(t *testing.T, nodes ...[]string) *mesh {
 		runs = 3 // so that calls between the packages go both ways
 	}
 	for range runs {
-		m.scriptPasses(m.nodes[0])
+		m.checkScript(m.nodes[0])
 	}
 	return m
 }
@@ -142,7 +142,7 @@ func (m *mesh) startResponder(n *node) (stop func()) {
 	return func() { cancel(); wg.Wait() }
 }
 
-func (m *mesh) scriptPasses(n *node) {
+func (m *mesh) checkScript(n *node) {
 	m.t.Helper()
 	start := time.Now()
 	defer m.startResponder(n)()

@@ -82,8 +82,8 @@ func TestPackedRuns(t *testing.T) {
 			ids[fmt.Sprint(i)] = strings.Split(name, ":")[0]
 		}
 	}
-	const all = 5 // parent called a workflow
-	packed := func(want int) {
+	const totalRuns = 5 // parent called a workflow
+	awaitPacked := func(want int) {
 		t.Helper()
 		await(t, waitTimeout, func() string {
 			if got := m.packedRuns(m.running()[0]); got != want {
@@ -92,17 +92,17 @@ func TestPackedRuns(t *testing.T) {
 			return ""
 		})
 	}
-	packed(all)
-	before := map[string]string{}
+	awaitPacked(totalRuns)
+	originalDocs := map[string]string{}
 	for _, id := range ids {
-		before[id] = m.runDocumentText(n, id)
+		originalDocs[id] = m.runDocumentText(n, id)
 	}
 
 	m.leader().hardKill()
 	n = m.others(m.leader())[0]
 	for _, id := range ids {
-		if got := m.runDocumentText(n, id); got != before[id] {
-			t.Errorf("run %s changed:\n%s\n%s", id, before[id], got)
+		if got := m.runDocumentText(n, id); got != originalDocs[id] {
+			t.Errorf("run %s changed:\n%s\n%s", id, originalDocs[id], got)
 		}
 	}
 	n.expectCLI(`\[0, 9000\]`, "runs", "result", ids["0"])
@@ -137,10 +137,10 @@ func TestPackedRuns(t *testing.T) {
 		n.start()
 	}
 	m.ready()
-	packed(all + 2 + 1) // a workflow that is called again is a separate run
+	awaitPacked(totalRuns + 2 + 1) // a workflow that is called again is a separate run
 	for _, id := range []string{ids["0"], ids["1"], ids["3"]} {
-		if got := m.runDocumentText(m.nodes[0], id); got != before[id] {
-			t.Errorf("run %s changed:\n%s\n%s", id, before[id], got)
+		if got := m.runDocumentText(m.nodes[0], id); got != originalDocs[id] {
+			t.Errorf("run %s changed:\n%s\n%s", id, originalDocs[id], got)
 		}
 	}
 	n = m.nodes[1]
@@ -151,7 +151,7 @@ func TestPackedRuns(t *testing.T) {
 			t.Errorf("history set %v: %s", bad, o)
 		}
 	}
-	packed(2)
+	awaitPacked(2)
 	if o := n.cli("runs", "inspect", ids["0"], "--no-wait"); o.status == 0 || !strings.Contains(o.stderr, "was removed") {
 		t.Errorf("a run that was removed: %s", o)
 	}

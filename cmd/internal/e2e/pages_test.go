@@ -13,14 +13,14 @@ func (b *tab) pressCtrl(key string) {
 	}
 }
 
-// search opens the search with Ctrl-K, types text, and selects the top result once it is named
-// first.
-func (b *tab) search(text, first string) {
+// search opens the search dialog with Ctrl-K, types text, waits until the top result is named
+// wantTop, and selects it.
+func (b *tab) search(text, wantTop string) {
 	b.t.Helper()
 	b.pressCtrl("k")
 	b.awaitEval("INPUT", `document.activeElement.tagName`)
 	b.call("Input.insertText", map[string]any{"text": text})
-	b.awaitEval(first, `document.querySelector(".search [aria-selected=true] b")?.textContent`)
+	b.awaitEval(wantTop, `document.querySelector(".search [aria-selected=true] b")?.textContent`)
 	b.press("Enter")
 	b.awaitEval("null", `String(document.querySelector(".search"))`)
 }

@@ -27,8 +27,8 @@ def alive():
     return "VERSION"
 `
 
-// TestDeploymentThatKillsNodes deploys code that kills a node on import: first the node that tries
-// it, then the next one that adopts it.
+// TestDeploymentThatKillsNodes deploys code that kills a node on import: first the node that
+// test-imports it, then the next node that adopts it.
 func TestDeploymentThatKillsNodes(t *testing.T) {
 	t.Parallel()
 	slow(t)
@@ -47,7 +47,7 @@ func TestDeploymentThatKillsNodes(t *testing.T) {
 		}
 		return m.coflux(first, "deploy", dir)
 	}
-	runs := func(version string) {
+	expectVersion := func(version string) {
 		t.Helper()
 		if out, err := m.coflux(third, "submit", "--result", "shop/alive"); err != nil || !strings.Contains(out, version) {
 			t.Errorf("want %s, got %s%v", version, out, err)
@@ -64,7 +64,7 @@ func TestDeploymentThatKillsNodes(t *testing.T) {
 	if !second.running() || !third.running() {
 		t.Fatal("another node has also exited")
 	}
-	runs("one")
+	expectVersion("one")
 	first.start()
 	m.ready()
 	if _, err = m.coflux(second, "deploy", dir); err == nil || !strings.Contains(err.Error(), "node n1 died while importing this code") {
@@ -82,7 +82,7 @@ func TestDeploymentThatKillsNodes(t *testing.T) {
 	if !third.running() {
 		t.Fatal("the third node has also adopted the code")
 	}
-	runs("three")
+	expectVersion("three")
 	second.start()
 	m.ready()
 	await(t, waitTimeout, func() string {
@@ -95,11 +95,11 @@ func TestDeploymentThatKillsNodes(t *testing.T) {
 	if out, err := deploy("four", ""); err != nil || !strings.Contains(out, "3 nodes") {
 		t.Errorf("good code: %s%v", out, err)
 	}
-	runs("four")
+	expectVersion("four")
 }
 
 // TestNodesKilledDuringStartup kills all nodes twice, the second time while they reimport deployed
-// code. That must not count against the code.
+// code. The code must not be blamed for these deaths.
 func TestNodesKilledDuringStartup(t *testing.T) {
 	t.Parallel()
 	slow(t)
@@ -125,7 +125,7 @@ func TestNodesKilledDuringStartup(t *testing.T) {
 			n.start()
 		}
 		await(t, waitTimeout, func() string {
-			if now, _ := os.ReadFile(imports); len(now) < len(before)+3 {
+			if current, _ := os.ReadFile(imports); len(current) < len(before)+3 {
 				return "not all nodes have reimported the code"
 			}
 			return ""

@@ -32,13 +32,13 @@ func launcher() {
 }
 
 // launch starts a program in its own process group, with its output redirected to a file.
-func launch(t *testing.T, output, dir string, argv []string, more ...string) *proc {
+func launch(t *testing.T, output, dir string, argv []string, extraEnv ...string) *proc {
 	t.Helper()
-	return launchInNamespaces(t, 0, output, dir, argv, more...)
+	return launchInNamespaces(t, 0, output, dir, argv, extraEnv...)
 }
 
 // launchInNamespaces is like launch, but uses the new namespaces given as clone(2) flags.
-func launchInNamespaces(t *testing.T, namespaces uintptr, output, dir string, argv []string, more ...string) *proc {
+func launchInNamespaces(t *testing.T, namespaces uintptr, output, dir string, argv []string, extraEnv ...string) *proc {
 	t.Helper()
 	log, err := os.OpenFile(output, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
@@ -46,7 +46,7 @@ func launchInNamespaces(t *testing.T, namespaces uintptr, output, dir string, ar
 	}
 	defer log.Close()
 	p := &proc{done: make(chan struct{}), cmd: &exec.Cmd{
-		Path: argv[0], Args: argv, Dir: dir, Env: append(environment(), more...), Stdout: log, Stderr: log,
+		Path: argv[0], Args: argv, Dir: dir, Env: append(environment(), extraEnv...), Stdout: log, Stderr: log,
 		SysProcAttr: &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL, Cloneflags: namespaces},
 	}}
 	started := make(chan error)
@@ -135,10 +135,10 @@ func exe(t *testing.T, dir string, env []string, timeout time.Duration, program 
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	hung := time.AfterFunc(timeout, func() { _ = cmd.Process.Kill() })
+	watchdog := time.AfterFunc(timeout, func() { _ = cmd.Process.Kill() })
 	_ = cmd.Wait()
 	o := output{out.String(), errs.String(), cmd.ProcessState.ExitCode(), time.Since(start)}
-	if !hung.Stop() {
+	if !watchdog.Stop() {
 		t.Fatalf("%s %s did not exit: %s", program, strings.Join(args, " "), o)
 	}
 	return o

@@ -83,7 +83,7 @@ func (m *mesh) cleanUpProcesses() {
 			ids = append(ids, n.id)
 		}
 	}
-	left := poll(10*time.Second, func() string {
+	problem := poll(10*time.Second, func() string {
 		for _, id := range ids {
 			if pids := executorPIDs(id); len(pids) > 0 {
 				return fmt.Sprintf("bodies %v are alive", pids)
@@ -91,8 +91,8 @@ func (m *mesh) cleanUpProcesses() {
 		}
 		return ""
 	})
-	if left != "" {
-		m.t.Errorf("after all nodes stopped, %s", left)
+	if problem != "" {
+		m.t.Errorf("after all nodes stopped, %s", problem)
 	}
 	for _, pid := range markedPIDs(ids...) {
 		_ = syscall.Kill(pid, syscall.SIGKILL)

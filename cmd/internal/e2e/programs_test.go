@@ -50,7 +50,8 @@ def pages(*names: str):
     return asset()
 `
 
-// shopper is a program that uses the client. It waits for a line before it asks for results.
+// shopper is a program that uses the client. It waits for a line on stdin before it fetches the
+// results.
 const shopper = `
 import asyncio, datetime, sys
 import coflux, shop
@@ -89,7 +90,7 @@ func TestProgramsSurviveNodeFailure(t *testing.T) {
 	slow(t)
 	m := newMesh(t)
 	m.write("shop.py", shop)
-	m.add() // runs nothing, so that nothing is lost with it
+	m.add() // this node runs no tasks, so no work is lost when it is killed
 	m.add("--repo", "shop")
 	m.add("--repo", "shop")
 	m.ready()

@@ -22,72 +22,72 @@ func TestReadYourWrites(t *testing.T) {
 	}
 	m.ready()
 	for round := range 12 { // each node, including the leader, takes each role several times
-		at := func(k int) *client.Client { return m.nodes[(round+k*(1+round%2))%3].client }
-		if err := checkReadYourWrites(t.Context(), at, fmt.Sprintf("space/%d", round)); err != nil {
+		clientAt := func(k int) *client.Client { return m.nodes[(round+k*(1+round%2))%3].client }
+		if err := checkReadYourWrites(t.Context(), clientAt, fmt.Sprintf("space/%d", round)); err != nil {
 			t.Fatalf("round %d: %v", round, err)
 		}
 	}
 }
 
 // checkReadYourWrites takes a workspace and one of its runs through their life cycle.
-func checkReadYourWrites(ctx context.Context, at func(int) *client.Client, name string) error {
-	w, err := at(0).CreateWorkspace(ctx, name, "")
+func checkReadYourWrites(ctx context.Context, clientAt func(int) *client.Client, name string) error {
+	w, err := clientAt(0).CreateWorkspace(ctx, name, "")
 	if err != nil {
 		return err
 	}
-	workspaces, err := at(1).Workspaces(ctx)
+	workspaces, err := clientAt(1).Workspaces(ctx)
 	if err != nil || workspaces.Value[w].Name != name {
 		return fmt.Errorf("after creating the workspace: %v, %w", workspaces.Value, err)
 	}
-	flow := map[string]map[string]client.Definition{"m": {"f": {Parameters: []client.Parameter{}, WaitFor: []int{}}}}
-	if err := at(2).RegisterManifests(ctx, w, flow); err != nil {
+	manifests := map[string]map[string]client.Definition{"m": {"f": {Parameters: []client.Parameter{}, WaitFor: []int{}}}}
+	if err := clientAt(2).RegisterManifests(ctx, w, manifests); err != nil {
 		return err
 	}
-	if _, err := at(0).Workflow(ctx, w, "m", "f"); err != nil {
+	if _, err := clientAt(0).Workflow(ctx, w, "m", "f"); err != nil {
 		return fmt.Errorf("after registering the workflow: %w", err)
 	}
-	run, err := at(1).Submit(ctx, client.SubmitRequest{WorkspaceID: w, Module: "m", Target: "f"})
+	run, err := clientAt(1).Submit(ctx, client.SubmitRequest{WorkspaceID: w, Module: "m", Target: "f"})
 	if err != nil {
 		return err
 	}
-	if _, err := at(2).Run(ctx, w, run.RunID); err != nil {
+	if _, err := clientAt(2).Run(ctx, w, run.RunID); err != nil {
 		return fmt.Errorf("after submitting the run: %w", err)
 	}
-	if queue, err := at(0).Queue(ctx, w); err != nil || len(queue.Value) != 1 {
+	if queue, err := clientAt(0).Queue(ctx, w); err != nil || len(queue.Value) != 1 {
 		return fmt.Errorf("after submitting the run, the queue has %v, %w", queue.Value, err)
 	}
-	if err := at(1).CancelExecution(ctx, w, run.ExecutionID); err != nil {
+	if err := clientAt(1).CancelExecution(ctx, w, run.ExecutionID); err != nil {
 		return err
 	}
-	doc, err := at(2).Run(ctx, w, run.RunID)
+	doc, err := clientAt(2).Run(ctx, w, run.RunID)
 	if err != nil || doc.Value.Steps[run.StepID].Executions["1"].Result == nil {
 		return fmt.Errorf("the cancelled run has no result, %w", err)
 	}
-	if _, err := at(0).RerunStep(ctx, w, run.StepID); err != nil {
+	if _, err := clientAt(0).RerunStep(ctx, w, run.StepID); err != nil {
 		return err
 	}
-	doc, err = at(1).Run(ctx, w, run.RunID)
+	doc, err = clientAt(1).Run(ctx, w, run.RunID)
 	if err != nil || doc.Value.Steps[run.StepID].Executions["2"] == nil {
 		return fmt.Errorf("the rerun step has no second attempt, %w", err)
 	}
-	if err := at(2).PauseWorkspace(ctx, w); err != nil {
+	if err := clientAt(2).PauseWorkspace(ctx, w); err != nil {
 		return err
 	}
-	if workspaces, err = at(0).Workspaces(ctx); err != nil || workspaces.Value[w].State != "paused" {
+	if workspaces, err = clientAt(0).Workspaces(ctx); err != nil || workspaces.Value[w].State != "paused" {
 		return fmt.Errorf("after the pause: %v, %w", workspaces.Value[w], err)
 	}
-	if err := at(1).ArchiveWorkspace(ctx, w); err != nil {
+	if err := clientAt(1).ArchiveWorkspace(ctx, w); err != nil {
 		return err
 	}
-	if err := at(2).ResumeWorkspace(ctx, w); !client.IsCode(err, client.CodeNotFound) {
+	if err := clientAt(2).ResumeWorkspace(ctx, w); !client.IsCode(err, client.CodeNotFound) {
 		return fmt.Errorf("the archived workspace can be resumed: %v", err)
 	}
 	return nil
 }
 
 // TestWorkerInNewWorkspace creates a workspace through one node, attaches a worker to the second,
-// submits through the third and reads through the first, without delays. The workflows of a worker
-// that is up can be submitted.
+// submits through the third and reads through the first, without delays. As soon as a worker is up,
+// its workflows can be submitted.
 func TestWorkerInNewWorkspace(t *testing.T) {
 	t.Parallel()
 	slow(t)

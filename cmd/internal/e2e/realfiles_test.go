@@ -27,7 +27,7 @@ import (
 func startSSH(t *testing.T, sshd, keygen string) string {
 	t.Helper()
 	s := newRealServer(t)
-	s.prefix = nil // the user nobody has no shell to run rsync in
+	s.prefix = nil // the user "nobody" has no shell to run rsync in
 	account, err := user.Current()
 	s.must(err)
 	if os.Geteuid() == 0 {
@@ -58,8 +58,8 @@ BatchMode yes
 `, s.dir, s.port, account.Username))
 }
 
-// A finished export gets one run with all its parts, although these programs copy its marker
-// before some of the parts.
+// A finished export gets one run with all its parts, even though these programs copy its marker
+// file before some of the parts.
 func TestMarkedExportCopiedByRealPrograms(t *testing.T) {
 	t.Parallel()
 	rsync, scp, ssh := realProgram(t, "rsync"), realProgram(t, "scp"), realProgram(t, "ssh")
@@ -72,7 +72,7 @@ func TestMarkedExportCopiedByRealPrograms(t *testing.T) {
 		}
 	}
 	for i, name := range []string{"part-0.json", "part-1.json", "part-2.json", "day=1/part-0.json", "day=1/part-1.json", "day=2/part-0.json", "_SUCCESS"} {
-		path, written := filepath.Join(source, name), time.Now().Add(time.Duration(i-60)*time.Minute)
+		path, modTime := filepath.Join(source, name), time.Now().Add(time.Duration(i-60)*time.Minute)
 		content := bytes.Repeat([]byte{'0' + byte(i)}, 200_000)
 		if name == "_SUCCESS" {
 			content = nil
@@ -80,7 +80,7 @@ func TestMarkedExportCopiedByRealPrograms(t *testing.T) {
 		if err := os.WriteFile(path, content, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if err := os.Chtimes(path, written, written); err != nil {
+		if err := os.Chtimes(path, modTime, modTime); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -119,7 +119,7 @@ const seaweedKey, seaweedSecret = "the-key-id", "the-secret-key"
 func startSeaweed(t *testing.T, weed string, buckets ...string) *minio.Client {
 	t.Helper()
 	s := newRealServer(t)
-	s.prefix = nil // the user nobody may be unable to access the program
+	s.prefix = nil // the user "nobody" may be unable to access the program
 	identities := s.write("s3.json", fmt.Sprintf(`{"identities": [{"name": "test", "actions": ["Admin"],
 		"credentials": [{"accessKey": %q, "secretKey": %q}]}]}`, seaweedKey, seaweedSecret))
 	argv := []string{weed, "server", "-dir=" + s.dir, "-ip=127.0.0.1", "-ip.bind=127.0.0.1", "-master.telemetry=false",
@@ -162,8 +162,9 @@ func TestFileTriggersOnSeaweedFS(t *testing.T) {
 	}
 	writers.Wait()
 
-	// The node reaches the gateway through a proxy, which counts the listings of one bucket. It
-	// writes an object just before the first listing of another, and overwrites it just after.
+	// The node reaches the gateway through a proxy, which counts the list requests for the bucket
+	// "archived". In the bucket "overwritten", the proxy writes an object just before the first
+	// list request, and overwrites it just after.
 	transport := &http.Transport{}
 	defer transport.CloseIdleConnections()
 	forward := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: store.EndpointURL().Host})
@@ -175,11 +176,11 @@ func TestFileTriggersOnSeaweedFS(t *testing.T) {
 	var listings atomic.Int64
 	var overwritten atomic.Bool
 	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		bucket, lists := strings.Trim(r.URL.Path, "/"), r.URL.Query().Has("list-type")
-		if lists && bucket == "archived" {
+		bucket, isList := strings.Trim(r.URL.Path, "/"), r.URL.Query().Has("list-type")
+		if isList && bucket == "archived" {
 			listings.Add(1)
 		}
-		if !lists || bucket != "overwritten" || overwritten.Swap(true) {
+		if !isList || bucket != "overwritten" || overwritten.Swap(true) {
 			forward.ServeHTTP(w, r)
 			return
 		}

@@ -138,7 +138,7 @@ func (g *gitea) addHook(hook createdWebhook, contentType string) string {
 	return fmt.Sprint("/ann/shop/settings/hooks/", created.ID)
 }
 
-// replay presses the button "Replay" of a hook's latest delivery.
+// replay clicks the "Replay" button of a hook's latest delivery.
 func (g *gitea) replay(page string) {
 	g.t.Helper()
 	action := regexp.MustCompile(page + `/replay/[0-9a-f-]+`).FindString(g.request("GET", page, ""))
@@ -196,22 +196,22 @@ func TestGiteaWebhooks(t *testing.T) {
 		})
 		return hook
 	}
-	ended := func(h client.Webhook) bool {
+	hasFinished := func(h client.Webhook) bool {
 		return h.Status != nil && (*h.Status == "completed" || *h.Status == "failed")
 	}
 
 	const title = "Grüße; 100% + more & 🎉"
 	g.request("POST", "/api/v1/repos/ann/shop/issues", `{"title":"`+title+`"}`)
-	inspect("json-limited", "a run", ended)
+	inspect("json-limited", "a run", hasFinished)
 	g.replay(pages["json-limited"])
 	for _, name := range []string{"json-default", "form-default", "json-preset", "form-preset"} {
-		first := inspect(name, "a run", ended)
+		first := inspect(name, "a run", hasFinished)
 		n.expectCLI(regexp.QuoteMeta("issues: "+title), "runs", "result", *first.RunID)
-		g.replay(pages[name]) // which has a new delivery id
+		g.replay(pages[name]) // the replay has a new delivery ID
 		inspect(name, "a second run", func(h client.Webhook) bool { return *h.RunID != *first.RunID })
 	}
 
-	failed := *inspect("form-by-issue", "a run", ended).RunID
+	failed := *inspect("form-by-issue", "a run", hasFinished).RunID
 	g.replay(pages["form-by-issue"])
 	inspect("form-by-issue", "a repeat", func(h client.Webhook) bool { return h.RepeatedAt != nil })
 	n.expectCLI("Last repeat.* no new run; first run "+failed+", failed", "webhooks", "inspect", "form-by-issue")

@@ -76,7 +76,7 @@ def count(events: list[dict]):
 	}
 	runs := &runOutcomes{m: m}
 	runs.expect("count 1500", "count 1000")
-	runs.expectNoMore("shop/count") // by now, it tracks only the newest 1,000 events
+	runs.expectNoMore("shop/count") // by now, the trigger tracks only the newest 1,000 events
 
 	late := exec.CommandContext(t.Context(), psql, "-X", "-v", "ON_ERROR_STOP=1", url)
 	session, err := late.StdinPipe()

@@ -19,7 +19,7 @@ import (
 )
 
 // realServer is a third-party server on loopback, with its own directory. If the tests run as root,
-// the server runs as nobody, because some servers refuse to run as root.
+// the server runs as the user "nobody", because some servers refuse to run as root.
 type realServer struct {
 	t       *testing.T
 	dir     string
@@ -67,7 +67,8 @@ func (s *realServer) run(argv ...string) {
 	runProgram(s.t, s.dir, slices.Concat(s.prefix, argv)...)
 }
 
-// start starts the server and waits until it listens. The signal stops it when the test ends.
+// start starts the server and waits until it listens. The server receives the stop signal when the
+// test ends.
 func (s *realServer) start(stop syscall.Signal, argv ...string) {
 	s.t.Helper()
 	log := filepath.Join(s.t.TempDir(), "server.log")
@@ -135,8 +136,8 @@ func sourcesExample(t *testing.T, function string) string {
 	return ""
 }
 
-// holdPolls is Python that defines hold(trigger). While the file "hold" exists, a poll that has
-// found something renames it to "held" and hangs before its result is committed.
+// holdPolls is Python code that defines hold(trigger). While the file "hold" exists, a poll that
+// has found new data renames the file to "held" and hangs before its result is committed.
 const holdPolls = `
 import os, pathlib, time
 
@@ -190,9 +191,9 @@ type runOutcomes struct {
 
 // expect adds patterns for "WORKFLOW RESULT" or "WORKFLOW failed: ERROR", and waits until each
 // pattern so far matches one run and there are no other runs.
-func (o *runOutcomes) expect(more ...string) {
+func (o *runOutcomes) expect(patterns ...string) {
 	o.m.t.Helper()
-	o.want = append(o.want, more...)
+	o.want = append(o.want, patterns...)
 	await(o.m.t, waitTimeout, o.difference)
 }
 

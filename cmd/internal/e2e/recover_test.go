@@ -29,14 +29,14 @@ func TestRecover(t *testing.T) {
 	m.awaitStart("held")
 	survivor := m.leader()
 	lost := m.others(survivor)
-	node := func(args ...string) output {
+	runRecover := func(args ...string) output {
 		return exe(t, m.dir, nil, waitTimeout, "coflux-node", append([]string{"recover", "--data-dir"}, args...)...)
 	}
-	if o := node(survivor.dir); o.status != 1 || !strings.Contains(o.stderr, "in use by another process") {
+	if o := runRecover(survivor.dir); o.status != 1 || !strings.Contains(o.stderr, "in use by another process") {
 		t.Error(o)
 	}
 	survivor.hardKill()
-	if o := node(survivor.dir, "--apply"); o.status != 1 || !strings.Contains(o.stderr, "still responding, so nothing was changed") {
+	if o := runRecover(survivor.dir, "--apply"); o.status != 1 || !strings.Contains(o.stderr, "still responding, so nothing was changed") {
 		t.Error(o)
 	}
 	for _, n := range lost {
@@ -54,10 +54,10 @@ func TestRecover(t *testing.T) {
 	})
 	survivor.hardKill()
 	survivor.expectCLI(`(?s)^Saved .*Runs: 6`, "backup", "save", filepath.Join(t.TempDir(), "last.backup"), "--data-dir", survivor.dir)
-	if o := node(survivor.dir); o.status != 0 || !strings.Contains(o.stdout, "Holds:         6 runs") || !strings.Contains(o.stdout, "Nothing was changed.") {
+	if o := runRecover(survivor.dir); o.status != 0 || !strings.Contains(o.stdout, "Holds:         6 runs") || !strings.Contains(o.stdout, "Nothing was changed.") {
 		t.Error(o)
 	}
-	if o := node(survivor.dir, "--apply"); o.status != 0 || !strings.Contains(o.stdout, "is now the first node of a successor") {
+	if o := runRecover(survivor.dir, "--apply"); o.status != 0 || !strings.Contains(o.stdout, "is now the first node of a successor") {
 		t.Fatal(o)
 	}
 
@@ -76,13 +76,13 @@ func TestRecover(t *testing.T) {
 		}
 	}
 	m.openGate("held")
-	after := m.submit(survivor, "single", "after", "")
+	laterRun := m.submit(survivor, "single", "after", "")
 	time.Sleep(time.Second) // long enough to detect an unwanted start
 	if queue := survivor.expectCLI("", "queue", "--no-watch"); strings.Count(queue, "until 'coflux resume'") != 2 {
 		t.Errorf("the queue is\n%s", queue)
 	}
 	survivor.expectCLI("^Resumed", "resume")
-	for run, value := range map[string]string{after: `"after"`, held: `"held"`} {
+	for run, value := range map[string]string{laterRun: `"after"`, held: `"held"`} {
 		if got := compact(m.value(survivor, run)); got != value {
 			t.Errorf("run %s returned %s, want %s", run, got, value)
 		}
@@ -93,14 +93,14 @@ func TestRecover(t *testing.T) {
 		t.Fatal(err)
 	}
 	m.add(join...)
-	if o := node(lost[1].dir, "--give-up"); o.status != 0 {
+	if o := runRecover(lost[1].dir, "--give-up"); o.status != 0 {
 		t.Fatal(o)
 	}
 	lost[1].id = ""
 	lost[1].args = append(lost[1].args, join[2:]...)
 	lost[1].start()
 	m.ready()
-	if got := compact(m.value(lost[1], after)); got != `"after"` {
+	if got := compact(m.value(lost[1], laterRun)); got != `"after"` {
 		t.Errorf("the old node reads %s", got)
 	}
 }

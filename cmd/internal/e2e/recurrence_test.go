@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// recurrences is a module that counts its starts in the effects, and returns nothing until the
-// third.
+// recurrences is a module whose task counts its own starts in the effects file, and returns nothing
+// until the third start.
 const recurrences = `
 import json, os
 import flows

@@ -20,19 +20,19 @@ func TestRefusals(t *testing.T) {
 	m := newMesh(t)
 	n := m.add("--repo", "flows")
 	m.ready()
-	taken, err := net.Listen("tcp", "127.0.0.1:0")
+	occupied, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { taken.Close() })
-	port := strconv.Itoa(taken.Addr().(*net.TCPAddr).Port)
-	other := filepath.Join(t.TempDir(), "secret")
-	if err := os.WriteFile(other, []byte(strings.Repeat("5e", 32)), 0o600); err != nil {
+	t.Cleanup(func() { occupied.Close() })
+	port := strconv.Itoa(occupied.Addr().(*net.TCPAddr).Port)
+	otherSecret := filepath.Join(t.TempDir(), "secret")
+	if err := os.WriteFile(otherSecret, []byte(strings.Repeat("5e", 32)), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	anyPorts := []string{"--gossip-port", "0", "--peer-port", "0", "--http-port", "0"}
-	fresh := func(more ...string) []string {
-		return append(append([]string{"--data-dir", filepath.Join(t.TempDir(), "data")}, anyPorts...), more...)
+	withNewDataDir := func(extraArgs ...string) []string {
+		return append(append([]string{"--data-dir", filepath.Join(t.TempDir(), "data")}, anyPorts...), extraArgs...)
 	}
 	for _, tt := range []struct {
 		name   string
@@ -41,20 +41,20 @@ func TestRefusals(t *testing.T) {
 		args   []string
 	}{
 		{"data directory in use", 1, `in use`, append([]string{"--data-dir", n.dir}, anyPorts...)},
-		{"HTTP port in use", 1, `cannot open the HTTP port: .*` + port + `.*; choose another port with --http-port`, fresh("--http-port", port)},
-		{"peer port in use", 1, `cannot open the peer port: .*` + port + `.*; choose another port with --peer-port`, fresh("--peer-port", port)},
-		{"gossip port in use", 1, `gossip.*` + port + `.*--gossip-port`, fresh("--gossip-port", port)},
-		{"non-local address", 1, `cannot open the peer port: .*; use --bind with an address of this machine`, fresh("--bind", "::2", "--insecure", "--new-mesh")},
+		{"HTTP port in use", 1, `cannot open the HTTP port: .*` + port + `.*; choose another port with --http-port`, withNewDataDir("--http-port", port)},
+		{"peer port in use", 1, `cannot open the peer port: .*` + port + `.*; choose another port with --peer-port`, withNewDataDir("--peer-port", port)},
+		{"gossip port in use", 1, `gossip.*` + port + `.*--gossip-port`, withNewDataDir("--gossip-port", port)},
+		{"non-local address", 1, `cannot open the peer port: .*; use --bind with an address of this machine`, withNewDataDir("--bind", "::2", "--insecure", "--new-mesh")},
 		{"unknown flag", 64, `unknown flag: --walk; --help explains the flags`, []string{"--walk"}},
-		{"port out of range", 64, `--http-port 70000 is not a valid port`, fresh("--http-port", "70000")},
-		{"argument", 64, `unexpected argument "flows"`, fresh("flows")},
-		{"invalid module name", 64, `not a valid Python module`, fresh("--repo", "a/b.py")},
-		{"joining other machines without a token", 1, `this node needs a join token: run 'coflux join-token' .*COFLUX_JOIN_TOKEN`, fresh("--join", "192.0.2.1:7946", "--bind", "0.0.0.0")},
-		{"non-loopback address without a mesh", 1, `this node does not belong to a mesh: create one with --new-mesh`, fresh("--bind", "0.0.0.0")},
+		{"port out of range", 64, `--http-port 70000 is not a valid port`, withNewDataDir("--http-port", "70000")},
+		{"argument", 64, `unexpected argument "flows"`, withNewDataDir("flows")},
+		{"invalid module name", 64, `not a valid Python module`, withNewDataDir("--repo", "a/b.py")},
+		{"joining other machines without a token", 1, `this node needs a join token: run 'coflux join-token' .*COFLUX_JOIN_TOKEN`, withNewDataDir("--join", "192.0.2.1:7946", "--bind", "0.0.0.0")},
+		{"non-loopback address without a mesh", 1, `this node does not belong to a mesh: create one with --new-mesh`, withNewDataDir("--bind", "0.0.0.0")},
 		{"joining with a different secret", 1, `cannot join the mesh at 127.0.0.1:\d+: its secret does not match this node's; .*COFLUX_JOIN_TOKEN`,
-			fresh("--join", "127.0.0.1:"+strconv.Itoa(n.gossip), "--secret-file", other)},
+			withNewDataDir("--join", "127.0.0.1:"+strconv.Itoa(n.gossip), "--secret-file", otherSecret)},
 		{"no directory", 1, `/proc/nothing`, append([]string{"--data-dir", "/proc/nothing"}, anyPorts...)},
-		{"no interpreter", 1, `no-such-python`, fresh("--path", m.code, "--repo", "flows", "--python", "no-such-python")},
+		{"no interpreter", 1, `no-such-python`, withNewDataDir("--path", m.code, "--repo", "flows", "--python", "no-such-python")},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
@@ -101,8 +101,8 @@ func TestCopiedDataDirectory(t *testing.T) {
 	m.verify(true)
 }
 
-// TestJoinDeadAddress joins a node that does not exist. The joining node reports that and waits,
-// responds to requests in the meantime, and stops when asked to.
+// TestJoinDeadAddress joins an address at which no node exists. The joining node logs this and
+// waits, responds to requests in the meantime, and stops on SIGTERM.
 func TestJoinDeadAddress(t *testing.T) {
 	t.Parallel()
 	m := newMesh(t)

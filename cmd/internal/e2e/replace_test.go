@@ -29,8 +29,8 @@ func (m *mesh) coflux(n *node, args ...string) (stdout string, err error) {
 }
 
 // TestReplaceAllMachines replaces three machines with three others, one at a time and as fast as
-// 'coflux nodes remove' returns, while clients submit. The first and the last are alive, and the
-// second is dead. No acknowledged run is lost.
+// 'coflux nodes remove' returns, while clients submit. The first and the last machine are alive
+// when they are removed, and the second is dead. No acknowledged run is lost.
 func TestReplaceAllMachines(t *testing.T) {
 	t.Parallel()
 	slow(t)
@@ -45,10 +45,10 @@ func TestReplaceAllMachines(t *testing.T) {
 			for k := 0; ctx.Err() == nil; k++ {
 				mu.Lock()
 				first := (c + k) % len(nodes)
-				through := slices.Concat(nodes[first:], nodes[:first])
+				targets := slices.Concat(nodes[first:], nodes[:first])
 				mu.Unlock()
-				short, stop := context.WithTimeout(t.Context(), waitTimeout)
-				if _, err := m.submitWithFailover(short, through, "single", fmt.Sprintf("r%d.%d", c, k), ""); err != nil {
+				submitCtx, stop := context.WithTimeout(t.Context(), waitTimeout)
+				if _, err := m.submitWithFailover(submitCtx, targets, "single", fmt.Sprintf("r%d.%d", c, k), ""); err != nil {
 					t.Error(err)
 				}
 				stop()
@@ -60,20 +60,20 @@ func TestReplaceAllMachines(t *testing.T) {
 		})
 	}
 	for i, old := range m.nodes[:3] {
-		fresh := m.add("--repo", "flows", "--join", net.JoinHostPort("127.0.0.1", strconv.Itoa(m.nodes[2].gossip)))
+		replacement := m.add("--repo", "flows", "--join", net.JoinHostPort("127.0.0.1", strconv.Itoa(m.nodes[2].gossip)))
 		await(t, waitTimeout, func() string {
-			if err := fresh.client.Readyz(t.Context()); err != nil {
+			if err := replacement.client.Readyz(t.Context()); err != nil {
 				return err.Error()
 			}
 			return ""
 		})
 		mu.Lock()
-		nodes = append(slices.DeleteFunc(slices.Clone(nodes), func(n *node) bool { return n == old }), fresh)
+		nodes = append(slices.DeleteFunc(slices.Clone(nodes), func(n *node) bool { return n == old }), replacement)
 		mu.Unlock()
 		if i == 1 {
 			old.hardKill()
 		}
-		out, err := m.coflux(fresh, "nodes", "remove", old.name)
+		out, err := m.coflux(replacement, "nodes", "remove", old.name)
 		if err != nil || !strings.Contains(out, "Removed node '"+old.name+"'") {
 			t.Fatal(out, err)
 		}

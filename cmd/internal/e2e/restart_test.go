@@ -19,25 +19,25 @@ func TestFullRestart(t *testing.T) {
 	t.Parallel()
 	m := startMesh(t, 3)
 	want := map[string]string{} // values by run
-	more := func(round string) {
+	submitRound := func(round string) {
 		for i, n := range m.nodes {
 			token := fmt.Sprintf("%s%d", round, i)
 			want[m.submit(n, "parent", token, "")] = fmt.Sprintf(`["%s","%s.1"]`, token, token)
 		}
 	}
-	more("first")
+	submitRound("first")
 	m.settle(waitTimeout)
-	for round, end := range []func(*node){(*node).gracefulStop, (*node).hardKill} {
+	for round, stopNode := range []func(*node){(*node).gracefulStop, (*node).hardKill} {
 		var wg sync.WaitGroup
 		for _, n := range m.nodes {
-			wg.Go(func() { end(n) })
+			wg.Go(func() { stopNode(n) })
 		}
 		wg.Wait()
 		for _, n := range m.nodes {
 			n.start()
 		}
 		m.ready()
-		more(fmt.Sprintf("later%d.", round))
+		submitRound(fmt.Sprintf("later%d.", round))
 		m.settle(waitTimeout)
 		for _, n := range m.nodes {
 			for run, value := range want {
@@ -113,8 +113,8 @@ func (m *mesh) startSubmitting(prefix string) (stop func() int64) {
 			for k := 0; ctx.Err() == nil; k++ {
 				first := (c + k) % 3
 				nodes := slices.Concat(m.nodes[first:], m.nodes[:first])
-				short, stop := context.WithTimeout(m.t.Context(), waitTimeout)
-				if _, err := m.submitWithFailover(short, nodes, "single", fmt.Sprintf("%s%d.%d", prefix, c, k), ""); err != nil {
+				submitCtx, stop := context.WithTimeout(m.t.Context(), waitTimeout)
+				if _, err := m.submitWithFailover(submitCtx, nodes, "single", fmt.Sprintf("%s%d.%d", prefix, c, k), ""); err != nil {
 					m.t.Error(err)
 				}
 				stop()

@@ -13,21 +13,21 @@ import (
 )
 
 // submitRetried starts a run that is retried up to the given number of times.
-func (m *mesh) submitRetried(n *node, times int, target, token string, more ...any) (run string) {
+func (m *mesh) submitRetried(n *node, retries int, target, token string, extraArgs ...any) (run string) {
 	m.t.Helper()
-	return m.submitTimed(n, times, 0, target, token, more...)
+	return m.submitTimed(n, retries, 0, target, token, extraArgs...)
 }
 
 // submitTimed starts a run with a timeout per attempt, in milliseconds. 0 means no timeout.
-func (m *mesh) submitTimed(n *node, times, timeout int, target, token string, more ...any) (run string) {
+func (m *mesh) submitTimed(n *node, retries, timeout int, target, token string, extraArgs ...any) (run string) {
 	m.t.Helper()
 	ctx, cancel := context.WithTimeout(m.t.Context(), waitTimeout)
 	defer cancel()
-	m.retries[token] = times
+	m.retries[token] = retries
 	end := m.hist.invoke(checker.Event{Op: "submit", Client: token, Node: n.name, Token: token})
 	got, err := n.client.Submit(ctx, client.SubmitRequest{WorkspaceID: m.workspace, Module: "flows", Target: target,
-		Arguments: arguments(append([]any{token}, more...)...), Options: map[string]json.RawMessage{
-			"retries": json.RawMessage(`{"limit":` + strconv.Itoa(times) + `}`), "timeout": json.RawMessage(strconv.Itoa(timeout))}})
+		Arguments: arguments(append([]any{token}, extraArgs...)...), Options: map[string]json.RawMessage{
+			"retries": json.RawMessage(`{"limit":` + strconv.Itoa(retries) + `}`), "timeout": json.RawMessage(strconv.Itoa(timeout))}})
 	end(checker.Event{Run: got.RunID}, err)
 	if err != nil {
 		m.t.Fatalf("submit %s through %s: %v", token, n.name, err)
@@ -111,14 +111,14 @@ func (m *mesh) checkRetryAfterNodeLoss() {
 	for i := range 50 {
 		token := "k" + strconv.Itoa(i)
 		run := m.submitRetried(leader, 1, "single", token, token)
-		on := m.nodeOfEffect(m.awaitStart(token))
-		if on == leader {
+		runner := m.nodeOfEffect(m.awaitStart(token))
+		if runner == leader {
 			m.openGate(token)
 			m.value(leader, run)
 			continue
 		}
 		start := time.Now()
-		on.hardKill()
+		runner.hardKill()
 		var second effect
 		await(m.t, waitTimeout, func() string {
 			for _, e := range m.effects() {
@@ -130,14 +130,14 @@ func (m *mesh) checkRetryAfterNodeLoss() {
 			return "there is no second attempt"
 		})
 		m.t.Logf("retried %s after kill -9 of the executing node", time.Since(start).Round(time.Millisecond))
-		if m.nodeOfEffect(second) == on {
+		if m.nodeOfEffect(second) == runner {
 			m.t.Errorf("the second attempt runs on the dead node")
 		}
 		m.openGate(token)
 		if got := m.value(leader, run); got != `"`+token+`"` {
 			m.t.Errorf("the run whose node died returned %s", got)
 		}
-		on.start()
+		runner.start()
 		m.ready()
 		return
 	}

@@ -41,11 +41,11 @@ func (b *tab) emulate(width, height int, scheme string) {
 // screenshot returns the page as a PNG image.
 func (b *tab) screenshot() []byte {
 	b.t.Helper()
-	var answer struct{ Data string }
-	if err := json.Unmarshal(b.call("Page.captureScreenshot", map[string]any{"format": "png"}), &answer); err != nil {
+	var response struct{ Data string }
+	if err := json.Unmarshal(b.call("Page.captureScreenshot", map[string]any{"format": "png"}), &response); err != nil {
 		b.t.Fatal(err)
 	}
-	image, err := base64.StdEncoding.DecodeString(answer.Data)
+	image, err := base64.StdEncoding.DecodeString(response.Data)
 	if err != nil {
 		b.t.Fatal(err)
 	}
@@ -97,11 +97,11 @@ func TestRunPage(t *testing.T) {
 	page.emulate(1400, 900, "light")
 
 	page.eval(`document.querySelector("[role=tree]").focus()`)
-	chosen := `document.querySelector("[role=treeitem][aria-selected=true] .name")?.textContent`
+	selectedName := `document.querySelector("[role=treeitem][aria-selected=true] .name")?.textContent`
 	page.press("Home")
-	page.awaitEval("wide", chosen)
+	page.awaitEval("wide", selectedName)
 	page.press("j")
-	page.awaitEval("part", chosen)
+	page.awaitEval("part", selectedName)
 	page.press("ArrowRight")
 	page.awaitEval("14", `document.querySelectorAll("[role=treeitem]:not([hidden])").length`)
 	page.awaitEval("1, true", `[...document.querySelectorAll("[role=treeitem] .note")].find((note) => note.textContent.startsWith("1,"))?.textContent`)
@@ -128,16 +128,16 @@ func TestRunPage(t *testing.T) {
 // busySeconds returns the time that the page has spent on scripts and layout.
 func (b *tab) busySeconds() (seconds float64) {
 	b.t.Helper()
-	var answer struct {
+	var response struct {
 		Metrics []struct {
 			Name  string
 			Value float64
 		}
 	}
-	if err := json.Unmarshal(b.call("Performance.getMetrics", nil), &answer); err != nil {
+	if err := json.Unmarshal(b.call("Performance.getMetrics", nil), &response); err != nil {
 		b.t.Fatal(err)
 	}
-	for _, m := range answer.Metrics {
+	for _, m := range response.Metrics {
 		if m.Name == "ScriptDuration" || m.Name == "LayoutDuration" || m.Name == "RecalcStyleDuration" {
 			seconds += m.Value
 		}
@@ -160,14 +160,14 @@ func TestWebUIStaysResponsive(t *testing.T) {
 	page.shows("× 2,000")
 	page.eval(`[...document.querySelectorAll(".step")].find((row) => row.innerText.includes("× 2,000")).querySelector(".toggle").click()`)
 	page.call("Performance.enable", nil)
-	start, before := time.Now(), page.busySeconds()
+	start, busyBefore := time.Now(), page.busySeconds()
 	await(t, 4*time.Minute, func() string {
 		if text := page.eval(`document.querySelector(".facts").innerText`); !strings.Contains(text, "Completed") {
 			return text
 		}
 		return ""
 	})
-	share := (page.busySeconds() - before) / time.Since(start).Seconds()
+	share := (page.busySeconds() - busyBefore) / time.Since(start).Seconds()
 	t.Logf("the page was busy for %.0f %% of the time", 100*share)
 	if elements, _ := strconv.Atoi(page.eval(`document.querySelectorAll("*").length`)); elements > 1500 {
 		t.Errorf("the page has %d elements", elements)
@@ -194,7 +194,7 @@ func TestPictures(t *testing.T) {
 		m.add("--path", examples, "--repo", "etl", "--concurrency", "6")
 	}
 	m.ready()
-	time.Sleep(20 * time.Second) // until pandas is imported everywhere, so that the steps show their own time
+	time.Sleep(20 * time.Second) // wait until pandas is imported on every node, so that step durations exclude the import
 	n := m.nodes[0]
 	run := n.expectCLI("^R", "submit", "etl/report", "12")
 	page := openTab(t, "http://"+n.host()+"/#/run/"+run)
@@ -202,7 +202,7 @@ func TestPictures(t *testing.T) {
 	page.call("Emulation.setScrollbarsHidden", map[string]any{"hidden": true})
 	page.shows("Result", "Completed", "× 12", "healthy")
 	page.awaitEval("true", `[...document.images].length === 1 && document.images[0].complete`)
-	time.Sleep(time.Second) // for the frame with the image
+	time.Sleep(time.Second) // wait for the frame with the image to be drawn
 	if err := os.WriteFile(filepath.Join(*pictures, "run-page.png"), page.screenshot(), 0o600); err != nil {
 		t.Fatal(err)
 	}

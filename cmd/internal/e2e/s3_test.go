@@ -21,13 +21,13 @@ func TestBackupInS3(t *testing.T) {
 	if err := store.CreateBucket("saved"); err != nil {
 		t.Fatal(err)
 	}
-	served := gofakes3.New(store).Server()
+	s3Handler := gofakes3.New(store).Server()
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if strings.Contains(r.Header.Get("Authorization"), "=writer/") && r.Method != http.MethodPut { // Amazon's response for keys without list permission
 			w.WriteHeader(http.StatusForbidden)
 			return
 		}
-		served.ServeHTTP(w, r)
+		s3Handler.ServeHTTP(w, r)
 	}))
 	defer srv.Close()
 	m := startMesh(t, 1)
@@ -36,38 +36,38 @@ func TestBackupInS3(t *testing.T) {
 		return exe(t, m.dir, []string{"COFLUX_HOST=" + n.host(), "AWS_ENDPOINT_URL=" + srv.URL, "AWS_ACCESS_KEY_ID=" + key, "AWS_SECRET_ACCESS_KEY=secret", "AWS_REGION=here"},
 			waitTimeout, "coflux", append([]string{"backup"}, args...)...)
 	}
-	ok := func(want string, args ...string) {
+	expectSuccess := func(want string, args ...string) {
 		t.Helper()
 		if o := s3(args...); o.status != 0 || !strings.Contains(o.stdout, want) {
 			t.Errorf("%v: %s", args, o)
 		}
 	}
-	refused := func(want string, args ...string) {
+	expectFailure := func(want string, args ...string) {
 		t.Helper()
 		if o := s3(args...); o.status == 0 || !strings.Contains(o.stderr, want) || strings.Contains(o.stderr, "goroutine") {
 			t.Errorf("%v: %s", args, o)
 		}
 	}
 	first := m.submit(n, "single", strings.Repeat("v", 20_000), "")
-	m.hasValue(n, first)
-	ok("Saved s3://saved/one.backup.", "save", "s3://saved/one.backup")
+	m.awaitValue(n, first)
+	expectSuccess("Saved s3://saved/one.backup.", "save", "s3://saved/one.backup")
 	second := m.submit(n, "parent", "second", "")
 	m.value(n, second)
-	ok("(one.backup)", "save", "s3://saved/two.backup", "--base", "s3://saved/one.backup")
-	ok("Builds on: ", "inspect", "s3://saved/two.backup")
-	refused("already exists", "save", "s3://saved/one.backup")
-	refused("cannot read s3://saved/none: ", "inspect", "s3://saved/none")
-	refused("does not name an object", "save", "s3://saved")
-	refused("cannot check for s3://nowhere/x: ", "save", "s3://nowhere/x")
-	refused("cannot write s3://nowhere/x: ", "save", "s3://nowhere/x", "--force")
+	expectSuccess("(one.backup)", "save", "s3://saved/two.backup", "--base", "s3://saved/one.backup")
+	expectSuccess("Builds on: ", "inspect", "s3://saved/two.backup")
+	expectFailure("already exists", "save", "s3://saved/one.backup")
+	expectFailure("cannot read s3://saved/none: ", "inspect", "s3://saved/none")
+	expectFailure("does not name an object", "save", "s3://saved")
+	expectFailure("cannot check for s3://nowhere/x: ", "save", "s3://nowhere/x")
+	expectFailure("cannot write s3://nowhere/x: ", "save", "s3://nowhere/x", "--force")
 	key = "writer"
-	refused("use --force to write without checking", "save", "s3://saved/three.backup")
-	ok("Saved s3://saved/three.backup.", "save", "s3://saved/three.backup", "--force")
+	expectFailure("use --force to write without checking", "save", "s3://saved/three.backup")
+	expectSuccess("Saved s3://saved/three.backup.", "save", "s3://saved/three.backup", "--force")
 	key = "id"
 	n.hardKill()
 
 	restoredMesh := newMesh(t)
-	ok("Restored into ", "restore", "s3://saved/two.backup", "s3://saved/one.backup", "--data-dir", filepath.Join(restoredMesh.dir, "n1"))
+	expectSuccess("Restored into ", "restore", "s3://saved/two.backup", "s3://saved/one.backup", "--data-dir", filepath.Join(restoredMesh.dir, "n1"))
 	restored := restoredMesh.add("--repo", "flows")
 	restoredMesh.ready()
 	if got := compact(restoredMesh.value(restored, second)); got != `["second","second.1"]` {
@@ -76,8 +76,8 @@ func TestBackupInS3(t *testing.T) {
 	restored.expectCLI(strings.Repeat("v", 1000), "runs", "result", first)
 }
 
-// hasValue waits for a run to finish with any value.
-func (m *mesh) hasValue(n *node, run string) {
+// awaitValue waits for a run to finish with any value.
+func (m *mesh) awaitValue(n *node, run string) {
 	m.t.Helper()
 	if r, err := m.result(n, run, waitTimeout); err != nil || !r.OK() {
 		m.t.Fatalf("run %s: %+v %v", run, r, err)
@@ -100,12 +100,12 @@ func TestValuesInS3(t *testing.T) {
 	m.ready()
 	text := strings.Repeat("v", 20_000)
 	run := m.submit(n, "single", text, "")
-	m.hasValue(n, run)
+	m.awaitValue(n, run)
 	n.gracefulStop()
 	n.env = append(n.env, "AWS_ENDPOINT_URL="+srv.URL, "AWS_ACCESS_KEY_ID=id", "AWS_SECRET_ACCESS_KEY=secret", "AWS_REGION=here")
 	n.start()
 	m.ready()
-	await(t, waitTimeout, func() string { // soon after its start
+	await(t, waitTimeout, func() string { // the upload happens soon after the node starts
 		list, err := store.ListBucket("values", nil, gofakes3.ListBucketPage{})
 		if err != nil || len(list.Contents) == 0 || !strings.HasPrefix(list.Contents[0].Key, "of/") {
 			return fmt.Sprintf("nothing is in the bucket: %v", err)

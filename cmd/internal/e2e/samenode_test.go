@@ -66,24 +66,24 @@ func TestDrainingNodeRunsSameNodeTasks(t *testing.T) {
 	for range 3 {
 		m.add("--repo", "crafts", "--drain-timeout", "0s")
 	}
-	var at *node
+	var runner *node
 	for _, name := range []string{"plain", "durable"} {
-		if at != nil { // stopped in the previous round
-			at.start()
+		if runner != nil { // stopped in the previous round
+			runner.start()
 		}
 		m.ready()
 		_ = os.Remove(gate)
 		run := submitNoWait(m.nodes[0], "crafts/"+name, `"`+name+`"`)
-		at = m.nodeOfEffect(m.awaitStart(name))
-		other := m.others(at)[0]
-		at.signal(t, syscall.SIGTERM)
+		runner = m.nodeOfEffect(m.awaitStart(name))
+		other := m.others(runner)[0]
+		runner.signal(t, syscall.SIGTERM)
 		await(t, waitTimeout, func() string {
 			doc, err := other.client.Sessions(t.Context(), m.workspace)
 			if err != nil {
 				return err.Error()
 			}
 			for _, s := range doc.Value {
-				if s.WorkerState != nil && s.Node == at.name {
+				if s.WorkerState != nil && s.Node == runner.name {
 					return ""
 				}
 			}
@@ -92,7 +92,7 @@ func TestDrainingNodeRunsSameNodeTasks(t *testing.T) {
 		if err := os.WriteFile(gate, nil, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		at.wait(t, 60*time.Second)
+		runner.wait(t, 60*time.Second)
 		if got := m.value(other, run); got != "[16,2,2]" {
 			t.Errorf("%s returned %s", name, got)
 		}
@@ -111,10 +111,10 @@ func TestMovedDurableRunRecreatesFiles(t *testing.T) {
 	}
 	m.ready()
 	run := submitNoWait(m.nodes[0], "crafts/asks", `"a"`)
-	at := m.nodeOfEffect(m.awaitStart("a"))
+	runner := m.nodeOfEffect(m.awaitStart("a"))
 	question := m.nodes[0].awaitPrompt(run)
-	at.gracefulStop()
-	other := m.others(at)[0]
+	runner.gracefulStop()
+	other := m.others(runner)[0]
 	other.expectCLI(``, "inputs", "respond", question, `"yes"`)
 	if got := m.value(other, run); got != "2" {
 		t.Errorf("the run returned %s", got)

@@ -54,10 +54,10 @@ func TestWebUIWithBusyMesh(t *testing.T) {
 	t.Parallel()
 	chromium(t)
 	n := startSampleNode(t)
-	runOf := func(flow, status string) string {
-		doc := document[struct{ Runs []struct{ RunID string } }](n, "runs", "list", "--workflow", flow, "--status", status, "--limit", "500")
+	runOf := func(workflow, status string) string {
+		doc := document[struct{ Runs []struct{ RunID string } }](n, "runs", "list", "--workflow", workflow, "--status", status, "--limit", "500")
 		if len(doc.Runs) == 0 {
-			t.Fatalf("no run of %s is %s", flow, status)
+			t.Fatalf("no run of %s is %s", workflow, status)
 		}
 		return doc.Runs[0].RunID
 	}

@@ -15,39 +15,39 @@ import (
 func TestLeaderDiesWhenSchedulesAreDue(t *testing.T) {
 	t.Parallel()
 	slow(t)
-	const count, parts = 1000, 57 // an interval of at most a year, so that nothing is due twice
+	const count, parts = 1000, 57 // gives an interval of at most a year, so that nothing is due twice
 	m := startMesh(t, 3)
 	leader := m.leader()
 	var due time.Time
 	series := ""
 	for lead := 8 * time.Second; ; lead *= 2 {
-		at := time.Now().Add(lead).UnixMilli()
-		at -= at % parts
-		due, series = time.UnixMilli(at), lead.String()
+		dueMs := time.Now().Add(lead).UnixMilli()
+		dueMs -= dueMs % parts
+		due, series = time.UnixMilli(dueMs), lead.String()
 		group, ctx := errgroup.WithContext(t.Context())
 		group.SetLimit(32)
 		for i := range count {
 			group.Go(func() error {
 				return leader.client.CreateSchedule(ctx, client.ScheduleRequest{WorkspaceID: m.workspace, Name: fmt.Sprintf("%s.%d", series, i),
 					Module: "flows", Target: "single", Arguments: []string{`"t"`, `""`},
-					Options: map[string]any{"every": at / parts, "requires": map[string][]string{"never": {"there"}}}})
+					Options: map[string]any{"every": dueMs / parts, "requires": map[string][]string{"never": {"there"}}}})
 			})
 		}
 		if err := group.Wait(); err != nil {
 			t.Fatal(err)
 		}
 		if time.Now().Before(due) {
-			break // otherwise some are due in a year
+			break // otherwise retry, because some schedules would not be due for a year
 		}
 	}
 	time.Sleep(time.Until(due.Add(5 * time.Millisecond)))
 	leader.hardKill()
-	through := m.others(leader)[0].client
+	survivor := m.others(leader)[0].client
 	runs := map[string]bool{}
 	await(t, waitTimeout, func() string {
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 		defer cancel()
-		doc, err := through.Schedules(ctx, m.workspace)
+		doc, err := survivor.Schedules(ctx, m.workspace)
 		if err != nil {
 			return err.Error()
 		}
@@ -64,7 +64,7 @@ func TestLeaderDiesWhenSchedulesAreDue(t *testing.T) {
 	t.Logf("all were decided %s after the leader died", time.Since(due).Round(time.Millisecond))
 	listed := 0
 	for query := (client.RunQuery{Limit: 500}); ; {
-		page, err := through.Runs(t.Context(), m.workspace, query)
+		page, err := survivor.Runs(t.Context(), m.workspace, query)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -57,18 +57,18 @@ def tell(gate):
 // files returns all files on the disks of the mesh, including logs.
 func (m *mesh) files() map[string]string {
 	m.t.Helper()
-	found := map[string]string{}
+	contents := map[string]string{}
 	if err := filepath.WalkDir(m.dir, func(path string, d fs.DirEntry, err error) error {
 		if err != nil || !d.Type().IsRegular() {
 			return err
 		}
 		text, err := os.ReadFile(path)
-		found[path] = string(text)
+		contents[path] = string(text)
 		return err
 	}); err != nil {
 		m.t.Fatal(err)
 	}
-	return found
+	return contents
 }
 
 // TestSecretsDoNotLeak runs tasks with a secret, kills their node while they run, and searches all
@@ -109,18 +109,18 @@ func TestSecretsDoNotLeak(t *testing.T) {
 	for _, n := range m.running() {
 		n.gracefulStop() // flushes its memory to disk
 	}
-	places := m.files()
-	places["an answer"] = responses.String()
+	sources := m.files()
+	sources["an answer"] = responses.String()
 	found := map[string]int{}
-	for place, text := range places {
-		for _, mark := range []string{"marker-in-logs", "marker-in-state"} {
-			if strings.Contains(text, mark) && !strings.HasPrefix(place, m.code) {
-				found[mark]++
+	for source, text := range sources {
+		for _, marker := range []string{"marker-in-logs", "marker-in-state"} {
+			if strings.Contains(text, marker) && !strings.HasPrefix(source, m.code) {
+				found[marker]++
 			}
 		}
 		for _, form := range []string{"canary-7391", "Y2FuYXJ5LTczOT", "NhbmFyeS03Mzkx", "jYW5hcnktNzM5M"} {
 			if strings.Contains(text, form) {
-				t.Errorf("%s contains the secret", place)
+				t.Errorf("%s contains the secret", source)
 			}
 		}
 	}

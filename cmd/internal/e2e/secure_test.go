@@ -45,7 +45,7 @@ func (m *mesh) useHTTPS(token string) {
 }
 
 // TestSecureMesh forms a mesh of three machines with separate addresses, using only what the first
-// one prints. One is removed and cannot rejoin.
+// machine prints. One machine is removed and cannot rejoin.
 func TestSecureMesh(t *testing.T) {
 	slow(t)
 	w := newVirtualNetwork(t, 3)
@@ -62,8 +62,8 @@ func TestSecureMesh(t *testing.T) {
 			t.Errorf("%s returned %s", n.name, got)
 		}
 	}
-	before := m.token
-	o := exe(t, m.dir, []string{"COFLUX_HOST=https://" + first.host(), "COFLUX_TOKEN=" + before}, waitTimeout, "coflux", "rotate-secret")
+	initialToken := m.token
+	o := exe(t, m.dir, []string{"COFLUX_HOST=https://" + first.host(), "COFLUX_TOKEN=" + initialToken}, waitTimeout, "coflux", "rotate-secret")
 	if o.status != 0 {
 		t.Fatal(o)
 	}
@@ -73,7 +73,7 @@ func TestSecureMesh(t *testing.T) {
 	}
 	m.settle(waitTimeout)
 	m.verify(false)
-	m.checkNoKeysLeaked(first, before)
+	m.checkNoKeysLeaked(first, initialToken)
 	if o := exe(t, m.dir, nil, waitTimeout, "coflux-node", "--insecure", "--bind", w.subnet+"254", "--data-dir", filepath.Join(m.dir, "open"),
 		"--secret-file", filepath.Join(first.dir, "mesh-secret"), "--join", net.JoinHostPort(first.ip, strconv.Itoa(first.gossip)),
 		"--http-port", "0", "--gossip-port", "0", "--peer-port", "0"); o.status != 1 || !strings.Contains(o.stderr, "this mesh requires tokens") {
@@ -83,7 +83,7 @@ func TestSecureMesh(t *testing.T) {
 
 // checkNoKeysLeaked stops the mesh, and searches for its secret and tokens where they do not
 // belong. The first node has printed the tokens once.
-func (m *mesh) checkNoKeysLeaked(first *node, shown string) {
+func (m *mesh) checkNoKeysLeaked(first *node, initialToken string) {
 	m.t.Helper()
 	text, err := os.ReadFile(filepath.Join(first.dir, "mesh-secret"))
 	if err != nil {
@@ -95,25 +95,25 @@ func (m *mesh) checkNoKeysLeaked(first *node, shown string) {
 	}
 	secret := secrets.Now
 	keys := map[string]string{"the secret": secret.Text(), "the secret in binary": string(secret[:]), "the old secret": secrets.Past[0].Text(),
-		"the admin token": m.token, "the initial admin token": shown, "the join token": strings.TrimPrefix(m.env[0], "COFLUX_JOIN_TOKEN=")}
-	places := map[string]int{}
+		"the admin token": m.token, "the initial admin token": initialToken, "the join token": strings.TrimPrefix(m.env[0], "COFLUX_JOIN_TOKEN=")}
+	occurrences := map[string]int{}
 	search := func(place, text string) {
-		for what, key := range keys {
+		for keyName, key := range keys {
 			if !strings.Contains(text, key) {
 				continue
 			}
-			if places[what]++; filepath.Base(place) != "mesh-secret" && place != first.log {
-				m.t.Errorf("%s is in %s", what, place)
+			if occurrences[keyName]++; filepath.Base(place) != "mesh-secret" && place != first.log {
+				m.t.Errorf("%s is in %s", keyName, place)
 			}
 		}
 	}
-	lines, err := filepath.Glob("/proc/[0-9]*/cmdline")
-	if err != nil || len(lines) == 0 {
+	cmdlineFiles, err := filepath.Glob("/proc/[0-9]*/cmdline")
+	if err != nil || len(cmdlineFiles) == 0 {
 		m.t.Fatal("no processes found", err)
 	}
-	for _, line := range lines {
-		text, _ := os.ReadFile(line) // the process may have exited
-		search(line, string(text))
+	for _, cmdlineFile := range cmdlineFiles {
+		text, _ := os.ReadFile(cmdlineFile) // the process may have exited
+		search(cmdlineFile, string(text))
 	}
 	for _, n := range m.nodes {
 		n.gracefulStop()
@@ -124,8 +124,8 @@ func (m *mesh) checkNoKeysLeaked(first *node, shown string) {
 	for _, n := range m.nodes {
 		n.start()
 	}
-	if places["the secret"] != len(m.nodes) || places["the initial admin token"] != 1 {
-		m.t.Errorf("the search found too few keys: %v", places)
+	if occurrences["the secret"] != len(m.nodes) || occurrences["the initial admin token"] != 1 {
+		m.t.Errorf("the search found too few keys: %v", occurrences)
 	}
 }
 
@@ -144,8 +144,8 @@ func TestInsecureMeshBecomesSecure(t *testing.T) {
 	for _, n := range m.nodes {
 		n.awaitLog(`\[WARN\].*(any machine that can reach the HTTP port can run any command)`)
 	}
-	done := m.submit(first, "single", "before", "")
-	m.value(first, done)
+	finishedRun := m.submit(first, "single", "before", "")
+	m.value(first, finishedRun)
 	waiting := m.submit(first, "tunnel", "wait.t", 2)
 	m.awaitStart("wait.t.0")
 	for _, n := range m.nodes {
@@ -166,7 +166,7 @@ func TestInsecureMeshBecomesSecure(t *testing.T) {
 		n.start()
 	}
 	m.ready()
-	m.value(first, done)
+	m.value(first, finishedRun)
 	m.openGate("wait.t-0")
 	m.openGate("wait.t-1")
 	if got := m.value(m.nodes[1], waiting); got != "1" {

@@ -69,9 +69,9 @@ func TestSlowDisks(t *testing.T) {
 	m.ready()
 	leader := m.leader()
 	chatterRun := m.submit(leader, "chatter", "s", "s")
-	on := m.nodeOfEffect(m.awaitStart("s"))
+	runner := m.nodeOfEffect(m.awaitStart("s"))
 	runs := map[string]string{} // values by run
-	for _, victim := range []*node{m.others(leader, on)[0], leader} {
+	for _, victim := range []*node{m.others(leader, runner)[0], leader} {
 		restore := victim.slowDisk(200 * time.Millisecond)
 		for i, n := range m.nodes {
 			text := strings.Repeat(fmt.Sprintf("%s%d", victim.name, i), 5000)
@@ -90,7 +90,7 @@ func TestSlowDisks(t *testing.T) {
 		}
 		for run, text := range runs {
 			for _, n := range m.nodes {
-				m.hasValue(n, run)
+				m.awaitValue(n, run)
 				if o := n.cli("runs", "result", run); !strings.Contains(o.stdout, text) {
 					t.Errorf("%s returned %.200s for %.40s", n.name, o, text)
 				}
@@ -102,11 +102,11 @@ func TestSlowDisks(t *testing.T) {
 		}
 	}
 	m.openGate("s")
-	all := compact(m.value(leader, chatterRun))
+	total := compact(m.value(leader, chatterRun))
 	for _, n := range m.nodes {
 		await(t, waitTimeout, func() string {
-			if got := fmt.Sprint(m.lines(n, chatterRun)); got != all {
-				return fmt.Sprintf("%s shows %s lines of %s", n.name, got, all)
+			if got := fmt.Sprint(m.lines(n, chatterRun)); got != total {
+				return fmt.Sprintf("%s shows %s lines of %s", n.name, got, total)
 			}
 			return ""
 		})
@@ -153,28 +153,28 @@ func TestSlowLeaderTransfersLeadership(t *testing.T) {
 	m.ready()
 	victim := m.leader()
 	other := m.others(victim)[0]
-	work := func(what string, n int) (took []time.Duration) {
+	timeSubmissions := func(prefix string, n int) (took []time.Duration) {
 		for i := range n {
 			submitStart := time.Now()
-			m.submit(other, "single", fmt.Sprint(what, i), "")
+			m.submit(other, "single", fmt.Sprint(prefix, i), "")
 			took = append(took, time.Since(submitStart).Round(time.Millisecond))
 		}
 		slices.Sort(took)
 		return took
 	}
-	t.Logf("a submit takes %s", work("before", 10)[5])
+	t.Logf("a submit takes %s", timeSubmissions("before", 10)[5])
 	restore := victim.slowDisk(200 * time.Millisecond)
 	start := time.Now()
 	for i := 0; m.leader() == victim; i++ {
 		if time.Since(start) > waitTimeout {
 			t.Fatalf("%s is still the leader, on a disk that takes 200 ms for each sync", victim.name)
 		}
-		t.Logf("a submit takes %s", work(fmt.Sprint("slow", i, "-"), 5)[2])
+		t.Logf("a submit takes %s", timeSubmissions(fmt.Sprint("slow", i, "-"), 5)[2])
 	}
 	next := m.leader()
-	t.Logf("%s became the leader after %s; a submit takes %s", next.name, time.Since(start).Round(time.Second), work("after", 20)[10])
+	t.Logf("%s became the leader after %s; a submit takes %s", next.name, time.Since(start).Round(time.Second), timeSubmissions("after", 20)[10])
 	restore()
-	work("again", 20)
+	timeSubmissions("again", 20)
 	if leader := m.leader(); leader != next {
 		t.Errorf("leadership moved from %s to %s", next.name, leader.name)
 	}

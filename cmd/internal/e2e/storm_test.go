@@ -46,7 +46,8 @@ func TestStormAcrossFailover(t *testing.T) {
 	}
 }
 
-// storm sends submissions to all nodes, and kills victim after a third of them have been answered.
+// storm sends submissions to all nodes, and kills victim after a third of them have received a
+// response.
 func (m *mesh) storm(submissions int, victim *node) (start, killed time.Time) {
 	m.t.Helper()
 	ctx, cancel := context.WithTimeout(m.t.Context(), waitTimeout)
@@ -83,9 +84,9 @@ func (m *mesh) storm(submissions int, victim *node) (start, killed time.Time) {
 // values returns the outcome of each run as JSON: its value, or else its result.
 func (m *mesh) values() map[string]string {
 	m.t.Helper()
-	through, out := m.running()[0], map[string]string{}
-	for run := range m.runs(through) {
-		_, root := m.document(through, run).Steps[run+":1"].Latest()
+	queried, out := m.running()[0], map[string]string{}
+	for run := range m.runs(queried) {
+		_, root := m.document(queried, run).Steps[run+":1"].Latest()
 		switch {
 		case root == nil || root.Result == nil:
 			out[run] = "nothing"

@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// suspensions is a module that counts its starts in the effects. A suspended attempt restarts from
-// the beginning.
+// suspensions is a module that counts its own starts in the effects file. A suspended attempt
+// restarts from the beginning.
 const suspensions = `
 import json, os, time
 import flows
@@ -99,8 +99,8 @@ func suspendedMesh(t *testing.T, nodes int) *mesh {
 	return m
 }
 
-// TestSuspension checks that task bodies release their processes, for a given time and until other
-// executions have finished.
+// TestSuspension checks that task bodies release their processes, either for a given time or until
+// other executions have finished.
 func TestSuspension(t *testing.T) {
 	t.Parallel()
 	slow(t)
@@ -142,19 +142,19 @@ func TestSuspension(t *testing.T) {
 
 // checkSuspends checks that an execution waits for two children without a process until one of them
 // has finished.
-func (m *mesh) checkSuspends(n *node, token, timeout, one, two string) {
+func (m *mesh) checkSuspends(n *node, token, timeout, firstGate, secondGate string) {
 	m.t.Helper()
-	run := document[struct{ RunID string }](n, "submit", "suspensions/waits", `"`+token+`"`, timeout, `"`+one+`"`, `"`+two+`"`, "--no-wait").RunID
+	run := document[struct{ RunID string }](n, "submit", "suspensions/waits", `"`+token+`"`, timeout, `"`+firstGate+`"`, `"`+secondGate+`"`, "--no-wait").RunID
 	m.awaitSuspended(n, token, run)
 	if text := compact(n.cli("queue", "-o", "json").stdout); !strings.Contains(text, fmt.Sprintf(`"dependencies":["%s:2:1","%s:3:1"]`, run, run)) {
 		m.t.Errorf("the queue does not show what the execution is waiting for: %s", text)
 	}
-	m.openGate(two)
+	m.openGate(secondGate)
 	n.expectCLI(`\nResult: `, "runs", "inspect", "--wait", run)
-	n.expectCLI(`^"?`+token+`\.`+two+`"?\n$`, "runs", "result", run)
-	m.openGate(one)
+	n.expectCLI(`^"?`+token+`\.`+secondGate+`"?\n$`, "runs", "result", run)
+	m.openGate(firstGate)
 	started, _ := m.counts()
-	if started[token] != 2 || started[token+"."+one] != 1 || started[token+"."+two] != 1 {
+	if started[token] != 2 || started[token+"."+firstGate] != 1 || started[token+"."+secondGate] != 1 {
 		m.t.Errorf("bodies started: %v", started)
 	}
 }
@@ -188,11 +188,11 @@ func TestSuspensionOutlivesNodes(t *testing.T) {
 		victim = m.others(busy...)[0]
 	}
 	victim.hardKill()
-	up := m.running()[0]
+	survivor := m.running()[0]
 	m.leader()
 	m.openGate("b")
-	up.expectCLI(`\nResult: `, "runs", "inspect", "--wait", run)
-	up.expectCLI(`^"?w\.b"?\n$`, "runs", "result", run)
+	survivor.expectCLI(`\nResult: `, "runs", "inspect", "--wait", run)
+	survivor.expectCLI(`^"?w\.b"?\n$`, "runs", "result", run)
 	m.openGate("a")
 	await(t, waitTimeout, func() string {
 		if _, ended := m.counts(); ended["w.a"] != 1 {

@@ -26,7 +26,7 @@ func TestNewerTimeZoneRules(t *testing.T) {
 	leader := m.leader()
 	m.write("zoned.py", "import coflux\n\n@coflux.workflow()\ndef noon():\n    pass\n")
 	leader.expectCLI("", "manifests", "register", "--path", m.code, "zoned")
-	// It is due in about half a year, so the test cannot reach the due time.
+	// The schedule is due in about half a year, so the test cannot reach the due time.
 	month := time.Now().AddDate(0, 6, 0).Format("1")
 	leader.expectCLI("", "schedules", "create", "noon", "zoned/noon", "--cron", "0 12 15 "+month+" *", "--timezone", "America/Vancouver")
 	dueAt := func(hour int) func() string {

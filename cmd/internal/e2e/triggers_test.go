@@ -54,9 +54,9 @@ func TestTriggerDocumentationExamples(t *testing.T) {
 	put := func(key string) {
 		t.Helper()
 		request, _ := http.NewRequestWithContext(t.Context(), http.MethodPut, bucket.URL+"/exports/daily/"+key, strings.NewReader("{}"))
-		reply, err := http.DefaultClient.Do(request)
+		resp, err := http.DefaultClient.Do(request)
 		must(err)
-		must(reply.Body.Close())
+		must(resp.Body.Close())
 	}
 	drop := filepath.Join(m.dir, "drop")
 	deliver := func(name, text string) { must(os.WriteFile(filepath.Join(drop, name), []byte(text), 0o600)) }
@@ -105,7 +105,7 @@ func TestTriggerDocumentationExamples(t *testing.T) {
 	})
 
 	known := map[string]string{} // results, by run
-	results := func(want ...string) {
+	awaitResults := func(want ...string) {
 		t.Helper()
 		slices.Sort(want)
 		await(t, waitTimeout, func() string {
@@ -134,10 +134,10 @@ func TestTriggerDocumentationExamples(t *testing.T) {
 		put(key)
 	}
 	want := []string{"load 2", `report "2 rows were loaded"`, "load failed", "complain UnicodeDecodeError", `merge ["a.json", "b.json"]`, `confirm "thanks, Ada"`, "reprice 1"}
-	results(want...)
+	awaitResults(want...)
 
 	leader.hardKill()
-	await(t, waitTimeout, func() string { // or the next runs may go to the dead node, and be lost with it
+	await(t, waitTimeout, func() string { // otherwise the next runs may be assigned to the dead node and be lost
 		if doc, err := n.client.Triggers(t.Context(), m.workspace, "drop/load"); err != nil || doc.Value["drop/load"].Looked == nil {
 			return fmt.Sprint("the new leader has not polled: ", err)
 		}
@@ -148,10 +148,10 @@ func TestTriggerDocumentationExamples(t *testing.T) {
 	customers.Store([]string{"Ada", "Bo"})
 	prices.Store("tea\ncoffee\n")
 	want = append(want, "load 3", `report "3 rows were loaded"`, `merge ["c.json"]`, `confirm "thanks, Bo"`, "reprice 2")
-	results(want...)
+	awaitResults(want...)
 
 	coflux("triggers", "forget", "confirm")
-	results(append(want, `confirm "thanks, Ada"`, `confirm "thanks, Bo"`)...)
+	awaitResults(append(want, `confirm "thanks, Ada"`, `confirm "thanks, Bo"`)...)
 	if out := coflux("triggers", "inspect", "load"); !strings.Contains(out, "april.csv") || !strings.Contains(out, "latin.csv  UnicodeDecodeError") {
 		t.Errorf("inspect printed:\n%s", out)
 	}

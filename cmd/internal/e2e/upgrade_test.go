@@ -20,7 +20,7 @@ func TestUpgradeAndBack(t *testing.T) {
 	slow(t)
 	t.Parallel()
 	next := nextVersion(t)
-	// Nodes of format 1 cannot work beside newer ones, because their traffic is not encrypted.
+	// Nodes of format 1 cannot run alongside newer nodes, because their traffic is not encrypted.
 	for i, commit := range baseline(t)[1:] {
 		t.Run(commit, func(t *testing.T) {
 			upgradeAndBack(t, buildNode(t, checkout(t, commit), commit), i+2, next)
@@ -28,10 +28,10 @@ func TestUpgradeAndBack(t *testing.T) {
 	}
 }
 
-// upgradeAndBack starts from the node program old, which writes the given data format.
-func upgradeAndBack(t *testing.T, old string, format int, next string) {
+// upgradeAndBack starts from the node binary oldProgram, which writes the given data format.
+func upgradeAndBack(t *testing.T, oldProgram string, format int, nextProgram string) {
 	m := newMesh(t)
-	m.program = old
+	m.program = oldProgram
 	for range 3 {
 		m.add("--repo", "flows")
 	}
@@ -47,28 +47,28 @@ func upgradeAndBack(t *testing.T, old string, format int, next string) {
 		}
 	}
 	roll(filepath.Join(bin, "coflux-node"), m.nodes...)
-	roll(old, m.nodes...)
-	roll(next, m.nodes[:2]...)
+	roll(oldProgram, m.nodes...)
+	roll(nextProgram, m.nodes[:2]...)
 
 	last := m.nodes[2]
-	refused := func(feature string, err error) {
+	expectRefused := func(feature string, err error) {
 		t.Helper()
 		var refusal *client.Error
 		if !errors.As(err, &refusal) || refusal.Code != "upgrade_needed" || !strings.Contains(refusal.Message, last.name) {
 			t.Errorf("%s does not support %s, and its first use returned: %v", last.name, feature, err)
 		}
 	}
-	refused("the new format", m.nodes[0].client.PauseWorkspace(t.Context(), m.workspace))
-	// Calendars belong to schema 2, which came with format 3.
+	expectRefused("the new format", m.nodes[0].client.PauseWorkspace(t.Context(), m.workspace))
+	// Calendars belong to schema 2, which was introduced with format 3.
 	if err := m.nodes[0].client.SetCalendar(t.Context(), "shop", map[string]any{"weekend": []string{"sun"}}); format == 2 {
-		refused("calendars", err)
+		expectRefused("calendars", err)
 	} else if err != nil {
 		t.Errorf("all nodes support calendars, and their first use returned: %v", err)
 	}
 	if out := exe(t, m.dir, nil, waitTimeout, "coflux", "--host", m.nodes[0].host(), "nodes"); !strings.Contains(out.stdout, "different versions") {
 		t.Errorf("the list of nodes does not mention the different versions: %s", out)
 	}
-	roll(next, last)
+	roll(nextProgram, last)
 	await(t, waitTimeout, func() string { // the leader records the upgrade shortly
 		if err := last.client.PauseWorkspace(t.Context(), m.workspace); err != nil {
 			return err.Error()
@@ -82,12 +82,12 @@ func upgradeAndBack(t *testing.T, old string, format int, next string) {
 	m.settle(waitTimeout)
 
 	last.gracefulStop()
-	last.program = old
+	last.program = oldProgram
 	last.start()
 	if status := last.wait(t, waitTimeout); status != 1 || !strings.Contains(last.tail(1), "install version 9.0.0") {
 		t.Errorf("the older version exited with status %d and logged: %s", status, last.tail(1))
 	}
-	last.program = next
+	last.program = nextProgram
 	last.start()
 	m.ready()
 	m.verify(true)
@@ -109,9 +109,9 @@ func nextVersion(t *testing.T) (program string) {
 	if changed == string(text) {
 		t.Fatalf("%s has no line %q: update this test to match the start of the table of formats", file, table)
 	}
-	other, overlay := filepath.Join(dir, "schema.go"), filepath.Join(dir, "overlay.json")
-	replace, err := json.Marshal(map[string]map[string]string{"Replace": {file: other}})
-	if err = errors.Join(err, os.WriteFile(other, []byte(changed), 0o600), os.WriteFile(overlay, replace, 0o600)); err != nil {
+	patched, overlay := filepath.Join(dir, "schema.go"), filepath.Join(dir, "overlay.json")
+	replace, err := json.Marshal(map[string]map[string]string{"Replace": {file: patched}})
+	if err = errors.Join(err, os.WriteFile(patched, []byte(changed), 0o600), os.WriteFile(overlay, replace, 0o600)); err != nil {
 		t.Fatal(err)
 	}
 	return buildNode(t, root, "next", "-overlay", overlay)

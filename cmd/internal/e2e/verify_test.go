@@ -39,28 +39,28 @@ func (m *mesh) runs(n *node) map[string]client.RunSummary {
 // duration.
 func (m *mesh) settle(timeout time.Duration) {
 	m.t.Helper()
-	minimum := -1
+	lowest := -1
 	for {
-		left := minimum
-		what := poll(timeout, func() string {
+		remaining := lowest
+		problem := poll(timeout, func() string {
 			ctx, cancel := context.WithTimeout(m.t.Context(), 12*time.Second)
 			defer cancel()
 			queue, err := m.running()[0].client.Queue(ctx, m.workspace)
 			if err != nil {
 				return err.Error()
 			}
-			if left = len(queue.Value); left == 0 || minimum < 0 || left < minimum {
+			if remaining = len(queue.Value); remaining == 0 || lowest < 0 || remaining < lowest {
 				return ""
 			}
 			for id, q := range queue.Value {
-				return fmt.Sprintf("%d executions have no result, for example %s of %s/%s", left, id, q.Module, q.Target)
+				return fmt.Sprintf("%d executions have no result, for example %s of %s/%s", remaining, id, q.Module, q.Target)
 			}
 			return ""
 		})
-		if what != "" {
-			m.t.Fatalf("nothing finished for %s: %s (I7)", timeout, what)
+		if problem != "" {
+			m.t.Fatalf("nothing finished for %s: %s (I7)", timeout, problem)
 		}
-		if minimum = left; left == 0 {
+		if lowest = remaining; remaining == 0 {
 			return
 		}
 	}
@@ -103,9 +103,9 @@ func (m *mesh) verify(exactlyOnce bool) {
 }
 
 // limit returns how many task bodies may start for a token. Tokens that begin with "any." are
-// called by several runs. The workflow patient (.p) is suspended and trek (.t) is durable, and both
-// repeat the calls that they have lost. The tokens of calls made by the module's web end in a
-// letter for their kind.
+// shared by several runs. The workflow "patient" (.p) suspends and "trek" (.t) is durable, and both
+// repeat calls that were lost. The tokens of calls made by the workflow "web" end in a letter that
+// identifies the kind of call.
 func (m *mesh) limit(token string) int {
 	switch {
 	case strings.HasPrefix(token, "any."), strings.Contains(token+".", ".p."), strings.Contains(token+".", ".t."):
@@ -119,11 +119,11 @@ func (m *mesh) limit(token string) int {
 // describeRun returns a human-readable description of a run's outcome.
 func (m *mesh) describeRun(n *node, run string) string {
 	_, root := m.document(n, run).Steps[run+":1"].Latest()
-	where := "no node"
+	nodeName := "no node"
 	if root.Node != nil {
-		where = *root.Node
+		nodeName = *root.Node
 	}
-	return fmt.Sprintf("was assigned to %s and ended with %v", where, outcome(root.Result))
+	return fmt.Sprintf("was assigned to %s and ended with %v", nodeName, outcome(root.Result))
 }
 
 // finalEvents returns the final state of all executions, as a node reports it.
@@ -165,7 +165,7 @@ func (m *mesh) finalEvents(n *node, runs map[string]client.RunSummary) (events [
 					e.Parent = *step.ParentID
 				}
 				if len(step.Arguments) > 0 {
-					_ = json.Unmarshal(step.Arguments[0].Data, &e.Token) // not all are tokens
+					_ = json.Unmarshal(step.Arguments[0].Data, &e.Token) // not every first argument is a token
 				}
 				events = append(events, e)
 			}
@@ -181,15 +181,15 @@ func (m *mesh) check(events []checker.Event) {
 	if err != nil {
 		m.t.Fatal(err)
 	}
-	broken := false
+	violated := false
 	for _, v := range checker.Check(h) {
 		m.t.Logf("%-3s %-11s %6d  %s", v.Invariant, v.Status, v.Checked, v.Description)
 		if v.Status == checker.Violated {
-			broken = true
+			violated = true
 			m.t.Errorf("%s is violated %d times:\n%s", v.Invariant, v.Found, strings.Join(v.Problems, "\n"))
 		}
 	}
-	if !broken {
+	if !violated {
 		return
 	}
 	f, err := os.CreateTemp("", "coflux-history-*.jsonl")

@@ -21,7 +21,7 @@ import (
 type createdWebhook struct{ Path, Address, Secret, AddressWithSecret string }
 
 // sendForm posts a form, retrying while the mesh has no leader, and returns the response.
-func (m *mesh) sendForm(endpoint, form string, status int, header ...string) (answer string) {
+func (m *mesh) sendForm(endpoint, form string, status int, header ...string) (body string) {
 	m.t.Helper()
 	await(m.t, waitTimeout, func() string {
 		r, err := http.NewRequestWithContext(m.t.Context(), http.MethodPost, endpoint, strings.NewReader(form))
@@ -38,15 +38,15 @@ func (m *mesh) sendForm(endpoint, form string, status int, header ...string) (an
 		}
 		defer res.Body.Close()
 		text, _ := io.ReadAll(res.Body)
-		if answer = string(text); res.StatusCode == http.StatusServiceUnavailable {
-			return answer
+		if body = string(text); res.StatusCode == http.StatusServiceUnavailable {
+			return body
 		}
 		if res.StatusCode != status {
-			m.t.Errorf("%d %s, want %d", res.StatusCode, answer, status)
+			m.t.Errorf("%d %s, want %d", res.StatusCode, body, status)
 		}
 		return ""
 	})
-	return answer
+	return body
 }
 
 // TestWebhooks follows the documentation, through a proxy that serves the mesh under a path prefix.
@@ -124,7 +124,7 @@ func TestWebhooks(t *testing.T) {
 
 	_ = filepath.WalkDir(m.dir, func(path string, entry fs.DirEntry, err error) error {
 		if err != nil || !entry.Type().IsRegular() || entry.Name() == "secret.txt" {
-			return nil // files come and go
+			return nil // files may be created and removed during the walk
 		}
 		content, _ := os.ReadFile(path)
 		for _, text := range []string{orders.Secret, renewed.Secret, secret} {

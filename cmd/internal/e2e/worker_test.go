@@ -16,21 +16,21 @@ import (
 
 // tunnel is a TCP proxy in front of a node, so that a worker has only the proxy's port.
 type tunnel struct {
-	ln net.Listener
-	to string
-	wg sync.WaitGroup
-	mu sync.Mutex // guards conns
+	ln     net.Listener
+	target string
+	wg     sync.WaitGroup
+	mu     sync.Mutex // guards conns
 	// conns holds the open connections.
 	conns map[net.Conn]bool
 }
 
-func newTunnel(t *testing.T, to string) *tunnel {
+func newTunnel(t *testing.T, target string) *tunnel {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := &tunnel{ln: ln, to: to, conns: map[net.Conn]bool{}}
+	p := &tunnel{ln: ln, target: target, conns: map[net.Conn]bool{}}
 	p.wg.Go(p.accept)
 	t.Cleanup(func() {
 		_ = ln.Close()
@@ -50,7 +50,7 @@ func (p *tunnel) accept() {
 		if err != nil {
 			return
 		}
-		out, err := net.Dial("tcp", p.to)
+		out, err := net.Dial("tcp", p.target)
 		if err != nil {
 			_ = in.Close()
 			continue
@@ -69,9 +69,9 @@ func (p *tunnel) accept() {
 }
 
 // worker starts a process that runs the module flows, attached to a node.
-func (m *mesh) worker(at string, args ...string) *proc {
+func (m *mesh) worker(host string, args ...string) *proc {
 	m.t.Helper()
-	argv := append([]string{filepath.Join(bin, "coflux"), "--host", at, "worker", "--path", m.code, "--drain-timeout", "20s"}, args...)
+	argv := append([]string{filepath.Join(bin, "coflux"), "--host", host, "worker", "--path", m.code, "--drain-timeout", "20s"}, args...)
 	log := filepath.Join(m.dir, "worker.log")
 	p := launch(m.t, log, m.dir, append(argv, "flows"), "TMPDIR="+m.t.TempDir())
 	m.t.Cleanup(func() {
@@ -106,16 +106,16 @@ func TestWorker(t *testing.T) {
 	}
 	m.ready()
 	leader := m.leader()
-	at, far := m.others(leader)[0], m.others(leader)[1]
-	w := m.worker(newTunnel(t, at.host()).ln.Addr().String(), "--concurrency", "1")
-	m.awaitAgents(far, 1)
-	run := m.submit(far, "parent", "a", "gate")
+	attached, observer := m.others(leader)[0], m.others(leader)[1]
+	w := m.worker(newTunnel(t, attached.host()).ln.Addr().String(), "--concurrency", "1")
+	m.awaitAgents(observer, 1)
+	run := m.submit(observer, "parent", "a", "gate")
 	m.awaitStart("a.1")
-	time.Sleep(7 * time.Second) // after five seconds it has a long lease, however slowly the nodes restart
+	time.Sleep(7 * time.Second) // after five seconds the execution has a long lease, which outlasts even slow node restarts
 	leader.hardKill()
 	m.leader()
-	at.hardKill()
-	at.start()
+	attached.hardKill()
+	attached.start()
 	leader.start()
 	for _, n := range m.nodes {
 		await(t, waitTimeout, func() string {
@@ -126,7 +126,7 @@ func TestWorker(t *testing.T) {
 		})
 	}
 	m.openGate("gate")
-	if got := m.value(far, run); compact(got) != `["a","a.1"]` {
+	if got := m.value(observer, run); compact(got) != `["a","a.1"]` {
 		t.Errorf("the run returned %s", got)
 	}
 	started, ended := m.counts()
@@ -135,14 +135,14 @@ func TestWorker(t *testing.T) {
 			t.Errorf("body %s was started %d times and ended %d times", token, started[token], ended[token])
 		}
 	}
-	m.checkWorkerLogs(far)
+	m.checkWorkerLogs(observer)
 
 	// A stopping worker finishes its executions and is assigned no new ones.
-	run = m.submit(far, "single", "b", "gate-b")
+	run = m.submit(observer, "single", "b", "gate-b")
 	m.awaitStart("b")
 	w.signal(t, syscall.SIGTERM)
 	await(t, waitTimeout, func() string {
-		doc, err := far.client.Sessions(t.Context(), m.workspace)
+		doc, err := observer.client.Sessions(t.Context(), m.workspace)
 		if err != nil {
 			return err.Error()
 		}
@@ -157,10 +157,10 @@ func TestWorker(t *testing.T) {
 	if status := w.wait(t, waitTimeout); status != 0 {
 		t.Errorf("the worker exited with status %d", status)
 	}
-	if got := m.value(far, run); got != `"b"` {
+	if got := m.value(observer, run); got != `"b"` {
 		t.Errorf("the run returned %s", got)
 	}
-	m.awaitAgents(far, 0)
+	m.awaitAgents(observer, 0)
 }
 
 // checkWorkerLogs checks that the output of a task body on a worker can be read through another
@@ -186,8 +186,8 @@ func (m *mesh) checkWorkerLogs(n *node) {
 	})
 }
 
-// TestWorkerDies kills a worker. Its guard reports that through the node, and its execution is
-// abandoned immediately.
+// TestWorkerDies kills a worker. Its guard reports the death through the node, and the worker's
+// execution is abandoned immediately.
 func TestWorkerDies(t *testing.T) {
 	t.Parallel()
 	slow(t)

@@ -48,20 +48,20 @@ func (m *mesh) checkWorkspacePause(n1, n2 *node) {
 	m.awaitStart("paused")
 }
 
-// checkWorkspaceRerun reruns a step in a workspace that inherits from the step's own, and returns
-// the run.
+// checkWorkspaceRerun reruns a step in a workspace that inherits from the step's workspace, and
+// returns the run.
 func (m *mesh) checkWorkspaceRerun(n1, n2, n3 *node) string {
 	m.t.Helper()
 	run := n1.expectCLI(`^R\w+\n$`, "submit", "flows/parent", `"p"`, `""`)
 	n2.expectCLI(`^`+run+`:1:2\n$`, "runs", "rerun", run+":1", "-w", "staging")
-	from := func(n *node, workspace string) map[string]*client.Execution {
+	attemptsIn := func(n *node, workspace string) map[string]*client.Execution {
 		doc := document[client.Run](n, "runs", "inspect", run, "--no-wait", "-w", workspace)
 		return doc.Steps[run+":1"].Executions
 	}
-	if seen := from(n2, "default"); len(seen) != 1 {
+	if seen := attemptsIn(n2, "default"); len(seen) != 1 {
 		m.t.Errorf("%d attempts are visible from default", len(seen))
 	}
-	seen := from(n1, "staging")
+	seen := attemptsIn(n1, "staging")
 	if len(seen) != 2 || seen["2"] == nil || seen["2"].Node == nil || *seen["2"].Node != n3.name {
 		m.t.Errorf("from staging the attempts are %v, want the second one on %s", seen, n3.name)
 	}
@@ -97,10 +97,10 @@ func (m *mesh) checkWorkspaceArchive(n1, n2, n3 *node, run string) {
 	if err != nil {
 		m.t.Fatal(err)
 	}
-	old := ""
+	stagingID := ""
 	for id, w := range workspaces.Value {
 		if w.Name == "staging" {
-			old = id
+			stagingID = id
 		}
 	}
 	n1.expectCLI(`run: R\w+`, "submit", "flows/single", `"doomed"`, `"never"`, "-w", "staging", "--no-wait")
@@ -112,13 +112,13 @@ func (m *mesh) checkWorkspaceArchive(n1, n2, n3 *node, run string) {
 	if o := n1.cli("runs", "list", "-w", "staging"); o.status != 2 || !strings.HasPrefix(o.stderr, "workspace not found: staging") {
 		m.t.Errorf("after archiving: %s", o)
 	}
-	lost, _, _ := strings.Cut(body.Execution, ":")
+	abandonedRun, _, _ := strings.Cut(body.Execution, ":")
 	await(m.t, waitTimeout, func() string {
-		doc, err := n1.client.Run(m.t.Context(), old, lost)
+		doc, err := n1.client.Run(m.t.Context(), stagingID, abandonedRun)
 		if err != nil {
 			return err.Error()
 		}
-		if r := doc.Value.Steps[lost+":1"].Executions["1"].Result; r == nil || r.Type != "abandoned" {
+		if r := doc.Value.Steps[abandonedRun+":1"].Executions["1"].Result; r == nil || r.Type != "abandoned" {
 			return "the run that was running has not been abandoned"
 		}
 		if alive(body.PID) {
@@ -126,7 +126,7 @@ func (m *mesh) checkWorkspaceArchive(n1, n2, n3 *node, run string) {
 		}
 		return ""
 	})
-	if doc, err := n2.client.Run(m.t.Context(), old, run); err != nil || len(doc.Value.Steps[run+":1"].Executions) != 2 {
+	if doc, err := n2.client.Run(m.t.Context(), stagingID, run); err != nil || len(doc.Value.Steps[run+":1"].Executions) != 2 {
 		m.t.Errorf("the history: %v", err)
 	}
 	await(m.t, waitTimeout, func() string {

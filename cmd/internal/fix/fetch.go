@@ -50,8 +50,9 @@ type fetcher struct {
 	workspace string
 	run       string
 	step      *client.Step
-	// ran is the latest attempt that was assigned to a node, or the latest attempt if none was.
-	ran *client.Execution
+	// execution is the latest attempt that was assigned to a node, or the latest attempt if none
+	// was.
+	execution *client.Execution
 }
 
 // Request names the step to fetch, and where to put it.
@@ -71,9 +72,9 @@ type Request struct {
 func Fetch(ctx context.Context, c *client.Client, r Request) (_ *Folder, err error) {
 	f := &fetcher{c: c, workspace: r.WorkspaceID, run: r.RunID, step: r.Step}
 	attempt, latest := f.step.Latest()
-	for f.ran = latest; attempt > 0; attempt-- {
+	for f.execution = latest; attempt > 0; attempt-- {
 		if x := f.step.Executions[strconv.Itoa(attempt)]; x != nil && x.Node != nil {
-			f.ran = x
+			f.execution = x
 			break
 		}
 	}
@@ -120,38 +121,38 @@ func (f *fetcher) addDifference(format string, args ...any) {
 
 // fetchCode unpacks the deployed code and returns its environment spec, or nil if it has none.
 func (f *fetcher) fetchCode(ctx context.Context, current bool) (json.RawMessage, error) {
-	if f.ran.Deployment == nil && f.ran.Files != "" {
+	if f.execution.Deployment == nil && f.execution.Files != "" {
 		f.Code = filepath.Dir(f.Dir)
 		f.Path = bundle.SearchPath(f.Code)
 		f.addDifference("%s was not deployed, so the mesh cannot send it: using the code in %s", f.step.Module, f.Code)
 		return nil, nil
 	}
-	all, err := f.c.Deployments(ctx, f.workspace)
+	deployments, err := f.c.Deployments(ctx, f.workspace)
 	if err != nil {
 		return nil, fmt.Errorf("failed to get the deployments: %w", err)
 	}
-	for name, d := range all.Value {
+	for name, d := range deployments.Value {
 		if slices.Contains(d.Modules, f.step.Module) {
 			f.Deployment = name
 		}
 	}
-	if f.ran.Deployment != nil && (!current || f.Deployment == "") {
-		f.Deployment = f.ran.Deployment.Name
+	if f.execution.Deployment != nil && (!current || f.Deployment == "") {
+		f.Deployment = f.execution.Deployment.Name
 	}
-	d := all.Value[f.Deployment]
+	d := deployments.Value[f.Deployment]
 	v := deploy.FindVersion(d, d.Version)
-	switch ran := f.ran.Deployment; {
+	switch used := f.execution.Deployment; {
 	case v.Bundle == "":
 		return nil, fmt.Errorf("the mesh does not have the code of %s: no deployment contains the module", f.step.Module)
-	case ran == nil:
+	case used == nil:
 		f.addDifference("the version that the step ran with is no longer available, so this is the current version, %s %d", f.Deployment, v.Version)
-	case current && ran.Version != v.Version:
-		f.addDifference("this is version %d of %s, but the step ran with version %d", v.Version, f.Deployment, ran.Version)
-	case deploy.FindVersion(d, ran.Version).Bundle != v.Bundle:
+	case current && used.Version != v.Version:
+		f.addDifference("this is version %d of %s, but the step ran with version %d", v.Version, f.Deployment, used.Version)
+	case deploy.FindVersion(d, used.Version).Bundle != v.Bundle:
 		f.addDifference("version %d of %s is now current, so changes to this version cannot be deployed: use --current to fetch the current version", v.Version, f.Deployment)
 		fallthrough
 	default:
-		v = deploy.FindVersion(d, ran.Version)
+		v = deploy.FindVersion(d, used.Version)
 	}
 	f.Code, f.Script, f.Modules, f.Bundle = codeDir, d.Script, v.Modules, v.Bundle
 	content, err := f.c.OpenBlob(ctx, v.Bundle)
@@ -186,16 +187,16 @@ func (f *fetcher) fetchCode(ctx context.Context, current bool) (json.RawMessage,
 // packages for it.
 func (f *fetcher) fetchPython(ctx context.Context, requested string, spec json.RawMessage) error {
 	var node client.Node
-	if nodes, err := f.c.Nodes(ctx); err == nil && f.ran.Node != nil { // on error, only the comparison is skipped
-		if i := slices.IndexFunc(nodes.Value.Nodes, func(n client.Node) bool { return n.Name == *f.ran.Node }); i >= 0 {
+	if nodes, err := f.c.Nodes(ctx); err == nil && f.execution.Node != nil { // on error, only the comparison is skipped
+		if i := slices.IndexFunc(nodes.Value.Nodes, func(n client.Node) bool { return n.Name == *f.execution.Node }); i >= 0 {
 			node = nodes.Value.Nodes[i]
 		}
 	}
 	base, _, err := interpreter.Choose(exec.CommandContext, requested, nil)
 	if parts := strings.Split(node.Python, "."); requested == "" && len(parts) > 2 {
 		if minor := parts[0] + "." + parts[1]; err != nil || !strings.HasPrefix(base.Release(), minor+".") && (spec != nil || base.Venv == "") {
-			if same, _, missing := interpreter.Choose(exec.CommandContext, "python"+minor, nil); missing == nil {
-				base, err = same, nil
+			if matching, _, chooseErr := interpreter.Choose(exec.CommandContext, "python"+minor, nil); chooseErr == nil {
+				base, err = matching, nil
 			}
 		}
 	}
@@ -250,7 +251,7 @@ func (f *fetcher) needsBatches(ctx context.Context) bool {
 		return runview.Failure(f.step) == nil
 	}
 	doc, err := f.c.Run(ctx, f.workspace, f.run)
-	return err == nil && slices.ContainsFunc(f.ran.Children, func(c client.Child) bool {
+	return err == nil && slices.ContainsFunc(f.execution.Children, func(c client.Child) bool {
 		s := doc.Value.Steps[c.StepID]
 		return s != nil && s.Items > 0
 	})
@@ -264,15 +265,15 @@ func (f *fetcher) fetchValues(ctx context.Context) error {
 		return fmt.Errorf("failed to get the values of the step: %w", err)
 	}
 	f.HashSeed = doc.Value.HashSeed
-	all := slices.Concat(doc.Value.Arguments, slices.Collect(maps.Values(doc.Value.Results)))
+	values := slices.Concat(doc.Value.Arguments, slices.Collect(maps.Values(doc.Value.Results)))
 	if doc.Value.Batches == nil && f.needsBatches(ctx) {
 		return clierr.WithHint(errors.New("the node is too old to send batch results, so items that already succeeded would be rerun on this machine"), "upgrade it, or select a newer node with --host")
 	}
 	for _, call := range slices.Concat(doc.Value.Calls, doc.Value.Batches) {
-		all = append(append(all, call.Arguments...), call.Result)
+		values = append(append(values, call.Arguments...), call.Result)
 	}
 	blobs, assets := map[string]client.AssetFile{}, map[string]client.Asset{}
-	for _, exact := range all {
+	for _, exact := range values {
 		var value client.Value
 		if err := json.Unmarshal(exact.Value, &value); err != nil {
 			return fmt.Errorf("decode a value of the step: %w", err)
@@ -294,7 +295,7 @@ func (f *fetcher) fetchValues(ctx context.Context) error {
 		}
 	}
 	delete(blobs, "")
-	if slices.ContainsFunc(all, func(v client.ExactValue) bool { return v.Masked }) {
+	if slices.ContainsFunc(values, func(v client.ExactValue) bool { return v.Masked }) {
 		f.addDifference("some values have *** in place of a secret")
 	}
 	switch calls := len(doc.Value.Calls); {
@@ -302,7 +303,7 @@ func (f *fetcher) fetchValues(ctx context.Context) error {
 		f.addDifference("the step is a batch: only the items that have not succeeded run on this machine")
 	case len(doc.Value.Batches) > 0:
 		f.addDifference("%d of its calls and the successful batch items return their recorded results; all others run on this machine", calls)
-	case len(f.ran.Children) > calls || doc.Value.Cut:
+	case len(f.execution.Children) > calls || doc.Value.Cut:
 		f.addDifference("%d of its calls return their recorded results; all others run on this machine", calls)
 	}
 	if len(f.step.Checkpoints) > 0 {

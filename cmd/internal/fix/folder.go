@@ -84,16 +84,16 @@ func Find(dir, stepArg string) (*Folder, error) {
 		return nil, err
 	}
 	if stepArg != "" {
-		if b, err := readFolder(filepath.Join(dir, folderName(stepArg))); b != nil || err != nil {
-			return b, err
+		if folder, err := readFolder(filepath.Join(dir, folderName(stepArg))); folder != nil || err != nil {
+			return folder, err
 		}
 	}
 	for ; dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
 		if !strings.HasPrefix(filepath.Base(dir), "fix-") {
 			continue
 		}
-		if b, err := readFolder(dir); err != nil || b != nil && (stepArg == "" || stepArg == b.Word) {
-			return b, err
+		if folder, err := readFolder(dir); err != nil || folder != nil && (stepArg == "" || stepArg == folder.Word) {
+			return folder, err
 		}
 	}
 	return nil, nil
@@ -105,14 +105,14 @@ func readFolder(dir string) (*Folder, error) {
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
-	b := &Folder{Dir: dir}
+	folder := &Folder{Dir: dir}
 	if err == nil {
-		err = json.Unmarshal(text, b)
+		err = json.Unmarshal(text, folder)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read %s: %w", file, err)
 	}
-	return b, nil
+	return folder, nil
 }
 
 func (f *Folder) metaPath(names ...string) string {
@@ -133,11 +133,11 @@ func (f *Folder) Save() error { return jsonfile.Write(f.metaPath(metaFile), f) }
 // Digests returns the content digest of each named file. For a symlink, it returns the target
 // instead.
 func Digests(dir string, names []string) (map[string]string, error) {
-	all := map[string]string{}
+	digests := map[string]string{}
 	for _, name := range names {
 		path := filepath.Join(dir, name)
 		if target, err := os.Readlink(path); err == nil {
-			all[name] = target
+			digests[name] = target
 			continue
 		}
 		file, err := os.Open(path)
@@ -149,7 +149,7 @@ func Digests(dir string, names []string) (map[string]string, error) {
 		if err = errors.Join(err, file.Close()); err != nil {
 			return nil, err
 		}
-		all[name] = hex.EncodeToString(sum.Sum(nil))
+		digests[name] = hex.EncodeToString(sum.Sum(nil))
 	}
-	return all, nil
+	return digests, nil
 }

@@ -39,7 +39,7 @@ func (f *Folder) LocalResult() (*LocalResult, error) {
 }
 
 // Upload sends the blobs of the result to the mesh.
-func (r *LocalResult) Upload(ctx context.Context, c *client.Client, b *Folder) error {
+func (r *LocalResult) Upload(ctx context.Context, c *client.Client, folder *Folder) error {
 	var value struct {
 		Key        string
 		References []struct{ BlobKey string }
@@ -55,7 +55,7 @@ func (r *LocalResult) Upload(ctx context.Context, c *client.Client, b *Folder) e
 		if key == "" {
 			continue
 		}
-		content, err := os.ReadFile(b.metaPath("blobs", filepath.Base(key)))
+		content, err := os.ReadFile(folder.metaPath("blobs", filepath.Base(key)))
 		if err != nil {
 			return fmt.Errorf("read the local result: %w", err)
 		}

@@ -33,7 +33,7 @@ var word = regexp.MustCompile(`'[^']+'\S*|"[^"]+"\S*|\S+`)
 // the remaining lines are indented by indent spaces.
 func Wrap(text string, width, first, indent int) string {
 	var b strings.Builder
-	at := first
+	column := first
 	words := word.FindAllString(text, -1)
 	for i := 0; i < len(words); i++ {
 		w := utf8.RuneCountInString(words[i])
@@ -43,15 +43,15 @@ func Wrap(text string, width, first, indent int) string {
 		}
 		switch {
 		case i == 0:
-		case at+1+w > width:
+		case column+1+w > width:
 			b.WriteString("\n" + strings.Repeat(" ", indent))
-			at = indent
+			column = indent
 		default:
 			b.WriteByte(' ')
-			at++
+			column++
 		}
 		b.WriteString(words[i])
-		at += w
+		column += w
 	}
 	return b.String()
 }
@@ -102,12 +102,12 @@ func wrapIndented(line string, width int) string {
 	}
 	indent := len(line) - len(strings.TrimLeft(line, " "))
 	if command.MatchString(line) {
-		typed, comment, _ := strings.Cut(line, " # ")
-		if comment != "" { // if wrapped with a backslash, a shell would run its remainder
+		commandLine, comment, _ := strings.Cut(line, " # ")
+		if comment != "" { // a comment cannot be continued with a backslash: a shell would run the rest as a command
 			prefix := line[:indent] + "# "
 			comment = prefix + strings.ReplaceAll(Wrap(comment, width, len(prefix), len(prefix)), strings.Repeat(" ", len(prefix)), prefix) + "\n"
 		}
-		rows := strings.Split(Wrap(typed, width-2, indent, indent+4), "\n")
+		rows := strings.Split(Wrap(commandLine, width-2, indent, indent+4), "\n")
 		return comment + line[:indent] + strings.Join(rows, " \\\n")
 	}
 	prefix := secondColumn.FindString(line)

@@ -33,13 +33,13 @@ func Key(set *pflag.FlagSet, key string) string {
 	return ""
 }
 
-func names(set *pflag.FlagSet) (all []string) {
+func names(set *pflag.FlagSet) (visible []string) {
 	set.VisitAll(func(f *pflag.Flag) {
 		if !f.Hidden {
-			all = append(all, f.Name)
+			visible = append(visible, f.Name)
 		}
 	})
-	return all
+	return visible
 }
 
 // Alias registers name as a deprecated alias of the flag current.

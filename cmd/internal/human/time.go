@@ -55,24 +55,24 @@ func ParseTime(text string, now time.Time, d Direction) (time.Time, error) {
 		}
 		return at, nil
 	}
-	day, hour, _ := strings.Cut(strings.Replace(text, "dayT", "day ", 1), " ") // yesterdayT18:30 is one word, as in web UI filters
+	day, clock, _ := strings.Cut(strings.Replace(text, "dayT", "day ", 1), " ") // yesterdayT18:30 is one word, as in web UI filters
 	dayOffset, named := dayOffsets[strings.ToLower(day)]
 	if !named {
-		hour = text
+		clock = text
 	}
-	if at, err := time.Parse("15:04", hour); err == nil && clockPattern.MatchString(hour) || named && hour == "" {
-		moment := func(offset int) time.Time {
+	if at, err := time.Parse("15:04", clock); err == nil && clockPattern.MatchString(clock) || named && clock == "" {
+		onDay := func(offset int) time.Time {
 			return time.Date(now.Year(), now.Month(), now.Day()+offset, at.Hour(), at.Minute(), 0, 0, now.Location())
 		}
 		switch {
 		case named:
-			return moment(dayOffset), nil
-		case d == Past && moment(0).After(now):
-			return moment(-1), nil
-		case d == Future && !moment(0).After(now):
-			return moment(1), nil
+			return onDay(dayOffset), nil
+		case d == Past && onDay(0).After(now):
+			return onDay(-1), nil
+		case d == Future && !onDay(0).After(now):
+			return onDay(1), nil
 		}
-		return moment(0), nil
+		return onDay(0), nil
 	}
 	return time.Time{}, fmt.Errorf("%q is not a valid time: use a format like 2d, 36h, 18:30, %s, 2026-12-24 or '2026-12-24 18:30'", text,
 		map[Direction]string{Past: "yesterday, 'yesterday 18:30'", Future: "'tomorrow 18:30'"}[d])

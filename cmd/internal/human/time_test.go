@@ -47,9 +47,9 @@ func TestParseTime(t *testing.T) {
 
 func sameTime(t *testing.T, got time.Time, want string) bool {
 	t.Helper()
-	at, err := time.Parse(time.RFC3339, want)
+	wantTime, err := time.Parse(time.RFC3339, want)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return got.Equal(at)
+	return got.Equal(wantTime)
 }

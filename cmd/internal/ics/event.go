@@ -28,7 +28,7 @@ func newEvent(e *ical.VEvent, z zones) *event {
 	sequence, _ := strconv.Atoi(value(c, "SEQUENCE")) // 0 by default
 	out := &event{ComponentBase: c, zones: z, uid: value(c, "UID"), name: strings.Join(strings.Fields(value(c, "SUMMARY")), " "),
 		sequence: sequence, cancelled: strings.EqualFold(value(c, "STATUS"), "CANCELLED")}
-	out.start, _ = out.stamp("DTSTART") // span reports a missing one
+	out.start, _ = out.stamp("DTSTART") // a missing start is reported later
 	return out
 }
 
@@ -75,8 +75,8 @@ type occurrence struct {
 	first time.Time
 	// days is 0 unless the occurrence lasts whole days, and negative if it ends before it starts.
 	days int
-	// endless is set if the occurrence comes from a rule that continues past the requested range.
-	endless bool
+	// unbounded is set if the occurrence comes from a rule that continues past the requested range.
+	unbounded bool
 }
 
 // first returns the occurrence at DTSTART.
@@ -122,7 +122,8 @@ func (e *event) span(start stamp, end, zone string) (occurrence, error) {
 	return o, nil
 }
 
-// daysBetween avoids time.Duration, which covers only 292 years.
+// daysBetween returns the number of days between two times. It avoids time.Duration, which covers
+// only 292 years.
 func daysBetween(from, to time.Time) int { return int((to.Unix() - from.Unix()) / (24 * 60 * 60)) }
 
 // occurrences returns the occurrences from the event's dates and rules, minus the excluded ones.
@@ -138,10 +139,10 @@ func (e *event) occurrences(until time.Time) ([]occurrence, error) {
 		if err != nil {
 			return nil, e.errorf("%w", err)
 		}
-		endless := len(days) > 0 && days[len(days)-1].After(until)
-		first.endless = first.endless || endless
+		unbounded := len(days) > 0 && days[len(days)-1].After(until)
+		first.unbounded = first.unbounded || unbounded
 		for _, day := range days {
-			all = append(all, occurrence{e, day, first.days, endless})
+			all = append(all, occurrence{e, day, first.days, unbounded})
 		}
 	}
 	// Google Calendar deletes a series by letting it end before its start.
@@ -165,7 +166,7 @@ func (e *event) occurrences(until time.Time) ([]occurrence, error) {
 	excluded, err := e.excluded(until)
 	kept := all[:0]
 	for _, o := range all {
-		if !excluded[o.first] || o.endless && o.first.After(until) {
+		if !excluded[o.first] || o.unbounded && o.first.After(until) {
 			kept = append(kept, o)
 		}
 	}
@@ -204,8 +205,9 @@ func ruleEnd(rule string) (stamp, bool) {
 	return stamp{}, false
 }
 
-// expand returns the days of a recurrence rule. Only the last one may lie after until. An empty
-// rule, which CalendarLabs writes into every event, has none. wallTime converts the rule's own end.
+// expand returns the days of a recurrence rule. Only the last day may be after until. An empty
+// rule, which CalendarLabs writes into every event, has no days. wallTime converts the rule's UNTIL
+// value.
 func expand(text string, first, until time.Time, wallTime func(stamp) time.Time) (days []time.Time, err error) {
 	parts := strings.FieldsFunc(strings.ToUpper(text), func(r rune) bool { return r == ';' || r == ' ' })
 	if len(parts) == 0 {

@@ -19,19 +19,19 @@ type Day struct {
 
 // Result is the result of reading a file.
 type Result struct {
-	// Days are sorted. If several events cover a day, the first one of the lowest Kind describes
+	// Days is sorted. If several events cover a day, the first event with the lowest Kind describes
 	// it.
 	Days []Day
 	// Timed lists the names of the events that were skipped because they do not last whole days.
 	Timed []string
 	// Truncated reports whether events continue past the last requested day.
 	Truncated bool
-	// Last is the last date of the events that do not repeat beyond that day, or "" if there are
-	// none. The file is probably incomplete after this date.
+	// Last is the last date of the events that do not repeat beyond the last requested day, or ""
+	// if there are none. The file is probably incomplete after this date.
 	Last string
 }
 
-// Read returns the days in the inclusive range from from to until, which are both midnights in UTC.
+// Read returns the days between from and until, inclusive. Both must be midnight in UTC.
 func Read(text []byte, from, until time.Time) (Result, error) {
 	calendars, err := parse(text)
 	if err != nil {
@@ -90,7 +90,7 @@ func (r *reader) add(o occurrence) error {
 		if day.Before(r.from) {
 			continue
 		}
-		if !o.endless {
+		if !o.unbounded {
 			r.Last = max(r.Last, date)
 		}
 		if known, ok := r.days[date]; !ok || kind < known.Kind {

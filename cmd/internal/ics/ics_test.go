@@ -10,8 +10,8 @@ func read(text string) (Result, error) {
 	return Read([]byte(text), time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC), time.Date(2028, 12, 31, 0, 0, 0, 0, time.UTC))
 }
 
-// file returns a calendar file with the given events, which are separated by |, and their lines by
-// spaces.
+// file returns a calendar file with the given events. Events are separated by |, and the lines of
+// an event by spaces.
 func file(events string) string {
 	events = strings.ReplaceAll(events, "|", " END:VEVENT BEGIN:VEVENT ")
 	return strings.ReplaceAll("BEGIN:VCALENDAR VERSION:2.0 X-WR-CALNAME:a BEGIN:VEVENT "+events+" END:VEVENT END:VCALENDAR ", " ", "\r\n")
@@ -79,15 +79,15 @@ func TestRead(t *testing.T) {
 		daily("Pacific/Pago_Pago") + "UNTIL=20270106T110000Z":                                      "2027-01-05 2027-01-06",
 		"DTSTART;TZID=Europe/Berlin:20270105T000000 DTEND:20270105T230000Z RDATE:20270630T220000Z": "2027-01-05 2027-07-01",
 	} {
-		found, err := read(file(events))
+		result, err := read(file(events))
 		var got []string
-		for _, day := range found.Days {
+		for _, day := range result.Days {
 			got = append(got, day.Date)
 		}
-		if found.Truncated {
+		if result.Truncated {
 			got = append(got, "cut")
 		}
-		if len(found.Timed) > 0 {
+		if len(result.Timed) > 0 {
 			got = append(got, "timed")
 		}
 		if err != nil || strings.Join(got, " ") != want {
@@ -100,8 +100,8 @@ func TestNames(t *testing.T) {
 	t.Parallel()
 	text := strings.Replace(file("DTSTART:20270514 SUMMARY;LANGUAGE=de:X"), ":X", ":Brücken\r\n tag\\, frei", 1)
 	for _, text := range []string{text, "\ufeff" + text, strings.ReplaceAll(text, "\r", ""), strings.ReplaceAll(text, "ü", "\xfc"), strings.ReplaceAll(text, "ü", "\xc3\r\n \xbc")} {
-		if found, err := read(text); err != nil || found.Days[0].Name != "Brückentag, frei" {
-			t.Errorf("%q: %+v, %v", text, found, err)
+		if result, err := read(text); err != nil || result.Days[0].Name != "Brückentag, frei" {
+			t.Errorf("%q: %+v, %v", text, result, err)
 		}
 	}
 }
@@ -122,9 +122,9 @@ func TestReadErrors(t *testing.T) {
 
 func TestSeveralCalendarsInAFile(t *testing.T) {
 	t.Parallel()
-	found, err := read(file("DTSTART:20270514") + "\r\n\ufeff" + strings.ToLower(file("DTSTART:20270515")))
-	if err != nil || len(found.Days) != 2 {
-		t.Errorf("%+v, %v", found, err)
+	result, err := read(file("DTSTART:20270514") + "\r\n\ufeff" + strings.ToLower(file("DTSTART:20270515")))
+	if err != nil || len(result.Days) != 2 {
+		t.Errorf("%+v, %v", result, err)
 	}
 }
 
@@ -136,8 +136,8 @@ func TestCustomTimeZones(t *testing.T) {
 		"BEGIN:DAYLIGHT DTSTART:16010311T020000 RRULE:FREQ=YEARLY;BYDAY=2SU;BYMONTH=3 TZOFFSETFROM:-0500 TZOFFSETTO:-0400 END:DAYLIGHT END:VTIMEZONE BEGIN:VEVENT", " ", "\r\n")
 	for month, want := range map[string]int{"01": 1, "07": 2} { // 04:00 UTC is midnight only in summer
 		events := file(`DTSTART;TZID="Eastern":2027` + month + "05T000000 DURATION:P1D RRULE:FREQ=DAILY;UNTIL=2027" + month + "06T040000Z")
-		if found, err := read(strings.Replace(events, "BEGIN:VEVENT", zone, 1)); err != nil || len(found.Days) != want {
-			t.Errorf("month %s: %+v, %v", month, found, err)
+		if result, err := read(strings.Replace(events, "BEGIN:VEVENT", zone, 1)); err != nil || len(result.Days) != want {
+			t.Errorf("month %s: %+v, %v", month, result, err)
 		}
 	}
 }
@@ -157,13 +157,13 @@ func TestKinds(t *testing.T) {
 		`DESCRIPTION:Public holiday in Bavaria\, Saxony`:               Regional,
 		"SUMMARY:Epiphany (regional holiday)":                          Regional,
 	} {
-		if found, err := read(strings.Replace(file("DTSTART:20270514 X"), "\nX\r", "\n"+property+"\r", 1)); err != nil || found.Days[0].Kind != want {
-			t.Errorf("%s: %+v, %v", property, found, err)
+		if result, err := read(strings.Replace(file("DTSTART:20270514 X"), "\nX\r", "\n"+property+"\r", 1)); err != nil || result.Days[0].Kind != want {
+			t.Errorf("%s: %+v, %v", property, result, err)
 		}
 	}
-	found, err := read(file("DTSTART:20270514 SUMMARY:a CATEGORIES:Observance|DTSTART:20270514 SUMMARY:b"))
-	if err != nil || found.Days[0] != (Day{"2027-05-14", "b", General}) {
-		t.Errorf("an observance hides a holiday: %+v, %v", found, err)
+	result, err := read(file("DTSTART:20270514 SUMMARY:a CATEGORIES:Observance|DTSTART:20270514 SUMMARY:b"))
+	if err != nil || result.Days[0] != (Day{"2027-05-14", "b", General}) {
+		t.Errorf("an observance hides a holiday: %+v, %v", result, err)
 	}
 }
 
@@ -175,8 +175,8 @@ func TestLastDate(t *testing.T) {
 		"DTSTART:20271224 RRULE:FREQ=YEARLY|DTSTART:20270326": "2027-03-26",
 		"DTSTART:20201224 RRULE:FREQ=YEARLY;COUNT=8":          "2027-12-24",
 	} {
-		if found, err := read(file(events)); err != nil || found.Last != want {
-			t.Errorf("%s: %+v, %v", events, found, err)
+		if result, err := read(file(events)); err != nil || result.Last != want {
+			t.Errorf("%s: %+v, %v", events, result, err)
 		}
 	}
 }

@@ -18,8 +18,8 @@ const (
 // String returns "regional", "observance", or "" for a general day.
 func (k Kind) String() string { return [...]string{"", "regional", "observance"}[k] }
 
-// RFC 5545 has no property for the kind. Google and Thunderbird begin the description with it. In
-// every language, Google adds a line on how to hide observances in its settings.
+// RFC 5545 has no property for the kind, so Google and Thunderbird put it at the start of the
+// description. In every language, Google adds a line on how to hide observances in its settings.
 var (
 	observanceLabel = regexp.MustCompile(`(?i)^((\pL+ ){0,2}observances?( in .*)?|season|clock change.*|gedenktag( in .*)?)$`)
 	regionalLabel   = regexp.MustCompile(`(?i)^((common )?(local|regional|state) holidays?|(public holiday|feiertag) in .*)$`)

@@ -19,7 +19,7 @@ var fold = regexp.MustCompile(`\r*\n[ \t]`)
 // parse returns the calendars of a file, which may have several in a row (RFC 5545, 3.4).
 func parse(data []byte) (calendars []*ical.Calendar, err error) {
 	data, _, err = transform.Bytes(unicode.BOMOverride(transform.Nop), data)
-	data = fold.ReplaceAll(data, nil) // first, because a fold may split a character (3.1)
+	data = fold.ReplaceAll(data, nil) // unfold first, because a fold may split a character (3.1)
 	if err == nil && !utf8.Valid(data) {
 		data, err = charmap.Windows1252.NewDecoder().Bytes(data)
 	}
@@ -49,7 +49,7 @@ func parse(data []byte) (calendars []*ical.Calendar, err error) {
 
 // normalize writes the names of properties and components in upper case, as the parser expects.
 func normalize(line string) string {
-	line = strings.TrimSpace(strings.TrimPrefix(line, "\uFEFF")) // files were concatenated
+	line = strings.TrimSpace(strings.TrimPrefix(line, "\uFEFF")) // concatenated files may each start with a BOM
 	end := max(strings.IndexAny(line, ";:"), 0)
 	name := strings.ToUpper(line[:end])
 	if name == "BEGIN" || name == "END" {

@@ -90,10 +90,10 @@ func (s *series) occurrences(until time.Time) (all []occurrence, err error) {
 		if err != nil {
 			return nil, err
 		}
-		excluded, _ := master.excluded(horizon) // occurrences has checked the dates
+		excluded, _ := master.excluded(horizon) // occurrences has already validated the dates
 		overrides = slices.DeleteFunc(overrides, func(o override) bool {
-			// A newer version of the series may have dropped the occurrence. An override without a
-			// rule of its own is kept unless that is explicit.
+			// A newer version of the series may have dropped the occurrence. An override that has
+			// no rule of its own is kept unless the occurrence is explicitly excluded.
 			inSeries := o.replaces.After(horizon) || slices.ContainsFunc(originals, func(original occurrence) bool { return original.first.Equal(o.replaces) })
 			return o.sequence < master.sequence && !inSeries && (excluded[o.replaces] || o.value("RRULE") != "")
 		})
@@ -117,7 +117,7 @@ func applyOverrides(original occurrence, overrides []override) (_ occurrence, ok
 			return occurrence{}, false
 		}
 		if o.andFuture && o.replaces.Before(original.first) {
-			result = occurrence{o.event, original.first.AddDate(0, 0, daysBetween(o.replaces, o.first)), o.days, original.endless}
+			result = occurrence{o.event, original.first.AddDate(0, 0, daysBetween(o.replaces, o.first)), o.days, original.unbounded}
 		}
 	}
 	return result, true

@@ -130,8 +130,8 @@ func changesOf(z *ical.VTimezone, until time.Time) (changes []offsetChange) {
 				days = append(days, s.wall.Truncate(oneDay))
 			}
 		}
-		for _, each := range append(days, day) {
-			changes = append(changes, offsetChange{each.Add(start.wall.Sub(day) - before), after})
+		for _, d := range append(days, day) {
+			changes = append(changes, offsetChange{d.Add(start.wall.Sub(day) - before), after})
 		}
 	}
 	return changes

@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// scratchRepository returns a function that runs shell commands in a new Git repository. The
-// repository has this one's CI scripts, a file src/a, and a check "demo" that depends on src.
+// scratchRepository returns a function that runs shell commands in a new Git repository. The new
+// repository has a copy of our CI scripts, a file src/a, and a check "demo" that depends on src.
 func scratchRepository(t *testing.T) func(script string) string {
 	t.Helper()
 	for _, program := range []string{"git", "bash"} {
@@ -37,8 +37,8 @@ func scratchRepository(t *testing.T) func(script string) string {
 	return sh
 }
 
-// A check is due until it has actually passed on committed inputs, and again when one of them
-// changes.
+// A check is due until it has passed on committed inputs, and becomes due again when one of those
+// inputs changes.
 func TestChecksRunWhenInputsChange(t *testing.T) {
 	t.Parallel()
 	sh := scratchRepository(t)

@@ -74,7 +74,7 @@ var allowedImports = map[string][]string{
 	"node/mesh/keys": {"node/text/decode", "node/mesh/peers", "node/internal/clock", "node/secret/vault", "scheduler", "consensus", "consensus/transport", "consensus/trust", "consensus/state", "node/apitype", "consensus/atomicfile"},
 	// Makes decisions and sends them to the agents.
 	"node/leader": {"node/wire", "node/telemetry/trace", "node/internal/panics", "node/storage/archive", "node/secret/vault", "node/internal/clock", "scheduler", "consensus", "consensus/state", "scheduler/timezones"},
-	// Runs what the leader assigns.
+	// Runs the executions that the leader assigns.
 	"node/agent": {"node/storage/filescan", "node/storage/s3", "node/value/preview", "node/wire", "node/telemetry/trace", "node/internal/panics", "node/storage/asset", "node/storage/blob", "node/internal/clock", "node/telemetry/journal", "node/secret/mask", "node/internal/dedupe", "node/value/schema", "node/secret/vault", "scheduler", "consensus/state", "pyexec", "pyexec/confine", "scheduler/timezones", "node/apitype", "consensus/atomicfile"},
 	// The protocol between agents and the leader.
 	"node/wire": {"consensus/state", "scheduler", "node/apitype"},
@@ -101,7 +101,7 @@ var allowedImports = map[string][]string{
 	"node/code/definition": {"consensus/state", "node/apitype", "node/internal/fields", "node/storage/filescan", "node/value/schema", "scheduler"},
 	// The Go client of the HTTP API.
 	"node/api/client": {"node/api/compat", "consensus/trust", "node/apitype"},
-	// Keeps older nodes from ignoring request fields.
+	// Prevents older nodes from ignoring request fields.
 	"node/api/compat": nil,
 	// The web UI.
 	"node/ui": nil,
@@ -190,7 +190,7 @@ var allowedImports = map[string][]string{
 	"consensus/trust": nil,
 	// An in-memory network for tests.
 	"consensus/memnet": nil,
-	// The tables.
+	// The state tables.
 	"consensus/state": nil,
 	// Runs Python functions in separate processes.
 	"pyexec": {"pyexec/interpreter", "pyexec/sdk", "pyexec/supervisor", "pyexec/confine", "consensus/atomicfile"},
@@ -217,11 +217,11 @@ type source struct {
 	fset      *token.FileSet
 }
 
-func (s source) at(pos token.Pos) string {
+func (s source) location(pos token.Pos) string {
 	return path.Join(s.dir, s.name) + ":" + strconv.Itoa(s.fset.Position(pos).Line)
 }
 
-func (s source) test() bool { return strings.HasSuffix(s.name, "_test.go") }
+func (s source) isTest() bool { return strings.HasSuffix(s.name, "_test.go") }
 
 // sources parses every Go file in the repository.
 func sources(t *testing.T) []source {
@@ -268,8 +268,8 @@ func sources(t *testing.T) []source {
 }
 
 func covers(row, dir string) bool {
-	if above, all := strings.CutSuffix(row, "/..."); all {
-		return strings.HasPrefix(dir, above+"/")
+	if parent, recursive := strings.CutSuffix(row, "/..."); recursive {
+		return strings.HasPrefix(dir, parent+"/")
 	}
 	return row == dir
 }
@@ -305,7 +305,7 @@ func TestLayers(t *testing.T) {
 			t.Errorf("%s/%s: package %q has no row in the layers table", s.dir, s.name, s.dir)
 			continue
 		}
-		if s.test() {
+		if s.isTest() {
 			continue // tests may import anything
 		}
 		for _, p := range imports(s) {
@@ -334,15 +334,15 @@ func TestLayers(t *testing.T) {
 func TestLayersAreAcyclic(t *testing.T) {
 	t.Parallel()
 	var visit func(dir string, above []string)
-	visit = func(dir string, above []string) {
-		if slices.Contains(above, dir) {
-			t.Errorf("import cycle: %v", append(above, dir))
+	visit = func(dir string, ancestors []string) {
+		if slices.Contains(ancestors, dir) {
+			t.Errorf("import cycle: %v", append(ancestors, dir))
 			return
 		}
 		for _, r := range allowedImports[dir] {
 			for next := range allowedImports {
 				if next != dir && !strings.HasSuffix(next, "/...") && covers(r, next) {
-					visit(next, append(slices.Clone(above), dir))
+					visit(next, append(slices.Clone(ancestors), dir))
 				}
 			}
 		}
@@ -356,7 +356,7 @@ func TestEveryPackageHasOneComment(t *testing.T) {
 	t.Parallel()
 	comments, tests := map[string]int{}, map[string]bool{}
 	for _, s := range sources(t) {
-		if s.test() {
+		if s.isTest() {
 			tests[s.dir] = true
 			continue
 		}
@@ -371,7 +371,7 @@ func TestEveryPackageHasOneComment(t *testing.T) {
 		}
 	}
 	for dir := range tests {
-		if _, code := comments[dir]; !code {
+		if _, hasCode := comments[dir]; !hasCode {
 			t.Errorf("package %s has only tests and no package comment: add a doc.go", dir)
 		}
 	}
@@ -382,7 +382,7 @@ func TestNoInit(t *testing.T) {
 	for _, s := range sources(t) {
 		for _, d := range s.file.Decls {
 			if f, ok := d.(*ast.FuncDecl); ok && f.Recv == nil && f.Name.Name == "init" {
-				t.Errorf("%s: init() is not allowed: declare registries as slice literals", s.at(f.Pos()))
+				t.Errorf("%s: init() is not allowed: declare registries as slice literals", s.location(f.Pos()))
 			}
 		}
 	}

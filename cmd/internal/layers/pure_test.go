@@ -28,7 +28,7 @@ var allowedNames = map[string][]string{
 func TestPurePackages(t *testing.T) {
 	t.Parallel()
 	for _, s := range sources(t) {
-		if s.test() || !slices.Contains(pure, s.dir) {
+		if s.isTest() || !slices.Contains(pure, s.dir) {
 			continue
 		}
 		names := map[string][]string{} // import name in this file -> allowed names
@@ -46,14 +46,14 @@ func TestPurePackages(t *testing.T) {
 				if slices.Contains(goroutinesAllowed, s.dir+"/"+s.name) {
 					return true
 				}
-				t.Errorf("%s: goroutine in a pure package", s.at(n.Pos()))
+				t.Errorf("%s: goroutine in a pure package", s.location(n.Pos()))
 			case *ast.SelectorExpr:
 				x, ok := n.X.(*ast.Ident)
 				if !ok {
 					return true
 				}
 				if allowed, ok := names[x.Name]; ok && !slices.Contains(allowed, n.Sel.Name) {
-					t.Errorf("%s: %s.%s: time and randomness must be passed in as arguments", s.at(n.Pos()), x.Name, n.Sel.Name)
+					t.Errorf("%s: %s.%s: time and randomness must be passed in as arguments", s.location(n.Pos()), x.Name, n.Sel.Name)
 				}
 			}
 			return true

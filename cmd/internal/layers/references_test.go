@@ -46,7 +46,7 @@ func proseFiles(t *testing.T) map[string]string {
 	return all
 }
 
-// Every reference in the repository can be followed with only the repository at hand.
+// Every reference in the repository can be resolved within the repository.
 func TestReferencesResolve(t *testing.T) {
 	t.Parallel()
 	all, tests := proseFiles(t), map[string]bool{}

@@ -61,16 +61,16 @@ func start(t *testing.T, cfg Config) *Mesh {
 // If another program takes a port at the last moment, the mesh is only delayed.
 func TestTakenPort(t *testing.T) {
 	t.Parallel()
-	taken, err := net.Listen("tcp", "127.0.0.1:0")
+	occupied, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer taken.Close()
-	chosen := 0
+	defer occupied.Close()
+	calls := 0
 	m, err := startOn(Config{Nodes: 2, Drain: 5 * time.Second}, func(cfg Config, i int) (ports, error) {
 		p, err := choosePorts(cfg, i)
-		if chosen++; chosen == 2 {
-			p.peer = taken.Addr().(*net.TCPAddr).Port
+		if calls++; calls == 2 {
+			p.peer = occupied.Addr().(*net.TCPAddr).Port
 		}
 		return p, err
 	})
@@ -85,8 +85,8 @@ func TestTakenPort(t *testing.T) {
 	if err := m.Ready(t.Context(), 60*time.Second); err != nil {
 		t.Fatal(err)
 	}
-	if chosen != 4 || len(m.Nodes) != 2 {
-		t.Errorf("ports were chosen %d times for %d nodes", chosen, len(m.Nodes))
+	if calls != 4 || len(m.Nodes) != 2 {
+		t.Errorf("ports were chosen %d times for %d nodes", calls, len(m.Nodes))
 	}
 }
 
@@ -151,8 +151,8 @@ func TestPorts(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = l.Close() }()
-	taken := l.Addr().(*net.TCPAddr).Port
-	if _, err := choosePorts(Config{BasePort: taken - 4}, 1); err == nil || !strings.Contains(err.Error(), "is in use") { // another program may hold an adjacent port
+	occupiedPort := l.Addr().(*net.TCPAddr).Port
+	if _, err := choosePorts(Config{BasePort: occupiedPort - 4}, 1); err == nil || !strings.Contains(err.Error(), "is in use") { // another program may hold an adjacent port
 		t.Errorf("port in use: %v", err)
 	}
 	p, err := choosePorts(Config{}, 0)

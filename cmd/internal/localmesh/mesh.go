@@ -45,13 +45,13 @@ type Mesh struct {
 	Dir   string // holds data and logs
 	Nodes []*Node
 
-	cfg      Config
-	starter  *starter
-	http     *http.Client
-	choose   func(Config, int) (ports, error)
-	restarts int // times that all processes were restarted
-	once     sync.Once
-	stopErr  error
+	cfg       Config
+	starter   *starter
+	http      *http.Client
+	pickPorts func(Config, int) (ports, error)
+	restarts  int // times that all processes were restarted
+	once      sync.Once
+	stopErr   error
 }
 
 // maxRestarts limits how often a mesh is restarted because another program took one of its ports.
@@ -66,9 +66,9 @@ func Start(cfg Config) (*Mesh, error) {
 	return startOn(cfg, choosePorts)
 }
 
-// startOn starts the processes on the ports returned by choose.
-func startOn(cfg Config, choose func(Config, int) (ports, error)) (*Mesh, error) {
-	mesh := &Mesh{cfg: cfg, starter: newStarter(), http: &http.Client{Transport: client.Transport()}, choose: choose}
+// startOn starts the processes on the ports returned by pickPorts.
+func startOn(cfg Config, pickPorts func(Config, int) (ports, error)) (*Mesh, error) {
+	mesh := &Mesh{cfg: cfg, starter: newStarter(), http: &http.Client{Transport: client.Transport()}, pickPorts: pickPorts}
 	var err error
 	if mesh.Dir, err = os.MkdirTemp("", "coflux-dev-"); err != nil {
 		err = fmt.Errorf("create the mesh directory: %w", err)
@@ -86,7 +86,7 @@ func startOn(cfg Config, choose func(Config, int) (ports, error)) (*Mesh, error)
 func (m *Mesh) start() error {
 	join := ""
 	for i := range m.cfg.Nodes {
-		p, err := m.choose(m.cfg, i)
+		p, err := m.pickPorts(m.cfg, i)
 		if err != nil {
 			return err
 		}
@@ -172,11 +172,11 @@ func (m *Mesh) checkProcesses() error {
 				m.restarts++
 				return m.restart()
 			}
-			how := "exited"
+			status := "exited"
 			if n.err != nil {
-				how = "exited with " + n.err.Error()
+				status = "exited with " + n.err.Error()
 			}
-			return fmt.Errorf("node %s %s; last lines of its log %s:\n%s", n.Name, how, n.LogFile, indent(n.Tail(20)))
+			return fmt.Errorf("node %s %s; last lines of its log %s:\n%s", n.Name, status, n.LogFile, indent(n.Tail(20)))
 		default:
 		}
 	}
@@ -216,17 +216,17 @@ func (m *Mesh) Ready(ctx context.Context, timeout time.Duration) error {
 		if err := m.checkProcesses(); err != nil {
 			return err
 		}
-		missing, err := m.notReadyReason(ctx)
-		if err != nil || missing == "" {
+		reason, err := m.notReadyReason(ctx)
+		if err != nil || reason == "" {
 			return err
 		}
 		if time.Since(start) > timeout {
 			n := m.Nodes[0]
-			return fmt.Errorf("the mesh is not up after %s: %s; last lines of the log of %s:\n%s", timeout, missing, n.Name, indent(n.Tail(15)))
+			return fmt.Errorf("the mesh is not up after %s: %s; last lines of the log of %s:\n%s", timeout, reason, n.Name, indent(n.Tail(15)))
 		}
 		if m.cfg.Progress != nil && time.Since(lastReport) > 2*time.Second {
 			lastReport = time.Now()
-			m.cfg.Progress(fmt.Sprintf("still starting after %.0fs: %s", time.Since(start).Seconds(), missing))
+			m.cfg.Progress(fmt.Sprintf("still starting after %.0fs: %s", time.Since(start).Seconds(), reason))
 		}
 		select {
 		case <-ctx.Done():
@@ -269,8 +269,8 @@ func (m *Mesh) notReadyReason(ctx context.Context) (string, error) {
 		if err != nil {
 			return fmt.Sprintf("%s cannot list the nodes (%v)", n.Name, err), nil
 		}
-		if missing, err := m.checkView(n, doc.Value, failed); missing != "" || err != nil {
-			return missing, err
+		if reason, err := m.checkView(n, doc.Value, failed); reason != "" || err != nil {
+			return reason, err
 		}
 	}
 	return m.unserved(ctx, failed)

@@ -23,26 +23,26 @@ func choosePorts(cfg Config, i int) (ports, error) {
 	if cfg.BasePort > 0 {
 		p := ports{cfg.BasePort + 3*i, cfg.BasePort + 3*i + 1, cfg.BasePort + 3*i + 2}
 		for _, port := range []int{p.http, p.gossip, p.peer} {
-			if !free(port) {
+			if !isPortFree(port) {
 				return p, fmt.Errorf("port %d is in use: choose another --base-port, or omit the flag", port)
 			}
 		}
 		return p, nil
 	}
 	defaults := ports{7777, 7946, 7947}
-	if i == 0 && cfg.DefaultPorts && free(defaults.http) && free(defaults.gossip) && free(defaults.peer) {
+	if i == 0 && cfg.DefaultPorts && isPortFree(defaults.http) && isPortFree(defaults.gossip) && isPortFree(defaults.peer) {
 		return defaults, nil
 	}
 	for range 200 {
 		base := firstPort + rand.IntN(lastPort-firstPort)
-		if free(base) && free(base+1) && free(base+2) {
+		if isPortFree(base) && isPortFree(base+1) && isPortFree(base+2) {
 			return ports{base, base + 1, base + 2}, nil
 		}
 	}
 	return ports{}, errors.New("no free ports were found on loopback")
 }
 
-func free(port int) bool {
+func isPortFree(port int) bool {
 	if port < 1 || port > 65535 {
 		return false
 	}

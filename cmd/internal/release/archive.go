@@ -26,8 +26,8 @@ func archive(p platform, programs []string, out string) (string, error) {
 		return "", err
 	}
 	defer f.Close()
-	packed := gzip.NewWriter(f)
-	w := tar.NewWriter(packed)
+	gz := gzip.NewWriter(f)
+	w := tar.NewWriter(gz)
 	files := append([]string{"README.md", "LICENSE"}, programs...)
 	if p.goos == "linux" {
 		for _, name := range []string{"coflux-node.service", "node.toml", "Containerfile", "compose.yaml"} {
@@ -50,7 +50,7 @@ func archive(p platform, programs []string, out string) (string, error) {
 			return "", err
 		}
 	}
-	for _, c := range []interface{ Close() error }{w, packed, f} {
+	for _, c := range []interface{ Close() error }{w, gz, f} {
 		if err := c.Close(); err != nil {
 			return "", err
 		}
@@ -64,9 +64,9 @@ const systemDir = "cmd/internal/release/system"
 // nfpm builds OS packages. It is run as a tool to keep its many dependencies out of this module.
 const nfpm = "github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0"
 
-// systemPackage builds a .deb or .rpm from the programs in the directory built.
-func (r release) systemPackage(ctx context.Context, p platform, kind, built string) (string, error) {
+// systemPackage builds a .deb or .rpm from the programs in buildDir.
+func (r release) systemPackage(ctx context.Context, p platform, kind, buildDir string) (string, error) {
 	file := filepath.Join(r.scratch, "coflux-node_"+version.Release+"_"+p.goarch+"."+kind)
-	return file, r.runGo(ctx, []string{"RELEASE=" + version.Release, "PROCESSOR=" + p.goarch, "BUILT=" + built},
+	return file, r.runGo(ctx, []string{"RELEASE=" + version.Release, "PROCESSOR=" + p.goarch, "BUILT=" + buildDir},
 		"run", "-trimpath", nfpm, "package", "--config", filepath.Join(systemDir, "nfpm.yaml"), "--packager", kind, "--target", file)
 }

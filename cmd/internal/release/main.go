@@ -134,8 +134,8 @@ type release struct {
 // make builds all requested kinds of artifacts for p.
 func (r release) make(ctx context.Context, p platform) error {
 	fmt.Fprintf(r.stderr, "Compiling %s for %s. The first build takes a few minutes.\n", strings.Join(p.programs(), " and "), p)
-	built := filepath.Join(r.scratch, p.goos+"-"+p.goarch)
-	programs, err := r.build(ctx, p, built)
+	buildDir := filepath.Join(r.scratch, p.goos+"-"+p.goarch)
+	programs, err := r.build(ctx, p, buildDir)
 	if err != nil {
 		return err
 	}
@@ -153,10 +153,10 @@ func (r release) make(ctx context.Context, p platform) error {
 				err = os.WriteFile(filepath.Join(r.out, "install.sh"), installScript, 0o755)
 			}
 		default:
-			file, err = r.systemPackage(ctx, p, kind, built)
+			file, err = r.systemPackage(ctx, p, kind, buildDir)
 		}
 		if err == nil {
-			err = r.deliver(file)
+			err = r.copyToOutput(file)
 		}
 		if err != nil {
 			return fmt.Errorf("build the %s: %w", kind, err)
@@ -165,8 +165,8 @@ func (r release) make(ctx context.Context, p platform) error {
 	return nil
 }
 
-// deliver copies a finished file to the output directory and prints its name.
-func (r release) deliver(file string) error {
+// copyToOutput copies a finished file to the output directory and prints its name.
+func (r release) copyToOutput(file string) error {
 	data, err := os.ReadFile(file)
 	if err != nil {
 		return err

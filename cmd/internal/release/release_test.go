@@ -68,8 +68,8 @@ func names(dir string) []string {
 }
 
 func TestPlatforms(t *testing.T) {
-	here := "coflux-" + version.Release + "-" + runtime.GOOS + "-" + runtime.GOARCH + ".tar.gz"
-	if got := names(runRelease(t, "--only", "archive")); !slices.Equal(got, []string{"SHA256SUMS", here, "install.sh"}) {
+	nativeArchive := "coflux-" + version.Release + "-" + runtime.GOOS + "-" + runtime.GOARCH + ".tar.gz"
+	if got := names(runRelease(t, "--only", "archive")); !slices.Equal(got, []string{"SHA256SUMS", nativeArchive, "install.sh"}) {
 		t.Errorf("by default: %v", got)
 	}
 	out := runRelease(t, "--all", "--only", "wheel,archive")
@@ -115,8 +115,8 @@ func TestInterruptLeavesNothing(t *testing.T) {
 	if err := run(ctx, []string{"--out", out}, io.Discard, stderrWriter); err == nil || !strings.HasPrefix(err.Error(), "interrupted") {
 		t.Errorf("run returned %v", err)
 	}
-	if left := append(names(out), names(tmp)...); len(left) > 0 {
-		t.Errorf("run left files behind: %v", left)
+	if leftover := append(names(out), names(tmp)...); len(leftover) > 0 {
+		t.Errorf("run left files behind: %v", leftover)
 	}
 }
 
@@ -184,19 +184,19 @@ func TestInstallScript(t *testing.T) {
 	defer server.Close()
 	expect := func(programs int, want string, args ...string) {
 		t.Helper()
-		to, tmp := filepath.Join(t.TempDir(), "my bin"), t.TempDir()
-		cmd := exec.Command("sh", append([]string{filepath.Join(dist, "install.sh"), "--to", to}, args...)...)
+		installDir, tmp := filepath.Join(t.TempDir(), "my bin"), t.TempDir()
+		cmd := exec.Command("sh", append([]string{filepath.Join(dist, "install.sh"), "--to", installDir}, args...)...)
 		cmd.Env = append(os.Environ(), "TMPDIR="+tmp)
 		output, err := cmd.CombinedOutput()
-		if !strings.Contains(string(output), want) || (err == nil) != (programs > 0) || len(names(to)) != programs || len(names(tmp)) > 0 {
-			t.Errorf("%v: %v, installed %v, left %v, want %q in:\n%s", args, err, names(to), names(tmp), want, output)
+		if !strings.Contains(string(output), want) || (err == nil) != (programs > 0) || len(names(installDir)) != programs || len(names(tmp)) > 0 {
+			t.Errorf("%v: %v, installed %v, left %v, want %q in:\n%s", args, err, names(installDir), names(tmp), want, output)
 		}
 	}
-	works := "built for " + runtime.GOOS + "/" + runtime.GOARCH + "\nYour shell does not find"
-	expect(2, works)
-	_, curl := exec.LookPath("curl")
-	if _, wget := exec.LookPath("wget"); curl == nil || wget == nil {
-		expect(2, works, "--from", server.URL+"/")
+	successOutput := "built for " + runtime.GOOS + "/" + runtime.GOARCH + "\nYour shell does not find"
+	expect(2, successOutput)
+	_, curlErr := exec.LookPath("curl")
+	if _, wgetErr := exec.LookPath("wget"); curlErr == nil || wgetErr == nil {
+		expect(2, successOutput, "--from", server.URL+"/")
 		expect(0, "/none/SHA256SUMS cannot be read", "--from", server.URL+"/none")
 	} else {
 		expect(0, "downloads need curl or wget", "--from", server.URL)

@@ -24,10 +24,10 @@ const foldThreshold = 4
 // children draws the steps that an execution called. Many calls of the same target are folded into
 // one line.
 func (t *tree) children(e *client.Execution, depth int) {
-	byTarget, known := map[string][]*client.Step{}, map[string]bool{}
+	byTarget, counted := map[string][]*client.Step{}, map[string]bool{}
 	for _, c := range e.Children {
-		if s := t.doc.Steps[c.StepID]; s != nil && !known[c.StepID] && !t.seen[c.StepID] {
-			known[c.StepID] = true
+		if s := t.doc.Steps[c.StepID]; s != nil && !counted[c.StepID] && !t.seen[c.StepID] {
+			counted[c.StepID] = true
 			byTarget[s.Module+"/"+s.Target] = append(byTarget[s.Module+"/"+s.Target], s)
 		}
 	}
@@ -68,20 +68,20 @@ func (t *tree) hide(id string) {
 func (t *tree) fold(name string, steps []*client.Step, depth int) {
 	f := t.summarize(steps)
 	l := term.Line{term.Plain(strings.Repeat("  ", depth)), bullets[f.state()], term.Bold(name), term.Plain(callCount(steps))}
-	if !f.from.IsZero() {
-		l = append(l, term.Dim("  "+human.FormatElapsed(f.to.Sub(f.from))))
+	if !f.start.IsZero() {
+		l = append(l, term.Dim("  "+human.FormatElapsed(f.end.Sub(f.start))))
 	}
 	if text := f.text(len(steps)); text != "" {
 		l = append(l, term.Dim("  "+text))
 	}
-	var worst []*client.Result
+	var mostFrequent []*client.Result
 	for _, note := range slices.Sorted(maps.Keys(f.failures)) {
-		if len(f.failures[note]) > len(worst) {
-			worst = f.failures[note]
+		if len(f.failures[note]) > len(mostFrequent) {
+			mostFrequent = f.failures[note]
 		}
 	}
-	if len(worst) > 0 {
-		l = append(l, term.Red("  "+ResultNote(worst[0])))
+	if len(mostFrequent) > 0 {
+		l = append(l, term.Red("  "+ResultNote(mostFrequent[0])))
 	}
 	l = append(l, failedItems(f.attempts...)...)
 	if used := UsageText(f.attempts...); used != "" {
@@ -93,10 +93,10 @@ func (t *tree) fold(name string, steps []*client.Step, depth int) {
 			t.lines = append(t.lines, term.Line{term.Plain(fmt.Sprintf("%s  %d %s", strings.Repeat("  ", depth), s.StepNumber, CallText(s))), term.Yellow("  " + repaired)})
 		}
 	}
-	if len(worst) == 0 {
+	if len(mostFrequent) == 0 {
 		return
 	}
-	t.source(worst[0], depth)
+	t.source(mostFrequent[0], depth)
 	var calls []string
 	for _, s := range steps {
 		if _, e := s.Latest(); State(e) == "failed" && s.Items == 0 {
@@ -168,11 +168,11 @@ func callCount(steps []*client.Step) string {
 
 // folded summarizes the steps that are folded into one line.
 type folded struct {
-	states   map[string]int
-	retried  int
-	from, to time.Time                   // first start and last end; zero if no step has started
-	failures map[string][]*client.Result // keyed by ResultNote
-	attempts []*client.Execution         // the latest attempt of each step
+	states     map[string]int
+	retried    int
+	start, end time.Time                   // first start and last end; zero if no step has started
+	failures   map[string][]*client.Result // keyed by ResultNote
+	attempts   []*client.Execution         // the latest attempt of each step
 }
 
 func (t *tree) summarize(steps []*client.Step) folded {
@@ -193,11 +193,11 @@ func (t *tree) summarize(steps []*client.Step) folded {
 			continue
 		}
 		from := time.UnixMilli(*e.AssignedAt)
-		if f.from.IsZero() || from.Before(f.from) {
-			f.from = from
+		if f.start.IsZero() || from.Before(f.start) {
+			f.start = from
 		}
-		if to := from.Add(elapsed); to.After(f.to) {
-			f.to = to
+		if to := from.Add(elapsed); to.After(f.end) {
+			f.end = to
 		}
 	}
 	return f
@@ -217,9 +217,9 @@ func (f folded) state() string {
 // text formats the number of steps in each state, unless all are done.
 func (f folded) text(total int) string {
 	var parts []string
-	for _, c := range []struct{ state, word string }{{"done", "done"}, {"running", "running"}, {"queued", "queued"}, {"followed", "suspended"}, {"failed", "failed"}} {
+	for _, c := range []struct{ state, label string }{{"done", "done"}, {"running", "running"}, {"queued", "queued"}, {"followed", "suspended"}, {"failed", "failed"}} {
 		if n := f.states[c.state]; n > 0 && (n < total || c.state != "done") {
-			parts = append(parts, fmt.Sprintf("%d %s", n, c.word))
+			parts = append(parts, fmt.Sprintf("%d %s", n, c.label))
 		}
 	}
 	if f.retried > 0 {
@@ -248,9 +248,9 @@ func (t *tree) source(r *client.Result, depth int) {
 	t.lines = append(t.lines, l)
 }
 
-// raised reports whether an execution raised its own error, rather than failing because a step that
-// it called failed.
-func (t *tree) raised(e *client.Execution) bool {
+// raisedOwnError reports whether an execution raised its own error, rather than failing because a
+// step that it called failed.
+func (t *tree) raisedOwnError(e *client.Execution) bool {
 	if State(e) != "failed" || e.Result.Error == nil {
 		return false
 	}
@@ -259,23 +259,23 @@ func (t *tree) raised(e *client.Execution) bool {
 		if s == nil {
 			return false
 		}
-		_, called := s.Latest()
-		return State(called) == "failed"
+		_, child := s.Latest()
+		return State(child) == "failed"
 	})
 }
 
 // RetriesNote describes how many failed attempts preceded an attempt, and why the last one failed.
 // It returns "" if there were none.
 func RetriesNote(s *client.Step, attempt int) string {
-	before := s.Failed(attempt)
-	if e := s.Executions[strconv.Itoa(attempt)]; before == nil || e != nil && e.Repair != nil {
+	previous := s.Failed(attempt)
+	if e := s.Executions[strconv.Itoa(attempt)]; previous == nil || e != nil && e.Repair != nil {
 		return ""
 	}
-	last, failed := cmp.Or(ResultNote(before), before.Type), 1
+	last, failed := cmp.Or(ResultNote(previous), previous.Type), 1
 	for n := attempt - 1; n > 1 && s.Failed(n) != nil; n-- {
 		failed++
 	}
-	switch before.Type {
+	switch previous.Type {
 	case client.ResultAbandoned:
 		last = "the loss of a node"
 	case client.ResultTimeout:

@@ -35,86 +35,86 @@ type Progress struct {
 
 // FollowProgress tracks a run's progress until ctx is done; join blocks until it has stopped. If
 // the connection fails, the only effect is that no bars are shown.
-func FollowProgress(ctx context.Context, c *client.Client, workspace, run string) (b *Progress, join func()) {
-	b = &Progress{latest: map[string]map[string]client.MetricPoint{}, defined: map[string]map[string]client.MetricDefinition{}}
+func FollowProgress(ctx context.Context, c *client.Client, workspace, run string) (pr *Progress, join func()) {
+	pr = &Progress{latest: map[string]map[string]client.MetricPoint{}, defined: map[string]map[string]client.MetricDefinition{}}
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		_ = c.FollowMetrics(ctx, client.MetricQuery{Run: run}, func(points []client.MetricPoint) error {
-			b.add(points)
+			pr.add(points)
 			return nil
 		})
 	})
 	wg.Go(func() {
 		for wait.Sleep(ctx, definitionsInterval/4) == nil {
-			if !b.needsDefinitions() {
+			if !pr.needsDefinitions() {
 				continue
 			}
 			if doc, err := c.Run(ctx, workspace, run); err == nil {
-				b.define(&doc.Value)
+				pr.define(&doc.Value)
 			}
 			if wait.Sleep(ctx, definitionsInterval) != nil {
 				return
 			}
 		}
 	})
-	return b, wg.Wait
+	return pr, wg.Wait
 }
 
-func (b *Progress) needsDefinitions() bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	unknown := b.unknown
-	b.unknown = false
+func (pr *Progress) needsDefinitions() bool {
+	pr.mu.Lock()
+	defer pr.mu.Unlock()
+	unknown := pr.unknown
+	pr.unknown = false
 	return unknown
 }
 
-func (b *Progress) add(points []client.MetricPoint) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
+func (pr *Progress) add(points []client.MetricPoint) {
+	pr.mu.Lock()
+	defer pr.mu.Unlock()
 	for _, p := range points {
-		byKey := b.latest[p.ExecutionID]
+		byKey := pr.latest[p.ExecutionID]
 		if byKey == nil {
 			byKey = map[string]client.MetricPoint{}
-			b.latest[p.ExecutionID] = byKey
+			pr.latest[p.ExecutionID] = byKey
 		}
 		if old, ok := byKey[p.Key]; !ok || p.At >= old.At {
 			byKey[p.Key] = p
 		}
-		if _, ok := b.defined[p.ExecutionID][p.Key]; !ok {
-			b.unknown = true
+		if _, ok := pr.defined[p.ExecutionID][p.Key]; !ok {
+			pr.unknown = true
 		}
 	}
 }
 
-func (b *Progress) define(doc *client.Run) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
+func (pr *Progress) define(doc *client.Run) {
+	pr.mu.Lock()
+	defer pr.mu.Unlock()
 	for _, s := range doc.Steps {
 		for _, e := range s.Executions {
-			b.defined[e.ExecutionID] = e.Metrics
+			pr.defined[e.ExecutionID] = e.Metrics
 		}
 	}
 }
 
 // bars returns the progress bars of an execution, sorted by key: one for each progress metric that
 // has an upper bound.
-func (b *Progress) bars(execution string) (out []bar) {
-	if b == nil {
+func (pr *Progress) bars(execution string) (out []bar) {
+	if pr == nil {
 		return nil
 	}
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	for key, d := range b.defined[execution] {
-		p, ok := b.latest[execution][key]
+	pr.mu.Lock()
+	defer pr.mu.Unlock()
+	for key, d := range pr.defined[execution] {
+		p, ok := pr.latest[execution][key]
 		if !ok || !d.Progress || d.Upper == nil {
 			continue
 		}
-		shown := bar{key: key, value: p.Value, hi: *d.Upper}
+		current := bar{key: key, value: p.Value, hi: *d.Upper}
 		if d.Lower != nil {
-			shown.lo = *d.Lower
+			current.lo = *d.Lower
 		}
-		if shown.hi > shown.lo {
-			out = append(out, shown)
+		if current.hi > current.lo {
+			out = append(out, current)
 		}
 	}
 	slices.SortFunc(out, func(a, b bar) int { return strings.Compare(a.key, b.key) })
@@ -123,12 +123,12 @@ func (b *Progress) bars(execution string) (out []bar) {
 
 // text formats the bar as "key ████░░░░ 4/8". The default key, "progress", is omitted.
 func (b bar) text() string {
-	done := int(max(0, min(1, (b.value-b.lo)/(b.hi-b.lo))) * barWidth)
+	filled := int(max(0, min(1, (b.value-b.lo)/(b.hi-b.lo))) * barWidth)
 	name := ""
 	if b.key != "progress" {
 		name = b.key + " "
 	}
-	return fmt.Sprintf("%s%s%s %s/%s", name, strings.Repeat("█", done), strings.Repeat("░", barWidth-done), shortNumber(b.value), shortNumber(b.hi))
+	return fmt.Sprintf("%s%s%s %s/%s", name, strings.Repeat("█", filled), strings.Repeat("░", barWidth-filled), shortNumber(b.value), shortNumber(b.hi))
 }
 
 func shortNumber(x float64) string { return strconv.FormatFloat(x, 'g', 6, 64) }

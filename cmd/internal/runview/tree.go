@@ -62,7 +62,7 @@ func (t *tree) step(id string, depth int) {
 	t.seen[id] = true
 	t.lines = append(t.lines, t.stepLine(s, depth))
 	if _, e := s.Latest(); e != nil {
-		if t.raised(e) {
+		if t.raisedOwnError(e) {
 			t.source(e.Result, depth)
 		}
 		for _, asset := range slices.Sorted(maps.Keys(e.Assets)) {
@@ -117,8 +117,8 @@ func (t *tree) stepLine(s *client.Step, depth int) term.Line {
 		l = append(l, term.Dim(" ["+t.runID+"]"))
 	}
 	l = append(l, t.statusSpans(e, s.Suspended(attempt))...)
-	if before := RetriesNote(s, attempt); before != "" {
-		l = append(l, term.Dim("  "+before))
+	if retries := RetriesNote(s, attempt); retries != "" {
+		l = append(l, term.Dim("  "+retries))
 	}
 	l = append(l, failedItems(e)...)
 	if repaired := latestRepair(s); repaired != "" {

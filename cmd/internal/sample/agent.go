@@ -14,24 +14,24 @@ import (
 
 // agent simulates the agent of one node.
 type agent struct {
-	session, node string
-	running       int
-	serves        map[state.Class]bool
-	silent        bool
-	since         int64 // when it stopped responding
+	session, node    string
+	running          int
+	serves           map[state.Class]bool
+	unreachable      bool
+	unreachableSince int64 // when it stopped responding
 }
 
 // softState returns the leader's soft state for the agents that are responding.
 func (m *mesh) softState() scheduler.Soft {
 	m.soft.Sessions = map[string]scheduler.SoftSession{}
 	for id, a := range m.agents {
-		if !a.silent {
+		if !a.unreachable {
 			m.soft.Sessions[id] = scheduler.SoftSession{Running: a.running, Serves: a.serves}
 		}
 	}
 	m.soft.Silence = func(session string) int64 {
-		if a := m.agents[session]; a != nil && a.silent {
-			return m.now - a.since
+		if a := m.agents[session]; a != nil && a.unreachable {
+			return m.now - a.unreachableSince
 		}
 		return 0
 	}
@@ -47,7 +47,7 @@ type execution struct {
 	stage    int
 	requests int64
 	pending  int
-	failed   *state.Error
+	failure  *state.Error
 	blocked  bool
 }
 
@@ -55,10 +55,10 @@ type execution struct {
 func (m *mesh) handleEvent(e scheduler.Event) {
 	switch e.Kind {
 	case scheduler.EventAssigned:
-		p := m.newExecution(e.Execution, m.agents[e.Session])
-		m.executions[e.Execution.String()] = p
-		p.agent.running++
-		m.at(m.now, func() error { return m.start(p) })
+		exec := m.newExecution(e.Execution, m.agents[e.Session])
+		m.executions[e.Execution.String()] = exec
+		exec.agent.running++
+		m.at(m.now, func() error { return m.start(exec) })
 	case scheduler.EventAbort:
 		m.removeExecution(e.Execution)
 	case scheduler.EventFinished:
@@ -68,12 +68,12 @@ func (m *mesh) handleEvent(e scheduler.Event) {
 			return
 		}
 		first := state.ExecutionID{Run: step.Run, Step: step.Number, Attempt: 1}
-		if p, result := m.executions[step.Parent], scheduler.Outcome(m.store.View(), first); p != nil && result != nil {
-			if p.pending--; result.Error != nil {
-				p.failed = result.Error
+		if exec, result := m.executions[step.Parent], scheduler.Outcome(m.store.View(), first); exec != nil && result != nil {
+			if exec.pending--; result.Error != nil {
+				exec.failure = result.Error
 			}
-			if p.pending == 0 {
-				m.at(m.now, func() error { return m.advance(p) })
+			if exec.pending == 0 {
+				m.at(m.now, func() error { return m.advance(exec) })
 			}
 		}
 	}
@@ -81,168 +81,168 @@ func (m *mesh) handleEvent(e scheduler.Event) {
 
 // removeExecution records that an execution is no longer running.
 func (m *mesh) removeExecution(id state.ExecutionID) {
-	if p := m.executions[id.String()]; p != nil {
+	if exec := m.executions[id.String()]; exec != nil {
 		delete(m.executions, id.String())
-		if !p.blocked {
-			p.agent.running--
+		if !exec.blocked {
+			exec.agent.running--
 		}
 	}
 }
 
-func (m *mesh) newExecution(id state.ExecutionID, on *agent) *execution {
+func (m *mesh) newExecution(id state.ExecutionID, owner *agent) *execution {
 	step := m.store.View().Step(id.StepID())
-	p := &execution{id: id, agent: on}
+	exec := &execution{id: id, agent: owner}
 	for i := range flows {
 		if f := &flows[i]; f.module == step.Module {
 			if f.name == step.Target {
-				p.flow = f
+				exec.flow = f
 			}
 			for j := range f.calls {
 				if c := &f.calls[j]; c.task == step.Target && step.Type == state.TypeTask {
-					p.flow, p.call = f, c
+					exec.flow, exec.call = f, c
 				}
 			}
 		}
 	}
-	return p
+	return exec
 }
 
 // start runs a task to completion, or a workflow up to its first call.
-func (m *mesh) start(p *execution) error {
-	if p.call == nil {
-		return m.workflow(p)
+func (m *mesh) start(exec *execution) error {
+	if exec.call == nil {
+		return m.workflow(exec)
 	}
-	duration := m.jitter(p.call.duration)
-	if err := m.extendLease(p); err != nil {
+	duration := m.jitter(exec.call.duration)
+	if err := m.extendLease(exec); err != nil {
 		return err
 	}
 	var failure *state.Error
-	number := m.store.View().Step(p.id.StepID()).Number
-	if m.random.Float64() < p.call.failureRate || p.call.items == 5000 && p.call.error != "" && slices.Contains([]int{9, 871, 1400, 1401, 3302, 4990}, number) {
-		failure = pythonError(p.flow, p.call.task, p.call.error)
+	number := m.store.View().Step(exec.id.StepID()).Number
+	if m.random.Float64() < exec.call.failureRate || exec.call.items == 5000 && exec.call.error != "" && slices.Contains([]int{9, 871, 1400, 1401, 3302, 4990}, number) {
+		failure = pythonError(exec.flow, exec.call.task, exec.call.error)
 	}
-	if p.call.metric != "" {
-		m.recordMetric(p, duration)
+	if exec.call.metric != "" {
+		m.recordMetric(exec, duration)
 	}
-	if p.call.items < 100 {
-		m.print(p, m.now, 1, fmt.Sprintf("%s: started", p.call.task))
+	if exec.call.items < 100 {
+		m.print(exec, m.now, 1, fmt.Sprintf("%s: started", exec.call.task))
 	}
-	m.work(p, duration, func() error {
+	m.work(exec, duration, func() error {
 		if failure != nil {
-			m.print(p, m.now, 5, failure.Message)
+			m.print(exec, m.now, 5, failure.Message)
 		}
-		return m.finish(p, failure, `"ok"`)
+		return m.finish(exec, failure, `"ok"`)
 	})
 	return nil
 }
 
 // extendLease requests the long lease of an execution, if its step has one.
-func (m *mesh) extendLease(p *execution) error {
-	if m.store.View().Step(p.id.StepID()).Lease == 0 {
+func (m *mesh) extendLease(exec *execution) error {
+	if m.store.View().Step(exec.id.StepID()).Lease == 0 {
 		return nil
 	}
-	_, err := m.decide(&scheduler.ExtendLease{Session: p.agent.session, Execution: p.id.String()})
+	_, err := m.decide(&scheduler.ExtendLease{Session: exec.agent.session, Execution: exec.id.String()})
 	return err
 }
 
-// work schedules do after duration, unless the execution has ended by then. On a responding node,
-// work always finishes by the end of the sample.
-func (m *mesh) work(p *execution, duration int64, do func() error) {
+// work schedules action to run after duration, unless the execution has ended by then. On a
+// reachable node, work always finishes by the end of the sample.
+func (m *mesh) work(exec *execution, duration int64, action func() error) {
 	when := m.now + duration
-	if !p.agent.silent {
+	if !exec.agent.unreachable {
 		when = min(when, m.end)
 	}
 	m.at(when, func() error {
-		if m.executions[p.id.String()] != p || p.agent.silent {
+		if m.executions[exec.id.String()] != exec || exec.agent.unreachable {
 			return nil
 		}
-		return do()
+		return action()
 	})
 }
 
 // workflow asks the flow's question, if any, or proceeds to its calls.
-func (m *mesh) workflow(p *execution) error {
-	f := p.flow
-	if err := m.extendLease(p); err != nil {
+func (m *mesh) workflow(exec *execution) error {
+	f := exec.flow
+	if err := m.extendLease(exec); err != nil {
 		return err
 	}
-	if f.question != "" && p.id.Attempt == 1 {
-		return m.question(p)
+	if f.question != "" && exec.id.Attempt == 1 {
+		return m.question(exec)
 	}
 	if f.question != "" {
-		for in := range m.store.View().RunInputs(p.id.Run) {
+		for in := range m.store.View().RunInputs(exec.id.Run) {
 			if in.Response == nil || in.Response.Value == nil || string(in.Response.Value.Data) != "true" {
-				return m.finish(p, nil, `"not done"`)
+				return m.finish(exec, nil, `"not done"`)
 			}
 		}
 	}
-	m.printOutput(p)
-	m.work(p, m.jitter(f.selfTime), func() error { return m.advance(p) })
+	m.printOutput(exec)
+	m.work(exec, m.jitter(f.selfTime), func() error { return m.advance(exec) })
 	return nil
 }
 
 // question requests input from a user and suspends the execution.
-func (m *mesh) question(p *execution) error {
-	in := &scheduler.SubmitInput{Session: p.agent.session, Execution: p.id.String(), Number: 1, Key: "ask", Template: p.flow.question, Schema: `{"type":"boolean"}`}
-	for i, argument := range m.store.View().Step(p.id.StepID()).Arguments {
-		if name := p.flow.parameters[i].name; strings.Contains(in.Template, "{"+name+"}") {
+func (m *mesh) question(exec *execution) error {
+	in := &scheduler.SubmitInput{Session: exec.agent.session, Execution: exec.id.String(), Number: 1, Key: "ask", Template: exec.flow.question, Schema: `{"type":"boolean"}`}
+	for i, argument := range m.store.View().Step(exec.id.StepID()).Arguments {
+		if name := exec.flow.parameters[i].name; strings.Contains(in.Template, "{"+name+"}") {
 			in.Placeholders = append(in.Placeholders, state.Placeholder{Name: name, Value: argument})
 		}
 	}
-	answer, err := m.request(nil, in)
+	resp, err := m.request(nil, in)
 	if err != nil {
 		return err
 	}
-	m.respondLater(answer.InputID)
-	_, err = m.decide(&scheduler.Suspend{Session: p.agent.session, Execution: p.id.String(), Handles: []state.Reference{{Kind: state.KindInput, ID: answer.InputID}}})
+	m.respondLater(resp.InputID)
+	_, err = m.decide(&scheduler.Suspend{Session: exec.agent.session, Execution: exec.id.String(), Handles: []state.Reference{{Kind: state.KindInput, ID: resp.InputID}}})
 	return err
 }
 
 // advance submits the next calls of a workflow, or finishes it.
-func (m *mesh) advance(p *execution) error {
-	if m.executions[p.id.String()] != p {
+func (m *mesh) advance(exec *execution) error {
+	if m.executions[exec.id.String()] != exec {
 		return nil
 	}
-	if p.blocked {
-		p.blocked = false
-		p.agent.running++
+	if exec.blocked {
+		exec.blocked = false
+		exec.agent.running++
 	}
-	if p.failed != nil {
-		return m.finish(p, p.failed, "")
+	if exec.failure != nil {
+		return m.finish(exec, exec.failure, "")
 	}
-	if p.stage == len(p.flow.calls) {
-		return m.result(p)
+	if exec.stage == len(exec.flow.calls) {
+		return m.result(exec)
 	}
-	c := p.flow.calls[p.stage]
-	p.stage++
-	p.pending = c.items
-	p.blocked = true
-	p.agent.running--
+	c := exec.flow.calls[exec.stage]
+	exec.stage++
+	exec.pending = c.items
+	exec.blocked = true
+	exec.agent.running--
 	requests := []scheduler.Request{}
 	for i := range c.items {
-		p.requests++
-		r := &scheduler.SubmitStep{Session: p.agent.session, Parent: p.id.String(), Number: p.requests, Module: p.flow.module, Target: c.task, Type: state.TypeTask,
+		exec.requests++
+		r := &scheduler.SubmitStep{Session: exec.agent.session, Parent: exec.id.String(), Number: exec.requests, Module: exec.flow.module, Target: c.task, Type: state.TypeTask,
 			Arguments: []state.Value{{Data: fmt.Append(nil, i)}}}
 		if c.retry > 0 {
 			r.Retries = &state.Retries{Limit: &c.retry, BackoffMin: 5000, BackoffMax: 20_000}
 		}
-		if p.flow.name == "train" {
+		if exec.flow.name == "train" {
 			r.Lease = scheduler.MaxLease
 		}
 		requests = append(requests, r)
 	}
-	answers, err := m.decide(requests...)
-	for _, chunk := range chunks(answers) {
-		on := &scheduler.AddDependency{Session: p.agent.session, Execution: p.id.String(), On: chunk}
+	responses, err := m.decide(requests...)
+	for _, chunk := range chunkExecutionIDs(responses) {
+		dependency := &scheduler.AddDependency{Session: exec.agent.session, Execution: exec.id.String(), On: chunk}
 		if err == nil {
-			_, err = m.decide(on)
+			_, err = m.decide(dependency)
 		}
 	}
 	return err
 }
 
-func chunks(answers []scheduler.Answer) (out [][]string) {
-	for chunk := range slices.Chunk(answers, 200) {
+func chunkExecutionIDs(responses []scheduler.Answer) (out [][]string) {
+	for chunk := range slices.Chunk(responses, 200) {
 		var ids []string
 		for _, a := range chunk {
 			ids = append(ids, a.ExecutionID)
@@ -253,22 +253,22 @@ func chunks(answers []scheduler.Answer) (out [][]string) {
 }
 
 // finish reports the result of an execution.
-func (m *mesh) finish(p *execution, failed *state.Error, value string) error {
+func (m *mesh) finish(exec *execution, failure *state.Error, value string) error {
 	result := state.Result{Type: state.ResultValue, Value: &state.Value{Data: []byte(value)}}
-	if failed != nil {
-		result = state.Result{Type: state.ResultError, Error: failed}
+	if failure != nil {
+		result = state.Result{Type: state.ResultError, Error: failure}
 	}
-	_, err := m.decide(&scheduler.ReportResult{Session: p.agent.session, Execution: p.id.String(), Result: result, Used: m.usage(p)})
+	_, err := m.decide(&scheduler.ReportResult{Session: exec.agent.session, Execution: exec.id.String(), Result: result, Used: m.usage(exec)})
 	return err
 }
 
 // usage fabricates the resource usage of an execution. Each task has its own size, and every fourth
 // one grows from day to day.
-func (m *mesh) usage(p *execution) *state.Usage {
-	if p.call == nil {
+func (m *mesh) usage(exec *execution) *state.Usage {
+	if exec.call == nil {
 		return &state.Usage{CPU: 9000, Memory: 3 << 20, Read: 900, Written: 700}
 	}
-	e := m.store.View().Execution(p.id)
+	e := m.store.View().Execution(exec.id)
 	kind, noise := int64(crc32.ChecksumIEEE([]byte(e.Target))), int64(crc32.ChecksumIEEE([]byte(e.ID().String())))
 	memory := (20 + noise%4) << (17 + kind%7)
 	if kind%4 == 0 {

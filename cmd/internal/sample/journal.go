@@ -21,32 +21,32 @@ type journalWriter struct {
 }
 
 // writeEntries writes journal entries for one execution.
-func (m *mesh) writeEntries(to *journalWriter, p *execution, entries ...journal.Entry) error {
+func (m *mesh) writeEntries(writer *journalWriter, exec *execution, entries ...journal.Entry) error {
 	var lines []journal.Line
 	for _, e := range entries {
-		e.RunID, e.ExecutionID, e.WorkspaceID = p.id.Run, p.id.String(), m.workspace
-		to.numbering.Stamp(&e)
+		e.RunID, e.ExecutionID, e.WorkspaceID = exec.id.Run, exec.id.String(), m.workspace
+		writer.numbering.Stamp(&e)
 		line, err := journal.Encode(e)
 		if err != nil {
 			return err
 		}
 		lines = append(lines, line)
 	}
-	return to.Append(m.ctx, lines...)
+	return writer.Append(m.ctx, lines...)
 }
 
 // print writes one log line.
-func (m *mesh) print(p *execution, at int64, level int, text string) error {
-	return m.writeEntries(m.lines, p, journal.Entry{Timestamp: at, Level: level, Template: &text})
+func (m *mesh) print(exec *execution, at int64, level int, text string) error {
+	return m.writeEntries(m.lines, exec, journal.Entry{Timestamp: at, Level: level, Template: &text})
 }
 
 // longLog is the number of lines in the longest log.
 const longLog = 200_000
 
 // printOutput writes the log lines that the workflow itself prints.
-func (m *mesh) printOutput(p *execution) error {
-	n, duration := p.flow.lines, p.flow.selfTime.Milliseconds()
-	if p.flow.name == "export_table" && m.end-m.now < 80*minute {
+func (m *mesh) printOutput(exec *execution) error {
+	n, duration := exec.flow.lines, exec.flow.selfTime.Milliseconds()
+	if exec.flow.name == "export_table" && m.end-m.now < 80*minute {
 		n = longLog
 	}
 	var entries []journal.Entry
@@ -58,36 +58,36 @@ func (m *mesh) printOutput(p *execution) error {
 		}
 		entries = append(entries, journal.Entry{Timestamp: m.now + duration*int64(i)/int64(n), Level: level, Template: &text})
 	}
-	return m.writeEntries(m.lines, p, entries...)
+	return m.writeEntries(m.lines, exec, entries...)
 }
 
 // recordMetric writes the metric points of a training task.
-func (m *mesh) recordMetric(p *execution, duration int64) error {
+func (m *mesh) recordMetric(exec *execution, duration int64) error {
 	group := "training"
 	definition, err := json.Marshal(apitype.MetricDefinition{Group: &group})
 	if err != nil {
 		return err
 	}
-	entries := []journal.Entry{{Timestamp: m.now, Metric: &journal.Metric{Key: p.call.metric, Definition: definition}}}
+	entries := []journal.Entry{{Timestamp: m.now, Metric: &journal.Metric{Key: exec.call.metric, Definition: definition}}}
 	const points = 400
 	for i := range points {
 		value := 2*math.Exp(-float64(i)/90) + .1 + .06*m.random.Float64()
-		entries = append(entries, journal.Entry{Timestamp: m.now + duration*int64(i)/points, Metric: &journal.Metric{Key: p.call.metric, Value: value, At: float64(i)}})
+		entries = append(entries, journal.Entry{Timestamp: m.now + duration*int64(i)/points, Metric: &journal.Metric{Key: exec.call.metric, Value: value, At: float64(i)}})
 	}
-	return m.writeEntries(m.points, p, entries...)
+	return m.writeEntries(m.points, exec, entries...)
 }
 
 // result finishes a workflow with its value, which may include a file.
-func (m *mesh) result(p *execution) error {
-	if p.flow.file == "" {
-		return m.finish(p, nil, fmt.Sprintf(`{"type":"dict","items":["done",%d]}`, p.requests))
+func (m *mesh) result(exec *execution) error {
+	if exec.flow.file == "" {
+		return m.finish(exec, nil, fmt.Sprintf(`{"type":"dict","items":["done",%d]}`, exec.requests))
 	}
 	text := "product,pieces\nlamp,12\nchair,7\n"
 	key, size, err := m.blobs.Put(m.ctx, strings.NewReader(text))
 	if err != nil {
 		return err
 	}
-	list, err := asset.Encode(asset.List{Name: &p.flow.file, Entries: map[string]asset.Entry{p.flow.file: {BlobKey: key, Size: size, Metadata: map[string]any{"type": "text/csv"}}}})
+	list, err := asset.Encode(asset.List{Name: &exec.flow.file, Entries: map[string]asset.Entry{exec.flow.file: {BlobKey: key, Size: size, Metadata: map[string]any{"type": "text/csv"}}}})
 	if err != nil {
 		return err
 	}
@@ -95,12 +95,12 @@ func (m *mesh) result(p *execution) error {
 	if err != nil {
 		return err
 	}
-	persisted, err := m.request(nil, &scheduler.PersistAsset{Session: p.agent.session, Execution: p.id.String(), Name: p.flow.file, Count: 1, Size: size, BlobKey: listKey,
-		Entry: &state.AssetEntry{Path: p.flow.file, BlobKey: key, Size: size, Metadata: []byte(`{"type":"text/csv"}`)}})
+	persisted, err := m.request(nil, &scheduler.PersistAsset{Session: exec.agent.session, Execution: exec.id.String(), Name: exec.flow.file, Count: 1, Size: size, BlobKey: listKey,
+		Entry: &state.AssetEntry{Path: exec.flow.file, BlobKey: key, Size: size, Metadata: []byte(`{"type":"text/csv"}`)}})
 	if err != nil {
 		return err
 	}
-	_, err = m.decide(&scheduler.ReportResult{Session: p.agent.session, Execution: p.id.String(), Result: state.Result{Type: state.ResultValue,
+	_, err = m.decide(&scheduler.ReportResult{Session: exec.agent.session, Execution: exec.id.String(), Result: state.Result{Type: state.ResultValue,
 		Value: &state.Value{Data: []byte(`{"type":"ref","index":0}`), References: []state.Reference{*persisted.Asset}}}})
 	return err
 }

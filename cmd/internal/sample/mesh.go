@@ -30,9 +30,9 @@ type mesh struct {
 	store      *state.Store
 	random     *rand.Rand
 	now, end   int64
-	again      int64 // as in scheduler.Output
+	wakeAt     int64 // scheduler.Output.Again
 	events     eventQueue
-	planned    int // number of events scheduled so far
+	eventCount int // number of events scheduled so far
 	soft       scheduler.Soft
 	workspace  string
 	agents     map[string]*agent     // by session
@@ -46,7 +46,7 @@ type mesh struct {
 type event struct {
 	at     int64
 	number int // orders events with the same time
-	do     func() error
+	action func() error
 }
 
 // eventQueue is a heap of events, earliest first.
@@ -104,32 +104,32 @@ func (m *mesh) close() error {
 	return consensus.Seed(m.dir, m.store.Freeze(), hclog.New(&hclog.LoggerOptions{Output: os.Stderr, Level: hclog.Error}))
 }
 
-// at schedules do for the time when. Events after the end of the sample are dropped.
-func (m *mesh) at(when int64, do func() error) {
+// at schedules action to run at the given time. Events after the end of the sample are dropped.
+func (m *mesh) at(when int64, action func() error) {
 	if when <= m.end {
-		m.planned++
-		heap.Push(&m.events, event{when, m.planned, do})
+		m.eventCount++
+		heap.Push(&m.events, event{when, m.eventCount, action})
 	}
 }
 
 // runUntil runs the simulation up to the time end.
 func (m *mesh) runUntil(end int64) error {
 	for {
-		next, do := m.next()
+		next, action := m.next()
 		if next > end {
 			m.now = max(m.now, end)
 			return nil
 		}
 		m.now = max(m.now, next)
-		if err := do(); err != nil {
+		if err := action(); err != nil {
 			return err
 		}
 	}
 }
 
 // next returns the next action and its time.
-func (m *mesh) next() (at int64, do func() error) {
-	at, do = m.end+1, func() error { _, err := m.decide(); return err }
+func (m *mesh) next() (at int64, action func() error) {
+	at, action = m.end+1, func() error { _, err := m.decide(); return err }
 	v := m.store.View()
 	if e := v.NextDue(); e != nil {
 		at = min(at, e.ExecuteAfter)
@@ -137,19 +137,19 @@ func (m *mesh) next() (at int64, do func() error) {
 	if s := v.NextSchedule(); s != nil {
 		at = min(at, s.Due+s.Delay())
 	}
-	if m.again > 0 {
-		at = min(at, m.again)
+	if m.wakeAt > 0 {
+		at = min(at, m.wakeAt)
 	}
 	if len(m.events) > 0 && m.events[0].at <= at {
 		e := heap.Pop(&m.events).(event)
-		return e.at, e.do
+		return e.at, e.action
 	}
-	return at, do
+	return at, action
 }
 
 // decide runs requests through the scheduler, as a leader does, and delivers the resulting events
 // to the agents.
-func (m *mesh) decide(requests ...scheduler.Request) (answers []scheduler.Answer, err error) {
+func (m *mesh) decide(requests ...scheduler.Request) (responses []scheduler.Answer, err error) {
 	for more := true; more || len(requests) > 0; {
 		scratch := m.store.Scratch()
 		out := scheduler.Step(scratch, scheduler.Input{Now: m.now, Random: m.random, Soft: m.softState(), Requests: requests})
@@ -157,9 +157,9 @@ func (m *mesh) decide(requests ...scheduler.Request) (answers []scheduler.Answer
 			if r.Err != nil {
 				return nil, fmt.Errorf("%s: %w", scheduler.Name(requests[i]), r.Err)
 			}
-			answers = append(answers, r.Answer)
+			responses = append(responses, r.Answer)
 		}
-		requests, more, m.again = requests[len(out.Replies):], out.More, out.Again
+		requests, more, m.wakeAt = requests[len(out.Replies):], out.More, out.RecheckAt
 		if scratch.Empty() {
 			more = false
 			continue
@@ -175,26 +175,26 @@ func (m *mesh) decide(requests ...scheduler.Request) (answers []scheduler.Answer
 			m.handleEvent(e)
 		}
 	}
-	return answers, nil
+	return responses, nil
 }
 
-// request submits r on behalf of by, or of the mesh itself if by is nil.
-func (m *mesh) request(by *scheduler.Principal, r scheduler.Request) (scheduler.Answer, error) {
-	if by != nil {
-		r = &scheduler.Asked{By: *by, Request: r}
+// request submits r on behalf of principal, or of the mesh itself if principal is nil.
+func (m *mesh) request(principal *scheduler.Principal, r scheduler.Request) (scheduler.Answer, error) {
+	if principal != nil {
+		r = &scheduler.Authenticated{By: *principal, Request: r}
 	}
-	answers, err := m.decide(r)
-	return firstAnswer(answers, err)
+	responses, err := m.decide(r)
+	return firstResponse(responses, err)
 }
 
-func firstAnswer(answers []scheduler.Answer, err error) (scheduler.Answer, error) {
-	if err == nil && len(answers) == 0 {
+func firstResponse(responses []scheduler.Answer, err error) (scheduler.Answer, error) {
+	if err == nil && len(responses) == 0 {
 		err = errors.New("the scheduler returned no answer")
 	}
 	if err != nil {
 		return scheduler.Answer{}, err
 	}
-	return answers[0], nil
+	return responses[0], nil
 }
 
 // id returns a new request ID.

@@ -20,8 +20,8 @@ const (
 	hour   = 60 * minute
 	// manualRuns is the number of runs that users start.
 	manualRuns = 880
-	// silence is how long the node lisbon has been unreachable at the end of the sample.
-	silence = 5 * time.Hour
+	// outageDuration is how long the node lisbon has been unreachable at the end of the sample.
+	outageDuration = 5 * time.Hour
 )
 
 // simulate simulates the 18 days.
@@ -32,10 +32,10 @@ func (m *mesh) simulate() error {
 	}
 	start := m.now
 	for range manualRuns {
-		when, by, f := m.workingTime(start), &users[m.random.IntN(len(users))], m.randomFlow()
-		m.at(when, func() error { return m.submit(by, f, state.Options{}) })
+		when, user, f := m.workingTime(start), &users[m.random.IntN(len(users))], m.randomFlow()
+		m.at(when, func() error { return m.submit(user, f, state.Options{}) })
 	}
-	for _, big := range []struct {
+	for _, scripted := range []struct {
 		ago       time.Duration
 		flow      string
 		arguments []string
@@ -43,32 +43,32 @@ func (m *mesh) simulate() error {
 	}{
 		{50 * time.Hour, "score_leads", nil, state.Options{}},
 		{26 * time.Hour, "crawl", []string{`"shop.example"`}, state.Options{}},
-		{silence + 10*time.Minute, "train", []string{"40", "0.003"}, state.Options{Lease: scheduler.MaxLease, Requires: state.Tags{"node": {"lisbon"}}}},
+		{outageDuration + 10*time.Minute, "train", []string{"40", "0.003"}, state.Options{Lease: scheduler.MaxLease, Requires: state.Tags{"node": {"lisbon"}}}},
 		{4 * time.Hour, "embed", []string{`"reviews"`}, state.Options{Durable: true}},
 		{3 * time.Hour, "refund", []string{"94711", "129.9"}, state.Options{}},
 		{2 * time.Hour, "reorder", []string{`"lamp"`}, state.Options{}},
 		{90 * time.Minute, "payroll", []string{`"2026-12"`}, state.Options{}},
 		{70 * time.Minute, "export_table", []string{`"orders"`}, state.Options{}},
 	} {
-		f := find(big.flow)
-		m.at(m.end-big.ago.Milliseconds(), func() error { return m.submit(&users[0], f, big.options, big.arguments...) })
+		f := findFlow(scripted.flow)
+		m.at(m.end-scripted.ago.Milliseconds(), func() error { return m.submit(&users[0], f, scripted.options, scripted.arguments...) })
 	}
 	m.at(m.end-30*hour, func() error {
-		f := find("close_month")
-		answer, err := m.request(&users[2], &scheduler.SubmitRun{RequestID: m.id(), Workspace: m.workspace, Module: f.module, Target: f.name, Arguments: m.arguments(f)})
+		f := findFlow("close_month")
+		resp, err := m.request(&users[2], &scheduler.SubmitRun{RequestID: m.id(), Workspace: m.workspace, Module: f.module, Target: f.name, Arguments: m.arguments(f)})
 		m.at(m.now+5000, func() error {
-			_, err := m.request(&users[1], &scheduler.Cancel{Workspace: m.workspace, Execution: answer.ExecutionID})
+			_, err := m.request(&users[1], &scheduler.Cancel{Workspace: m.workspace, Execution: resp.ExecutionID})
 			return err
 		})
 		return err
 	})
-	m.at(m.end-silence.Milliseconds(), m.loseLisbon)
+	m.at(m.end-outageDuration.Milliseconds(), m.disconnectLisbon)
 	m.at(m.end-9*24*hour, func() error {
 		_, err := m.request(&users[1], &scheduler.PauseSchedule{RequestID: m.id(), Workspace: m.workspace, Name: "sales/forecast"})
 		return err
 	})
 	m.at(m.end-8*minute, func() error { // still queued at the end
-		f := find("clean_up")
+		f := findFlow("clean_up")
 		_, err := m.request(&users[2], &scheduler.SubmitRun{RequestID: m.id(), Workspace: m.workspace, Module: f.module, Target: f.name, Arguments: m.arguments(f), At: m.end + 20*hour})
 		return err
 	})
@@ -95,8 +95,8 @@ func (m *mesh) setUp() (users []scheduler.Principal, err error) {
 	}
 	m.now += minute
 	for _, name := range []string{"ann", "joe", "eva", "ci"} {
-		text := sha256.Sum256([]byte("sample " + name))
-		token, err := m.request(nil, &scheduler.CreateToken{Name: name, Hash: hex.EncodeToString(text[:]), Role: scheduler.RoleAdmin, Workspaces: []string{scheduler.AllWorkspaces}})
+		hash := sha256.Sum256([]byte("sample " + name))
+		token, err := m.request(nil, &scheduler.CreateToken{Name: name, Hash: hex.EncodeToString(hash[:]), Role: scheduler.RoleAdmin, Workspaces: []string{scheduler.AllWorkspaces}})
 		if err != nil {
 			return nil, err
 		}
@@ -139,7 +139,7 @@ func (m *mesh) targets() (targets []state.DeclaredTarget, serves map[state.Class
 
 // register registers the workflows with the schedules declared in their code, and creates the
 // user-defined schedules.
-func (m *mesh) register(by *scheduler.Principal) error {
+func (m *mesh) register(user *scheduler.Principal) error {
 	modules := map[string]*scheduler.ModuleManifest{}
 	request := &scheduler.RegisterManifests{RequestID: m.id(), Workspace: m.workspace}
 	for _, f := range flows {
@@ -173,12 +173,12 @@ func (m *mesh) register(by *scheduler.Principal) error {
 			delete(modules, f.module)
 		}
 	}
-	if _, err := m.request(by, request); err != nil {
+	if _, err := m.request(user, request); err != nil {
 		return err
 	}
 	for _, s := range []struct{ name, flow, cron, zone string }{{"letters-to-read", "audience", "0 9 * * mon,thu", "Europe/Lisbon"}, {"index-de", "build_search", "45 1 * * *", ""}} {
-		f := find(s.flow)
-		if _, err := m.request(by, &scheduler.PutSchedule{RequestID: m.id(), Workspace: m.workspace, Name: s.name, Create: true,
+		f := findFlow(s.flow)
+		if _, err := m.request(user, &scheduler.PutSchedule{RequestID: m.id(), Workspace: m.workspace, Name: s.name, Create: true,
 			Plan: state.Plan{Module: f.module, Target: f.name, Arguments: m.arguments(f), Cron: s.cron, Zone: s.zone}}); err != nil {
 			return err
 		}
@@ -188,7 +188,7 @@ func (m *mesh) register(by *scheduler.Principal) error {
 
 var schemas = map[string]json.RawMessage{"int": json.RawMessage(`{"type":"integer"}`), "float": json.RawMessage(`{"type":"number"}`), "str": json.RawMessage(`{"type":"string"}`)}
 
-func find(name string) *flow {
+func findFlow(name string) *flow {
 	return &flows[slices.IndexFunc(flows, func(f flow) bool { return f.name == name })]
 }
 
@@ -219,25 +219,25 @@ func (m *mesh) workingTime(start int64) int64 {
 	for {
 		at := start + m.random.Int64N(m.end-start-10*minute)
 		t := time.UnixMilli(at).UTC()
-		busy := t.Hour() >= 7 && t.Hour() < 18 && t.Weekday() != time.Sunday && t.Weekday() != time.Saturday
-		if busy || m.random.IntN(12) == 0 {
+		workingHours := t.Hour() >= 7 && t.Hour() < 18 && t.Weekday() != time.Sunday && t.Weekday() != time.Saturday
+		if workingHours || m.random.IntN(12) == 0 {
 			return at
 		}
 	}
 }
 
 // submit starts a run. A few runs are later cancelled.
-func (m *mesh) submit(by *scheduler.Principal, f *flow, o state.Options, arguments ...string) error {
+func (m *mesh) submit(user *scheduler.Principal, f *flow, o state.Options, arguments ...string) error {
 	values := m.arguments(f)
 	for i, text := range arguments {
 		values[i].Data = []byte(text)
 	}
-	answer, err := m.request(by, &scheduler.SubmitRun{RequestID: m.id(), Workspace: m.workspace, Module: f.module, Target: f.name, Arguments: values, Options: o})
+	resp, err := m.request(user, &scheduler.SubmitRun{RequestID: m.id(), Workspace: m.workspace, Module: f.module, Target: f.name, Arguments: values, Options: o})
 	if err != nil || len(arguments) > 0 || m.random.IntN(45) > 0 {
 		return err
 	}
 	m.at(m.now+m.random.Int64N(30_000), func() error {
-		_, err := m.request(by, &scheduler.Cancel{Workspace: m.workspace, Execution: answer.ExecutionID})
+		_, err := m.request(user, &scheduler.Cancel{Workspace: m.workspace, Execution: resp.ExecutionID})
 		return err
 	})
 	return nil
@@ -245,9 +245,9 @@ func (m *mesh) submit(by *scheduler.Principal, f *flow, o state.Options, argumen
 
 // respondLater schedules a user's response to a question.
 func (m *mesh) respondLater(input string) {
-	by := m.store.View().Tokens()
+	tokens := m.store.View().Tokens()
 	var users []scheduler.Principal
-	for t := range by {
+	for t := range tokens {
 		users = append(users, scheduler.Holder(t))
 	}
 	user := users[m.random.IntN(len(users))]
@@ -272,17 +272,17 @@ func (m *mesh) respondLater(input string) {
 	})
 }
 
-// loseLisbon makes the node lisbon unreachable. Its executions are abandoned, except for those with
-// a long lease.
-func (m *mesh) loseLisbon() error {
+// disconnectLisbon makes the node lisbon unreachable. Its executions are abandoned, except for
+// those with a long lease.
+func (m *mesh) disconnectLisbon() error {
 	for _, a := range m.agents {
 		if a.node != "lisbon" {
 			continue
 		}
-		a.silent, a.since = true, m.now
+		a.unreachable, a.unreachableSince = true, m.now
 		for _, id := range slices.Sorted(maps.Keys(m.executions)) {
-			p := m.executions[id]
-			if p == nil || p.agent != a || m.store.View().Execution(p.id).Lease > 0 {
+			exec := m.executions[id]
+			if exec == nil || exec.agent != a || m.store.View().Execution(exec.id).Lease > 0 {
 				continue
 			}
 			if _, err := m.decide(&scheduler.EndLease{Session: a.session, Execution: id, Reason: "no contact with node lisbon for 10 s"}); err != nil {

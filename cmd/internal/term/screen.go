@@ -50,18 +50,18 @@ type Line []Span
 // Render returns the line, truncated to width runes (0 = no limit).
 func (l Line) Render(width int, color bool) string {
 	var b strings.Builder
-	left := width
+	remaining := width
 	for _, s := range l {
 		text := escape.Text(strings.ReplaceAll(s.Text, "\n", " "))
 		if width > 0 {
 			runes := []rune(text)
-			if len(runes) > left {
-				text = string(runes[:max(left-1, 0)]) + "…"
-				if left <= 0 {
+			if len(runes) > remaining {
+				text = string(runes[:max(remaining-1, 0)]) + "…"
+				if remaining <= 0 {
 					text = ""
 				}
 			}
-			left -= min(len(runes), max(left, 0))
+			remaining -= min(len(runes), max(remaining, 0))
 		}
 		if text == "" {
 			continue
@@ -78,34 +78,34 @@ func (l Line) Render(width int, color bool) string {
 // more than the first row.
 func (l Line) wrap(width int) (rows []Line) {
 	var row Line
-	at, indent := 0, -1
+	column, indent := 0, -1
 	for _, s := range l {
 		for _, word := range strings.SplitAfter(escape.Text(strings.ReplaceAll(s.Text, "\n", " ")), " ") {
 			wordWidth := Width(strings.TrimSpace(word))
 			if indent < 0 && wordWidth > 0 {
-				indent = min(at+4, width/2)
+				indent = min(column+4, width/2)
 			}
-			if at > indent && indent >= 0 && at+wordWidth > width {
+			if column > indent && indent >= 0 && column+wordWidth > width {
 				row[len(row)-1].Text = strings.TrimRight(row[len(row)-1].Text, " ")
-				rows, row, at = append(rows, row), Line{Plain(strings.Repeat(" ", indent))}, indent
+				rows, row, column = append(rows, row), Line{Plain(strings.Repeat(" ", indent))}, indent
 			}
 			row = append(row, Span{s.Style, word})
-			at += Width(word)
+			column += Width(word)
 		}
 	}
 	return append(rows, row)
 }
 
 // Wrap breaks the lines that are too wide.
-func Wrap(lines []Line, width int) (all []Line) {
+func Wrap(lines []Line, width int) (wrapped []Line) {
 	for _, l := range lines {
 		if Width(l.Render(0, false)) <= width {
-			all = append(all, l)
+			wrapped = append(wrapped, l)
 		} else {
-			all = append(all, l.wrap(width)...)
+			wrapped = append(wrapped, l.wrap(width)...)
 		}
 	}
-	return all
+	return wrapped
 }
 
 // Screen redraws a block of lines in place on a terminal.
@@ -121,14 +121,14 @@ func (s *Screen) Draw(lines []Line) {
 	width, height := s.Size()
 	var b strings.Builder
 	s.clear(&b)
-	shown := lines
+	visible := lines
 	if limit := max(height-1, 1); len(lines) > limit {
-		shown = append(append([]Line{}, lines[:limit-1]...), Line{Dim(fmt.Sprintf("… %d more", len(lines)-limit+1))})
+		visible = append(append([]Line{}, lines[:limit-1]...), Line{Dim(fmt.Sprintf("… %d more", len(lines)-limit+1))})
 	}
-	for _, l := range shown {
+	for _, l := range visible {
 		b.WriteString(l.Render(width-1, !s.Plain) + "\n")
 	}
-	s.drawn = len(shown)
+	s.drawn = len(visible)
 	_, _ = io.WriteString(s.Out, b.String())
 }
 

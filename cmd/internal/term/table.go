@@ -112,7 +112,7 @@ func totalWidth(widths []int) int {
 func fitColumns(rows [][]string, widths []int, maxWidth int) (omitted []string) {
 	header, minimum := rows[0], make([]int, len(widths))
 	for i := range widths {
-		if minimum[i] = min(widths[i], cmp.Or(minWidths[header[i]], DefaultMinWidth)); i == 0 { // identifies the row in other commands
+		if minimum[i] = min(widths[i], cmp.Or(minWidths[header[i]], DefaultMinWidth)); i == 0 { // the first column identifies the row in other commands
 			minimum[i] = widths[i]
 		}
 	}

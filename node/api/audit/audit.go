@@ -21,7 +21,7 @@ import (
 
 // Entry is one client request. It contains neither the request body nor any secret.
 type Entry struct {
-	Time  int64  `json:"time"`            // when it was answered, in Unix milliseconds
+	Time  int64  `json:"time"`            // when the response was sent, in Unix milliseconds
 	Node  string `json:"node,omitempty"`  // the node that the client called; not stored in that node's file
 	Who   string `json:"who"`             // name of the token, or for example "anonymous"
 	Token string `json:"token,omitempty"` // ID of the token
@@ -93,13 +93,13 @@ func (l *Log) Append(e Entry) error {
 	if err != nil {
 		return fmt.Errorf("encode an audit log entry: %w", err)
 	}
-	to := &l.allowed
+	dest := &l.allowed
 	if e.Outcome != Allowed {
-		to = &l.refused
+		dest = &l.refused
 	}
-	count, err := l.write(to, append(line, '\n'))
-	if err == nil && to == &l.allowed {
-		err = l.sync(to, count)
+	count, err := l.write(dest, append(line, '\n'))
+	if err == nil && dest == &l.allowed {
+		err = l.sync(dest, count)
 	}
 	if err != nil {
 		return fmt.Errorf("write to the audit log: %w", err)

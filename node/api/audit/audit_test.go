@@ -19,9 +19,9 @@ func TestLog(t *testing.T) {
 		t.Fatal(err)
 	}
 	l.fileSize = 1000
-	add := func(at int64, who, outcome string) {
+	add := func(at int64, user, outcome string) {
 		t.Helper()
-		if err := l.Append(Entry{Time: at, Who: who, Token: "id-" + who, From: "10.0.0.1", Request: "POST /api/x", Outcome: outcome}); err != nil {
+		if err := l.Append(Entry{Time: at, Who: user, Token: "id-" + user, From: "10.0.0.1", Request: "POST /api/x", Outcome: outcome}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -47,7 +47,7 @@ func TestLog(t *testing.T) {
 		}
 	}
 
-	// A flood of refusals evicts no change, and takes no more space than two files.
+	// A flood of refusals does not evict any recorded change, and takes at most two files.
 	for i := range 100 {
 		add(int64(10+i), "eve", "unauthorized")
 	}
@@ -160,10 +160,10 @@ func BenchmarkRead(b *testing.B) {
 			b.Fatal(err)
 		}
 	}
-	for _, who := range []string{"", "bob"} {
-		b.Run("who="+who, func(b *testing.B) {
+	for _, user := range []string{"", "bob"} {
+		b.Run("who="+user, func(b *testing.B) {
 			for b.Loop() {
-				if _, err := l.Read(Query{Who: who, Limit: 100}); err != nil {
+				if _, err := l.Read(Query{Who: user, Limit: 100}); err != nil {
 					b.Fatal(err)
 				}
 			}

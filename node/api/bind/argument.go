@@ -53,14 +53,15 @@ type Argument struct {
 	typed *string // the string from a command line or form
 }
 
-// Typed returns an argument as typed on a command line. Its parameter determines what it means.
+// Typed returns an argument as typed on a command line. The parameter's type determines how it is
+// parsed.
 func Typed(text string) Argument { return Argument{typed: &text} }
 
 // IsTyped reports whether the argument was created by [Typed] and is not bound yet.
 func (a Argument) IsTyped() bool { return a.typed != nil }
 
-// RunsCode reports whether reading the value can run code in Python: it has a pickle, or a fragment
-// that Python reads with other modules.
+// RunsCode reports whether deserializing the value can run code in Python: it contains a pickle, or
+// a fragment that Python decodes with other modules.
 func (a Argument) RunsCode() bool {
 	return a.Extra.Exact != "" || slices.ContainsFunc(a.Extra.References, func(r state.Reference) bool { return r.Kind == "fragment" && r.Format != "bytes" })
 }

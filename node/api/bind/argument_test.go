@@ -47,8 +47,8 @@ func TestWrap(t *testing.T) {
 	}
 }
 
-// Uses the Python package's test vectors: an argument from another program has the same form and
-// key as in a call from Python.
+// This test uses the Python package's test vectors: an argument from another program has the same
+// encoding and key as in a call from Python.
 func TestVectorsFromJSON(t *testing.T) {
 	t.Parallel()
 	text, err := os.ReadFile("../../../pyexec/sdk/tests/vectors.json")
@@ -62,12 +62,12 @@ func TestVectorsFromJSON(t *testing.T) {
 	if err := json.Unmarshal(text, &vectors); err != nil {
 		t.Fatal(err)
 	}
-	tried := 0
+	checked := 0
 	for _, v := range vectors {
 		if v.JSON == "" {
 			continue
 		}
-		tried++
+		checked++
 		var want bytes.Buffer
 		if err := json.Compact(&want, v.Value); err != nil {
 			t.Fatal(err)
@@ -76,8 +76,8 @@ func TestVectorsFromJSON(t *testing.T) {
 			t.Errorf("%s: %s with key %s, %v; want %s with key %s", v.JSON, got.Text, got.Key, err, want.String(), v.Key)
 		}
 	}
-	if tried < 3 {
-		t.Errorf("only %d vectors have a JSON form", tried)
+	if checked < 3 {
+		t.Errorf("only %d vectors have a JSON form", checked)
 	}
 }
 

@@ -17,7 +17,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// ApplyLimits enables the constraints in annotations. They apply only at the desk and to webhooks.
+// ApplyLimits enables the constraints in annotations. They are enforced only for the desk and for
+// webhooks.
 func ApplyLimits(parameters []apitype.Parameter) {
 	for i := range parameters {
 		parameters[i].Schema = schema.ApplyLimits(parameters[i].Schema)
@@ -25,31 +26,31 @@ func ApplyLimits(parameters []apitype.Parameter) {
 }
 
 // Arguments validates positional and named arguments, and returns them in the order of the
-// parameters of the workflow target.
-func Arguments(target string, parameters []apitype.Parameter, given []Argument, named map[string]Argument) ([]Argument, error) {
+// workflow's parameters. target is the name of the workflow.
+func Arguments(target string, parameters []apitype.Parameter, positional []Argument, named map[string]Argument) ([]Argument, error) {
 	refuse := func(field, reason, message string) error {
 		return &apitype.Error{Code: scheduler.CodeBadRequest, Message: message, Hint: "the signature is " + Signature(target, parameters), Details: map[string]string{field: reason}}
 	}
-	if len(given) > len(parameters) {
-		return nil, refuse("arguments", "too_many", tooMany(target, len(parameters), len(given)))
+	if len(positional) > len(parameters) {
+		return nil, refuse("arguments", "too_many", tooMany(target, len(parameters), len(positional)))
 	}
-	given, named = slices.Clone(given), maps.Clone(named)
+	positional, named = slices.Clone(positional), maps.Clone(named)
 	indexes := map[string]int{}
 	for i, p := range parameters {
 		indexes[p.Name] = i
 	}
-	end := len(given)
+	end := len(positional)
 	for _, name := range slices.Sorted(maps.Keys(named)) {
 		i, ok := indexes[name]
 		switch {
 		case !ok:
 			return nil, refuse("namedArguments."+name, "unknown", fmt.Sprintf("%s has no parameter %s", target, fields.Quote(name)))
-		case i < len(given):
+		case i < len(positional):
 			return nil, refuse("namedArguments."+name, "twice", fmt.Sprintf("the argument %s of %s was given twice, by position and by name", name, target))
 		}
 		end = max(end, i+1)
 	}
-	for _, p := range parameters[len(given):] {
+	for _, p := range parameters[len(positional):] {
 		if _, ok := named[p.Name]; !ok && p.Default == nil && !p.Optional {
 			return nil, refuse("arguments", "missing", fmt.Sprintf("%s is missing the argument %s", target, p.Name))
 		}
@@ -57,8 +58,8 @@ func Arguments(target string, parameters []apitype.Parameter, given []Argument, 
 	for i, p := range parameters {
 		a, ok := named[p.Name]
 		field := "namedArguments." + p.Name
-		if i < len(given) {
-			a, ok, field = given[i], true, "arguments."+strconv.Itoa(i)
+		if i < len(positional) {
+			a, ok, field = positional[i], true, "arguments."+strconv.Itoa(i)
 		}
 		if !ok {
 			continue
@@ -83,14 +84,14 @@ func Arguments(target string, parameters []apitype.Parameter, given []Argument, 
 		if a, err = withFiles(p, a); err != nil {
 			return nil, err
 		}
-		if i < len(given) {
-			given[i] = a
+		if i < len(positional) {
+			positional[i] = a
 		} else {
 			named[p.Name] = a
 		}
 	}
-	out := given
-	for _, p := range parameters[len(given):end] { // Python applies the defaults of trailing parameters
+	out := positional
+	for _, p := range parameters[len(positional):end] { // Python applies the defaults of trailing parameters
 		a, ok := named[p.Name]
 		switch {
 		case ok:
@@ -107,14 +108,14 @@ func Arguments(target string, parameters []apitype.Parameter, given []Argument, 
 	return out, nil
 }
 
-func tooMany(target string, takes, given int) string {
-	switch takes {
+func tooMany(target string, accepted, given int) string {
+	switch accepted {
 	case 0:
 		return target + " takes no arguments"
 	case 1:
 		return fmt.Sprintf("%s takes one argument, but %d were given", target, given)
 	}
-	return fmt.Sprintf("%s takes %d arguments, but %d were given", target, takes, given)
+	return fmt.Sprintf("%s takes %d arguments, but %d were given", target, accepted, given)
 }
 
 // parseTyped converts a string from a command line according to the parameter's type.

@@ -92,9 +92,9 @@ func TestArgumentsThatViolateSchemaAreRefused(t *testing.T) {
 			t.Fatal(err)
 		}
 		parameters := []apitype.Parameter{{Name: "x", Schema: json.RawMessage(c.schema)}}
-		_, byPosition := Arguments("f", parameters, []Argument{a}, nil)
-		_, byName := Arguments("f", parameters, nil, map[string]Argument{"x": a})
-		for _, err := range []error{byPosition, byName} {
+		_, positionalErr := Arguments("f", parameters, []Argument{a}, nil)
+		_, namedErr := Arguments("f", parameters, nil, map[string]Argument{"x": a})
+		for _, err := range []error{positionalErr, namedErr} {
 			var refused *apitype.Error
 			got := ""
 			if errors.As(err, &refused) {

@@ -27,12 +27,12 @@ func quoteDecimals(p apitype.Parameter, a Argument) (Argument, error) {
 	return FromJSON(append(d.out, a.given[d.copied:]...))
 }
 
-// takesAsDecimal reports whether Python converts the number to a Decimal. In a union of types, a
+// parsesAsDecimal reports whether Python converts the number to a Decimal. In a union of types, a
 // fractional number becomes a Decimal if it can be neither a float nor a string.
-func (s schemaNode) takesAsDecimal(number string) bool {
-	decimal := func(each schemaNode) bool { return each.Title == decimalTitle }
-	other := func(each schemaNode) bool { return each.Type == "number" || each.Type == "string" }
-	return decimal(s) || strings.ContainsAny(number, ".eE") && slices.ContainsFunc(s.AnyOf, decimal) && !slices.ContainsFunc(s.AnyOf, other)
+func (s schemaNode) parsesAsDecimal(number string) bool {
+	isDecimal := func(alt schemaNode) bool { return alt.Title == decimalTitle }
+	isNumberOrString := func(alt schemaNode) bool { return alt.Type == "number" || alt.Type == "string" }
+	return isDecimal(s) || strings.ContainsAny(number, ".eE") && slices.ContainsFunc(s.AnyOf, isDecimal) && !slices.ContainsFunc(s.AnyOf, isNumberOrString)
 }
 
 // decimalQuoter copies JSON, and quotes the numbers that become a Decimal.
@@ -50,7 +50,7 @@ func (d *decimalQuoter) value(s schemaNode) error {
 	s = s.withoutNull()
 	switch token := token.(type) {
 	case json.Number:
-		if s.takesAsDecimal(token.String()) {
+		if s.parsesAsDecimal(token.String()) {
 			end := int(d.in.InputOffset())
 			d.out = append(append(append(d.out, d.text[d.copied:end-len(token)]...), '"'), token...)
 			d.out, d.copied = append(d.out, '"'), end

@@ -34,7 +34,7 @@ func ParseNamed(b *fields.Object, given map[string]apitype.Argument) map[string]
 	return out
 }
 
-// Parse decodes one argument, and records a problem with it in b under the name field.
+// Parse decodes one argument. If it is invalid, Parse records an error for field in b.
 func Parse(b *fields.Object, field string, given []string) Argument {
 	if len(given) == 2 && given[0] == "value" {
 		if a, ok := FromPython(given[1]); ok {

@@ -7,9 +7,9 @@ import (
 	"github.com/coflux-mesh/coflux/node/storage/blob"
 )
 
-// pythonValue is a value as in API responses, plus the fields that those omit. The client in
-// the Python package sends arguments in this form, so that they arrive just as they do between
-// tasks. Bytes are stored as blobs first.
+// pythonValue is a value in the format of API responses, plus the fields that responses omit. The
+// client in the Python package sends arguments in this form, so that they arrive just as they do
+// between tasks. Bytes are stored as blobs first.
 //
 // Exact holds a pickle, as do some fragments: a client that is allowed to send them can run code on
 // the nodes.

@@ -31,20 +31,20 @@ func validateArgument(target string, p apitype.Parameter, given []byte) (string,
 	case !errors.As(err, &violation):
 		return fmt.Sprintf("%s of %s cannot be validated: %v", p.Name, target, err), nil
 	}
-	var all schemaNode
-	if err := json.Unmarshal(p.Schema, &all); err != nil {
+	var root schemaNode
+	if err := json.Unmarshal(p.Schema, &root); err != nil {
 		return fmt.Sprintf("%s of %s: %s", p.Name, target, violation.Message), nil
 	}
-	at := location{path: p.Name, expected: all, given: given}
-	if inner, ok := at.within(violation.Place); ok {
-		at = inner
+	loc := location{path: p.Name, expected: root, given: given}
+	if inner, ok := loc.descend(violation.Path); ok {
+		loc = inner
 	} else {
 		violation = &schema.Violation{}
 	}
-	where, object := at.path+" of "+target, at.expected.withoutNull()
+	where, object := loc.path+" of "+target, loc.expected.withoutNull()
 	switch {
-	case violation.Somewhere != "":
-		return fmt.Sprintf("%s contains the key %q, which does not match the schema", where, violation.Somewhere), nil
+	case violation.UnlocatedField != "":
+		return fmt.Sprintf("%s contains the key %q, which does not match the schema", where, violation.UnlocatedField), nil
 	case len(violation.Unknown) > 0 && len(object.Fields) > 0:
 		return fmt.Sprintf("%s has no field %s: it takes %s", where, slices.Min(violation.Unknown), strings.Join(slices.Sorted(maps.Keys(object.Fields)), ", ")), nil
 	case len(violation.Missing) > 0 && len(object.Fields) > 0:
@@ -53,8 +53,8 @@ func validateArgument(target string, p apitype.Parameter, given []byte) (string,
 		return fmt.Sprintf("%s has the key %q, which must be %s", where, slices.Min(violation.Misnamed), object.Keys.describe()), nil
 	}
 	const maxShown = 100
-	shown := truncate.Bytes(strings.TrimSpace(string(at.given)), maxShown, "...")
-	return fmt.Sprintf("%s must be %s, not %s", where, at.expected.describe(), shown), nil
+	shown := truncate.Bytes(strings.TrimSpace(string(loc.given)), maxShown, "...")
+	return fmt.Sprintf("%s must be %s, not %s", where, loc.expected.describe(), shown), nil
 }
 
 // BusyError returns the refusal for a request that cannot be validated now because of load.
@@ -97,9 +97,9 @@ type location struct {
 
 // withoutNull returns the only non-null alternative of a schema, or else the schema itself.
 func (s schemaNode) withoutNull() schemaNode {
-	others := slices.DeleteFunc(slices.Clone(s.AnyOf), func(each schemaNode) bool { return each.Type == "null" })
-	if len(others) == 1 {
-		return others[0]
+	nonNull := slices.DeleteFunc(slices.Clone(s.AnyOf), func(alt schemaNode) bool { return alt.Type == "null" })
+	if len(nonNull) == 1 {
+		return nonNull[0]
 	}
 	return s
 }
@@ -123,8 +123,8 @@ func (s schemaNode) item(i int) (item schemaNode) {
 	return item
 }
 
-// within descends along a path. It fails where the schema has several alternatives.
-func (p location) within(steps []string) (location, bool) {
+// descend follows a path into the value. It fails where the schema has several alternatives.
+func (p location) descend(steps []string) (location, bool) {
 	for _, step := range steps {
 		s := p.expected.withoutNull()
 		var object map[string]json.RawMessage
@@ -147,7 +147,7 @@ func (p location) within(steps []string) (location, bool) {
 	return p, true
 }
 
-// describe describes the valid values, with their limits.
+// describe returns a description of the valid values, including their limits.
 func (s schemaNode) describe() string {
 	var limits []string
 	for _, l := range []struct {
@@ -176,22 +176,22 @@ func (s schemaNode) kind() string {
 		}
 		return joinWithOr(parts)
 	case s.AnyOf != nil:
-		for _, each := range s.AnyOf {
-			if words := each.describe(); !slices.Contains(parts, words) {
-				parts = append(parts, words)
+		for _, alt := range s.AnyOf {
+			if description := alt.describe(); !slices.Contains(parts, description) {
+				parts = append(parts, description)
 			}
 		}
 		return joinWithOr(parts)
 	case s.PrefixItems != nil:
-		for _, each := range s.PrefixItems {
-			parts = append(parts, each.describe())
+		for _, itemSchema := range s.PrefixItems {
+			parts = append(parts, itemSchema.describe())
 		}
 		return "a list of these: " + strings.Join(parts, "; ")
 	case len(s.Fields) > 0:
 		for _, name := range slices.Sorted(maps.Keys(s.Fields)) {
 			part := name
-			if words := s.Fields[name].describe(); words != genericDescription {
-				part += ": " + words
+			if description := s.Fields[name].describe(); description != genericDescription {
+				part += ": " + description
 			}
 			if !slices.Contains(s.Required, name) {
 				part += " (optional)"
@@ -203,15 +203,15 @@ func (s schemaNode) kind() string {
 		return "a list, each item " + s.Items.describe()
 	}
 	kind, _ := s.Type.(string)
-	if words, ok := kinds[strings.TrimSpace(kind+" "+s.Format)]; ok {
-		return words
+	if description, ok := typeDescriptions[strings.TrimSpace(kind+" "+s.Format)]; ok {
+		return description
 	}
 	return genericDescription
 }
 
 const genericDescription = "what its schema describes"
 
-var kinds = map[string]string{
+var typeDescriptions = map[string]string{
 	"boolean": "true or false", "integer": "a whole number", "number": "a number", "string": "text", "null": "null", "array": "a list",
 	"object": "an object", "string date": "a date like 2026-12-31", "string time": "a time like 10:00",
 }

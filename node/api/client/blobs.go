@@ -21,9 +21,9 @@ func (c *Client) Blob(ctx context.Context, key string) ([]byte, error) {
 // HasBlob reports whether the mesh holds a blob.
 func (c *Client) HasBlob(ctx context.Context, key string) (bool, error) {
 	_, err := c.withRetries(ctx, call{method: http.MethodHead, path: "/blobs/" + url.PathEscape(key), idempotent: true})
-	var refused *Error
+	var apiErr *Error
 	if err != nil {
-		if errors.As(err, &refused) && refused.Status == http.StatusNotFound {
+		if errors.As(err, &apiErr) && apiErr.Status == http.StatusNotFound {
 			return false, nil
 		}
 		return false, err

@@ -26,16 +26,16 @@ func (c *Client) changeWith(ctx context.Context, cl call, req, out any) error {
 		return fmt.Errorf("encode the body of %s: %w", cl.path, err)
 	}
 	start := time.Now()
-	_, given := body["requestId"]
-	if !given {
+	_, callerSetID := body["requestId"]
+	if !callerSetID {
 		body["requestId"] = ulid.MustNew(ulid.Timestamp(start), rand.Reader).String()
 	}
 	cl.body = body
 	err = c.post(ctx, cl, out)
-	if at, ok := logTime(err); ok && !given && time.Since(start) < time.Minute {
-		// The id was fresh, so the clocks differ. The request was not executed; retry it with an id
-		// generated from the mesh's time.
-		body["requestId"] = ulid.MustNew(at, rand.Reader).String()
+	if meshTime, ok := logTime(err); ok && !callerSetID && time.Since(start) < time.Minute {
+		// The id was just generated, so the clocks must be skewed. The request was not executed;
+		// retry it with an id generated from the mesh's time.
+		body["requestId"] = ulid.MustNew(meshTime, rand.Reader).String()
 		err = c.post(ctx, cl, out)
 	}
 	return err
@@ -43,12 +43,12 @@ func (c *Client) changeWith(ctx context.Context, cl call, req, out any) error {
 
 // logTime returns the mesh's time, in milliseconds, from the refusal of an expired id.
 func logTime(err error) (ms uint64, ok bool) {
-	var refused *Error
-	if !errors.As(err, &refused) || refused.Code != "expired" {
+	var apiErr *Error
+	if !errors.As(err, &apiErr) || apiErr.Code != "expired" {
 		return 0, false
 	}
 	var details struct{ LogTime string }
-	if json.Unmarshal(refused.Details, &details) != nil {
+	if json.Unmarshal(apiErr.Details, &details) != nil {
 		return 0, false
 	}
 	ms, perr := strconv.ParseUint(details.LogTime, 10, 64)
@@ -77,7 +77,7 @@ func fieldsOf(req any) (map[string]any, error) {
 	if !ok {
 		parts = merged{req}
 	}
-	all := map[string]any{}
+	result := map[string]any{}
 	for _, part := range parts {
 		text, err := json.Marshal(part)
 		if err != nil {
@@ -88,8 +88,8 @@ func fieldsOf(req any) (map[string]any, error) {
 			return nil, err
 		}
 		for name, value := range fields {
-			all[name] = value
+			result[name] = value
 		}
 	}
-	return all, nil
+	return result, nil
 }

@@ -28,12 +28,14 @@ const APIVersion = compat.APIVersion
 const (
 	minBackoff = 50 * time.Millisecond
 	maxBackoff = time.Second
-	// SilentAfter is how long a response may take before Client.OnSilence is called. A response can
-	// take that long when there is no quorum.
+	// SilentAfter is how long to wait for a response before Client.OnSilence is called. A response
+	// can take that long when there is no quorum.
 	SilentAfter = 4 * time.Second
-	// readAttempts limits the attempts of a read. A submission is limited only by its context.
+	// readAttempts is the maximum number of attempts for a read. A submission is limited only by
+	// its context.
 	readAttempts = 3
-	// maxBody bounds a reply that is kept in memory; run documents are the largest.
+	// maxBody limits the size of a response that is buffered in memory; run documents are the
+	// largest.
 	maxBody = 256 << 20
 )
 
@@ -50,13 +52,13 @@ type Client struct {
 	// HTTPClient sends the requests. If it is nil, http.DefaultClient is used.
 	HTTPClient *http.Client
 
-	// AttemptTimeout bounds one attempt of a call that is not a long poll, so that a frozen node
-	// costs one attempt and not the whole call. Zero means 15 s.
+	// AttemptTimeout is the timeout for each attempt of a call that is not a long poll, so that a
+	// hung node fails only one attempt and not the whole call. Zero means 15 s.
 	AttemptTimeout time.Duration
 
 	// DialPatience is the dial timeout: how long a call keeps dialing a node that it has never
-	// reached (with a Mesh, while no node has ever been reached) before it fails. Zero means as
-	// long as the context allows for submissions, and a few attempts for reads.
+	// reached before it fails. With a Mesh, it applies until any node has been reached. If it is
+	// zero, submissions keep dialing until the context is done, and reads make a few attempts.
 	DialPatience time.Duration
 
 	// Patience is the failover timeout: how long reads and streams keep retrying while no node
@@ -179,20 +181,20 @@ func (c *Client) withRetries(ctx context.Context, cl call) (*reply, error) {
 		return nil, fmt.Errorf("encode the body of %s: %w", cl.path, err)
 	}
 	start, reached := time.Now(), c.Mesh.wasReached()
-	var refused *Error // the last refusal from a node
-	failovers := 0     // number of consecutive nodes that could not serve the call
-	undecided := false // an attempt may have been executed, although it failed
+	var apiErr *Error      // the last refusal from a node
+	failovers := 0         // number of consecutive nodes that could not serve the call
+	maybeExecuted := false // an attempt may have been executed, although it failed
 	for attempt := 1; ; attempt++ {
 		cl.node = c.node()
-		rep, err := c.once(ctx, cl, payload)
+		rep, err := c.attemptOnce(ctx, cl, payload)
 		if err == nil {
 			c.Mesh.markReached()
 			return rep, nil
 		}
-		if errors.As(err, &refused) && undecided && refused.isUnsupported() {
-			refused.Message += "; an earlier attempt got no answer and may have been executed"
+		if errors.As(err, &apiErr) && maybeExecuted && apiErr.isUnsupported() {
+			apiErr.Message += "; an earlier attempt got no answer and may have been executed"
 		}
-		undecided = undecided || cl.method != http.MethodGet && outcomeUnknown(err)
+		maybeExecuted = maybeExecuted || cl.method != http.MethodGet && outcomeUnknown(err)
 		if !isDial(err) {
 			reached = true
 		}
@@ -207,8 +209,8 @@ func (c *Client) withRetries(ctx context.Context, cl call) (*reply, error) {
 			}
 		}
 		giveUp := ctx.Err() != nil || !c.shouldRetry(cl, err, attempt, reached, time.Since(start))
-		if refused != nil && (ctx.Err() != nil || isDial(err)) {
-			err = refused // more informative than a dial error or a timeout
+		if apiErr != nil && (ctx.Err() != nil || isDial(err)) {
+			err = apiErr // more informative than a dial error or a timeout
 		}
 		if giveUp {
 			return nil, err
@@ -227,16 +229,16 @@ func (c *Client) shouldRetry(cl call, err error, attempt int, reached bool, elap
 	if !cl.idempotent {
 		return false
 	}
-	var silent *SilentError
-	if errors.As(err, &silent) && cl.timeout == 0 {
+	var timeoutErr *SilentError
+	if errors.As(err, &timeoutErr) && cl.timeout == 0 {
 		return cl.untilDone
 	}
-	var refused *Error
-	if errors.As(err, &refused) {
-		if refused.Status != http.StatusServiceUnavailable {
+	var apiErr *Error
+	if errors.As(err, &apiErr) {
+		if apiErr.Status != http.StatusServiceUnavailable {
 			return false
 		}
-		if refused.Code == CodeNoQuorum && !cl.untilDone {
+		if apiErr.Code == CodeNoQuorum && !cl.untilDone {
 			return false
 		}
 		return cl.untilDone || attempt < readAttempts
@@ -254,9 +256,9 @@ func (c *Client) withinFailoverTimeout(elapsed time.Duration) bool {
 
 func backoff(attempt int, err error) time.Duration {
 	d := minBackoff << min(attempt-1, 5)
-	var refused *Error
-	if errors.As(err, &refused) && refused.RetryAfter > 0 {
-		d = max(d, refused.RetryAfter)
+	var apiErr *Error
+	if errors.As(err, &apiErr) && apiErr.RetryAfter > 0 {
+		d = max(d, apiErr.RetryAfter)
 		return min(d, 5*time.Second)
 	}
 	return min(d, maxBackoff)
@@ -273,8 +275,8 @@ func sleepContext(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-// once makes a single attempt of a call.
-func (c *Client) once(ctx context.Context, cl call, payload []byte) (*reply, error) {
+// attemptOnce makes a single attempt of a call.
+func (c *Client) attemptOnce(ctx context.Context, cl call, payload []byte) (*reply, error) {
 	timeout := cl.timeout
 	if timeout == 0 {
 		timeout = c.AttemptTimeout
@@ -291,9 +293,9 @@ func (c *Client) once(ctx context.Context, cl call, payload []byte) (*reply, err
 		defer time.AfterFunc(SilentAfter, c.OnSilence).Stop()
 	}
 	rep, err := c.exchange(ctx, cl, payload)
-	var silent *SilentError
-	if err != nil && errors.As(context.Cause(ctx), &silent) {
-		return nil, silent
+	var timeoutErr *SilentError
+	if err != nil && errors.As(context.Cause(ctx), &timeoutErr) {
+		return nil, timeoutErr
 	}
 	return rep, err
 }
@@ -338,8 +340,8 @@ func (c *Client) send(ctx context.Context, cl call, payload []byte) (*http.Respo
 	return c.roundTrip(cl.node, req)
 }
 
-// identify sets the API version, project and token headers.
-func (c *Client) identify(h http.Header) {
+// setHeaders sets the API version, project and token headers.
+func (c *Client) setHeaders(h http.Header) {
 	h.Set("X-API-Version", APIVersion)
 	if c.Project != "" {
 		h.Set("X-Project", c.Project)
@@ -351,13 +353,13 @@ func (c *Client) identify(h http.Header) {
 
 // roundTrip sends a request to the node with the given base URL. If it succeeds, roundTrip returns
 // the response with its body still open. Every request goes through here, so that no node can
-// ignore one of its fields.
+// silently ignore a request field.
 func (c *Client) roundTrip(node string, req *http.Request) (*http.Response, error) {
 	base, err := url.Parse(node)
 	if err != nil {
 		return nil, fmt.Errorf("request failed: %w", err)
 	}
-	c.identify(req.Header)
+	c.setHeaders(req.Header)
 	hc := c.HTTPClient
 	if hc == nil {
 		hc = http.DefaultClient
@@ -372,11 +374,11 @@ func (c *Client) roundTrip(node string, req *http.Request) (*http.Response, erro
 	if res.StatusCode < 200 || res.StatusCode > 299 {
 		defer func() { _ = res.Body.Close() }()
 		body, _ := io.ReadAll(io.LimitReader(res.Body, 1<<20))
-		refused := decodeError(res, body)
-		if refused.Code == "" { // the response did not come from a node
-			refused.Message += proxyHint(hc.Transport, req)
+		apiErr := decodeError(res, body)
+		if apiErr.Code == "" { // the response did not come from a node
+			apiErr.Message += proxyHint(hc.Transport, req)
 		}
-		return nil, refused
+		return nil, apiErr
 	}
 	return res, nil
 }
@@ -399,8 +401,8 @@ func isDial(err error) bool {
 
 // outcomeUnknown reports whether a change may have been made although its request failed with err.
 func outcomeUnknown(err error) bool {
-	if refused, ok := errors.AsType[*Error](err); ok {
-		return refused.Code == CodeNoQuorum || refused.Status == http.StatusBadGateway || refused.Status == http.StatusGatewayTimeout
+	if apiErr, ok := errors.AsType[*Error](err); ok {
+		return apiErr.Code == CodeNoQuorum || apiErr.Status == http.StatusBadGateway || apiErr.Status == http.StatusGatewayTimeout
 	}
 	return !isDial(err)
 }

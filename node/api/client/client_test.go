@@ -23,7 +23,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// roundTrips is a RoundTripper that answers the nth request (from 1) by calling f.
+// roundTrips is a RoundTripper that responds to the nth request (counting from 1) by calling f.
 type roundTrips struct {
 	n     int
 	reqs  []string // bodies
@@ -43,7 +43,7 @@ func (rt *roundTrips) client() *Client {
 	return &Client{Base: "http://node.test:7777", HTTPClient: &http.Client{Transport: rt}}
 }
 
-func answer(status int, body string, header ...string) (*http.Response, error) {
+func newResponse(status int, body string, header ...string) (*http.Response, error) {
 	h := http.Header{}
 	for i := 0; i < len(header); i += 2 {
 		h.Set(header[i], header[i+1])
@@ -62,11 +62,11 @@ func TestSubmitKeepsItsRequestID(t *testing.T) {
 			case 2:
 				return nil, io.ErrUnexpectedEOF
 			case 3:
-				return answer(503, `{"error":"no_quorum","message":"m"}`)
+				return newResponse(503, `{"error":"no_quorum","message":"m"}`)
 			case 4:
-				return answer(503, `{"error":"overloaded","message":"m"}`, "Retry-After", "2")
+				return newResponse(503, `{"error":"overloaded","message":"m"}`, "Retry-After", "2")
 			}
-			return answer(200, `{"runId":"R1","stepId":"R1:1","executionId":"R1:1:1"}`)
+			return newResponse(200, `{"runId":"R1","stepId":"R1:1","executionId":"R1:1:1"}`)
 		}}
 		start := time.Now()
 		got, err := rt.client().Submit(t.Context(), SubmitRequest{WorkspaceID: "W1", Module: "m", Target: "t", Arguments: []string{`"Joe"`}})
@@ -120,7 +120,7 @@ func TestSubmitReturnsRefusalAfterTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		rt := &roundTrips{f: func(n int, r *http.Request) (*http.Response, error) {
 			if n == 1 {
-				return answer(503, `{"error":"no_quorum","message":"alone"}`)
+				return newResponse(503, `{"error":"no_quorum","message":"alone"}`)
 			}
 			<-r.Context().Done()
 			return nil, r.Context().Err()
@@ -192,7 +192,7 @@ func TestRefusals(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				rt := &roundTrips{f: func(int, *http.Request) (*http.Response, error) { return answer(tt.status, tt.body) }}
+				rt := &roundTrips{f: func(int, *http.Request) (*http.Response, error) { return newResponse(tt.status, tt.body) }}
 				_, err := rt.client().Run(t.Context(), "W1", "R1")
 				if err == nil || err.Error() != tt.want {
 					t.Errorf("error %q, want %q", err, tt.want)
@@ -212,9 +212,9 @@ func TestRefusals(t *testing.T) {
 func TestReadFallsBackToStale(t *testing.T) {
 	rt := &roundTrips{f: func(_ int, r *http.Request) (*http.Response, error) {
 		if r.URL.Query().Get("consistency") != "stale" {
-			return answer(503, `{"error":"no_quorum","message":"alone"}`)
+			return newResponse(503, `{"error":"no_quorum","message":"alone"}`)
 		}
-		return answer(200, `{"runs":[],"cursor":null}`, "Coflux-Index", "42", "Coflux-Stale-For", "1500")
+		return newResponse(200, `{"runs":[],"cursor":null}`, "Coflux-Index", "42", "Coflux-Stale-For", "1500")
 	}}
 	c := rt.client()
 	var age time.Duration

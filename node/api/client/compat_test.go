@@ -10,8 +10,8 @@ import (
 	"testing"
 )
 
-// olderNode starts a node that behaves as 4ed3e10 does, below the path /flows, until upgraded is
-// set. It counts the submissions that it executes.
+// olderNode starts a node that serves under the path /flows and behaves like commit 4ed3e10 until
+// upgraded is set. It counts the submissions that it executes.
 func olderNode(t *testing.T, upgraded *atomic.Bool, executed *atomic.Int32) (base string) {
 	node := httptest.NewServer(http.StripPrefix("/flows", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch {

@@ -16,9 +16,9 @@ func TestCSVEscapesSpreadsheetFormulas(t *testing.T) {
 		if err := (Costs{By: "person", Rows: []Cost{{Name: name, MemoryTrend: new(-5)}}}).WriteCSV(&file); err != nil {
 			t.Fatal(err)
 		}
-		text, marked := strings.CutPrefix(file.String(), "\ufeff")
+		text, hasBOM := strings.CutPrefix(file.String(), "\ufeff")
 		lines, err := csv.NewReader(strings.NewReader(text)).ReadAll()
-		if err != nil || !marked || lines[1][0] != want || lines[1][10] != "-5" {
+		if err != nil || !hasBOM || lines[1][0] != want || lines[1][10] != "-5" {
 			t.Errorf("%q: %q, %v", name, lines, err)
 		}
 	}

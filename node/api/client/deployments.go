@@ -12,7 +12,7 @@ type Deploy struct {
 	Name    string   `json:"name"`
 	Bundle  string   `json:"bundle"`  // the key of the blob
 	Modules []string `json:"modules"` // modules to import
-	// Expects is the current version that the deployer has seen, 0 for none.
+	// Expects is the version that the deployer expects to be current, or 0 for none.
 	Expects int `json:"expects"`
 	// Environment is a JSON object that describes how to build the Python environment. If it is
 	// nil, each node uses its own.
@@ -20,7 +20,7 @@ type Deploy struct {
 	// Replace takes over modules that another deployment serves, or that a node serves on its own.
 	Replace bool `json:"replace,omitempty"`
 	// Script indicates that the code was uploaded only to be run: its schedules do not start, and
-	// it may be removed to make room for other deployments.
+	// it may be evicted to make room for other deployments.
 	Script bool `json:"script,omitempty"`
 	// Repair indicates that 'coflux fix' created the version, so the project may lack its changes.
 	Repair bool `json:"repair,omitempty"`
@@ -41,10 +41,10 @@ func (r Renames) options() apitype.RenameOptions {
 	return apitype.RenameOptions{ConfirmRenames: r.Confirm, CarryOver: r.CarryOver}
 }
 
-// The codes with which a deployment is refused.
+// Error codes for a refused deployment.
 const (
 	CodeDeployedMeanwhile = "deployed_meanwhile" // the current version is not the expected one
-	CodeModuleServed      = "module_served"      // something else serves a module
+	CodeModuleServed      = "module_served"      // a module is already served by something else
 	CodeImportFailed      = "import_failed"      // the node that received the request cannot import the modules
 	CodeTriggerRenamed    = "trigger_renamed"    // see Renames
 )

@@ -31,7 +31,7 @@ type Error struct {
 	Status     int             // HTTP status
 	Code       string          // as in the "error" field; empty if the body was not an error document
 	Message    string          // one sentence
-	Hint       string          // what to do, or empty
+	Hint       string          // suggested fix, or empty
 	Details    json.RawMessage // or nil
 	RetryAfter time.Duration   // from the header, or 0
 }

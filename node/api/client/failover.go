@@ -16,10 +16,10 @@ import (
 // responding or fails a request that another node might serve, and then fails over to the next.
 // Clients may share a Mesh.
 type Mesh struct {
-	mu      sync.Mutex // guards the rest
-	nodes   []string   // base URLs
-	learned bool       // the node list has been requested from a node
-	reached bool       // a node has responded before
+	mu               sync.Mutex // guards the rest
+	nodes            []string   // base URLs
+	discoveryStarted bool       // the node list has been requested from a node
+	reached          bool       // a node has responded before
 }
 
 // NewMesh returns a Mesh with the given nodes. There must be at least one.
@@ -73,11 +73,11 @@ func (m *Mesh) failOver(node string) int {
 // subdomain returns the project named in Base, for requests to nodes with other host names. It
 // returns "" if Project is set or Base names no project.
 func (c *Client) subdomain(node string) string {
-	at, err := url.Parse(c.Base)
+	baseURL, err := url.Parse(c.Base)
 	if err != nil || c.Project != "" || node == c.Base {
 		return ""
 	}
-	project, found := strings.CutSuffix(at.Hostname(), ".localhost")
+	project, found := strings.CutSuffix(baseURL.Hostname(), ".localhost")
 	if !found {
 		return ""
 	}
@@ -106,13 +106,13 @@ func (c *Client) Learn(ctx context.Context) {
 	if c.Mesh == nil || strings.HasPrefix(c.Base, "https:") && !strings.HasPrefix(c.Token, trust.APIPrefix) || !c.Mesh.startDiscovery() {
 		return
 	}
-	found, err := c.Addresses(ctx)
+	discovered, err := c.Addresses(ctx)
 	if err != nil {
-		return // make do with the known nodes
+		return // keep using the known nodes
 	}
 	c.Mesh.mu.Lock()
 	defer c.Mesh.mu.Unlock()
-	for _, node := range found {
+	for _, node := range discovered {
 		if !slices.Contains(c.Mesh.nodes, node) {
 			c.Mesh.nodes = append(c.Mesh.nodes, node)
 		}
@@ -127,18 +127,18 @@ func (c *Client) Addresses(ctx context.Context) ([]string, error) {
 		return nil, err
 	}
 	scheme, _, _ := strings.Cut(c.Base, "://")
-	all, notAlive := []string{c.node()}, []string{}
+	urls, notAlive := []string{c.node()}, []string{}
 	for _, n := range doc.Value.Nodes {
 		node := scheme + "://" + n.HTTP
 		switch {
-		case n.HTTP == "" || n.Role == RoleOther || n.Self || slices.Contains(all, node):
+		case n.HTTP == "" || n.Role == RoleOther || n.Self || slices.Contains(urls, node):
 		case n.State == "alive":
-			all = append(all, node)
+			urls = append(urls, node)
 		default:
 			notAlive = append(notAlive, node)
 		}
 	}
-	return append(all, notAlive...), nil
+	return append(urls, notAlive...), nil
 }
 
 // Answered returns the base URL of the node that responded last, or "" if none has.
@@ -153,7 +153,7 @@ func (c *Client) Answered() string {
 func (m *Mesh) startDiscovery() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	first := !m.learned
-	m.learned = true
+	first := !m.discoveryStarted
+	m.discoveryStarted = true
 	return first
 }

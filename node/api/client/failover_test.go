@@ -17,13 +17,15 @@ import (
 const threeNodes = `{"nodes":[{"http":"a:1","state":"alive","self":true},{"http":"b:1","state":"alive"},{"http":"c:1","state":"alive"},
 	{"http":"d:1","state":"gone"},{"http":"e:1","state":"alive","role":"other mesh"},{"http":"","state":"alive"}]}`
 
-// One of three nodes answers a submission, however the others fail. The request ID is the same in
-// every attempt.
+// A submission succeeds on one of three nodes, regardless of how the other two fail. The request ID
+// is the same in every attempt.
 func TestFailoverToAnotherNode(t *testing.T) {
-	for name, answers := range map[string]func(r *http.Request) (*http.Response, error){
-		"dead":      func(*http.Request) (*http.Response, error) { return nil, errRefused },
-		"cut":       func(*http.Request) (*http.Response, error) { return nil, io.ErrUnexpectedEOF },
-		"no quorum": func(*http.Request) (*http.Response, error) { return answer(503, `{"error":"no_quorum","message":"m"}`) },
+	for name, fail := range map[string]func(r *http.Request) (*http.Response, error){
+		"dead": func(*http.Request) (*http.Response, error) { return nil, errRefused },
+		"cut":  func(*http.Request) (*http.Response, error) { return nil, io.ErrUnexpectedEOF },
+		"no quorum": func(*http.Request) (*http.Response, error) {
+			return newResponse(503, `{"error":"no_quorum","message":"m"}`)
+		},
 		"suspended": func(r *http.Request) (*http.Response, error) {
 			<-r.Context().Done()
 			return nil, r.Context().Err()
@@ -31,16 +33,16 @@ func TestFailoverToAnotherNode(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				var asked []string
+				var contacted []string
 				rt := &roundTrips{f: func(_ int, r *http.Request) (*http.Response, error) {
 					if r.URL.Path == "/api/nodes" {
-						return answer(200, threeNodes)
+						return newResponse(200, threeNodes)
 					}
-					asked = append(asked, r.URL.Host+" "+r.Header.Get("X-Project"))
+					contacted = append(contacted, r.URL.Host+" "+r.Header.Get("X-Project"))
 					if r.URL.Host != "c:1" {
-						return answers(r)
+						return fail(r)
 					}
-					return answer(200, `{"runId":"R1"}`)
+					return newResponse(200, `{"runId":"R1"}`)
 				}}
 				c := rt.client()
 				c.Base, c.Mesh, c.DialPatience = "http://shop.localhost:1", NewMesh("http://shop.localhost:1"), time.Second
@@ -53,7 +55,7 @@ func TestFailoverToAnotherNode(t *testing.T) {
 				if err := c.UploadBlob(t.Context(), "k", strings.NewReader("text")); err != nil {
 					t.Error(err)
 				}
-				if diff := cmp.Diff([]string{"shop.localhost:1 ", "b:1 shop", "c:1 shop", "c:1 shop", "c:1 "}, asked); diff != "" {
+				if diff := cmp.Diff([]string{"shop.localhost:1 ", "b:1 shop", "c:1 shop", "c:1 shop", "c:1 "}, contacted); diff != "" {
 					t.Error(diff)
 				}
 				if rt.reqs[1] != rt.reqs[3] || !strings.Contains(rt.reqs[1], "requestId") {
@@ -64,13 +66,14 @@ func TestFailoverToAnotherNode(t *testing.T) {
 	}
 }
 
-// The error of a node without a quorum is more informative than the others being unreachable.
+// The client returns the error from a node without a quorum, which is more informative than the
+// connection errors from the other nodes.
 func TestRefusalOfOnlyReachableNodeIsReturned(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		rt := &roundTrips{f: func(_ int, r *http.Request) (*http.Response, error) {
 			switch {
 			case r.URL.Path == "/api/nodes":
-				return answer(200, threeNodes)
+				return newResponse(200, threeNodes)
 			case r.URL.Host == "b:1" || r.URL.Host == "c:1":
 				return nil, errRefused
 			}
@@ -78,7 +81,7 @@ func TestRefusalOfOnlyReachableNodeIsReturned(t *testing.T) {
 			if r.Context().Err() != nil {
 				return nil, r.Context().Err()
 			}
-			return answer(503, `{"error":"no_quorum","message":"m"}`)
+			return newResponse(503, `{"error":"no_quorum","message":"m"}`)
 		}}
 		c := rt.client()
 		c.Base, c.Mesh = "http://a:1", NewMesh("http://a:1")
@@ -99,19 +102,19 @@ func TestRefusalOfOnlyReachableNodeIsReturned(t *testing.T) {
 // A non-idempotent request is sent to another node only if the first cannot have received it.
 func TestNonIdempotentRequestsAreNotResent(t *testing.T) {
 	for _, c := range []struct {
-		fails error
-		want  int
+		firstErr error
+		want     int
 	}{{errRefused, 2}, {io.ErrUnexpectedEOF, 1}} {
 		rt := &roundTrips{f: func(n int, _ *http.Request) (*http.Response, error) {
 			if n == 1 {
-				return nil, c.fails
+				return nil, c.firstErr
 			}
-			return answer(200, "{}")
+			return newResponse(200, "{}")
 		}}
 		client := rt.client()
 		client.Mesh = NewMesh("http://a:1", "http://b:1")
 		if err := client.PostLogs(t.Context(), "b", nil); rt.n != c.want || (err == nil) != (c.want == 2) {
-			t.Errorf("%v: %d attempts, %v", c.fails, rt.n, err)
+			t.Errorf("%v: %d attempts, %v", c.firstErr, rt.n, err)
 		}
 	}
 }
@@ -124,7 +127,7 @@ func TestClientWaitsForRestartingMesh(t *testing.T) {
 			if n > 1 && time.Since(start) < 10*time.Second {
 				return nil, errRefused
 			}
-			return answer(200, "{}")
+			return newResponse(200, "{}")
 		}}
 		c := rt.client()
 		c.Mesh, c.DialPatience = NewMesh(c.Base), time.Second
@@ -143,7 +146,7 @@ func TestOutageTimeout(t *testing.T) {
 		downtime time.Duration
 		ok       bool
 	}{{20 * time.Second, true}, {time.Minute, false}} {
-		for name, ask := range map[string]func(context.Context, *Client) error{
+		for name, call := range map[string]func(context.Context, *Client) error{
 			"read": func(ctx context.Context, c *Client) error {
 				_, err := c.AwaitRun(ctx, "W1", "R1", time.Second)
 				return err
@@ -158,14 +161,14 @@ func TestOutageTimeout(t *testing.T) {
 					if n > 1 && time.Since(start) < tt.downtime {
 						return nil, errRefused
 					}
-					return answer(200, map[bool]string{true: "{}", false: "data: {}\n\n"}[n == 1 || name == "read"])
+					return newResponse(200, map[bool]string{true: "{}", false: "data: {}\n\n"}[n == 1 || name == "read"])
 				}}
 				c := rt.client()
 				c.Mesh, c.DialPatience, c.Patience = NewMesh(c.Base), time.Second, 30*time.Second
 				if _, err := c.Workspaces(t.Context()); err != nil {
 					t.Fatal(err)
 				}
-				if err := ask(t.Context(), c); (err == nil) != tt.ok {
+				if err := call(t.Context(), c); (err == nil) != tt.ok {
 					t.Errorf("%s after %s: %v", name, tt.downtime, err)
 				}
 			})
@@ -179,9 +182,9 @@ func TestStreamsFailOver(t *testing.T) {
 		rt := &roundTrips{f: func(n int, r *http.Request) (*http.Response, error) {
 			switch {
 			case r.URL.Host == "b:1":
-				return answer(200, "data: {\"index\":2}\n\n")
+				return newResponse(200, "data: {\"index\":2}\n\n")
 			case n == 1:
-				return answer(200, "data: {\"index\":1}\n\n") // and then it ends
+				return newResponse(200, "data: {\"index\":1}\n\n") // the stream ends after this event
 			}
 			return nil, syscall.ECONNREFUSED
 		}}

@@ -8,7 +8,7 @@ import (
 	"net/url"
 )
 
-// Upload stores a file under a name. The content is read again if a node fails.
+// Upload stores a file under the given name. The content is reread if a node fails.
 func (c *Client) Upload(ctx context.Context, workspace, name string, content *io.SectionReader) (file File, err error) {
 	query := url.Values{"workspaceId": {workspace}, "name": {name}}
 	rep, err := c.withRetries(ctx, call{method: http.MethodPut, path: "/api/upload_file?" + query.Encode(), content: content, timeout: -1, idempotent: true})

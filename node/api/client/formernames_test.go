@@ -8,9 +8,9 @@ import (
 	"testing"
 )
 
-// replying returns a client of a node that answers every request with reply, and a channel with
-// the body of the first request.
-func replying(t *testing.T, reply string) (*Client, <-chan []byte) {
+// stubClient returns a client for a fake node that responds to every request with reply, and a
+// channel that receives the body of the first request.
+func stubClient(t *testing.T, reply string) (*Client, <-chan []byte) {
 	bodies := make(chan []byte, 1)
 	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
@@ -22,7 +22,7 @@ func replying(t *testing.T, reply string) (*Client, <-chan []byte) {
 }
 
 func TestBound(t *testing.T) {
-	c, _ := replying(t, `{"db":{"limit":5,"rate":"9/m","declared":[{"limit":3}],"set":{"rate":"10/m"}},"idle":{}}`)
+	c, _ := stubClient(t, `{"db":{"limit":5,"rate":"9/m","declared":[{"limit":3}],"set":{"rate":"10/m"}},"idle":{}}`)
 	doc, err := c.Concurrency(t.Context(), "W1")
 	if err != nil {
 		t.Fatal(err)
@@ -36,7 +36,7 @@ func TestBound(t *testing.T) {
 }
 
 func TestManifest(t *testing.T) {
-	c, _ := replying(t, `{"shop":{"ship":{"parameters":[{"name":"order"}],"limits":{"cpu":60}}}}`)
+	c, _ := stubClient(t, `{"shop":{"ship":{"parameters":[{"name":"order"}],"limits":{"cpu":60}}}}`)
 	var doc Document[map[string]map[string]Manifest]
 	doc, err := c.Manifests(t.Context(), "W1")
 	if m := doc.Value["shop"]["ship"]; err != nil || len(m.Parameters) != 1 || m.Limits == nil || m.Limits.CPU != 60 {
@@ -46,7 +46,7 @@ func TestManifest(t *testing.T) {
 
 func TestPackAfterMs(t *testing.T) {
 	for _, reply := range []string{`{"archiveAfterMs":7}`, `{"packAfterMs":7}`} {
-		c, _ := replying(t, reply)
+		c, _ := stubClient(t, reply)
 		if doc, err := c.History(t.Context()); err != nil || doc.Value.PackAfterMs != 7 || doc.Value.ArchiveAfterMs != 7 {
 			t.Errorf("%s: got %+v, %v", reply, doc.Value, err)
 		}
@@ -55,7 +55,7 @@ func TestPackAfterMs(t *testing.T) {
 		7: {PackAfterMs: new(int64(7))},
 		0: {PackAfterMs: new(int64(7)), ArchiveAfterMs: new(int64(0))},
 	} {
-		c, bodies := replying(t, "{}")
+		c, bodies := stubClient(t, "{}")
 		if err := c.SetHistory(t.Context(), change); err != nil {
 			t.Fatal(err)
 		}

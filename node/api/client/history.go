@@ -23,9 +23,9 @@ func (c *Client) History(ctx context.Context) (Document[History], error) {
 	if err != nil {
 		return doc, err
 	}
-	var former struct{ PackAfterMs int64 } // the name used by the oldest nodes
-	err = json.Unmarshal(doc.Raw, &former)
-	doc.Value.ArchiveAfterMs = cmp.Or(doc.Value.ArchiveAfterMs, former.PackAfterMs)
+	var legacy struct{ PackAfterMs int64 } // the name used by the oldest nodes
+	err = json.Unmarshal(doc.Raw, &legacy)
+	doc.Value.ArchiveAfterMs = cmp.Or(doc.Value.ArchiveAfterMs, legacy.PackAfterMs)
 	doc.Value.PackAfterMs = doc.Value.ArchiveAfterMs
 	return doc, err
 }

@@ -18,13 +18,13 @@ func (c *Client) Input(ctx context.Context, id string) (Document[Input], error) 
 	return readCall[Input](ctx, c, call{method: http.MethodPost, path: "/api/get_input", body: apitype.GetInputRequest{InputID: id}, idempotent: true}, nil)
 }
 
-// RespondInput answers an input with a JSON value. Like Submit, RespondInput and DismissInput retry
+// RespondInput answers an input with a JSON value. RespondInput and DismissInput retry like Submit,
 // until they get a response or the context is done.
 func (c *Client) RespondInput(ctx context.Context, id string, value json.RawMessage) error {
 	return c.change(ctx, "/api/respond_input", apitype.RespondInputRequest{InputID: id, Value: value}, nil)
 }
 
-// DismissInput ends an input without an answer.
+// DismissInput closes an input without an answer.
 func (c *Client) DismissInput(ctx context.Context, id string) error {
 	return c.change(ctx, "/api/dismiss_input", apitype.DismissInputRequest{InputID: id}, nil)
 }

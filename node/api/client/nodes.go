@@ -11,12 +11,12 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 )
 
-// Nodes lists the members. It needs no quorum.
+// Nodes lists the members of the mesh. It does not need a quorum.
 func (c *Client) Nodes(ctx context.Context) (Document[Nodes], error) {
 	return read[Nodes](ctx, c, "/api/nodes", nil)
 }
 
-// LoseNode declares that the machine of an unreachable node is off.
+// LoseNode declares that the machine of an unreachable node is powered off.
 func (c *Client) LoseNode(ctx context.Context, node string) error {
 	return c.change(ctx, "/api/lose_node", apitype.LoseNodeRequest{Node: node}, nil)
 }
@@ -27,7 +27,8 @@ func (c *Client) DrainNode(ctx context.Context, node string, back bool) error {
 	return c.change(ctx, "/api/drain_node", apitype.DrainNodeRequest{Node: node, Back: back}, nil)
 }
 
-// SetLease changes how long work may be out of contact, unless its task overrides that.
+// SetLease sets the default lease: how long an execution may be out of contact, unless its task
+// overrides it.
 func (c *Client) SetLease(ctx context.Context, lease time.Duration) error {
 	return c.change(ctx, "/api/set_lease", apitype.SetLeaseRequest{Lease: lease.Milliseconds()}, nil)
 }
@@ -42,7 +43,7 @@ func (c *Client) CreateJoinToken(ctx context.Context, uses int, ttl time.Duratio
 	return doc, json.Unmarshal(reply.body, &doc.Value)
 }
 
-// Resume lets work start again in a mesh that was recovered or restored.
+// Resume resumes work in a mesh that was recovered or restored.
 func (c *Client) Resume(ctx context.Context) error {
 	return c.change(ctx, "/api/resume", struct{}{}, nil)
 }
@@ -86,9 +87,9 @@ func (c *Client) Healthz(ctx context.Context) error {
 // Readyz returns nil if a leader is known and the node's replica has caught up. It does not retry.
 func (c *Client) Readyz(ctx context.Context) error {
 	_, err := c.withRetries(ctx, call{method: http.MethodGet, path: "/readyz"})
-	var refused *Error
+	var apiErr *Error
 	var doc struct{ Reason string }
-	if errors.As(err, &refused) && json.Unmarshal([]byte(refused.Message), &doc) == nil && doc.Reason != "" {
+	if errors.As(err, &apiErr) && json.Unmarshal([]byte(apiErr.Message), &doc) == nil && doc.Reason != "" {
 		return errors.New(doc.Reason)
 	}
 	return err

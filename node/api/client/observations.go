@@ -16,7 +16,7 @@ type RerunOptions struct {
 	// SameVersion uses the same version of the deployed code as the latest attempt.
 	SameVersion bool
 	// KeepFailures controls whether failures that a durable workflow has handled remain failures.
-	// If it is nil, they do only in a strict run.
+	// If it is nil, they are kept only in a strict run.
 	KeepFailures *bool
 }
 

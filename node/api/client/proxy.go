@@ -10,14 +10,15 @@ import (
 )
 
 // proxyFor selects the proxy for a request from the environment (HTTP_PROXY, HTTPS_PROXY,
-// NO_PROXY). Private addresses bypass the proxy, because it leads out of their network.
+// NO_PROXY). Private addresses bypass the proxy, because the proxy routes traffic out of the
+// private network.
 func proxyFor(env *httpproxy.Config) func(*http.Request) (*url.URL, error) {
-	choose := env.ProxyFunc()
+	selectProxy := env.ProxyFunc()
 	return func(req *http.Request) (*url.URL, error) {
 		if isPrivate(req.URL.Hostname()) {
 			return nil, nil
 		}
-		return choose(req.URL)
+		return selectProxy(req.URL)
 	}
 }
 

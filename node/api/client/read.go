@@ -70,7 +70,7 @@ func withQuery(path string, query url.Values) string {
 	return path + "?" + query.Encode()
 }
 
-// topic builds "/topics/a/b", each part as one segment.
+// topic builds a path such as "/topics/a/b", escaping each part as a single segment.
 func topic(parts ...string) string {
 	var b strings.Builder
 	b.WriteString("/topics")

@@ -99,8 +99,9 @@ type RunQuery struct {
 // Runs lists the runs of a workspace.
 func (c *Client) Runs(ctx context.Context, workspace string, query RunQuery) (Document[RunPage], error) {
 	page, err := read[RunPage](ctx, c, "/api/runs", query.values(workspace))
-	// Package compat cannot see that a 9a33083f node has forwarded the request to an older one.
-	// That node lists all runs, and the caller may be about to cancel them.
+	// Package compat cannot detect that a node of build 9a33083f has forwarded the request to an
+	// older node. The older node returns all runs unfiltered, and the caller may be about to cancel
+	// them.
 	if err == nil && query.Search != "" && !page.Value.Searched {
 		err = errors.New("the node runs an older version that cannot search for words: upgrade it, or use another node")
 	}

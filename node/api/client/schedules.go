@@ -52,7 +52,7 @@ func (c *Client) UpdateSchedule(ctx context.Context, r ScheduleRequest) error {
 	return c.change(ctx, "/api/update_schedule", r.body(), nil)
 }
 
-// PauseSchedule pauses a schedule, so that it starts nothing.
+// PauseSchedule pauses a schedule, so that it starts no runs.
 func (c *Client) PauseSchedule(ctx context.Context, workspace, name string) error {
 	return c.change(ctx, "/api/pause_schedule", apitype.ScheduleRequest{WorkspaceID: workspace, Name: name}, nil)
 }

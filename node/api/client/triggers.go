@@ -10,11 +10,11 @@ import (
 // Triggers lists the triggers of a workspace by name, or only the named trigger if name is not
 // empty.
 func (c *Client) Triggers(ctx context.Context, workspace, name string) (Document[map[string]Trigger], error) {
-	var only url.Values
+	var query url.Values
 	if name != "" {
-		only = url.Values{"name": {name}}
+		query = url.Values{"name": {name}}
 	}
-	return read[map[string]Trigger](ctx, c, topic("workspaces", workspace, "triggers"), only)
+	return read[map[string]Trigger](ctx, c, topic("workspaces", workspace, "triggers"), query)
 }
 
 // ChangeTrigger applies verb to a trigger: "pause", "resume", "forget" (clear its state) or "look"

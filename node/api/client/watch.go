@@ -123,9 +123,9 @@ func (c *Client) follow(ctx context.Context, path string, f func([]byte) error) 
 func (c *Client) followFrom(ctx context.Context, path func() string, f func(event) error) error {
 	failures, since := 0, time.Time{}
 	for {
-		got := false
+		received := false
 		err := c.stream(ctx, path(), func(e event) error {
-			got = true
+			received = true
 			return f(e)
 		})
 		if errors.Is(err, ErrStop) {
@@ -138,14 +138,14 @@ func (c *Client) followFrom(ctx context.Context, path func() string, f func(even
 		if errors.As(err, &cb) {
 			return cb.err
 		}
-		if got {
+		if received {
 			failures = 0
 		}
 		if failures++; failures == 1 {
 			since = time.Now()
 		}
-		var refused *Error
-		if errors.As(err, &refused) && refused.Status != http.StatusServiceUnavailable {
+		var apiErr *Error
+		if errors.As(err, &apiErr) && apiErr.Status != http.StatusServiceUnavailable {
 			return err
 		}
 		if failures > 2*readAttempts && !c.withinFailoverTimeout(time.Since(since)) {
@@ -178,15 +178,15 @@ func (c *Client) stream(ctx context.Context, path string, f func(event) error) e
 		defer func() { _ = res.Body.Close() }()
 		err = readEvents(res.Body, func() { watchdog.Reset(streamIdleTimeout) }, f)
 	}
-	var stopped *callbackError
-	if !errors.As(err, &stopped) && shouldFailOver(ctx, err) {
+	var callbackErr *callbackError
+	if !errors.As(err, &callbackErr) && shouldFailOver(ctx, err) {
 		c.Mesh.failOver(node)
 	}
 	return err
 }
 
-// readEvents calls f with each server-sent event, and alive with each line.
-func readEvents(r io.Reader, alive func(), f func(event) error) error {
+// readEvents calls f for each server-sent event, and onLine for each line that it reads.
+func readEvents(r io.Reader, onLine func(), f func(event) error) error {
 	br := bufio.NewReaderSize(r, 64<<10)
 	var e event
 	hasData := false
@@ -198,7 +198,7 @@ func readEvents(r io.Reader, alive func(), f func(event) error) error {
 			}
 			return fmt.Errorf("request failed: event stream ended: %w", err)
 		}
-		alive()
+		onLine()
 		line = bytes.TrimRight(line, "\r\n")
 		switch {
 		case len(line) == 0:

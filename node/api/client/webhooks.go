@@ -16,10 +16,10 @@ func (c *Client) Webhooks(ctx context.Context, workspace string) (Document[[]Web
 // name, such as sender, signature and deliveryId. Only add and renew return a secret.
 func (c *Client) ChangeWebhook(ctx context.Context, verb, workspace, name string, fields map[string]any) (out WebhookSecret, err error) {
 	body := merged{apitype.WebhookRequest{WorkspaceID: workspace, Name: name}, fields}
-	var into any
+	var dest any
 	if verb == "add" || verb == "renew" {
-		into = &out
+		dest = &out
 	}
-	err = c.change(ctx, "/api/"+verb+"_webhook", body, into)
+	err = c.change(ctx, "/api/"+verb+"_webhook", body, dest)
 	return out, err
 }

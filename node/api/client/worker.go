@@ -13,9 +13,9 @@ import (
 
 // WorkerStream returns what is needed to open a worker's stream: the WebSocket URL, the request
 // header and the HTTP client. The caller owns the header.
-func (c *Client) WorkerStream() (at string, header http.Header, hc *http.Client) {
+func (c *Client) WorkerStream() (streamURL string, header http.Header, hc *http.Client) {
 	header = http.Header{}
-	c.identify(header)
+	c.setHeaders(header)
 	if hc = c.HTTPClient; hc == nil {
 		hc = http.DefaultClient
 	}
@@ -78,8 +78,8 @@ func (c *Client) HoldBlobs(ctx context.Context, keys []string) error {
 }
 
 // Backup streams a backup of the whole mesh. The caller must close it and check that it is
-// complete. The backup omits the blobs of the earlier backup base, which are listed in the blob
-// whose key is without. Both may be "".
+// complete. For an incremental backup, base identifies the earlier backup, and without is the key
+// of a blob that lists that backup's blobs, which are omitted. Both may be "".
 func (c *Client) Backup(ctx context.Context, base, baseName, without string) (io.ReadCloser, error) {
 	q := url.Values{}
 	for name, value := range map[string]string{"base": base, "baseName": baseName, "without": without} {

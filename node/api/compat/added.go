@@ -1,7 +1,7 @@
 package compat
 
 // The builds that predate this package cannot check a request. Each is recognized by a POST route
-// that the build before it lacks. There will be no more of these constants.
+// that the previous build lacks. No more of these constants will be added.
 const (
 	since4ed3e10  = "/api/remove_deployment"
 	since9a33083f = "/api/repair_step"
@@ -27,8 +27,8 @@ var Added = Table{
 		{Name: "resultValue", Flag: "--use-local-result"},
 	},
 	"POST /api/deploy": {
-		{Name: "repair", Ignorable: true},         // only the warning of the next deployment depends on it
-		{Name: "confirmRenames", Ignorable: true}, // older nodes start a renamed trigger afresh, as without it
+		{Name: "repair", Ignorable: true},         // only affects a warning in the next deployment
+		{Name: "confirmRenames", Ignorable: true}, // older nodes start a renamed trigger without state, which is the default
 		{Name: "carryOver", Flag: "--carry-over"},
 	},
 	"POST /api/rollback": {

@@ -20,13 +20,14 @@ const (
 	unsupportedHeader = "Coflux-Unsupported-Fields"
 )
 
-// Error reports that a node was not allowed to execute a request, or that its reply to a read was
-// discarded, because it does not support some fields.
+// Error reports that a request was not executed, or that the response to a read was discarded,
+// because the node does not support some fields.
 type Error struct{ Fields []Field }
 
 func (e *Error) Error() string { return e.Message("the node") }
 
-// Message returns the sentence for users. node is its subject, such as "the node at URL".
+// Message returns the user-facing message. node is the subject of the sentence, such as "the node
+// at URL".
 func (e *Error) Message(node string) string {
 	names := make([]string, len(e.Fields))
 	for i, f := range e.Fields {
@@ -46,14 +47,14 @@ const DetailsKey = "unsupportedFields"
 // Hint is the remedy for an [Error].
 const Hint = "upgrade that node, use a node that is already upgraded, or omit the option"
 
-// Version returns the API version that a request asks for, or "" if it names none.
+// Version returns the API version that a request specifies, or "" if there is none.
 func Version(r *http.Request) string {
 	version, _, _ := strings.Cut(r.Header.Get(versionHeader), requires)
 	return version
 }
 
 // Check returns an error if a request requires fields that are not in the table, and sets the
-// headers of the response. A node calls it for every request before it acts.
+// response headers. A node calls it before handling each request.
 func (t Table) Check(response http.Header, r *http.Request) *Error {
 	response.Set(checksHeader, "true")
 	_, names, _ := strings.Cut(r.Header.Get(versionHeader), requires)

@@ -9,8 +9,8 @@ import (
 	"strings"
 )
 
-// maxAttempts bounds how often a request is sent to a load balancer until it picks a node that
-// checks requests.
+// maxAttempts limits how many times a request is sent through a load balancer in order to reach a
+// node that checks requests.
 const maxAttempts = 16
 
 // Send sends a request through do, and returns an [*Error] instead of the response if the node
@@ -47,9 +47,9 @@ type exchange struct {
 }
 
 // negotiate sends the request with its requirements, and handles a node that cannot check them.
-// Such a node rejects the request if it is below /api/. Other requests are reads, which it answers.
+// Such a node rejects the request if it is under /api/. Other requests are reads, which it serves.
 func (x exchange) negotiate(belowAPI bool) (*http.Response, error) {
-	balanced := false // the URL also leads to a node that checks requests
+	loadBalanced := false // the URL also leads to a node that checks requests
 	for range maxAttempts {
 		res, err := x.send(APIVersion + requires + join(x.fields))
 		if err != nil {
@@ -60,10 +60,10 @@ func (x exchange) negotiate(belowAPI bool) (*http.Response, error) {
 			return nil, &Error{slices.DeleteFunc(x.fields, func(f Field) bool { return !slices.Contains(names, f.Name) })}
 		}
 		unchecked := belowAPI && res.StatusCode == http.StatusConflict || !belowAPI && res.StatusCode == http.StatusOK
-		if checks(res) || !unchecked {
+		if checksFields(res) || !unchecked {
 			return res, nil
 		}
-		if balanced {
+		if loadBalanced {
 			discard(res)
 			continue
 		}
@@ -75,9 +75,9 @@ func (x exchange) negotiate(belowAPI bool) (*http.Response, error) {
 		switch {
 		case err != nil:
 			return nil, err
-		case other != nil && checks(other):
+		case other != nil && checksFields(other):
 			discard(other)
-			balanced = true
+			loadBalanced = true
 		case other != nil:
 			return other, nil
 		case missing != nil:
@@ -93,9 +93,9 @@ func (x exchange) negotiate(belowAPI bool) (*http.Response, error) {
 // POST route needs no token, and gets a 405 if and only if the node has the route. If a node that
 // checks requests responds instead, or a gateway fails, probe returns that response.
 func (x exchange) probe() (missing []Field, other *http.Response, err error) {
-	has := map[string]bool{"": false}
+	routeExists := map[string]bool{"": false}
 	for _, f := range x.fields {
-		if _, known := has[f.Probe]; !known {
+		if _, known := routeExists[f.Probe]; !known {
 			req := x.clone(APIVersion)
 			req.Method, req.Body, req.GetBody, req.ContentLength, req.TransferEncoding = http.MethodGet, nil, nil, 0, nil
 			req.URL.RawPath, req.URL.RawQuery = x.prefix+f.Probe, ""
@@ -103,13 +103,13 @@ func (x exchange) probe() (missing []Field, other *http.Response, err error) {
 				return nil, nil, err
 			}
 			res, err := x.do(req)
-			if err != nil || checks(res) || res.StatusCode >= 500 {
+			if err != nil || checksFields(res) || res.StatusCode >= 500 {
 				return nil, res, err
 			}
 			discard(res)
-			has[f.Probe] = res.StatusCode == http.StatusMethodNotAllowed
+			routeExists[f.Probe] = res.StatusCode == http.StatusMethodNotAllowed
 		}
-		if !has[f.Probe] {
+		if !routeExists[f.Probe] {
 			missing = append(missing, f)
 		}
 	}
@@ -130,10 +130,10 @@ func (x exchange) clone(version string) *http.Request {
 	return req
 }
 
-func checks(res *http.Response) bool { return res.Header.Get(checksHeader) != "" }
+func checksFields(res *http.Response) bool { return res.Header.Get(checksHeader) != "" }
 
-// discard closes a response. It reads an error to its end, so that the connection can be reused;
-// a success may be an endless event stream.
+// discard closes a response. It drains the body of an error response, so that the connection can be
+// reused. A successful response is not drained, because it may be an endless event stream.
 func discard(res *http.Response) {
 	if res.StatusCode != http.StatusOK {
 		_, _ = io.CopyN(io.Discard, res.Body, 4<<10)

@@ -52,8 +52,8 @@ func (n *fakeNode) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// send sends a request as a future client does, through a proxy with a path prefix that picks the
-// handlers in turn. It returns the status, or the names of the unsupported fields.
+// send sends a request as a future client would, through a proxy with a path prefix that uses the
+// handlers in round-robin order. It returns the status, or the names of the unsupported fields.
 func send(t *testing.T, route, body string, handlers ...http.Handler) string {
 	t.Helper()
 	method, path, _ := strings.Cut(route, " ")
@@ -93,7 +93,7 @@ func TestSend(t *testing.T) {
 		{"4ed3e10", submit, `{"priority":7,"labels":{"a":"b"}}`, "labels.*", 3},
 		{"5e4fd66", submit, `{"priority":0,"labels":{"a":"b"}}`, "priority,labels.*", 3},
 
-		// Nothing that the user has set is new.
+		// These requests set no new fields.
 		{"5e4fd66", submit, `{"color":null,"labels":{},"namedArguments":{},"retries":{"limit":1},"workspace":"w"}`, "200", 1},
 		{"5e4fd66", submit, `{"requires":{"color":"red"},"arguments":[["json","{\"color\":1}"]]}`, "200", 1},
 		{"5e4fd66", submit, `not JSON`, "200", 1},
@@ -122,30 +122,31 @@ func TestSend(t *testing.T) {
 	}
 }
 
-// The reply of an upgraded node to a probe must not vouch for the older node beside it.
+// An upgraded node's response to a probe must not count as support by an older node behind the same
+// load balancer.
 func TestSendThroughLoadBalancer(t *testing.T) {
 	const body = `{"labels":{"a":"b"}}`
 	for order, want := range map[string]string{"on": "200", "ono": "200", "onooo": "200", "no": "200", "oon": "labels.*"} {
 		old, upgraded := newNode("4ed3e10"), newNode("current")
-		var turns []http.Handler
+		var backends []http.Handler
 		for _, c := range order {
-			turns = append(turns, map[rune]*fakeNode{'o': old, 'n': upgraded}[c])
+			backends = append(backends, map[rune]*fakeNode{'o': old, 'n': upgraded}[c])
 		}
-		got := send(t, submit, body, turns...)
+		got := send(t, submit, body, backends...)
 		if got != want || old.executed != nil || (len(upgraded.executed) == 1) != (want == "200") {
 			t.Errorf("%s: got %s, want %s; the old node executed %q, the new one %q", order, got, want, old.executed, upgraded.executed)
 		}
 	}
 	old := newNode("4ed3e10")
-	turns := slices.Repeat([]http.Handler{old}, 2*maxAttempts)
-	turns[1] = newNode("current")
-	if got := send(t, submit, body, turns...); got != "labels.*" || old.requests != maxAttempts {
+	backends := slices.Repeat([]http.Handler{old}, 2*maxAttempts)
+	backends[1] = newNode("current")
+	if got := send(t, submit, body, backends...); got != "labels.*" || old.requests != maxAttempts {
 		t.Errorf("only the probe reached the new node: got %s after %d attempts", got, old.requests)
 	}
 }
 
-// A failure of the gateway is passed to the caller, which may retry. No other reply to a probe
-// counts as support, or as the reply to the request.
+// A gateway error is passed to the caller, which may retry. Any other proxy response to a probe
+// counts neither as support nor as the response to the request.
 func TestProbeAnsweredByProxy(t *testing.T) {
 	for status, want := range map[int]string{502: "502", 200: "labels.*", 403: "labels.*"} {
 		n := newNode("9a33083f")

@@ -14,9 +14,9 @@ import (
 
 // Field is a body field or query parameter that was added to an existing route.
 type Field struct {
-	// Name is "?name" for a query parameter, or a path into the JSON body with dots, in which "*"
-	// stands for any element of an array or map. A field is set unless it is absent, null or an
-	// empty parameter. So "labels.*" is set only if there is at least one label.
+	// Name is "?name" for a query parameter, or a dotted path into the JSON body, in which "*"
+	// matches any element of an array or map. A field is set unless it is absent, null or an empty
+	// parameter. So "labels.*" is set only if there is at least one label.
 	Name string
 	// Flag is the command-line flag that sets the field, if any. It appears in errors.
 	Flag string
@@ -69,7 +69,7 @@ func required(fields []Field, query url.Values, body []byte) (set []Field) {
 	return set
 }
 
-// isSet reports whether a JSON value has anything but null at a path.
+// isSet reports whether a JSON value has a non-null value at the given path.
 func isSet(value any, path string) bool {
 	if path == "" {
 		return value != nil

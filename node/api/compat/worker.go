@@ -9,7 +9,7 @@ import (
 // to a worker's handshake. That build ignores unknown workflow options. Later builds refuse them by
 // their schema number.
 func DropsWorkerOptions(ctx context.Context, client *http.Client, base string, handshake *http.Response) bool {
-	if checks(handshake) {
+	if checksFields(handshake) {
 		return false
 	}
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, base+since4ed3e10, nil)

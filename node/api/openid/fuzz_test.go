@@ -57,8 +57,8 @@ func FuzzKeys(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if again, err := ParseKeys(keys); err != nil || !bytes.Equal(keys, again) || bytes.Contains(keys, []byte(`"d":`)) {
-			t.Errorf("%s is parsed as %s and then %s, %v", text, keys, again, err)
+		if reparsed, err := ParseKeys(keys); err != nil || !bytes.Equal(keys, reparsed) || bytes.Contains(keys, []byte(`"d":`)) {
+			t.Errorf("%s is parsed as %s and then %s, %v", text, keys, reparsed, err)
 		}
 	})
 }

@@ -20,13 +20,13 @@ import (
 )
 
 const (
-	// cacheTTL is how long a provider's response is used. The provider is then queried again, so
+	// cacheTTL is how long a provider's response is cached. The provider is then queried again, so
 	// that revoked keys expire.
 	cacheTTL = time.Hour
 	// minFetchInterval is the minimum time between two requests to a provider. Without it, any
 	// client could trigger requests by sending tokens with unknown keys.
 	minFetchInterval = 30 * time.Second
-	// fetchTimeout is how long a provider may take to respond.
+	// fetchTimeout is the timeout for a request to a provider.
 	fetchTimeout = 10 * time.Second
 	// maxResponseSize is the maximum size of a response, in bytes.
 	maxResponseSize = 1 << 20
@@ -41,23 +41,23 @@ type Providers struct {
 	cache map[string]*discovery
 }
 
-// discovery is the result of querying a provider. All fields except at may be read once done is
-// closed.
+// discovery is the result of querying a provider. All fields except fetchedAt may be read only
+// after done is closed.
 type discovery struct {
-	at   time.Time
-	done chan struct{}
+	fetchedAt time.Time
+	done      chan struct{}
 	// provider is nil for an issuer that publishes only its keys.
 	provider *oidc.Provider
 	keys     Keys
 	err      error
-	stored   bool // guarded by mu: the mesh has the keys
+	stored   bool // guarded by mu; whether the mesh has stored the keys
 }
 
 // failed reports whether the query has finished with an error.
-func (a *discovery) failed() bool {
+func (d *discovery) failed() bool {
 	select {
-	case <-a.done:
-		return a.err != nil
+	case <-d.done:
+		return d.err != nil
 	default:
 		return false
 	}
@@ -92,13 +92,13 @@ func (c safeTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 }
 
 // CheckURL returns an error if a provider's URL is invalid or insecure.
-func CheckURL(text string) error {
-	at, err := url.Parse(text)
-	if err != nil || at.Host == "" || at.Scheme != "https" && at.Scheme != "http" || at.User != nil || at.Fragment != "" {
-		return fmt.Errorf("%.200q is not a valid provider URL: use the form https://login.example.com/realms/team", text)
+func CheckURL(rawURL string) error {
+	parsed, err := url.Parse(rawURL)
+	if err != nil || parsed.Host == "" || parsed.Scheme != "https" && parsed.Scheme != "http" || parsed.User != nil || parsed.Fragment != "" {
+		return fmt.Errorf("%.200q is not a valid provider URL: use the form https://login.example.com/realms/team", rawURL)
 	}
-	if ip := net.ParseIP(at.Hostname()); at.Scheme == "http" && at.Hostname() != "localhost" && (ip == nil || !ip.IsLoopback()) {
-		return fmt.Errorf("%.200q is not encrypted, so the keys could be changed in transit: use https", text)
+	if ip := net.ParseIP(parsed.Hostname()); parsed.Scheme == "http" && parsed.Hostname() != "localhost" && (ip == nil || !ip.IsLoopback()) {
+		return fmt.Errorf("%.200q is not encrypted, so the keys could be changed in transit: use https", rawURL)
 	}
 	return nil
 }
@@ -108,16 +108,16 @@ func (p *Providers) Due(issuer string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	last := p.cache[issuer]
-	return last == nil || time.Since(last.at) > cacheTTL
+	return last == nil || time.Since(last.fetchedAt) > cacheTTL
 }
 
 // Keys returns an issuer's current keys. It queries the issuer at most once per minFetchInterval.
 func (p *Providers) Keys(ctx context.Context, issuer string) (Keys, error) {
-	a, err := p.discover(ctx, issuer, minFetchInterval)
+	d, err := p.discover(ctx, issuer, minFetchInterval)
 	if err != nil {
 		return nil, err
 	}
-	return a.keys, a.err
+	return d.keys, d.err
 }
 
 // UnstoredKeys is like Keys, but after MarkStored it returns no keys until the issuer is queried
@@ -136,31 +136,31 @@ func (p *Providers) UnstoredKeys(ctx context.Context, issuer string) (Keys, erro
 func (p *Providers) MarkStored(issuer string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if a := p.cache[issuer]; a != nil {
-		a.stored = true
+	if d := p.cache[issuer]; d != nil {
+		d.stored = true
 	}
 }
 
 func (p *Providers) discover(ctx context.Context, issuer string, maxAge time.Duration) (*discovery, error) {
 	p.mu.Lock()
-	a := p.cache[issuer]
-	if a == nil || time.Since(a.at) > maxAge || a.failed() && time.Since(a.at) > minFetchInterval {
-		a = &discovery{at: time.Now(), done: make(chan struct{})}
-		p.cache[issuer] = a
-		go p.fetch(issuer, a)
+	d := p.cache[issuer]
+	if d == nil || time.Since(d.fetchedAt) > maxAge || d.failed() && time.Since(d.fetchedAt) > minFetchInterval {
+		d = &discovery{fetchedAt: time.Now(), done: make(chan struct{})}
+		p.cache[issuer] = d
+		go p.fetch(issuer, d)
 	}
 	p.mu.Unlock()
 	select {
-	case <-a.done:
-		return a, nil
+	case <-d.done:
+		return d, nil
 	case <-ctx.Done():
 		return nil, fmt.Errorf("%s has not responded yet", issuer)
 	}
 }
 
 // fetch reads the endpoints and keys that an issuer publishes.
-func (p *Providers) fetch(issuer string, a *discovery) {
-	defer close(a.done)
+func (p *Providers) fetch(issuer string, d *discovery) {
+	defer close(d.done)
 	ctx, cancel := context.WithTimeout(oidc.ClientContext(p.ctx, p.client), fetchTimeout)
 	defer cancel()
 	var endpoints struct {
@@ -171,28 +171,28 @@ func (p *Providers) fetch(issuer string, a *discovery) {
 	var urlErr *url.Error
 	switch {
 	case discoveryErr == nil:
-		if a.err = provider.Claims(&endpoints); a.err != nil {
+		if d.err = provider.Claims(&endpoints); d.err != nil {
 			return
 		}
-		a.provider = provider
-	case errors.As(discoveryErr, &mismatch) && mismatch.Discovered != "": // its tokens carry that name
-		a.err = fmt.Errorf("%s identifies itself as %s: use exactly that URL", issuer, mismatch.Discovered)
+		d.provider = provider
+	case errors.As(discoveryErr, &mismatch) && mismatch.Discovered != "": // its tokens use the discovered URL as their issuer
+		d.err = fmt.Errorf("%s identifies itself as %s: use exactly that URL", issuer, mismatch.Discovered)
 		return
 	case errors.As(discoveryErr, &urlErr):
-		a.err = fmt.Errorf("%s did not report the location of its keys: %w", issuer, urlErr.Err)
+		d.err = fmt.Errorf("%s did not report the location of its keys: %w", issuer, urlErr.Err)
 		return
-	default: // an issuer publishes at least its keys
+	default: // without a discovery document, an issuer still publishes its keys
 		endpoints.Keys = strings.TrimSuffix(issuer, "/") + "/.well-known/jwks.json"
 	}
-	a.keys, a.err = p.read(ctx, endpoints.Keys)
-	if a.err != nil && discoveryErr != nil {
+	d.keys, d.err = p.fetchKeys(ctx, endpoints.Keys)
+	if d.err != nil && discoveryErr != nil {
 		text, _, _ := strings.Cut(strings.TrimPrefix(discoveryErr.Error(), "oidc: "), "\n")
-		a.err = fmt.Errorf("%s did not report the location of its keys: %.200s", issuer, text)
+		d.err = fmt.Errorf("%s did not report the location of its keys: %.200s", issuer, text)
 	}
 }
 
-func (p *Providers) read(ctx context.Context, from string) (Keys, error) {
-	r, err := http.NewRequestWithContext(ctx, http.MethodGet, from, nil)
+func (p *Providers) fetchKeys(ctx context.Context, keysURL string) (Keys, error) {
+	r, err := http.NewRequestWithContext(ctx, http.MethodGet, keysURL, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -202,15 +202,15 @@ func (p *Providers) read(ctx context.Context, from string) (Keys, error) {
 	}
 	defer res.Body.Close()
 	if res.StatusCode != http.StatusOK {
-		return nil, fmt.Errorf("%s returned %s", from, res.Status)
+		return nil, fmt.Errorf("%s returned %s", keysURL, res.Status)
 	}
 	text, err := io.ReadAll(res.Body)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", from, err)
+		return nil, fmt.Errorf("%s: %w", keysURL, err)
 	}
 	keys, err := ParseKeys(text)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", from, err)
+		return nil, fmt.Errorf("%s: %w", keysURL, err)
 	}
 	return keys, nil
 }
@@ -231,70 +231,71 @@ func (p *Providers) AuthURL(ctx context.Context, l Login) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return config.AuthCodeURL(l.State(), oauth2.S256ChallengeOption(l.derived("verifier")), oidc.Nonce(l.derived("nonce"))), nil
+	return config.AuthCodeURL(l.State(), oauth2.S256ChallengeOption(l.derive("verifier")), oidc.Nonce(l.derive("nonce"))), nil
 }
 
 // Token exchanges the authorization code that the browser returned for an ID token. The token's
-// signature is not verified yet. Some providers return groups and similar claims only on request.
-// These are in more, and describe the user named by its sub claim.
-func (p *Providers) Token(ctx context.Context, l Login, code string) (token string, more Claims, err error) {
+// signature is not verified yet. Some providers return groups and similar claims only from the
+// UserInfo endpoint. These are returned in userClaims, and describe the user named by its sub
+// claim.
+func (p *Providers) Token(ctx context.Context, l Login, code string) (token string, userClaims Claims, err error) {
 	config, provider, err := p.config(ctx, l)
 	if err != nil {
 		return "", nil, err
 	}
 	ctx = oidc.ClientContext(ctx, p.client)
-	got, err := config.Exchange(ctx, code, oauth2.VerifierOption(l.derived("verifier")))
-	var refused *oauth2.RetrieveError
-	if errors.As(err, &refused) && refused.ErrorCode != "" {
-		return "", nil, fmt.Errorf("%s refused the login: %s %s", l.Issuer, refused.ErrorCode, refused.ErrorDescription)
+	oauthToken, err := config.Exchange(ctx, code, oauth2.VerifierOption(l.derive("verifier")))
+	var retrieveErr *oauth2.RetrieveError
+	if errors.As(err, &retrieveErr) && retrieveErr.ErrorCode != "" {
+		return "", nil, fmt.Errorf("%s refused the login: %s %s", l.Issuer, retrieveErr.ErrorCode, retrieveErr.ErrorDescription)
 	}
 	if err != nil {
 		return "", nil, fmt.Errorf("%s did not complete the login: %w", l.Issuer, err)
 	}
-	token, _ = got.Extra("id_token").(string)
+	token, _ = oauthToken.Extra("id_token").(string)
 	if token == "" {
 		return "", nil, fmt.Errorf("%s did not identify the user: its response has no id_token", l.Issuer)
 	}
 	if provider.UserInfoEndpoint() == "" {
 		return token, nil, nil
 	}
-	user, err := provider.UserInfo(ctx, oauth2.StaticTokenSource(got))
+	user, err := provider.UserInfo(ctx, oauth2.StaticTokenSource(oauthToken))
 	if err == nil {
-		err = user.Claims(&more)
+		err = user.Claims(&userClaims)
 	}
 	if err != nil {
 		return "", nil, fmt.Errorf("%s did not return the user's details: %w", l.Issuer, err)
 	}
-	return token, more, nil
+	return token, userClaims, nil
 }
 
 func (p *Providers) config(ctx context.Context, l Login) (*oauth2.Config, *oidc.Provider, error) {
-	a, err := p.discover(ctx, l.Issuer, cacheTTL)
+	d, err := p.discover(ctx, l.Issuer, cacheTTL)
 	switch {
 	case err != nil:
 		return nil, nil, err
-	case a.provider == nil && a.err != nil:
-		return nil, nil, a.err
-	case a.provider == nil:
+	case d.provider == nil && d.err != nil:
+		return nil, nil, d.err
+	case d.provider == nil:
 		return nil, nil, fmt.Errorf("%s does not publish a login page", l.Issuer)
 	}
 	scopes := []string{oidc.ScopeOpenID, "profile", "email"}
-	var offers struct {
+	var metadata struct {
 		Scopes []string `json:"scopes_supported"`
 	}
-	if err := a.provider.Claims(&offers); err == nil && slices.Contains(offers.Scopes, "groups") {
+	if err := d.provider.Claims(&metadata); err == nil && slices.Contains(metadata.Scopes, "groups") {
 		scopes = append(scopes, "groups")
 	}
-	return &oauth2.Config{ClientID: l.ClientID, ClientSecret: l.ClientSecret, Endpoint: a.provider.Endpoint(), RedirectURL: l.RedirectURL, Scopes: scopes}, a.provider, nil
+	return &oauth2.Config{ClientID: l.ClientID, ClientSecret: l.ClientSecret, Endpoint: d.provider.Endpoint(), RedirectURL: l.RedirectURL, Scopes: scopes}, d.provider, nil
 }
 
 // State returns the state parameter that the browser must return.
-func (l Login) State() string { return l.derived("state") }
+func (l Login) State() string { return l.derive("state") }
 
 // MatchesNonce reports whether a token was issued for this login.
-func (l Login) MatchesNonce(c Claims) bool { return c.Value("nonce") == l.derived("nonce") }
+func (l Login) MatchesNonce(c Claims) bool { return c.Value("nonce") == l.derive("nonce") }
 
-func (l Login) derived(use string) string {
-	sum := sha256.Sum256([]byte(use + "\x00" + l.Secret))
+func (l Login) derive(purpose string) string {
+	sum := sha256.Sum256([]byte(purpose + "\x00" + l.Secret))
 	return hex.EncodeToString(sum[:])
 }

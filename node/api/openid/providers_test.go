@@ -11,8 +11,8 @@ import (
 
 const published = `{"keys":[{"kty":"OKP","crv":"Ed25519","kid":"a","x":"O2onvM62pC1io6jQKm8Nc2UyFXcd4kOmOsBIoYtZ2ik"}]}`
 
-// Discovery accepts an issuer that publishes only its keys. It refuses a URL under which no tokens
-// are issued, and a provider that is unavailable.
+// Discovery accepts an issuer that publishes only its keys. It refuses a URL that does not match
+// the provider's issuer URL, and a provider that is unavailable.
 func TestDiscovery(t *testing.T) {
 	t.Parallel()
 	for name, tt := range map[string]struct {

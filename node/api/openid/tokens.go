@@ -84,8 +84,8 @@ func ParseKeys(text []byte) (Keys, error) {
 	return out, err
 }
 
-// ErrUnknownKey is returned by Verify if a token was signed with a key that is not in the set, and
-// may be new.
+// ErrUnknownKey is returned by Verify if a token was signed with a key that is not in the set. The
+// key may be new.
 var ErrUnknownKey = errors.New("it was signed with a key that the issuer does not have")
 
 // VerifySignature returns the payload of a token signed by one of the keys.
@@ -100,18 +100,18 @@ func (k Keys) VerifySignature(_ context.Context, token string) ([]byte, error) {
 			return nil, fmt.Errorf("the issuer's keys cannot be read: %w", err)
 		}
 	}
-	failed := ErrUnknownKey
+	verifyErr := ErrUnknownKey
 	for _, key := range set.Keys {
 		if id := signed.Signatures[0].Header.KeyID; id != "" && id != key.KeyID {
 			continue
 		}
-		content, err := signed.Verify(key.Key)
+		payload, err := signed.Verify(key.Key)
 		if err == nil {
-			return content, nil
+			return payload, nil
 		}
-		failed = errors.New("its signature is invalid")
+		verifyErr = errors.New("its signature is invalid")
 	}
-	return nil, failed
+	return nil, verifyErr
 }
 
 // Verify checks that a token was signed by the issuer and is currently valid, and returns its
@@ -121,7 +121,7 @@ func (k Keys) Verify(ctx context.Context, issuer, token string) (Claims, error) 
 	for _, a := range algorithms {
 		config.SupportedSigningAlgs = append(config.SupportedSigningAlgs, string(a))
 	}
-	checked, err := oidc.NewVerifier(issuer, k, config).Verify(ctx, token)
+	idToken, err := oidc.NewVerifier(issuer, k, config).Verify(ctx, token)
 	var expired *oidc.TokenExpiredError
 	switch {
 	case errors.As(err, &expired):
@@ -132,7 +132,7 @@ func (k Keys) Verify(ctx context.Context, issuer, token string) (Claims, error) 
 		return nil, errors.New(strings.TrimPrefix(err.Error(), "oidc: "))
 	}
 	claims := Claims{}
-	if err := checked.Claims(&claims); err != nil {
+	if err := idToken.Claims(&claims); err != nil {
 		return nil, err
 	}
 	claims.dropUnverifiedEmail()
@@ -140,7 +140,7 @@ func (k Keys) Verify(ctx context.Context, issuer, token string) (Claims, error) 
 }
 
 // dropUnverifiedEmail removes an email address that the provider has not verified. Entra ID reports
-// that in xms_edov, if configured to.
+// verification in the xms_edov claim, if it is configured to.
 func (c Claims) dropUnverifiedEmail() {
 	for _, claim := range []string{"email_verified", "xms_edov"} {
 		switch c[claim] {
@@ -151,30 +151,30 @@ func (c Claims) dropUnverifiedEmail() {
 }
 
 // Add merges the claims of another response about the same user.
-func (c Claims) Add(more Claims) {
-	if more["sub"] != c["sub"] {
+func (c Claims) Add(other Claims) {
+	if other["sub"] != c["sub"] {
 		return
 	}
-	more.dropUnverifiedEmail()
-	for name, value := range more {
+	other.dropUnverifiedEmail()
+	for name, value := range other {
 		if _, known := c[name]; !known {
 			c[name] = value
 		}
 	}
-	c.dropUnverifiedEmail() // one side may have the address and the other mark it unverified
+	c.dropUnverifiedEmail() // one response may have the address while the other marks it as unverified
 }
 
 // Claims are the claims of a token.
 type Claims map[string]any
 
 // Values returns the values of a claim as strings: the value itself, or the elements of a list.
-// found reports whether the token has the claim. A name that the token lacks is tried as a path:
-// realm_access.roles is the claim roles inside realm_access.
+// found reports whether the token has the claim. If no claim has the exact name, the name is
+// treated as a path: realm_access.roles is the claim roles inside realm_access.
 func (c Claims) Values(name string) (values []string, found bool) {
 	value, found := c[name]
 	if outer, inner, nested := strings.Cut(name, "."); !found && nested {
-		if within, ok := c[outer].(map[string]any); ok {
-			return Claims(within).Values(inner)
+		if nestedClaims, ok := c[outer].(map[string]any); ok {
+			return Claims(nestedClaims).Values(inner)
 		}
 	}
 	list, ok := value.([]any)

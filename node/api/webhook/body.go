@@ -29,12 +29,12 @@ type Body struct {
 var errEncoding = errors.New("the body is not valid text in UTF-8 or in the charset of its Content-Type")
 
 // Parse reads a body according to its Content-Type. It also recognizes JSON that is labeled as a
-// form or not at all, because curl sends it that way.
+// form or has no Content-Type, because curl sends it that way.
 func (s Sender) Parse(h http.Header, data []byte) (Body, error) {
 	if coding := h.Get("Content-Encoding"); coding != "" && coding != "identity" {
 		return Body{}, errors.New("the body is compressed, but must be sent uncompressed")
 	}
-	kind, options, _ := mime.ParseMediaType(h.Get("Content-Type")) // "" if it is missing or malformed
+	mediaType, options, _ := mime.ParseMediaType(h.Get("Content-Type")) // "" if it is missing or malformed
 	charset := options["charset"]
 	if payload, ok := formPayload(h, data); ok && (isGitForge(h) || s.Preset == slack) {
 		return parseJSON(payload, charset)
@@ -44,9 +44,9 @@ func (s Sender) Parse(h http.Header, data []byte) (Body, error) {
 	switch {
 	case len(trimmed) == 0:
 		return Body{}, nil
-	case kind == "multipart/form-data":
+	case mediaType == "multipart/form-data":
 		return parseParts(multipart.NewReader(bytes.NewReader(data), options["boundary"]), charset)
-	case kind == "application/json", strings.HasSuffix(kind, "+json"), isForm(h) && (trimmed[0] == '{' || trimmed[0] == '['), kind == "" && json.Valid(data):
+	case mediaType == "application/json", strings.HasSuffix(mediaType, "+json"), isForm(h) && (trimmed[0] == '{' || trimmed[0] == '['), mediaType == "" && json.Valid(data):
 		return parseJSON(data, charset)
 	case isForm(h):
 		form, err := parseForm(data)
@@ -64,8 +64,8 @@ func (s Sender) Parse(h http.Header, data []byte) (Body, error) {
 }
 
 func isForm(h http.Header) bool {
-	kind, _, _ := mime.ParseMediaType(h.Get("Content-Type"))
-	return kind == "application/x-www-form-urlencoded"
+	mediaType, _, _ := mime.ParseMediaType(h.Get("Content-Type"))
+	return mediaType == "application/x-www-form-urlencoded"
 }
 
 // isGitForge reports whether a request comes from GitHub or from Gitea, which imitates it.
@@ -86,8 +86,8 @@ func formPayload(h http.Header, data []byte) ([]byte, bool) {
 	return []byte(form.Get("payload")), err == nil && len(form) == 1 && form.Has("payload")
 }
 
-// decode converts text from a charset to UTF-8. Valid UTF-8 is kept whatever the charset is,
-// because some HTTP libraries label everything as ISO-8859-1. Nothing is guessed.
+// decode converts text from a charset to UTF-8. Valid UTF-8 is kept regardless of the charset,
+// because some HTTP libraries label everything as ISO-8859-1. The charset is never guessed.
 func decode(text, charset string) (string, error) {
 	if utf8.ValidString(text) {
 		return text, nil
@@ -108,8 +108,8 @@ func parseJSON(data []byte, charset string) (Body, error) {
 		return Body{}, err
 	}
 	var value json.RawMessage
-	if syntax, ok := errors.AsType[*json.SyntaxError](json.Unmarshal([]byte(text), &value)); ok {
-		return Body{}, fmt.Errorf("the body is not JSON: syntax error at byte %d", syntax.Offset)
+	if syntaxErr, ok := errors.AsType[*json.SyntaxError](json.Unmarshal([]byte(text), &value)); ok {
+		return Body{}, fmt.Errorf("the body is not JSON: syntax error at byte %d", syntaxErr.Offset)
 	}
 	return Body{JSON: value}, nil
 }

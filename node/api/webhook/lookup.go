@@ -49,7 +49,8 @@ func (l *lookup) value(location string) string {
 	return text
 }
 
-// digest shortens a delivery id. Digests are stored, so this must not change.
+// digest hashes a delivery id to a short string. Digests are stored, so the algorithm must not
+// change.
 func digest(id string) string {
 	sum := sha256.Sum256([]byte(id))
 	return base64.RawURLEncoding.EncodeToString(sum[:16])

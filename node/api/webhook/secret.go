@@ -20,8 +20,8 @@ const (
 
 var errNoSecret = errors.New("the request has neither the secret nor a signature")
 
-// NewSecret returns a secret that suits all senders: it has the form that GitLab requires of a
-// signing token, and needs no escaping in a URL.
+// NewSecret returns a secret that works with all senders: it has the format that GitLab requires
+// for a signing token, and needs no escaping in a URL.
 func NewSecret() string {
 	for {
 		key := make([]byte, 32)
@@ -41,18 +41,18 @@ func checkSecret(r *http.Request, secret string) error {
 		token = strings.TrimLeft(rest, " ")
 	}
 	err := errNoSecret
-	for _, given := range []struct{ location, value string }{
+	for _, candidate := range []struct{ location, value string }{
 		{"the Authorization header", token},
 		{"the Authorization header", r.Header.Get("Authorization")},
 		{"the " + gitLabToken + " header", r.Header.Get(gitLabToken)},
 		{"the URL", r.URL.Query().Get("secret")},
 	} {
 		switch {
-		case given.value == "":
-		case equal(given.value, secret):
+		case candidate.value == "":
+		case equal(candidate.value, secret):
 			return nil
 		default:
-			err = fmt.Errorf("the secret in %s is wrong", given.location)
+			err = fmt.Errorf("the secret in %s is wrong", candidate.location)
 		}
 	}
 	return err

@@ -17,7 +17,8 @@ import (
 type Sender struct {
 	// Preset is one of Presets, or "".
 	Preset string
-	// Signature is the header with a signature of the body. It overrides the preset.
+	// Signature is the name of the header that carries a signature of the body. It overrides the
+	// preset.
 	Signature string
 	// ID is the location of the delivery id: "header:NAME" or "body:FIELD.FIELD". It overrides the
 	// preset.
@@ -70,13 +71,14 @@ func IsIDLocation(location string) bool {
 
 // IsCredential reports whether a header may carry the secret or a signature.
 func (s Sender) IsCredential(header string) bool {
-	all := []string{"Authorization", "Proxy-Authorization", "Cookie", gitLabToken, gitHubScheme.header, jiraScheme.header, standardScheme.header,
+	credentialHeaders := []string{"Authorization", "Proxy-Authorization", "Cookie", gitLabToken, gitHubScheme.header, jiraScheme.header, standardScheme.header,
 		presets[s.Preset].header, s.Signature}
-	return slices.ContainsFunc(all, func(name string) bool { return strings.EqualFold(name, header) })
+	return slices.ContainsFunc(credentialHeaders, func(name string) bool { return strings.EqualFold(name, header) })
 }
 
-// scheme returns the scheme by which a request is verified. A configured sender has only one:
-// otherwise a signature over a timestamp and a body could be replayed as that of a longer body.
+// scheme returns the signature scheme used to verify a request. A configured sender has only one:
+// otherwise a signature over a timestamp and a body could be replayed as the signature of a longer
+// body.
 func (s Sender) scheme(h http.Header) scheme {
 	switch {
 	case s.Signature != "":
@@ -92,7 +94,8 @@ func (s Sender) scheme(h http.Header) scheme {
 }
 
 // Authenticate checks that the sender of a request has the secret. It calls body only to verify a
-// signature. The error is either from body, or a message that echoes nothing from the request.
+// signature. The error either comes from body, or has a message that contains no data from the
+// request.
 func (s Sender) Authenticate(r *http.Request, secret string, now time.Time, body func() ([]byte, error)) error {
 	err := checkSecret(r, secret)
 	if err == nil { // ignore the signature: some senders always sign, with their own key

@@ -31,10 +31,10 @@ func TestPresetSignatures(t *testing.T) {
 		shopifySig   = "sSxYBsTLgWLsVt5DlrngJtdC/ShaWe7tNb3aGRPDSEQ="
 	)
 	hexSig := hex.EncodeToString(sign([]byte(secret), "", []byte(body)))
-	authenticate := func(s Sender, h http.Header, secret, body string, late time.Duration) error {
+	authenticate := func(s Sender, h http.Header, secret, body string, skew time.Duration) error {
 		r := httptest.NewRequest("POST", "/hooks/H", nil)
 		r.Header = h
-		return s.Authenticate(r, secret, time.Unix(1614265330, 0).Add(late), func() ([]byte, error) { return []byte(body), nil })
+		return s.Authenticate(r, secret, time.Unix(1614265330, 0).Add(skew), func() ([]byte, error) { return []byte(body), nil })
 	}
 	for _, c := range []struct {
 		sender  Sender
@@ -59,9 +59,9 @@ func TestPresetSignatures(t *testing.T) {
 		if authenticate(c.sender, c.header, secret, body+" ", 0) == nil || authenticate(c.sender, c.header, NewSecret(), body, 0) == nil {
 			t.Errorf("%+v accepts a changed body or a different secret", c.sender)
 		}
-		for _, late := range []time.Duration{6 * time.Minute, -6 * time.Minute} {
-			if err := authenticate(c.sender, c.header, secret, body, late); (err != nil) != c.expires {
-				t.Errorf("%+v after %v: %v", c.sender, late, err)
+		for _, skew := range []time.Duration{6 * time.Minute, -6 * time.Minute} {
+			if err := authenticate(c.sender, c.header, secret, body, skew); (err != nil) != c.expires {
+				t.Errorf("%+v after %v: %v", c.sender, skew, err)
 			}
 		}
 		if err := authenticate(c.sender, headerOf("Authorization", "Bearer "+secret), secret, body, 0); err != nil {

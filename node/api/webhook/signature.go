@@ -48,7 +48,7 @@ func verifyBody(s signed) error {
 	if matches(s.body) {
 		return nil
 	}
-	// Gitea signs the JSON before it wraps it in a form. Parse then reads nothing but that JSON.
+	// Gitea signs the JSON before wrapping it in a form. In that case Parse reads only that JSON.
 	if payload, ok := formPayload(s.Header, s.body); ok && isGitForge(s.Header) && matches(payload) {
 		return nil
 	}
@@ -75,8 +75,8 @@ func verifySlack(s signed) error {
 	return s.check([]string{s.value}, want, timestamp, header)
 }
 
-// verifyStripe follows https://docs.stripe.com/webhooks. The key is the whole secret, although that
-// begins with whsec_. While a secret is being rolled, the header has several signatures.
+// verifyStripe follows https://docs.stripe.com/webhooks. The key is the whole secret, including its
+// whsec_ prefix. While a secret is being rotated, the header has several signatures.
 func verifyStripe(s signed) error {
 	items := strings.Split(strings.ReplaceAll(s.value, " ", ""), ",")
 	var timestamp string

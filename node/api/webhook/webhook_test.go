@@ -25,7 +25,7 @@ func TestAuthenticate(t *testing.T) {
 	for name, c := range map[string]struct {
 		secret, query, body string
 		header              map[string]string
-		late                time.Duration
+		skew                time.Duration
 		want                string
 	}{
 		"secret in URL":     {secret: phrase, query: phrase},
@@ -49,8 +49,8 @@ func TestAuthenticate(t *testing.T) {
 		"standard":          {secret: key, body: payload, header: standard("k", standardSig)},
 		"one of several":    {secret: key, body: payload, header: standard("k", "v1,eA== "+standardSig+" v1a,eA==")},
 		"changed id":        {secret: key, body: payload, header: standard("x", standardSig), want: "a different secret"},
-		"old":               {secret: key, body: payload, header: standard("k", standardSig), late: 6 * time.Minute, want: "five minutes"},
-		"early":             {secret: key, body: payload, header: standard("k", standardSig), late: -6 * time.Minute, want: "five minutes"},
+		"old":               {secret: key, body: payload, header: standard("k", standardSig), skew: 6 * time.Minute, want: "five minutes"},
+		"early":             {secret: key, body: payload, header: standard("k", standardSig), skew: -6 * time.Minute, want: "five minutes"},
 		"no key":            {secret: phrase, body: payload, header: standard("k", standardSig), want: "whsec_"},
 		"sender's own key":  {secret: phrase, query: phrase, body: payload, header: standard("k", standardSig)},
 	} {
@@ -58,7 +58,7 @@ func TestAuthenticate(t *testing.T) {
 		for name, value := range c.header {
 			r.Header.Set(name, value)
 		}
-		err := Sender{}.Authenticate(r, c.secret, time.Unix(1614265330, 0).Add(c.late), func() ([]byte, error) { return []byte(c.body), nil })
+		err := Sender{}.Authenticate(r, c.secret, time.Unix(1614265330, 0).Add(c.skew), func() ([]byte, error) { return []byte(c.body), nil })
 		if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: %v, want %q", name, err, c.want)
 		}

@@ -85,17 +85,17 @@ func Pack(dir string, o Options) (*Bundle, error) {
 		return nil, err
 	}
 	var out bytes.Buffer
-	zip, err := zstd.NewWriter(&out, zstd.WithEncoderConcurrency(1)) // concurrency would make block boundaries nondeterministic
+	compressor, err := zstd.NewWriter(&out, zstd.WithEncoderConcurrency(1)) // concurrency would make block boundaries nondeterministic
 	if err != nil {
 		return nil, err
 	}
-	to := tar.NewWriter(zip)
+	tw := tar.NewWriter(compressor)
 	for _, name := range b.Files {
-		if err := b.add(to, root, name); err != nil {
+		if err := b.add(tw, root, name); err != nil {
 			return nil, fmt.Errorf("pack %s: %w", filepath.Join(dir, name), err)
 		}
 	}
-	if err := errors.Join(to.Close(), zip.Close()); err != nil {
+	if err := errors.Join(tw.Close(), compressor.Close()); err != nil {
 		return nil, err
 	}
 	sum := sha256.Sum256(out.Bytes())
@@ -159,7 +159,7 @@ func (b *Bundle) stat(root *os.Root, name string) (fs.FileInfo, error) {
 	return root.Lstat(name)
 }
 
-func (b *Bundle) add(to *tar.Writer, root *os.Root, name string) error {
+func (b *Bundle) add(tw *tar.Writer, root *os.Root, name string) error {
 	info, err := b.stat(root, name)
 	if err != nil {
 		return err
@@ -169,7 +169,7 @@ func (b *Bundle) add(to *tar.Writer, root *os.Root, name string) error {
 		if err != nil {
 			return err
 		}
-		return to.WriteHeader(&tar.Header{Typeflag: tar.TypeSymlink, Name: name, Linkname: filepath.ToSlash(target), Mode: 0o777})
+		return tw.WriteHeader(&tar.Header{Typeflag: tar.TypeSymlink, Name: name, Linkname: filepath.ToSlash(target), Mode: 0o777})
 	}
 	read := root.ReadFile
 	if b.outside[name] {
@@ -179,13 +179,13 @@ func (b *Bundle) add(to *tar.Writer, root *os.Root, name string) error {
 	if err != nil {
 		return err
 	}
-	head := &tar.Header{Typeflag: tar.TypeReg, Name: name, Size: int64(len(content)), Mode: 0o644}
+	header := &tar.Header{Typeflag: tar.TypeReg, Name: name, Size: int64(len(content)), Mode: 0o644}
 	if info.Mode()&0o100 != 0 {
-		head.Mode = 0o755
+		header.Mode = 0o755
 	}
-	if err := to.WriteHeader(head); err != nil {
+	if err := tw.WriteHeader(header); err != nil {
 		return err
 	}
-	_, err = to.Write(content)
+	_, err = tw.Write(content)
 	return err
 }

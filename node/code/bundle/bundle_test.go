@@ -75,7 +75,7 @@ func TestBundleContents(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		for _, c := range []struct{ include, more []string }{
+		for _, c := range []struct{ include, extra []string }{
 			{nil, nil},
 			{[]string{".env", "out/", "data/*.csv"}, []string{".env", "out/x", "data/big.csv"}},
 		} {
@@ -83,7 +83,7 @@ func TestBundleContents(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			want := slices.Concat(shopFiles, c.more)
+			want := slices.Concat(shopFiles, c.extra)
 			if withGit {
 				want = append(want, "data/big.csv", "other/clone.py")
 			}
@@ -108,40 +108,40 @@ func TestBundleRoundTrip(t *testing.T) {
 	if err := os.Chmod(filepath.Join(dir, "shop.py"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	one, err := Pack(dir, Options{})
+	original, err := Pack(dir, Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	to := filepath.Join(t.TempDir(), "code")
+	dest := filepath.Join(t.TempDir(), "code")
 	defer syscall.Umask(syscall.Umask(0o077))
-	if err := Unpack(bytes.NewReader(one.Content), to); err != nil {
+	if err := Unpack(bytes.NewReader(original.Content), dest); err != nil {
 		t.Fatal(err)
 	}
-	if text, err := os.ReadFile(filepath.Join(to, "folder", "a.py")); err != nil || string(text) != "a" {
+	if text, err := os.ReadFile(filepath.Join(dest, "folder", "a.py")); err != nil || string(text) != "a" {
 		t.Errorf("through a link: %q %v", text, err)
 	}
 	for name, want := range map[string]os.FileMode{"shop.py": 0o755, "lib/a.py": 0o644, "lib": 0o755, ".": 0o755} { // readable by every user
-		if info, err := os.Stat(filepath.Join(to, name)); err != nil || info.Mode().Perm() != want {
+		if info, err := os.Stat(filepath.Join(dest, name)); err != nil || info.Mode().Perm() != want {
 			t.Errorf("%s: %v %v, want %v", name, info.Mode(), err, want)
 		}
 	}
-	two, err := Pack(to, Options{})
-	if err != nil || two.Key != one.Key {
-		t.Errorf("the same files produce a different bundle: %v\n%q\n%q", err, one.Files, two.Files)
+	repacked, err := Pack(dest, Options{})
+	if err != nil || repacked.Key != original.Key {
+		t.Errorf("the same files produce a different bundle: %v\n%q\n%q", err, original.Files, repacked.Files)
 	}
 	var fault *FaultError
-	for what, content := range map[string][]byte{"half a bundle": one.Content[:len(one.Content)/2], "plain text": []byte("import coflux")} {
-		if err := Unpack(bytes.NewReader(content), to+"2"); !errors.As(err, &fault) {
-			t.Errorf("%s: %v", what, err)
+	for name, content := range map[string][]byte{"half a bundle": original.Content[:len(original.Content)/2], "plain text": []byte("import coflux")} {
+		if err := Unpack(bytes.NewReader(content), dest+"2"); !errors.As(err, &fault) {
+			t.Errorf("%s: %v", name, err)
 		}
 	}
-	failing := io.MultiReader(bytes.NewReader(one.Content[:9]), iotest.ErrReader(syscall.EIO))
-	if err := Unpack(failing, to+"2"); !errors.Is(err, syscall.EIO) || errors.As(err, &fault) {
+	failing := io.MultiReader(bytes.NewReader(original.Content[:9]), iotest.ErrReader(syscall.EIO))
+	if err := Unpack(failing, dest+"2"); !errors.Is(err, syscall.EIO) || errors.As(err, &fault) {
 		t.Errorf("a local read error is attributed to the bundle: %v", err)
 	}
-	left, err := os.ReadDir(filepath.Dir(to))
-	if err != nil || len(left) != 1 {
-		t.Errorf("the parent directory contains %v %v", left, err)
+	entries, err := os.ReadDir(filepath.Dir(dest))
+	if err != nil || len(entries) != 1 {
+		t.Errorf("the parent directory contains %v %v", entries, err)
 	}
 }
 
@@ -152,15 +152,15 @@ func TestBundleCreatedByTar(t *testing.T) {
 	if err != nil {
 		t.Skip("tar is not available: ", err)
 	}
-	zip, err := zstd.NewWriter(nil)
+	encoder, err := zstd.NewWriter(nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	to := filepath.Join(t.TempDir(), "code")
-	if err := Unpack(bytes.NewReader(zip.EncodeAll(packed, nil)), to); err != nil {
+	dest := filepath.Join(t.TempDir(), "code")
+	if err := Unpack(bytes.NewReader(encoder.EncodeAll(packed, nil)), dest); err != nil {
 		t.Fatal(err)
 	}
-	if text, err := os.ReadFile(filepath.Join(to, "within")); err != nil || string(text) != "a" {
+	if text, err := os.ReadFile(filepath.Join(dest, "within")); err != nil || string(text) != "a" {
 		t.Errorf("%q %v", text, err)
 	}
 }
@@ -183,8 +183,8 @@ func TestTooLargeErrorListsLargestFiles(t *testing.T) {
 
 func TestUnpackStaysInsideDirectory(t *testing.T) {
 	file := func(name string) tar.Header { return tar.Header{Typeflag: tar.TypeReg, Name: name, Mode: 0o644} }
-	link := func(name, to string) tar.Header {
-		return tar.Header{Typeflag: tar.TypeSymlink, Name: name, Linkname: to, Mode: 0o777}
+	link := func(name, target string) tar.Header {
+		return tar.Header{Typeflag: tar.TypeSymlink, Name: name, Linkname: target, Mode: 0o777}
 	}
 	for name, headers := range map[string][]tar.Header{
 		"parent":               {file("../victim")},
@@ -203,17 +203,17 @@ func TestUnpackStaysInsideDirectory(t *testing.T) {
 		"a cycle":              {link("a", "b"), link("b", "a")},
 	} {
 		var packed bytes.Buffer
-		zip, err := zstd.NewWriter(&packed)
+		encoder, err := zstd.NewWriter(&packed)
 		if err != nil {
 			t.Fatal(err)
 		}
-		to := tar.NewWriter(zip)
+		tw := tar.NewWriter(encoder)
 		for _, head := range headers {
-			if err := to.WriteHeader(&head); err != nil {
+			if err := tw.WriteHeader(&head); err != nil {
 				t.Fatal(err)
 			}
 		}
-		if err := errors.Join(to.Close(), zip.Close()); err != nil {
+		if err := errors.Join(tw.Close(), encoder.Close()); err != nil {
 			t.Fatal(err)
 		}
 		dir := t.TempDir()
@@ -221,8 +221,8 @@ func TestUnpackStaysInsideDirectory(t *testing.T) {
 		if err := Unpack(&packed, filepath.Join(dir, "code")); !errors.As(err, &fault) || strings.Contains(fault.Reason, dir) {
 			t.Errorf("%s: %v", name, err)
 		}
-		if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {
-			t.Errorf("%s: left behind %v %v", name, left, err)
+		if leftovers, err := os.ReadDir(dir); err != nil || len(leftovers) > 0 {
+			t.Errorf("%s: left behind %v %v", name, leftovers, err)
 		}
 	}
 }
@@ -258,7 +258,8 @@ func TestProjectInIgnoredDirectory(t *testing.T) {
 	}
 }
 
-// Nodes have no files from outside the project, so the targets of such links are packed.
+// Nodes do not have files from outside the project, so the targets of symlinks that point outside
+// it are packed.
 func TestSymlinksOutsideProject(t *testing.T) {
 	t.Parallel()
 	outside := project(t, map[string]string{"common/money.py": "m", "common/.env": "PASSWORD=x", "common/within": "-> money.py", "common/gone": "-> nothing", "common/more": "-> ../half", "one.py": "1", "a.pem": "", "data/big": strings.Repeat("x", 1000), "half/x": strings.Repeat("x", 600)})
@@ -275,12 +276,12 @@ func TestSymlinksOutsideProject(t *testing.T) {
 	if want := []Link{{"cert", "the link points to something that may be a secret"}, {"common/gone", "the link is broken"}, {"common/more", "the link points to a folder and is itself behind another link"}, {"data", tooLarge}, {"half", tooLarge}, {"model.bin", tooLarge}}; !slices.Equal(b.Skipped, want) {
 		t.Errorf("skipped %q, want %q", b.Skipped, want)
 	}
-	to := filepath.Join(t.TempDir(), "code")
-	if err := Unpack(bytes.NewReader(b.Content), to); err != nil {
+	dest := filepath.Join(t.TempDir(), "code")
+	if err := Unpack(bytes.NewReader(b.Content), dest); err != nil {
 		t.Fatal(err)
 	}
 	for name, want := range map[string]string{"common/money.py": "m", "common/within": "m", "one.py": "1"} {
-		if text, err := os.ReadFile(filepath.Join(to, name)); string(text) != want {
+		if text, err := os.ReadFile(filepath.Join(dest, name)); string(text) != want {
 			t.Errorf("%s contains %q %v", name, text, err)
 		}
 	}

@@ -23,29 +23,29 @@ var defaultExcludes = []string{".git", ".venv", "__pycache__", "coflux-data", "m
 // selectFiles returns the sorted, slash-separated paths of the project's files and symlinks that
 // belong in its bundle.
 func selectFiles(dir string, include []string) ([]string, error) {
-	all, err := list(dir)
+	all, err := listProjectFiles(dir)
 	if err != nil {
 		return nil, fmt.Errorf("list the files of %s: %w", dir, err)
 	}
-	excludedDirs := map[string]bool{} // virtual environments, and directories of nodes and their keys
+	excludedDirs := map[string]bool{} // virtual environments, and node directories, which contain keys
 	for _, name := range all {
 		if base := path.Base(name); base == "pyvenv.cfg" || base == "mesh-secret" {
 			excludedDirs[path.Dir(name)] = true
 		}
 	}
-	all = slices.DeleteFunc(all, func(name string) bool { return excluded(name, excludedDirs) })
+	all = slices.DeleteFunc(all, func(name string) bool { return isExcluded(name, excludedDirs) })
 	for _, pattern := range include {
-		more, err := included(dir, pattern)
+		matches, err := expandInclude(dir, pattern)
 		if err != nil {
 			return nil, err
 		}
-		all = append(all, more...)
+		all = append(all, matches...)
 	}
 	slices.Sort(all)
 	return slices.Compact(all), nil
 }
 
-func excluded(name string, excludedDirs map[string]bool) bool {
+func isExcluded(name string, excludedDirs map[string]bool) bool {
 	for ; name != "."; name = path.Dir(name) {
 		if excludedDirs[name] || slices.ContainsFunc(defaultExcludes, func(pattern string) bool { return doublestar.MatchUnvalidated(pattern, path.Base(name)) }) {
 			return true
@@ -54,8 +54,8 @@ func excluded(name string, excludedDirs map[string]bool) bool {
 	return false
 }
 
-// included returns the files that match a pattern, and those in directories that match it.
-func included(dir, pattern string) ([]string, error) {
+// expandInclude returns the files that match a pattern, and the files in directories that match it.
+func expandInclude(dir, pattern string) ([]string, error) {
 	pattern = strings.TrimSuffix(pattern, "/")
 	if !doublestar.ValidatePattern(pattern) || !fs.ValidPath(pattern) {
 		return nil, fmt.Errorf("include %q is not a valid path pattern within the project: use a form like data/*.csv or models/**", pattern)
@@ -70,9 +70,9 @@ func included(dir, pattern string) ([]string, error) {
 	return found, nil
 }
 
-// list lists the project's files with Git. Without Git, or outside a work tree, it applies only the
-// .gitignore files.
-func list(dir string) ([]string, error) {
+// listProjectFiles lists the project's files with Git. Without Git, or outside a work tree, it
+// applies only the .gitignore files.
+func listProjectFiles(dir string) ([]string, error) {
 	git := exec.Command("git", "ls-files", "-z", "--cached", "--others", "--exclude-standard")
 	git.Dir = dir
 	out, err := git.Output()
@@ -89,11 +89,11 @@ func list(dir string) ([]string, error) {
 		case err != nil:
 			return nil, err
 		case info.IsDir(): // a submodule, or another clone
-			below, err := list(filepath.Join(dir, name))
+			nested, err := listProjectFiles(filepath.Join(dir, name))
 			if err != nil {
 				return nil, err
 			}
-			for _, b := range below {
+			for _, b := range nested {
 				all = append(all, name+"/"+b)
 			}
 		default:

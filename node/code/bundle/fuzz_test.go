@@ -11,8 +11,8 @@ import (
 	"github.com/klauspost/compress/zstd"
 )
 
-// FuzzUnpack unpacks arbitrary tar data. It is written completely or not at all, nothing is written
-// outside the directory, and errors are attributed to the bundle.
+// FuzzUnpack unpacks arbitrary tar data. The bundle must be unpacked completely or not at all,
+// nothing may be written outside the directory, and errors must be attributed to the bundle.
 func FuzzUnpack(f *testing.F) {
 	for _, headers := range [][]tar.Header{
 		{{Typeflag: tar.TypeReg, Name: "a.py", Size: 3, Mode: 0o644}, {Typeflag: tar.TypeSymlink, Name: "b", Linkname: "a.py"}},
@@ -21,21 +21,21 @@ func FuzzUnpack(f *testing.F) {
 		{{Typeflag: tar.TypeReg, Name: "../victim", Size: 3}},
 	} {
 		var out bytes.Buffer
-		to := tar.NewWriter(&out)
+		tw := tar.NewWriter(&out)
 		for _, head := range headers {
-			if err := to.WriteHeader(&head); err != nil {
+			if err := tw.WriteHeader(&head); err != nil {
 				f.Fatal(err)
 			}
-			if _, err := to.Write(make([]byte, head.Size)); err != nil {
+			if _, err := tw.Write(make([]byte, head.Size)); err != nil {
 				f.Fatal(err)
 			}
 		}
-		if err := to.Close(); err != nil {
+		if err := tw.Close(); err != nil {
 			f.Fatal(err)
 		}
 		f.Add(out.Bytes())
 	}
-	zip, err := zstd.NewWriter(nil)
+	encoder, err := zstd.NewWriter(nil)
 	if err != nil {
 		f.Fatal(err)
 	}
@@ -44,11 +44,11 @@ func FuzzUnpack(f *testing.F) {
 			return
 		}
 		dir := t.TempDir()
-		to := filepath.Join(dir, "around", "code")
-		if err := os.Mkdir(filepath.Dir(to), 0o755); err != nil {
+		dest := filepath.Join(dir, "around", "code")
+		if err := os.Mkdir(filepath.Dir(dest), 0o755); err != nil {
 			t.Fatal(err)
 		}
-		err := Unpack(bytes.NewReader(zip.EncodeAll(packed, nil)), to)
+		err := Unpack(bytes.NewReader(encoder.EncodeAll(packed, nil)), dest)
 		var fault *FaultError
 		if err != nil && !errors.As(err, &fault) {
 			t.Errorf("the error is not attributed to the bundle: %v", err)
@@ -57,7 +57,7 @@ func FuzzUnpack(f *testing.F) {
 		if err != nil {
 			want = 0
 		}
-		if left, _ := os.ReadDir(filepath.Dir(to)); len(left) != want {
+		if left, _ := os.ReadDir(filepath.Dir(dest)); len(left) != want {
 			t.Errorf("left behind %v, with error %v", left, err)
 		}
 		if left, _ := os.ReadDir(dir); len(left) != 1 {

@@ -10,20 +10,20 @@ import (
 	"strings"
 )
 
-// Link is a symlink that is not packed, and the reason.
+// Link is a symlink that was not packed, with the reason.
 type Link struct{ Path, Reason string }
 
 // followLinks replaces symlinks that point outside the project with their target files, because the
-// nodes do not have those. outside holds the names of such files. A target that would make the
-// project larger than maxSize bytes is omitted, since it is probably data that the nodes do not
-// need.
+// targets do not exist on the nodes. outside holds the names of such files. A target that would
+// make the project larger than maxSize bytes is omitted, since it is probably data that the nodes
+// do not need.
 func followLinks(dir string, names []string, maxSize int64) (all []string, outside map[string]bool, skipped []Link, err error) {
 	root, err := os.OpenRoot(dir)
 	if err != nil {
 		return nil, nil, nil, err
 	}
 	defer root.Close()
-	home, err := filepath.EvalSymlinks(dir)
+	projectDir, err := filepath.EvalSymlinks(dir)
 	if err != nil {
 		return nil, nil, nil, err
 	}
@@ -43,12 +43,12 @@ func followLinks(dir string, names []string, maxSize int64) (all []string, outsi
 	}
 	outside = map[string]bool{}
 	for _, name := range links {
-		found, why := linkTargets(home, filepath.Join(dir, filepath.FromSlash(name)), maxSize)
-		if why != "" {
-			skipped = append(skipped, Link{name, why})
+		found, reason := linkTargets(projectDir, filepath.Join(dir, filepath.FromSlash(name)), maxSize)
+		if reason != "" {
+			skipped = append(skipped, Link{name, reason})
 		}
-		for _, below := range found {
-			file := path.Join(name, below)
+		for _, relPath := range found {
+			file := path.Join(name, relPath)
 			info, err := os.Stat(filepath.Join(dir, filepath.FromSlash(file)))
 			switch {
 			case errors.Is(err, fs.ErrNotExist):
@@ -73,8 +73,8 @@ const reasonTooLarge = "the link points to more data than --max-size allows"
 var errTooLarge = errors.New("too large")
 
 // linkTargets lists the files that a symlink points to, relative to the link, or returns the reason
-// why it is omitted.
-func linkTargets(home, link string, maxSize int64) (found []string, why string) {
+// why the link is skipped.
+func linkTargets(projectDir, link string, maxSize int64) (found []string, reason string) {
 	target, err := filepath.EvalSymlinks(link)
 	if err != nil {
 		return nil, "the link is broken"
@@ -83,7 +83,7 @@ func linkTargets(home, link string, maxSize int64) (found []string, why string) 
 	switch {
 	case err != nil:
 		return nil, "the link points to something that cannot be read"
-	case excluded(filepath.Base(target), nil):
+	case isExcluded(filepath.Base(target), nil):
 		return nil, "the link points to something that may be a secret"
 	case info.Mode().IsRegular() && info.Size() > maxSize:
 		return nil, reasonTooLarge
@@ -91,7 +91,7 @@ func linkTargets(home, link string, maxSize int64) (found []string, why string) 
 		return []string{"."}, ""
 	case !info.IsDir():
 		return nil, "the link does not point to a regular file"
-	case strings.HasPrefix(home+string(filepath.Separator), strings.TrimSuffix(target, string(filepath.Separator))+string(filepath.Separator)):
+	case strings.HasPrefix(projectDir+string(filepath.Separator), strings.TrimSuffix(target, string(filepath.Separator))+string(filepath.Separator)):
 		return nil, "the link points to a folder that contains the project itself"
 	}
 	size, count := int64(0), 0

@@ -24,10 +24,10 @@ func SearchPath(dir string) []string {
 }
 
 var (
-	importsCoflux = regexp.MustCompile(`(?m)^\s*(from\s+coflux(\.\w+)*\s+import|import\s+(\w[\w. ]*,\s*)*coflux)\b`)
-	identifier    = regexp.MustCompile(`^[\p{L}_][\p{L}\p{N}_]*$`)
-	notInNames    = regexp.MustCompile(`[^\p{L}\p{N}_]+`)
-	testNames     = []string{"conftest", "test", "tests", "setup"}
+	importsCoflux    = regexp.MustCompile(`(?m)^\s*(from\s+coflux(\.\w+)*\s+import|import\s+(\w[\w. ]*,\s*)*coflux)\b`)
+	identifier       = regexp.MustCompile(`^[\p{L}_][\p{L}\p{N}_]*$`)
+	invalidNameChars = regexp.MustCompile(`[^\p{L}\p{N}_]+`)
+	testNames        = []string{"conftest", "test", "tests", "setup"}
 )
 
 // Misnamed is a file that imports coflux but whose path is not a valid module name.
@@ -38,13 +38,13 @@ type Misnamed struct {
 
 // Modules returns the modules among a project's files whose source imports coflux, excluding tests.
 func Modules(dir string, files []string) (all []string, misnamed []Misnamed, err error) {
-	src := len(SearchPath(dir)) > 1
+	hasSrcLayout := len(SearchPath(dir)) > 1
 	for _, file := range files {
 		name, isPython := strings.CutSuffix(file, ".py")
 		if !isPython {
 			continue
 		}
-		if src {
+		if hasSrcLayout {
 			name = strings.TrimPrefix(name, "src/")
 		}
 		if path.Base(name) == "__init__" {
@@ -79,7 +79,7 @@ func skipName(part string) bool {
 func importable(file string) string {
 	parts := strings.Split(strings.TrimSuffix(file, ".py"), "/")
 	for i, part := range parts {
-		part = notInNames.ReplaceAllString(part, "_")
+		part = invalidNameChars.ReplaceAllString(part, "_")
 		if !identifier.MatchString(part) { // it begins with a digit
 			part = "_" + part
 		}

@@ -20,7 +20,7 @@ type FaultError struct{ Reason string }
 
 func (e *FaultError) Error() string { return e.Reason }
 
-func fault(format string, args ...any) error {
+func faultErrorf(format string, args ...any) error {
 	return &FaultError{fmt.Sprintf(format, args...)}
 }
 
@@ -43,8 +43,8 @@ func Unpack(r io.Reader, dir string) error {
 	return nil
 }
 
-// errTrackingReader records the error of its reader, because a read error is not the bundle's
-// fault.
+// errTrackingReader records the error of the underlying reader, so that a read error is not
+// mistaken for a defect in the bundle.
 type errTrackingReader struct {
 	io.Reader
 	err error
@@ -64,9 +64,9 @@ func unpack(r io.Reader, dir string) error {
 		return err
 	}
 	defer root.Close()
-	from := &errTrackingReader{Reader: r}
-	if err := extractAll(root, from); from.err != nil {
-		return from.err
+	src := &errTrackingReader{Reader: r}
+	if err := extractAll(root, src); src.err != nil {
+		return src.err
 	} else if err != nil {
 		return classifyError(err)
 	}
@@ -78,80 +78,81 @@ func unpack(r io.Reader, dir string) error {
 	})
 }
 
-// classifyError converts an error to a FaultError unless the machine caused it.
+// classifyError converts an error to a FaultError unless it is a system error unrelated to the
+// bundle.
 func classifyError(err error) error {
-	var found *FaultError
-	if errors.As(err, &found) {
+	var faultErr *FaultError
+	if errors.As(err, &faultErr) {
 		return err
 	}
 	name, cause := "", err
-	var at *fs.PathError
-	var link *os.LinkError
+	var pathErr *fs.PathError
+	var linkErr *os.LinkError
 	switch {
-	case errors.As(err, &at):
-		name, cause = at.Path, at.Err
-	case errors.As(err, &link):
-		name, cause = link.New, link.Err
+	case errors.As(err, &pathErr):
+		name, cause = pathErr.Path, pathErr.Err
+	case errors.As(err, &linkErr):
+		name, cause = linkErr.New, linkErr.Err
 	default:
-		return fault("the bundle is corrupt or is not a zstd-compressed tar: %v", err)
+		return faultErrorf("the bundle is corrupt or is not a zstd-compressed tar: %v", err)
 	}
 	var errno syscall.Errno
 	pathErrnos := []syscall.Errno{syscall.EEXIST, syscall.ENOTDIR, syscall.EISDIR, syscall.ENAMETOOLONG, syscall.ELOOP, syscall.EINVAL}
 	if errors.As(cause, &errno) && !slices.Contains(pathErrnos, errno) {
 		return err
 	}
-	return fault("%q in the bundle cannot be written: %v", name, cause)
+	return faultErrorf("%q in the bundle cannot be written: %v", name, cause)
 }
 
 // extractAll extracts a zstd-compressed tar.
 func extractAll(root *os.Root, r io.Reader) error {
-	zip, err := zstd.NewReader(r, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(64<<20))
+	decompressor, err := zstd.NewReader(r, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(64<<20))
 	if err != nil {
 		return err
 	}
-	defer zip.Close()
-	from := tar.NewReader(zip)
+	defer decompressor.Close()
+	tr := tar.NewReader(decompressor)
 	var links []string
 	for {
-		head, err := from.Next()
+		header, err := tr.Next()
 		if errors.Is(err, io.EOF) {
 			break
 		}
 		if err != nil {
 			return err
 		}
-		name := path.Clean(head.Name) // tar itself writes ./shop.py and folder/
+		name := path.Clean(header.Name) // tar itself writes ./shop.py and folder/
 		if !fs.ValidPath(name) {
-			return fault("the bundle contains the path %q, which points outside it", head.Name)
+			return faultErrorf("the bundle contains the path %q, which points outside it", header.Name)
 		}
-		if err := extract(root, head, name, from); err != nil {
+		if err := extract(root, header, name, tr); err != nil {
 			return err
 		}
-		if head.Typeflag == tar.TypeSymlink {
+		if header.Typeflag == tar.TypeSymlink {
 			links = append(links, name)
 		}
 	}
 	for _, name := range links { // all their targets exist now
 		if _, err := root.Stat(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return fault("the link %q in the bundle points outside it or forms a loop", name)
+			return faultErrorf("the link %q in the bundle points outside it or forms a loop", name)
 		}
 	}
 	return nil
 }
 
-func extract(root *os.Root, head *tar.Header, name string, content io.Reader) error {
-	if head.Typeflag == tar.TypeDir {
+func extract(root *os.Root, header *tar.Header, name string, content io.Reader) error {
+	if header.Typeflag == tar.TypeDir {
 		return root.MkdirAll(name, 0o755)
 	}
 	if err := root.MkdirAll(path.Dir(name), 0o755); err != nil {
 		return err
 	}
-	switch head.Typeflag {
+	switch header.Typeflag {
 	case tar.TypeSymlink:
-		return root.Symlink(head.Linkname, name)
+		return root.Symlink(header.Linkname, name)
 	case tar.TypeReg:
 		mode := fs.FileMode(0o644)
-		if head.Mode&0o100 != 0 {
+		if header.Mode&0o100 != 0 {
 			mode = 0o755
 		}
 		file, err := root.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode)
@@ -161,5 +162,5 @@ func extract(root *os.Root, head *tar.Header, name string, content io.Reader) er
 		_, err = io.Copy(file, content)
 		return errors.Join(err, file.Chmod(mode), file.Close()) // regardless of the umask
 	}
-	return fault("%q in the bundle is not a file, directory or symbolic link", head.Name)
+	return faultErrorf("%q in the bundle is not a file, directory or symbolic link", header.Name)
 }

@@ -24,8 +24,8 @@ const (
 	maxInstruction = 5000
 )
 
-// Registration validates a definition and converts it for the scheduler. Equal definitions have
-// equal bytes.
+// Registration validates a definition and converts it for the scheduler. Equal definitions are
+// encoded to identical bytes.
 func Registration(name string, d apitype.Definition) (w scheduler.WorkflowDefinition, err error) {
 	d.Parameters, d.WaitFor, d.Requires = apitype.OrEmpty(d.Parameters), apitype.OrEmpty(d.WaitFor), apitype.Tags(d.Requires)
 	var text bytes.Buffer
@@ -62,15 +62,15 @@ type clientDefinition struct {
 
 // readDefinition decodes and validates a definition from a client.
 func readDefinition(raw json.RawMessage) (d apitype.Definition, err error) {
-	var g clientDefinition
-	if err := json.Unmarshal(raw, &g); err != nil || bytes.Equal(raw, []byte("null")) {
+	var decoded clientDefinition
+	if err := json.Unmarshal(raw, &decoded); err != nil || bytes.Equal(raw, []byte("null")) {
 		return d, errors.New("its definition is not an object with the fields of a workflow and the correct types")
 	}
-	if d = g.Definition; g.Delay == nil || d.Parameters == nil || d.WaitFor == nil {
+	if d = decoded.Definition; decoded.Delay == nil || d.Parameters == nil || d.WaitFor == nil {
 		return d, errors.New("parameters, waitFor and delay are required")
 	}
-	d.Delay, d.Requires = *g.Delay, map[string][]string{}
-	for name, values := range g.Requires {
+	d.Delay, d.Requires = *decoded.Delay, map[string][]string{}
+	for name, values := range decoded.Requires {
 		d.Requires[name] = values
 	}
 	if d.Limits != nil && *d.Limits == (apitype.Limits{}) {
@@ -82,7 +82,7 @@ func readDefinition(raw json.RawMessage) (d apitype.Definition, err error) {
 	return d, errors.Join(checkDefinition(d), scheduler.CheckTags(d.Requires))
 }
 
-// checkDefinition returns the first problem of a definition.
+// checkDefinition validates a definition and returns the first error.
 func checkDefinition(d apitype.Definition) error {
 	switch {
 	case len(d.Parameters) > maxParameters:

@@ -11,24 +11,24 @@ import (
 )
 
 // ParseManifests decodes and validates definitions by module and name, and records the first
-// problem in b.
+// validation error in b.
 func ParseManifests(b *fields.Object, field string) (out []scheduler.ModuleManifest) {
-	var given map[string]map[string]json.RawMessage
-	b.Field(field, &given)
-	refuse := func(what string, err error) []scheduler.ModuleManifest {
-		b.Reject(field, "invalid", what+": "+err.Error())
+	var manifests map[string]map[string]json.RawMessage
+	b.Field(field, &manifests)
+	refuse := func(subject string, err error) []scheduler.ModuleManifest {
+		b.Reject(field, "invalid", subject+": "+err.Error())
 		return nil
 	}
-	for _, module := range slices.Sorted(maps.Keys(given)) {
+	for _, module := range slices.Sorted(maps.Keys(manifests)) {
 		if len(module) > fields.MaxName || !fields.ModuleName.MatchString(module) {
 			return refuse("module "+fields.Quote(module), errors.New("a module must be named as in an import statement"))
 		}
 		m := scheduler.ModuleManifest{Module: module}
-		for _, name := range slices.Sorted(maps.Keys(given[module])) {
+		for _, name := range slices.Sorted(maps.Keys(manifests[module])) {
 			if len(name) > fields.MaxName || !fields.TargetName.MatchString(name) {
 				return refuse("workflow "+fields.Quote(name), errors.New("a workflow must be named like a function"))
 			}
-			d, err := readDefinition(given[module][name])
+			d, err := readDefinition(manifests[module][name])
 			if err != nil {
 				return refuse("workflow "+fields.Quote(module+"/"+name), err)
 			}

@@ -10,7 +10,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/internal/fields"
 )
 
-// ParseOptions converts the options of a submission, and records their problems in b.
+// ParseOptions converts the options of a submission, and records validation errors in b.
 func ParseOptions(b *fields.Object, req *apitype.SubmitWorkflowRequest) state.Options {
 	o := newOptions(b, apitype.Definition{
 		Retries: (*apitype.Retries)(req.Retries), Defer: (*apitype.Defer)(req.Defer), Cache: (*apitype.Cache)(req.Cache),
@@ -21,8 +21,8 @@ func ParseOptions(b *fields.Object, req *apitype.SubmitWorkflowRequest) state.Op
 	return o
 }
 
-// newOptions converts the options of a definition, except for its tags, and records their problems
-// in b.
+// newOptions converts the options of a definition, except for its tags, and records validation
+// errors in b.
 func newOptions(b *fields.Object, d apitype.Definition) state.Options {
 	return state.Options{
 		Delay: b.CheckMillis("delay", d.Delay), Timeout: b.CheckMillis("timeout", d.Timeout), Lease: b.CheckMillis("lease", d.Lease),
@@ -89,7 +89,7 @@ func parseParams(b *fields.Object, field string, raw json.RawMessage) *state.Par
 	return p
 }
 
-// checkWaitFor validates and returns the indexes of the arguments whose handles must be final
+// checkWaitFor validates and returns the indexes of the arguments whose handles must be resolved
 // before the run starts.
 func checkWaitFor(b *fields.Object, indexes []int) []int {
 	if len(indexes) > maxWaitFor || slices.ContainsFunc(indexes, func(i int) bool { return i < 0 || i >= 100 }) {

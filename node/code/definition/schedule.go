@@ -15,16 +15,16 @@ import (
 var planFields = map[string][]string{"cron": {"Cron", "Every"}, "every": {"Cron", "Every"}, "timezone": {"Zone"}, "overlap": {"Overlap"}, "catchUp": {"CatchUp"},
 	"jitter": {"Jitter"}, "requires": {"Requires"}, "priority": {"Priority"}, "labels": {"Labels"}, "calendar": {"Calendar"}, "freeDay": {"FreeDay"}}
 
-// ParsePlan converts the options of a schedule, which were decoded from b, and records their
-// problems in b. given names the fields of the plan that b sets. The scheduler validates the
+// ParsePlan converts the options of a schedule, which were decoded from b, and records validation
+// errors in b. setFields names the fields of the plan that b sets. The scheduler validates the
 // timing.
-func ParsePlan(b *fields.Object, o apitype.ScheduleOptions) (p state.Plan, given []string) {
+func ParsePlan(b *fields.Object, o apitype.ScheduleOptions) (p state.Plan, setFields []string) {
 	for field, names := range planFields {
 		if b.Raw(field) != nil {
-			given = append(given, names...)
+			setFields = append(setFields, names...)
 		}
 	}
-	slices.Sort(given)
+	slices.Sort(setFields)
 	p = state.Plan{Cron: o.Cron, Every: o.Every, Zone: o.Timezone, Calendar: o.Calendar, FreeDay: o.FreeDay, Overlap: o.Overlap,
 		Jitter: o.Jitter, Requires: parseTags(b, o.Requires), Priority: o.Priority, Labels: o.Labels}
 	if len(p.Cron) > 200 {
@@ -38,7 +38,7 @@ func ParsePlan(b *fields.Object, o apitype.ScheduleOptions) (p state.Plan, given
 	default:
 		p.CatchUp = b.Millis("catchUp")
 	}
-	return p, slices.Compact(given)
+	return p, slices.Compact(setFields)
 }
 
 // parseSchedule decodes and validates the schedule of a definition. It returns nil if there is

@@ -7,7 +7,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// parseTags converts and validates the field requires.
+// parseTags converts and validates the "requires" field.
 func parseTags(b *fields.Object, given map[string]apitype.TagValues) state.Tags {
 	if b.Failed("requires") {
 		return nil
@@ -19,7 +19,7 @@ func parseTags(b *fields.Object, given map[string]apitype.TagValues) state.Tags 
 	return checkTags(b, "requires", tags)
 }
 
-// checkTags returns tags, or nil if there are none, and records their problems in b.
+// checkTags returns tags, or nil if there are none, and records validation errors in b.
 func checkTags(b *fields.Object, field string, tags state.Tags) state.Tags {
 	if len(tags) == 0 {
 		return nil

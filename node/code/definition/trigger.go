@@ -21,11 +21,11 @@ func ParseSource(text json.RawMessage) (*state.Source, error) {
 	if len(text) == 0 || string(text) == "null" {
 		return nil, nil
 	}
-	var given apitype.Source
-	if json.Unmarshal(text, &given) != nil || !slices.Contains([]string{state.SourceFiles, state.SourceFunction, state.SourceFinished}, given.Kind) {
+	var decoded apitype.Source
+	if json.Unmarshal(text, &decoded) != nil || !slices.Contains([]string{state.SourceFiles, state.SourceFunction, state.SourceFinished}, decoded.Kind) {
 		return nil, errors.New("its trigger is not an object of kind files, function or finished")
 	}
-	s := state.Source(given)
+	s := state.Source(decoded)
 	switch {
 	case len(s.Name) > fields.MaxName:
 		return nil, fmt.Errorf("the name of its trigger is longer than %d bytes", fields.MaxName)
@@ -35,8 +35,8 @@ func ParseSource(text json.RawMessage) (*state.Source, error) {
 	case !fields.IsMillis(s.Every) || !fields.IsMillis(s.Timeout) || !fields.IsMillis(s.Rest) || s.Every < 1000 && s.Kind != state.SourceFinished || s.Batch < state.BatchAll:
 		return nil, errors.New("its trigger must poll at most once a second, and must not have negative numbers")
 	}
-	for _, what := range s.What {
-		if _, err := filescan.Parse(what); err != nil && s.Kind == state.SourceFiles {
+	for _, pattern := range s.What {
+		if _, err := filescan.Parse(pattern); err != nil && s.Kind == state.SourceFiles {
 			return nil, fmt.Errorf("its trigger: %w", err)
 		}
 	}

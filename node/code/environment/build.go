@@ -24,8 +24,8 @@ var localDirLine = regexp.MustCompile(`(?m)^[ \t]*(?:(?:-e|--editable)[ \t=]+)?(
 // localDirs returns the directories named in requirements.txt-style text, excluding the project
 // itself.
 func localDirs(dir string, text []byte) (all []string) {
-	for _, found := range localDirLine.FindAllSubmatch(text, -1) {
-		folder := absolute(dir, string(found[1]))
+	for _, match := range localDirLine.FindAllSubmatch(text, -1) {
+		folder := absolute(dir, string(match[1]))
 		if info, err := os.Stat(folder); err == nil && info.IsDir() && folder != filepath.Clean(dir) && !slices.Contains(all, folder) {
 			all = append(all, folder)
 		}
@@ -40,11 +40,11 @@ func absolute(dir, name string) string {
 	return filepath.Join(dir, filepath.FromSlash(name))
 }
 
-// withWheels replaces the directories in requirements.txt-style text with wheels built from them,
-// which are written to the directory to.
-func (t uvTool) withWheels(ctx context.Context, text []byte, to string) ([]byte, error) {
+// withWheels replaces the directories in requirements.txt-style text with wheels built from them.
+// The wheels are written to outDir.
+func (t uvTool) withWheels(ctx context.Context, text []byte, outDir string) ([]byte, error) {
 	for _, folder := range localDirs(t.dir, text) {
-		wheel, err := t.build(ctx, folder, to)
+		wheel, err := t.build(ctx, folder, outDir)
 		if err != nil {
 			return nil, err
 		}
@@ -59,27 +59,28 @@ func (t uvTool) withWheels(ctx context.Context, text []byte, to string) ([]byte,
 	return text, nil
 }
 
-// maxSource is the maximum size of a file that can declare a project's requirements. maxCopied is
-// how many bytes of a project are copied before only source files are.
+// maxSource is the maximum size of a file that can declare a project's requirements. After
+// maxCopied bytes of a project have been copied, only source files are copied.
 const maxSource, maxCopied = 10 << 20, 100 << 20
 
 // sourceExts lists the extensions of files that a build may need.
 var sourceExts = []string{"", ".py", ".toml", ".cfg", ".txt", ".in", ".md", ".rst", ".pyx", ".c", ".cc", ".cpp", ".h"}
 
-// shouldCopy reports whether a file may declare the project's own requirements, given the bytes
-// already copied. A project may contain any amount of data besides its code.
+// shouldCopy reports whether to copy a file for the build of the project itself, given the number
+// of bytes already copied. Only files that may declare its requirements are needed, and a project
+// may contain any amount of data besides its code.
 func shouldCopy(name string, size, copied int64) bool {
 	return size <= maxSource && (copied <= maxCopied || slices.Contains(sourceExts, filepath.Ext(name)))
 }
 
 // build builds a wheel from a directory and returns its path. It builds from a copy, because build
 // tools leave files next to the source.
-func (t uvTool) build(ctx context.Context, folder, to string) (string, error) {
-	copied, err := os.MkdirTemp(to, "source-*")
+func (t uvTool) build(ctx context.Context, folder, outDir string) (string, error) {
+	sourceDir, err := os.MkdirTemp(outDir, "source-*")
 	if err != nil {
 		return "", err
 	}
-	out, err := os.MkdirTemp(to, "wheel-*")
+	out, err := os.MkdirTemp(outDir, "wheel-*")
 	if err != nil {
 		return "", err
 	}
@@ -91,18 +92,18 @@ func (t uvTool) build(ctx context.Context, folder, to string) (string, error) {
 		size += info.Size()
 		content, err := os.ReadFile(filepath.Join(folder, name))
 		if err == nil {
-			err = os.MkdirAll(filepath.Dir(filepath.Join(copied, name)), 0o755)
+			err = os.MkdirAll(filepath.Dir(filepath.Join(sourceDir, name)), 0o755)
 		}
 		if err == nil {
-			err = os.WriteFile(filepath.Join(copied, name), content, info.Mode().Perm()|0o600)
+			err = os.WriteFile(filepath.Join(sourceDir, name), content, info.Mode().Perm()|0o600)
 		}
 		return err
 	})
-	if _, statErr := os.Stat(filepath.Join(copied, "pyproject.toml")); err == nil && statErr != nil { // also support projects with only setup.cfg
-		err = os.WriteFile(filepath.Join(copied, "pyproject.toml"), []byte("[build-system]\nrequires = [\"setuptools\"]\nbuild-backend = \"setuptools.build_meta:__legacy__\"\n"), 0o600)
+	if _, statErr := os.Stat(filepath.Join(sourceDir, "pyproject.toml")); err == nil && statErr != nil { // also support projects with only setup.cfg
+		err = os.WriteFile(filepath.Join(sourceDir, "pyproject.toml"), []byte("[build-system]\nrequires = [\"setuptools\"]\nbuild-backend = \"setuptools.build_meta:__legacy__\"\n"), 0o600)
 	}
 	if err == nil {
-		_, err = t.run(ctx, "", "build", "--wheel", "--no-python-downloads", "--out-dir", out, copied)
+		_, err = t.run(ctx, "", "build", "--wheel", "--no-python-downloads", "--out-dir", out, sourceDir)
 	}
 	if err != nil {
 		return "", fmt.Errorf("cannot build a wheel from folder %s (run 'uv build --wheel' there for details): %w", folder, err)
@@ -155,9 +156,9 @@ func digest(folder string) []byte {
 			return err
 		}
 		defer file.Close()
-		content := sha256.New()
-		_, err = io.Copy(content, file)
-		fmt.Fprintf(sum, "%q %x\n", name, content.Sum(nil))
+		fileHash := sha256.New()
+		_, err = io.Copy(fileHash, file)
+		fmt.Fprintf(sum, "%q %x\n", name, fileHash.Sum(nil))
 		return err
 	})
 	return fmt.Appendf(nil, "%s %v\n", hex.EncodeToString(sum.Sum(nil)), err) // on error, the build will fail too

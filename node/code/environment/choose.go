@@ -40,7 +40,7 @@ func (t uvTool) run(ctx context.Context, input string, args ...string) ([]byte, 
 	return out, nil
 }
 
-// request lists the packages to choose wheels for, as a file or as requirements.txt-style text.
+// request lists the packages to select wheels for, as a file or as requirements.txt-style text.
 type request struct {
 	file, text   string
 	args         []string
@@ -48,8 +48,8 @@ type request struct {
 	projectWheel string // omitted, because the project's code is sent anyway
 }
 
-// choose finds, for each package, a wheel that runs on the given kind of node.
-func (t uvTool) choose(ctx context.Context, kind Target, r request) ([]Wheel, error) {
+// selectWheels finds, for each package, a wheel that runs on the given kind of node.
+func (t uvTool) selectWheels(ctx context.Context, kind Target, r request) ([]Wheel, error) {
 	platform, err := platformOf(kind.Platform)
 	if err != nil {
 		return nil, err
@@ -95,29 +95,29 @@ func (t uvTool) choose(ctx context.Context, kind Target, r request) ([]Wheel, er
 			all = append(all, w)
 			continue
 		}
-		var found []Wheel
+		var candidates []Wheel
 		for _, w := range p.Wheels {
 			wheelURL, err := url.Parse(w.URL)
 			if err != nil || w.URL == "" || w.Hashes.SHA256 == "" {
 				continue
 			}
-			found = append(found, Wheel{Name: path.Base(wheelURL.Path), Key: w.Hashes.SHA256, Sources: []string{w.URL}})
+			candidates = append(candidates, Wheel{Name: path.Base(wheelURL.Path), Key: w.Hashes.SHA256, Sources: []string{w.URL}})
 		}
-		if len(found) == 0 {
+		if len(candidates) == 0 {
 			return nil, fmt.Errorf("no registry has a wheel for %s: build one with 'uv build', list its folder in UV_FIND_LINKS, and require the package by name", strings.TrimSpace(p.Name+" "+p.Version))
 		}
-		all = append(all, bestWheel(found))
+		all = append(all, bestWheel(candidates))
 	}
 	return all, nil
 }
 
 // bestWheel picks one of a package's wheels, all of which run on the node. It prefers a
 // platform-specific wheel to a universal one.
-func bestWheel(found []Wheel) Wheel {
-	i := slices.IndexFunc(found, func(w Wheel) bool { return !strings.HasSuffix(w.Name, "-none-any.whl") })
-	chosen := found[max(i, 0)]
+func bestWheel(candidates []Wheel) Wheel {
+	i := slices.IndexFunc(candidates, func(w Wheel) bool { return !strings.HasSuffix(w.Name, "-none-any.whl") })
+	chosen := candidates[max(i, 0)]
 	var local, remote []string
-	for _, w := range found {
+	for _, w := range candidates {
 		switch {
 		case w.Key != chosen.Key:
 		case strings.HasPrefix(w.Sources[0], "file:"):
@@ -135,7 +135,7 @@ var glibcs = []int{17, 28, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40}
 
 // platformOf returns uv's name for a platform.
 func platformOf(platform string) (string, error) {
-	kind, library := splitPlatform(platform)
+	kind, libcVersion := splitPlatform(platform)
 	machine, libc, _ := strings.Cut(kind, " ")
 	if machine != "x86_64" && machine != "aarch64" {
 		return "", fmt.Errorf("there are no packages for machines of type %s", cmp.Or(machine, "unknown"))
@@ -143,13 +143,13 @@ func platformOf(platform string) (string, error) {
 	if libc != "glibc" {
 		return machine + "-unknown-linux-musl", nil
 	}
-	minor, _ := strconv.Atoi(strings.TrimPrefix(library, "2."))
+	minor, _ := strconv.Atoi(strings.TrimPrefix(libcVersion, "2."))
 	i, exact := slices.BinarySearch(glibcs, minor)
 	if !exact {
 		i--
 	}
 	if i < 0 {
-		return "", fmt.Errorf("the C library %s is too old for packages: 2.17 or newer is required", library)
+		return "", fmt.Errorf("the C library %s is too old for packages: 2.17 or newer is required", libcVersion)
 	}
 	return fmt.Sprintf("%s-manylinux_2_%d", machine, glibcs[i]), nil
 }

@@ -31,15 +31,15 @@ type credentials struct {
 
 var (
 	urlWithUserinfo = regexp.MustCompile(`https?://[^\s"'<>]+@[^\s"'<>]+`)
-	variable        = regexp.MustCompile(`\$\{([A-Z0-9_]+)\}`)
-	notInEnvName    = regexp.MustCompile(`[^A-Za-z0-9]`)
+	envVarReference = regexp.MustCompile(`\$\{([A-Z0-9_]+)\}`)
+	invalidEnvChars = regexp.MustCompile(`[^A-Za-z0-9]`)
 )
 
 // indexVariables lists the environment variables from which uv reads index URLs and directories.
 var indexVariables = []string{"UV_INDEX", "UV_DEFAULT_INDEX", "UV_INDEX_URL", "UV_EXTRA_INDEX_URL", "UV_FIND_LINKS"}
 
-// findCredentials collects the credentials that apply in a project's directory and those in the
-// text that lists its packages.
+// findCredentials collects the credentials that apply in a project's directory, and any that are
+// embedded in its package list.
 func findCredentials(t uvTool, packages []byte) *credentials {
 	l := &credentials{hosts: map[string]*url.Userinfo{}, tool: t, stored: map[string]http.Header{}}
 	texts := []string{string(packages)}
@@ -58,7 +58,7 @@ func findCredentials(t uvTool, packages []byte) *credentials {
 	}
 	for _, text := range texts {
 		for _, indexURL := range urlWithUserinfo.FindAllString(text, -1) {
-			indexURL = variable.ReplaceAllStringFunc(indexURL, func(v string) string { return os.Getenv(strings.Trim(v, "${}")) })
+			indexURL = envVarReference.ReplaceAllStringFunc(indexURL, func(v string) string { return os.Getenv(strings.Trim(v, "${}")) })
 			if u, err := url.Parse(indexURL); err == nil && u.User != nil {
 				l.hosts[hostOf(u)] = u.User
 			}
@@ -99,7 +99,7 @@ func (l *credentials) addNamedIndexes(settings []byte) {
 
 // addFromEnv adds the credentials in UV_INDEX_NAME_USERNAME and UV_INDEX_NAME_PASSWORD.
 func (l *credentials) addFromEnv(name, indexURL string) {
-	prefix := "UV_INDEX_" + strings.ToUpper(notInEnvName.ReplaceAllString(name, "_"))
+	prefix := "UV_INDEX_" + strings.ToUpper(invalidEnvChars.ReplaceAllString(name, "_"))
 	user, password := os.Getenv(prefix+"_USERNAME"), os.Getenv(prefix+"_PASSWORD")
 	if u, err := url.Parse(indexURL); err == nil && name != "" && user+password != "" {
 		l.hosts[hostOf(u)] = url.UserPassword(user, password)
@@ -125,8 +125,8 @@ func (l *credentials) authorize(req *http.Request) {
 	}
 }
 
-// fromStore queries uv, once per host, for the credentials that 'uv auth login' has stored.
-// Versions of uv that do not support the query yield none.
+// fromStore queries uv, once per host, for the credentials that 'uv auth login' has stored. It
+// returns nil if the installed version of uv does not support the query.
 func (l *credentials) fromStore(ctx context.Context, u *url.URL) http.Header {
 	if l == nil {
 		return nil
@@ -137,17 +137,17 @@ func (l *credentials) fromStore(ctx context.Context, u *url.URL) http.Header {
 	if headers, known := l.stored[host]; known {
 		return headers
 	}
-	var answer struct{ Headers http.Header }
+	var response struct{ Headers http.Header }
 	query, err := json.Marshal(map[string]string{"uri": u.String()})
 	if err == nil {
 		var out []byte
 		if out, err = l.tool.run(ctx, string(query), "auth", "helper", "--protocol", "bazel", "get"); err == nil {
-			err = json.Unmarshal(bytes.TrimSpace(out), &answer)
+			err = json.Unmarshal(bytes.TrimSpace(out), &response)
 		}
 	}
 	if err != nil {
-		answer.Headers = nil
+		response.Headers = nil
 	}
-	l.stored[host] = answer.Headers
-	return answer.Headers
+	l.stored[host] = response.Headers
+	return response.Headers
 }

@@ -33,23 +33,23 @@ func TestWheelsFromPrivateRegistries(t *testing.T) {
 	indexURL, withCredentials := registry.URL+"/simple", strings.Replace(registry.URL, "://", "://joe:s%2Fecret@", 1)+"/simple"
 	netrc := "machine 127.0.0.1 login joe password s/ecret\n"
 	for _, c := range []struct {
-		what              string
-		variables, files  map[string]string
-		packages, refused string
+		name              string
+		env, files        map[string]string
+		packages, wantErr string
 	}{
-		{what: "none", refused: "401"},
-		{what: "an environment variable", variables: map[string]string{"UV_INDEX": withCredentials}},
-		{what: "requirements.txt", packages: "--extra-index-url " + withCredentials + "\nshop\n"},
-		{what: "a variable in requirements.txt", packages: "-i " + strings.Replace(withCredentials, "s%2Fecret", "${SHOP_PASSWORD}", 1), variables: map[string]string{"SHOP_PASSWORD": "s%2Fecret"}},
-		{what: "a named index", variables: map[string]string{"UV_INDEX_MY_SHOP_USERNAME": "joe", "UV_INDEX_MY_SHOP_PASSWORD": "s/ecret"},
+		{name: "none", wantErr: "401"},
+		{name: "an environment variable", env: map[string]string{"UV_INDEX": withCredentials}},
+		{name: "requirements.txt", packages: "--extra-index-url " + withCredentials + "\nshop\n"},
+		{name: "a variable in requirements.txt", packages: "-i " + strings.Replace(withCredentials, "s%2Fecret", "${SHOP_PASSWORD}", 1), env: map[string]string{"SHOP_PASSWORD": "s%2Fecret"}},
+		{name: "a named index", env: map[string]string{"UV_INDEX_MY_SHOP_USERNAME": "joe", "UV_INDEX_MY_SHOP_PASSWORD": "s/ecret"},
 			files: map[string]string{"pyproject.toml": "[[tool.uv.index]]\nname = \"my-shop\"\nurl = \"" + indexURL + "\"\n"}},
-		{what: "an index named in a variable", variables: map[string]string{"UV_INDEX": "shop=" + indexURL, "UV_INDEX_SHOP_USERNAME": "joe", "UV_INDEX_SHOP_PASSWORD": "s/ecret"}},
-		{what: ".netrc", files: map[string]string{"netrc": netrc}},
+		{name: "an index named in a variable", env: map[string]string{"UV_INDEX": "shop=" + indexURL, "UV_INDEX_SHOP_USERNAME": "joe", "UV_INDEX_SHOP_PASSWORD": "s/ecret"}},
+		{name: ".netrc", files: map[string]string{"netrc": netrc}},
 	} {
-		t.Run(c.what, func(t *testing.T) {
+		t.Run(c.name, func(t *testing.T) {
 			dir := t.TempDir()
 			t.Setenv("NETRC", filepath.Join(dir, "netrc"))
-			for name, value := range c.variables {
+			for name, value := range c.env {
 				t.Setenv(name, value)
 			}
 			for name, text := range c.files {
@@ -57,19 +57,19 @@ func TestWheelsFromPrivateRegistries(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			to, err := os.Create(filepath.Join(dir, "wheel"))
+			out, err := os.Create(filepath.Join(dir, "wheel"))
 			if err != nil {
 				t.Fatal(err)
 			}
-			defer to.Close()
+			defer out.Close()
 			w := Wheel{Name: "shop.whl", Key: hex.EncodeToString(sum[:]), Sources: []string{registry.URL + "/files/shop.whl"}, creds: findCredentials(uvTool{dir: dir}, []byte(c.packages))}
-			err = w.Download(t.Context(), to)
-			if (err == nil) != (c.refused == "") || err != nil && !strings.Contains(err.Error(), c.refused) {
+			err = w.Download(t.Context(), out)
+			if (err == nil) != (c.wantErr == "") || err != nil && !strings.Contains(err.Error(), c.wantErr) {
 				t.Error(err)
 			}
 			if c.files["netrc"] == "" { // netrc names hosts without ports
 				w.Sources = []string{other.URL}
-				_ = w.Download(t.Context(), to)
+				_ = w.Download(t.Context(), out)
 			}
 		})
 	}

@@ -20,23 +20,23 @@ func downloadClient() *http.Client {
 }
 
 // Download writes the wheel to an open file and verifies its checksum.
-func (w Wheel) Download(ctx context.Context, to *os.File) error {
+func (w Wheel) Download(ctx context.Context, dst *os.File) error {
 	if w.content != nil {
-		_, err := to.Write(w.content)
-		return errors.Join(err, rewind(to))
+		_, err := dst.Write(w.content)
+		return errors.Join(err, rewind(dst))
 	}
-	var failed []error
+	var errs []error
 	for _, source := range w.Sources {
-		err := w.download(ctx, source, to)
+		err := w.download(ctx, source, dst)
 		if err == nil {
 			return nil
 		}
-		failed = append(failed, err)
+		errs = append(errs, err)
 	}
-	return fmt.Errorf("download %s: %w", w.Name, errors.Join(failed...))
+	return fmt.Errorf("download %s: %w", w.Name, errors.Join(errs...))
 }
 
-func (w Wheel) download(ctx context.Context, source string, to *os.File) error {
+func (w Wheel) download(ctx context.Context, source string, dst *os.File) error {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, source, nil)
 	if err != nil {
 		return err
@@ -62,20 +62,20 @@ func (w Wheel) download(ctx context.Context, source string, to *os.File) error {
 	if res.StatusCode != http.StatusOK {
 		return fmt.Errorf("%s returned %s", source, res.Status)
 	}
-	if err := errors.Join(to.Truncate(0), rewind(to)); err != nil {
+	if err := errors.Join(dst.Truncate(0), rewind(dst)); err != nil {
 		return err
 	}
 	sum := sha256.New()
-	if _, err := io.Copy(io.MultiWriter(to, sum), res.Body); err != nil {
+	if _, err := io.Copy(io.MultiWriter(dst, sum), res.Body); err != nil {
 		return err
 	}
 	if got := hex.EncodeToString(sum.Sum(nil)); got != w.Key {
 		return fmt.Errorf("%s has SHA-256 %s instead of %s", source, got, w.Key)
 	}
-	return rewind(to)
+	return rewind(dst)
 }
 
-func rewind(to *os.File) error {
-	_, err := to.Seek(0, io.SeekStart)
+func rewind(f *os.File) error {
+	_, err := f.Seek(0, io.SeekStart)
 	return err
 }

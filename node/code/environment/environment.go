@@ -28,8 +28,8 @@ type Spec struct {
 type Target struct {
 	Python   string `json:"python"`   // the lowest version of its release, such as 3.11.2
 	Platform string `json:"platform"` // machine and oldest C library, such as "x86_64 glibc 2.36"
-	Tool     int    `json:"tool"`     // index in Blobs of uv, which installs the others
-	Wheels   []int  `json:"wheels"`   // indexes of the others
+	Tool     int    `json:"tool"`     // index in Blobs of uv, which installs the other wheels
+	Wheels   []int  `json:"wheels"`   // indexes in Blobs of the other wheels
 }
 
 // String returns a human-readable name for the kind of node.
@@ -42,11 +42,11 @@ func release(version string) string {
 }
 
 // fits reports whether the target's wheels run on a node. With an older C library or patch release,
-// something would be missing.
+// something that they need would be missing.
 func (t Target) fits(python, platform string) bool {
-	own, ownLibrary := splitPlatform(t.Platform)
-	machine, library := splitPlatform(platform)
-	return own == machine && release(t.Python) == release(python) && compareVersions(library, ownLibrary) >= 0
+	targetMachine, targetLibc := splitPlatform(t.Platform)
+	machine, libc := splitPlatform(platform)
+	return targetMachine == machine && release(t.Python) == release(python) && compareVersions(libc, targetLibc) >= 0
 }
 
 // splitPlatform splits a platform into the kind of system and the version of its C library.
@@ -71,16 +71,16 @@ func compareVersions(a, b string) int {
 // Kinds returns the fewest targets whose wheels run on all the given Python versions and platforms.
 func Kinds(nodes []Target) (kinds []Target) {
 	for _, n := range nodes {
-		kind, library := splitPlatform(n.Platform)
+		kind, libc := splitPlatform(n.Platform)
 		i := slices.IndexFunc(kinds, func(t Target) bool {
-			own, _ := splitPlatform(t.Platform)
-			return own == kind && release(t.Python) == release(n.Python)
+			targetKind, _ := splitPlatform(t.Platform)
+			return targetKind == kind && release(t.Python) == release(n.Python)
 		})
 		if i < 0 {
 			kinds = append(kinds, Target{Python: n.Python, Platform: n.Platform})
 			continue
 		}
-		if _, own := splitPlatform(kinds[i].Platform); compareVersions(library, own) < 0 {
+		if _, targetLibc := splitPlatform(kinds[i].Platform); compareVersions(libc, targetLibc) < 0 {
 			kinds[i].Platform = n.Platform
 		}
 		if compareVersions(n.Python, kinds[i].Python) < 0 {

@@ -124,8 +124,8 @@ func TestFindDependencyDeclarations(t *testing.T) {
 func TestFilesReferencedByRequirementsAffectLock(t *testing.T) {
 	for line, file := range map[string]string{"-r more.txt": "more.txt", "./lib": "lib/x.py", "-e ./lib ; python_version > '3'": "lib/x.py", "-e .": "pyproject.toml", ".[gpu]": "setup.py", "six": ""} {
 		dir, locks := t.TempDir(), map[string]bool{}
-		for _, more := range []string{"#1", "#2", "#2"} {
-			for name, text := range map[string]string{"requirements.txt": line + "\n", "more.txt": "", "pyproject.toml": "", "setup.py": "", file: more} {
+		for _, content := range []string{"#1", "#2", "#2"} {
+			for name, text := range map[string]string{"requirements.txt": line + "\n", "more.txt": "", "pyproject.toml": "", "setup.py": "", file: content} {
 				if name == "" {
 					continue
 				}

@@ -18,9 +18,9 @@ import (
 	"github.com/coflux-mesh/coflux/node/text/decode"
 )
 
-// This file handles other tools' dependency files. It reads those of Poetry and pipenv, and
-// dependencies that only a build of the project reveals. For the others, the error names the
-// command that generates a requirements.txt.
+// This file handles other tools' dependency files. It reads the files of Poetry and pipenv, and
+// dependencies that can be determined only by building the project. For other formats, the error
+// names the command that generates a requirements.txt.
 
 // pyproject holds the dependency settings of pyproject.toml.
 type pyproject struct {
@@ -43,8 +43,8 @@ const (
 
 var installRequires = regexp.MustCompile(`(?m)^[^#\n]*\binstall_requires\s*=`)
 
-// unsupportedFiles lists the dependency files that are not read, each with the command that
-// converts it to one that is.
+// unsupportedFiles lists the dependency files that are not supported, each with the command that
+// converts it to a supported format.
 var unsupportedFiles = []UnreadError{
 	{"Pipfile", "pipenv lock"},
 	{"environment.yml", "conda run -n NAME pip list --format freeze > requirements.txt"},
@@ -78,23 +78,23 @@ func findForeign(dir string, p pyproject) (*Source, error) {
 		s.reader = reader
 		return s
 	}
-	byBuilding := func(from string) *Source {
+	buildSource := func(from string) *Source {
 		return source(from, byBuild, "pyproject.toml", "setup.cfg", "setup.py", "*.txt", "*.in", "requirements/*")
 	}
-	_, python := p.Tool.Poetry.Dependencies["python"]
+	_, listsPython := p.Tool.Poetry.Dependencies["python"]
 	switch {
-	case len(p.Tool.Poetry.Dependencies) > 1 || len(p.Tool.Poetry.Dependencies) == 1 && !python:
+	case len(p.Tool.Poetry.Dependencies) > 1 || len(p.Tool.Poetry.Dependencies) == 1 && !listsPython:
 		from := "pyproject.toml"
 		if read("poetry.lock") != "" {
 			from = "poetry.lock"
 		}
 		return source(from, byPoetry, "pyproject.toml", "poetry.lock"), nil
 	case slices.Contains(p.Project.Dynamic, "dependencies"):
-		return byBuilding("pyproject.toml"), nil
+		return buildSource("pyproject.toml"), nil
 	case installRequires.MatchString(read("setup.py")):
-		return byBuilding("setup.py"), nil
+		return buildSource("setup.py"), nil
 	case installRequires.MatchString(read("setup.cfg")):
-		return byBuilding("setup.cfg"), nil
+		return buildSource("setup.cfg"), nil
 	case read("Pipfile.lock") != "":
 		return source("Pipfile.lock", byPipenv, "Pipfile.lock"), nil
 	}
@@ -112,12 +112,12 @@ from poetry.core.factory import Factory
 package = Factory().create_poetry(sys.argv[1]).package
 print(json.dumps({"requires": [each.to_pep_508() for each in package.requires if not each.is_optional()], "python": str(package.python_constraint)}))`
 
-// foreign reads project dependencies that uv does not read itself. Files that uv needs for them are
-// written to the directory to.
-func (s *Source) foreign(ctx context.Context, t uvTool, to string) (r request, locked map[string]bool, err error) {
+// readForeign reads project dependencies that uv does not read itself. Files that uv needs for them
+// are written to outDir.
+func (s *Source) readForeign(ctx context.Context, t uvTool, outDir string) (r request, locked map[string]bool, err error) {
 	switch s.reader {
 	case byBuild:
-		wheel, err := t.build(ctx, s.dir, to)
+		wheel, err := t.build(ctx, s.dir, outDir)
 		if err != nil {
 			err = fmt.Errorf("the packages can be determined only by building the project: %w; or list them in requirements.txt", err)
 		}
@@ -164,7 +164,7 @@ func (s *Source) foreign(ctx context.Context, t uvTool, to string) (r request, l
 			fmt.Fprintf(&pins, "%s==%s\n", name, all[0])
 		}
 	}
-	file := filepath.Join(to, "poetry.lock.txt")
+	file := filepath.Join(outDir, "poetry.lock.txt")
 	r.args = []string{"--constraints", file}
 	return r, locked, os.WriteFile(file, []byte(pins.String()), 0o600)
 }

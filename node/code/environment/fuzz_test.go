@@ -8,8 +8,8 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec/interpreter"
 )
 
-// FuzzSpec parses the spec that clients send with a deployment. It is stored and read by every
-// node, so it must never crash one.
+// FuzzSpec parses the spec that clients send with a deployment. Every node stores and reads the
+// spec, so it must never cause a crash.
 func FuzzSpec(f *testing.F) {
 	f.Add(`{"from":"uv.lock","lock":"ab","blobs":["aa","bb"],"names":["uv.whl","six.whl"],"targets":[{"python":"3.12.1","platform":"x86_64 glibc 2.36","tool":0,"wheels":[1]}]}`)
 	f.Add(`{"blobs":["aa"],"names":[],"targets":[{"python":"3.12","platform":"x86_64 glibc 2.17","tool":-1,"wheels":[0,7]}],"excluded":["3.10"]}`)

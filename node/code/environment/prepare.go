@@ -47,43 +47,43 @@ type FaultError struct{ Reason string }
 
 func (e *FaultError) Error() string { return e.Reason }
 
-func fault(format string, args ...any) error { return &FaultError{fmt.Sprintf(format, args...)} }
+func faultErrorf(format string, args ...any) error { return &FaultError{fmt.Sprintf(format, args...)} }
 
 // Prepare builds an environment under dir from the wheels in a Spec, unless it already exists, and
 // returns its interpreter. The environment is based on the node's own interpreter. Only blobs are
 // fetched.
-func Prepare(ctx context.Context, base interpreter.Probe, as User, spec json.RawMessage, dir string, fetch Fetch) (string, error) {
+func Prepare(ctx context.Context, base interpreter.Probe, runAs User, spec json.RawMessage, dir string, fetch Fetch) (string, error) {
 	var s Spec
 	if err := json.Unmarshal(spec, &s); err != nil {
-		return "", fault("the description of the Python environment cannot be read: %v", err)
+		return "", faultErrorf("the description of the Python environment cannot be read: %v", err)
 	}
 	if base.Executable == "" {
 		return "", errors.New("the node runs an adapter instead of its own Python, so it does not support environments")
 	}
 	t, err := s.target(base.Release(), base.Platform)
 	if err != nil {
-		return "", fault("%v", err)
+		return "", faultErrorf("%v", err)
 	}
 	env := filepath.Join(dir, s.id(t, base))
 	python := interpreter.VenvPython(filepath.Join(env, venvDir))
 	if _, err := os.Stat(filepath.Join(env, completeMarker)); err == nil {
 		return python, nil
 	}
-	if err := as.Remove(env); err != nil { // a killed node may have left a partial environment
+	if err := runAs.Remove(env); err != nil { // a killed node may have left a partial environment
 		return "", fmt.Errorf("clear the environment: %w", err)
 	}
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return "", fmt.Errorf("create the environment: %w", err)
 	}
-	if err := s.install(ctx, t, base, as, env, fetch); err != nil {
-		return "", errors.Join(fmt.Errorf("create the environment for %s: %w", s.From, err), as.Remove(env))
+	if err := s.install(ctx, t, base, runAs, env, fetch); err != nil {
+		return "", errors.Join(fmt.Errorf("create the environment for %s: %w", s.From, err), runAs.Remove(env))
 	}
 	return python, nil
 }
 
 // Sweep removes the environments under dir that none of the specs in used refers to. It must not
 // run concurrently with Prepare.
-func Sweep(base interpreter.Probe, as User, used []json.RawMessage, dir string) error {
+func Sweep(base interpreter.Probe, runAs User, used []json.RawMessage, dir string) error {
 	keep := map[string]bool{}
 	for _, spec := range used {
 		var s Spec
@@ -100,7 +100,7 @@ func Sweep(base interpreter.Probe, as User, used []json.RawMessage, dir string) 
 	}
 	for _, e := range entries {
 		if !keep[e.Name()] {
-			err = errors.Join(err, as.Remove(filepath.Join(dir, e.Name())))
+			err = errors.Join(err, runAs.Remove(filepath.Join(dir, e.Name())))
 		}
 	}
 	return err
@@ -117,20 +117,20 @@ func (s Spec) id(t Target, base interpreter.Probe) string {
 	return hex.EncodeToString(sum[:8])
 }
 
-func (s Spec) install(ctx context.Context, t Target, base interpreter.Probe, as User, env string, fetch Fetch) error {
+func (s Spec) install(ctx context.Context, t Target, base interpreter.Probe, runAs User, env string, fetch Fetch) error {
 	tmp, err := os.MkdirTemp(filepath.Dir(env), ".wheels.*")
 	if err != nil {
 		return err
 	}
 	defer os.RemoveAll(tmp)
 	venv, cache := filepath.Join(env, venvDir), filepath.Join(env, "cache") // on the same disk, so that files are linked rather than copied
-	if err := errors.Join(os.Mkdir(env, 0o700), as.MakeDir(venv), as.MakeDir(cache), os.Chmod(tmp, 0o755)); err != nil {
+	if err := errors.Join(os.Mkdir(env, 0o700), runAs.MakeDir(venv), runAs.MakeDir(cache), os.Chmod(tmp, 0o755)); err != nil {
 		return err
 	}
-	get := func(index int) (string, error) {
+	fetchWheel := func(index int) (string, error) {
 		name := s.Names[index]
 		if name != path.Base(name) || !strings.HasSuffix(name, ".whl") {
-			return "", fault("%q in the Python environment is not the name of a wheel", name)
+			return "", faultErrorf("%q in the Python environment is not the name of a wheel", name)
 		}
 		file := filepath.Join(tmp, name)
 		if err := fetch(ctx, s.Blobs[index], file); err != nil {
@@ -138,7 +138,7 @@ func (s Spec) install(ctx context.Context, t Target, base interpreter.Probe, as 
 		}
 		return file, os.Chmod(file, 0o644)
 	}
-	tool, err := get(t.Tool)
+	tool, err := fetchWheel(t.Tool)
 	if err != nil {
 		return err
 	}
@@ -148,14 +148,14 @@ func (s Spec) install(ctx context.Context, t Target, base interpreter.Probe, as 
 	}
 	install := []string{"pip", "install", "--no-deps", "--python", interpreter.VenvPython(venv)}
 	for _, index := range t.Wheels {
-		wheel, err := get(index)
+		wheel, err := fetchWheel(index)
 		if err != nil {
 			return err
 		}
 		install = append(install, wheel)
 	}
 	run := func(args ...string) error {
-		cmd := as.Command(ctx, uv, append([]string{"--quiet", "--offline", "--no-config", "--no-python-downloads", "--cache-dir", cache}, args...)...)
+		cmd := runAs.Command(ctx, uv, append([]string{"--quiet", "--offline", "--no-config", "--no-python-downloads", "--cache-dir", cache}, args...)...)
 		cmd.Dir = tmp
 		if out, err := cmd.CombinedOutput(); err != nil {
 			return fmt.Errorf("uv %s: %w: %s", args[0], err, strings.TrimSpace(string(out)))
@@ -167,39 +167,39 @@ func (s Spec) install(ctx context.Context, t Target, base interpreter.Probe, as 
 	}
 	if len(t.Wheels) > 0 {
 		if err := run(install...); err != nil && ctx.Err() == nil {
-			return fault("the packages of the deployment cannot be installed: %v", err)
+			return faultErrorf("the packages of the deployment cannot be installed: %v", err)
 		} else if err != nil {
 			return err
 		}
 	}
-	if err := errors.Join(as.Remove(cache), flush(env)); err != nil {
+	if err := errors.Join(runAs.Remove(cache), flush(env)); err != nil {
 		return err
 	}
 	return os.WriteFile(filepath.Join(env, completeMarker), nil, 0o644)
 }
 
 // extractTool extracts the uv binary from its wheel.
-func extractTool(wheel, to string) error {
+func extractTool(wheel, dest string) error {
 	files, err := zip.OpenReader(wheel)
 	if err != nil {
-		return fault("the wheel %s is corrupt: %v", filepath.Base(wheel), err)
+		return faultErrorf("the wheel %s is corrupt: %v", filepath.Base(wheel), err)
 	}
 	defer files.Close()
 	i := slices.IndexFunc(files.File, func(f *zip.File) bool { return strings.HasSuffix(f.Name, ".data/scripts/uv") })
 	if i < 0 {
-		return fault("there is no uv binary in %s", filepath.Base(wheel))
+		return faultErrorf("there is no uv binary in %s", filepath.Base(wheel))
 	}
-	from, err := files.File[i].Open()
+	src, err := files.File[i].Open()
 	if err != nil {
 		return err
 	}
-	defer from.Close()
+	defer src.Close()
 	syscall.ForkLock.RLock() // a concurrent fork would keep the file open for writing, so it could not be run
 	defer syscall.ForkLock.RUnlock()
-	out, err := os.OpenFile(to, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o755)
+	out, err := os.OpenFile(dest, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o755)
 	if err != nil {
 		return err
 	}
-	_, err = io.Copy(out, from)
+	_, err = io.Copy(out, src)
 	return errors.Join(err, out.Close())
 }

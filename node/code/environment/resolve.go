@@ -47,7 +47,7 @@ func Find(dir string) (*Source, error) {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("read pyproject.toml: %w", err)
 	}
-	if own := pyproject.Tool.Coflux.Packages; own != nil && !*own {
+	if enabled := pyproject.Tool.Coflux.Packages; enabled != nil && !*enabled {
 		return nil, nil
 	}
 	for _, name := range []string{"uv.lock", "requirements.txt"} {
@@ -76,8 +76,9 @@ func Find(dir string) (*Source, error) {
 	return newSource(dir, "pyproject.toml", pyproject.Project.Python, []byte(strings.Join(pyproject.Project.Dependencies, "\n"))), nil
 }
 
-// script matches the comment at the top of a single file that lists its dependencies (PEP 723).
-var script = regexp.MustCompile(`(?m)^# /// script\r?\n((?:#(?: .*)?\r?\n)+?)# ///\s*$`)
+// scriptMetadataPattern matches the comment at the top of a single file that lists its dependencies
+// (PEP 723).
+var scriptMetadataPattern = regexp.MustCompile(`(?m)^# /// script\r?\n((?:#(?: .*)?\r?\n)+?)# ///\s*$`)
 
 // FindInScript reads the dependencies from the comment in a single Python file. It returns nil if
 // there are none.
@@ -86,31 +87,32 @@ func FindInScript(dir, name string) (*Source, error) {
 	if err != nil {
 		return nil, err
 	}
-	found := script.FindSubmatch([]byte(text))
-	if found == nil {
+	match := scriptMetadataPattern.FindSubmatch([]byte(text))
+	if match == nil {
 		return nil, nil
 	}
 	var metadata struct {
 		Dependencies []string
 		Python       string `toml:"requires-python"`
 	}
-	if err := toml.Unmarshal(regexp.MustCompile(`(?m)^# ?`).ReplaceAll(found[1], nil), &metadata); err != nil {
+	if err := toml.Unmarshal(regexp.MustCompile(`(?m)^# ?`).ReplaceAll(match[1], nil), &metadata); err != nil {
 		return nil, fmt.Errorf("read the dependencies of %s: %w", name, err)
 	}
 	if len(metadata.Dependencies) == 0 {
 		return nil, nil
 	}
-	return newSource(dir, name, metadata.Python, found[1]), nil
+	return newSource(dir, name, metadata.Python, match[1]), nil
 }
 
-// member matches the directory of a package in uv.lock that does not come from a registry.
-var member = regexp.MustCompile(`(?m)^source = \{ (?:editable|directory) = "([^"]+)" \}`)
+// localPackagePattern matches the directory of a package in uv.lock that does not come from a
+// registry.
+var localPackagePattern = regexp.MustCompile(`(?m)^source = \{ (?:editable|directory) = "([^"]+)" \}`)
 
 // workspaceMemberDirs returns the directories of the packages in a uv.lock that are built from
 // local source, excluding the project itself.
 func workspaceMemberDirs(dir string, lock []byte) (all []string) {
-	for _, found := range member.FindAllSubmatch(lock, -1) {
-		if folder := absolute(dir, string(found[1])); folder != filepath.Clean(dir) {
+	for _, match := range localPackagePattern.FindAllSubmatch(lock, -1) {
+		if folder := absolute(dir, string(match[1])); folder != filepath.Clean(dir) {
 			all = append(all, folder)
 		}
 	}
@@ -133,8 +135,8 @@ func withIncluded(dir string, text []byte) []byte {
 		files = append(files, "pyproject.toml", "setup.cfg", "setup.py")
 	}
 	for _, file := range files {
-		more, _ := os.ReadFile(filepath.Join(dir, file))
-		text = slices.Concat(text, more)
+		content, _ := os.ReadFile(filepath.Join(dir, file))
+		text = slices.Concat(text, content)
 	}
 	return text
 }
@@ -155,12 +157,12 @@ func (s *Source) Resolve(ctx context.Context, kinds []Target) (*Spec, []Wheel, e
 	if len(words) < 2 {
 		return nil, nil, fmt.Errorf("cannot determine the uv version from its output: %s", version)
 	}
-	work, err := os.MkdirTemp("", "coflux-packages-*")
+	workDir, err := os.MkdirTemp("", "coflux-packages-*")
 	if err != nil {
 		return nil, nil, err
 	}
-	defer os.RemoveAll(work)
-	packages, locked, err := s.packages(ctx, t, work)
+	defer os.RemoveAll(workDir)
+	packages, locked, err := s.packages(ctx, t, workDir)
 	if err != nil {
 		return nil, nil, fmt.Errorf("read %s: %w", s.From, err)
 	}
@@ -168,7 +170,7 @@ func (s *Source) Resolve(ctx context.Context, kinds []Target) (*Spec, []Wheel, e
 	group, ctx := errgroup.WithContext(ctx)
 	for i, kind := range kinds {
 		group.Go(func() error {
-			installer, err := t.choose(ctx, kind, request{text: "uv==" + words[1] + pythonMarker(s.requiresPython)})
+			installer, err := t.selectWheels(ctx, kind, request{text: "uv==" + words[1] + pythonMarker(s.requiresPython)})
 			if err != nil {
 				return fmt.Errorf("uv cannot be installed for %s: %w", kind, err)
 			}
@@ -176,9 +178,9 @@ func (s *Source) Resolve(ctx context.Context, kinds []Target) (*Spec, []Wheel, e
 				return nil
 			}
 			installer[0].Tool = true
-			wheels, err := t.choose(ctx, kind, packages)
+			wheels, err := t.selectWheels(ctx, kind, packages)
 			if err != nil {
-				return fmt.Errorf("%s cannot be installed for %s: %w%s", s.From, kind, err, s.advice(kinds))
+				return fmt.Errorf("%s cannot be installed for %s: %w%s", s.From, kind, err, s.exclusionHint(kinds))
 			}
 			for _, w := range wheels {
 				if len(locked) > 0 && !locked[w.Key] && w.content == nil {
@@ -197,9 +199,9 @@ func (s *Source) Resolve(ctx context.Context, kinds []Target) (*Spec, []Wheel, e
 	if err != nil {
 		return nil, nil, err
 	}
-	known := findCredentials(t, withIncluded(s.dir, text))
+	creds := findCredentials(t, withIncluded(s.dir, text))
 	for i := range all {
-		all[i].creds = known
+		all[i].creds = creds
 	}
 	if len(spec.Targets) == 0 {
 		return nil, nil, fmt.Errorf("the project requires Python %s, but the nodes have Python %s", s.requiresPython, strings.Join(spec.Excluded, " and "))
@@ -207,8 +209,8 @@ func (s *Source) Resolve(ctx context.Context, kinds []Target) (*Spec, []Wheel, e
 	return spec, all, nil
 }
 
-// advice returns a hint on how to exclude the nodes that block a deployment.
-func (s *Source) advice(kinds []Target) string {
+// exclusionHint returns a hint on how to exclude the nodes that block a deployment.
+func (s *Source) exclusionHint(kinds []Target) string {
 	if slices.ContainsFunc(kinds, func(t Target) bool { return release(t.Python) != release(kinds[0].Python) }) {
 		return "; nodes whose Python version is excluded by requires-python in pyproject.toml need no packages"
 	}
@@ -248,10 +250,10 @@ var (
 
 // packages returns the packages to choose wheels for, and their SHA-256 hashes if the file has
 // them.
-func (s *Source) packages(ctx context.Context, t uvTool, work string) (r request, locked map[string]bool, err error) {
+func (s *Source) packages(ctx context.Context, t uvTool, workDir string) (r request, locked map[string]bool, err error) {
 	if s.reader != "" {
-		r, locked, err = s.foreign(ctx, t, work)
-		r.builtDir = work
+		r, locked, err = s.readForeign(ctx, t, workDir)
+		r.builtDir = workDir
 		return r, locked, err
 	}
 	r.file = s.From
@@ -259,8 +261,8 @@ func (s *Source) packages(ctx context.Context, t uvTool, work string) (r request
 	text := []byte(clean)
 	if s.From == "uv.lock" && err == nil {
 		r = request{args: []string{"--no-deps"}}
-		for _, found := range registry.FindAllSubmatch(text, -1) {
-			if index := string(found[1]); index != "https://pypi.org/simple" && !slices.Contains(r.args, index) {
+		for _, match := range registry.FindAllSubmatch(text, -1) {
+			if index := string(match[1]); index != "https://pypi.org/simple" && !slices.Contains(r.args, index) {
 				r.args = append(r.args, "--index-strategy", "unsafe-best-match", "--index", index) // safe, as the lock has the hashes
 			}
 		}
@@ -268,10 +270,10 @@ func (s *Source) packages(ctx context.Context, t uvTool, work string) (r request
 		r.text = string(text)
 	}
 	if err == nil && (s.From == "uv.lock" || s.From == "requirements.txt") && len(localDirs(s.dir, text)) > 0 {
-		text, err = t.withWheels(ctx, text, work)
+		text, err = t.withWheels(ctx, text, workDir)
 		r.file, r.text = "", string(text)
 	}
-	r.builtDir = work
+	r.builtDir = workDir
 	locked = map[string]bool{}
 	for _, hash := range hashes.FindAllSubmatch(text, -1) {
 		locked[string(hash[1])] = true
@@ -280,7 +282,7 @@ func (s *Source) packages(ctx context.Context, t uvTool, work string) (r request
 }
 
 // pythonMarker converts requires-python to an environment marker. Where the marker is false, uv
-// chooses nothing.
+// selects no packages.
 func pythonMarker(requiresPython string) string {
 	var all []string
 	for _, clause := range clauses.FindAllStringSubmatch(requiresPython, -1) {

@@ -25,7 +25,7 @@ func wheel(t *testing.T, dir, name, version, tags, file string, content []byte) 
 		t.Fatal(err)
 	}
 	defer out.Close()
-	to := zip.NewWriter(out)
+	zw := zip.NewWriter(out)
 	distInfo := name + "-" + version + ".dist-info/"
 	python, rest, _ := strings.Cut(tags, "-")
 	for _, f := range []struct{ name, content string }{
@@ -34,7 +34,7 @@ func wheel(t *testing.T, dir, name, version, tags, file string, content []byte) 
 		{distInfo + "WHEEL", fmt.Sprintf("Wheel-Version: 1.0\nGenerator: test\nRoot-Is-Purelib: true\nTag: %s-%s\n", python, rest)},
 		{distInfo + "RECORD", file + ",,\n" + distInfo + "METADATA,,\n" + distInfo + "WHEEL,,\n" + distInfo + "RECORD,,\n"},
 	} {
-		w, err := to.Create(f.name)
+		w, err := zw.Create(f.name)
 		if err == nil {
 			_, err = w.Write([]byte(f.content))
 		}
@@ -42,7 +42,7 @@ func wheel(t *testing.T, dir, name, version, tags, file string, content []byte) 
 			t.Fatal(err)
 		}
 	}
-	if err := to.Close(); err != nil {
+	if err := zw.Close(); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -75,7 +75,7 @@ func TestEnvironmentsWithRealTools(t *testing.T) {
 		t.Fatal(err)
 	}
 	self := Target{Python: base.Release(), Platform: base.Platform}
-	resolve := func(files map[string]string, more ...Target) (*Spec, []Wheel, error) {
+	resolve := func(files map[string]string, extraTargets ...Target) (*Spec, []Wheel, error) {
 		dir := t.TempDir()
 		for name, text := range files {
 			if err := errors.Join(os.MkdirAll(filepath.Dir(filepath.Join(dir, name)), 0o700), os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600)); err != nil {
@@ -86,7 +86,7 @@ func TestEnvironmentsWithRealTools(t *testing.T) {
 		if err != nil || s == nil {
 			t.Fatalf("%v: %v %v", files, s, err)
 		}
-		return s.Resolve(t.Context(), append(more, self))
+		return s.Resolve(t.Context(), append(extraTargets, self))
 	}
 	project := "[project]\nname='x'\nversion='1'\nrequires-python='>=3.10'\ndependencies=['alpha']"
 	if _, all, err := resolve(map[string]string{"requirements.txt": "-e .\n", "pyproject.toml": project}); err != nil || len(all) != 2 {
@@ -145,12 +145,12 @@ func TestEnvironmentsWithRealTools(t *testing.T) {
 				continue
 			}
 			fetched++
-			to, err := os.Create(path)
+			out, err := os.Create(path)
 			if err != nil {
 				return err
 			}
-			defer to.Close()
-			return w.Download(ctx, to)
+			defer out.Close()
+			return w.Download(ctx, out)
 		}
 		return fmt.Errorf("there is no blob %s", key)
 	}

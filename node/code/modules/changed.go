@@ -16,9 +16,9 @@ import (
 const importTimeout = 10 * time.Second
 
 // Changed is called before a workflow of the module is submitted. If the module's files have
-// changed on this node's disk, the node imports them first, so that the run uses the code that its
-// author sees. If the run uses older code, why gives the reason.
-func (mods *Modules) Changed(ctx context.Context, v *state.View, workspace, module string) (reloaded bool, why string) {
+// changed on this node's disk, the node imports them first, so that the run uses the latest saved
+// code. If the run uses older code, reason explains why.
+func (mods *Modules) Changed(ctx context.Context, v *state.View, workspace, module string) (reloaded bool, reason string) {
 	if len(mods.Repos) == 0 || mods.ServedWorkspace(v) != workspace || v.CodeFor(workspace, module) != "" {
 		return false, ""
 	}
@@ -33,29 +33,29 @@ func (mods *Modules) Changed(ctx context.Context, v *state.View, workspace, modu
 	if !mods.Reload {
 		return false, fmt.Sprintf("%s has changed since node %s started. This run uses the old code: restart the node, or start it with --reload", filepath.Base(file), mods.Name)
 	}
-	saved := fileStamp(file)
-	if !mods.hasTried(file, saved) {
+	stamp := fileStamp(file)
+	if !mods.hasTried(file, stamp) {
 		mods.refresh(ctx, module)
 		if mods.Pool.Outdated(module) == "" {
 			return true, ""
 		}
 		mods.offerMu.Lock()
-		mods.tried[file] = saved
+		mods.tried[file] = stamp
 		mods.offerMu.Unlock()
 	}
-	why = mods.importError(module)
-	if why == "" {
+	reason = mods.importError(module)
+	if reason == "" {
 		return false, fmt.Sprintf("%s has changed, and node %s is still importing it. This run uses the previous code", filepath.Base(file), mods.Name)
 	}
-	return false, fmt.Sprintf("%s has changed, and the new version cannot be imported: %s. This run uses the previous code", filepath.Base(file), why)
+	return false, fmt.Sprintf("%s has changed, and the new version cannot be imported: %s. This run uses the previous code", filepath.Base(file), reason)
 }
 
-// hasTried reports whether a submission has already waited for this version of a file. Later ones
-// do not wait, because the file would be just as broken and would be imported each time.
-func (mods *Modules) hasTried(file, saved string) bool {
+// hasTried reports whether a submission has already waited for this version of a file. Later
+// submissions do not wait, because each would reimport the same broken file.
+func (mods *Modules) hasTried(file, stamp string) bool {
 	mods.offerMu.Lock()
 	defer mods.offerMu.Unlock()
-	return mods.tried[file] == saved
+	return mods.tried[file] == stamp
 }
 
 // fileStamp returns a string that changes whenever a file is saved.
@@ -72,7 +72,7 @@ func fileStamp(file string) string {
 func (mods *Modules) refresh(ctx context.Context, module string) {
 	ctx, cancel := context.WithTimeout(ctx, importTimeout)
 	defer cancel()
-	before, started, done := mods.declarationAcked(), time.Now(), make(chan struct{})
+	previousAck, started, done := mods.declarationAcked(), time.Now(), make(chan struct{})
 	go func() {
 		defer close(done)
 		_ = mods.Pool.Refresh(ctx)
@@ -84,10 +84,10 @@ func (mods *Modules) refresh(ctx context.Context, module string) {
 		case <-done:
 			imported = true
 		case <-ticker.C:
-			// A declaration may be for another module or from an earlier refresh, and have the old
-			// error.
-			current := mods.Pool.Serves(module) && mods.Pool.Outdated(module) == ""
-			imported = mods.declarationAcked() != before && (current || mods.importError(module) != "" && time.Since(started) > time.Second)
+			// A declaration may be for another module or from an earlier refresh, and may still
+			// carry the old error.
+			upToDate := mods.Pool.Serves(module) && mods.Pool.Outdated(module) == ""
+			imported = mods.declarationAcked() != previousAck && (upToDate || mods.importError(module) != "" && time.Since(started) > time.Second)
 		}
 	}
 	select {

@@ -14,7 +14,7 @@ import (
 type deployedCode struct {
 	ready       chan struct{}
 	environment []byte // from apitype.DeploymentCode
-	users       int    // requests that test it, plus the node while it awaits the import
+	users       int    // number of requests that test the code, plus the node itself while it waits for the import
 	cancel      func() // cancels the import
 	abandoned   bool   // cancelled because no waiters were left
 	// The remaining fields are set before ready is closed.
@@ -48,16 +48,16 @@ func (d *deployments) use(ctx context.Context, code apitype.DeploymentCode) (c *
 		d.mu.Lock()
 	}
 	if c == nil {
-		if why := d.suspicion(name); why != "" {
+		if reason := d.suspectReasonFor(name); reason != "" {
 			d.mu.Unlock()
-			return nil, nil, &apitype.Error{Code: apitype.CodeImportFailed, Message: why}
+			return nil, nil, &apitype.Error{Code: apitype.CodeImportFailed, Message: reason}
 		}
-		loading, cancel := context.WithCancel(d.n.Life)
+		loadCtx, cancel := context.WithCancel(d.n.Life)
 		c = &deployedCode{ready: make(chan struct{}), environment: code.Environment, cancel: cancel}
 		d.codes[name] = c
 		d.n.work.Go(func() {
 			defer cancel()
-			d.load(loading, name, code, c)
+			d.load(loadCtx, name, code, c)
 		})
 	}
 	c.users++
@@ -89,8 +89,8 @@ func (d *deployments) load(ctx context.Context, name string, code apitype.Deploy
 	end, err := d.guard.begin(name, isNew(view, d.n.ServedWorkspace(view), name))
 	if err == nil {
 		defer end()
-		bug := panics.Call(d.n.Log, "the deployed code "+name, func() { c.discovery, c.size, err = d.fetchAndImport(ctx, name, code) })
-		err = errors.Join(err, bug)
+		panicErr := panics.Call(d.n.Log, "the deployed code "+name, func() { c.discovery, c.size, err = d.fetchAndImport(ctx, name, code) })
+		err = errors.Join(err, panicErr)
 	}
 	c.err = err
 	d.mu.Lock()

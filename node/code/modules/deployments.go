@@ -49,37 +49,38 @@ type loadError struct {
 }
 
 // fetchAndImport fetches a bundle, unpacks it, and imports its modules in Python.
-func (d *deployments) fetchAndImport(ctx context.Context, name string, code apitype.DeploymentCode) (found pyexec.Discovery, size int64, err error) {
+func (d *deployments) fetchAndImport(ctx context.Context, name string, code apitype.DeploymentCode) (discovery pyexec.Discovery, size int64, err error) {
 	if err := d.n.startPool(ctx); err != nil {
-		return found, 0, err
+		return discovery, 0, err
 	}
 	python, err := d.environment(ctx, code.Environment)
 	if err != nil {
-		return found, 0, err
+		return discovery, 0, err
 	}
 	content, size, err := d.n.Blobs.Open(ctx, code.Bundle)
 	if err != nil {
-		return found, 0, fmt.Errorf("cannot read the bundle: %w", err)
+		return discovery, 0, fmt.Errorf("cannot read the bundle: %w", err)
 	}
 	defer content.Close()
 	dir := filepath.Join(d.dir, name)
-	// Other users of the machine cannot find it without its name.
+	// Other users of the machine cannot list the parent, so they cannot find the directory without
+	// knowing its name.
 	if err := errors.Join(d.n.Disk.CheckSpace(true), os.RemoveAll(dir), os.MkdirAll(d.dir, 0o711)); err != nil {
-		return found, 0, fmt.Errorf("cannot unpack the bundle: %w", err)
+		return discovery, 0, fmt.Errorf("cannot unpack the bundle: %w", err)
 	}
 	if err := unpack(ctx, d.n.Disk, content, dir); err != nil {
-		return found, 0, fmt.Errorf("cannot unpack the bundle: %w", err)
+		return discovery, 0, fmt.Errorf("cannot unpack the bundle: %w", err)
 	}
-	found, err = d.n.Pool.Load(ctx, pyexec.Code{Name: name, Dir: dir, Path: bundle.SearchPath(dir), Python: python, Modules: code.Imports})
+	discovery, err = d.n.Pool.Load(ctx, pyexec.Code{Name: name, Dir: dir, Path: bundle.SearchPath(dir), Python: python, Modules: code.Imports})
 	if err != nil {
 		_ = os.RemoveAll(dir) // the next attempt removes it too
 	}
-	var failed *pyexec.ImportError
-	if errors.As(err, &failed) { // show file names relative to the project
-		failed.Reason = strings.ReplaceAll(failed.Reason, dir+"/", "")
-		failed.Traceback = strings.ReplaceAll(failed.Traceback, dir+"/", "")
+	var importErr *pyexec.ImportError
+	if errors.As(err, &importErr) { // show file names relative to the project
+		importErr.Reason = strings.ReplaceAll(importErr.Reason, dir+"/", "")
+		importErr.Traceback = strings.ReplaceAll(importErr.Traceback, dir+"/", "")
 	}
-	return found, size, err
+	return discovery, size, err
 }
 
 // environment builds the Python environment that code requires and returns its interpreter, or ""
@@ -93,8 +94,8 @@ func (d *deployments) environment(ctx context.Context, spec []byte) (python stri
 	ctx, done := d.n.Disk.CancelWhenFull(ctx)
 	defer done()
 	python, err = environment.Prepare(ctx, d.n.Pool.Interpreter(), d.n.Pool.User(), spec, d.environmentsDir(), d.fetchBlob)
-	if why := context.Cause(ctx); err != nil && errors.Is(why, blob.ErrFull) {
-		err = why
+	if cause := context.Cause(ctx); err != nil && errors.Is(cause, blob.ErrFull) {
+		err = cause
 	}
 	return python, err
 }
@@ -124,7 +125,7 @@ func (d *deployments) follow(ctx context.Context) {
 		if workspace := d.n.ServedWorkspace(view); workspace != "" {
 			interval = d.fetch(ctx, view, workspace)
 			d.drop(workspace)
-			if !swept && interval == time.Minute { // everything is served, so the rest is left from a crash
+			if !swept && interval == time.Minute { // all needed code is served, so anything else is left over from a crash
 				swept = true
 				d.sweep()
 			}
@@ -166,28 +167,28 @@ func (d *deployments) fetch(ctx context.Context, view *state.View, workspace str
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for name, code := range needed {
-		c, t := d.codes[name], d.loadErrors[name]
+		c, loadErr := d.codes[name], d.loadErrors[name]
 		switch {
 		case c != nil && c.isReady():
 		case c != nil:
 			delay = min(delay, minRetryDelay)
-		case t != nil && time.Now().Before(t.retryAt):
-			delay = min(delay, time.Until(t.retryAt))
+		case loadErr != nil && time.Now().Before(loadErr.retryAt):
+			delay = min(delay, time.Until(loadErr.retryAt))
 		case d.deferImport(view, workspace, name, &delay, &changed):
 		default:
 			delay = min(delay, minRetryDelay)
-			d.n.work.Go(func() { d.try(ctx, name, code) })
+			d.n.work.Go(func() { d.tryImport(ctx, name, code) })
 		}
 	}
 	for name := range d.loadErrors {
-		if _, still := needed[name]; !still {
+		if _, stillNeeded := needed[name]; !stillNeeded {
 			delete(d.loadErrors, name)
 		}
 	}
 	return delay
 }
 
-func (d *deployments) try(ctx context.Context, name string, code apitype.DeploymentCode) {
+func (d *deployments) tryImport(ctx context.Context, name string, code apitype.DeploymentCode) {
 	_, release, err := d.use(ctx, code)
 	if err == nil {
 		release()
@@ -196,22 +197,22 @@ func (d *deployments) try(ctx context.Context, name string, code apitype.Deploym
 		return
 	}
 	d.mu.Lock()
-	before := d.loadErrors[name]
-	failed := before != nil && before.backoff > 0 // otherwise the node has not tried to import it
+	previous := d.loadErrors[name]
+	failedBefore := previous != nil && previous.backoff > 0 // otherwise the node has not tried to import it
 	delete(d.loadErrors, name)
 	if err != nil {
-		t := &loadError{reason: cannotServe + err.Error(), backoff: minRetryDelay}
-		if failed {
-			t.backoff = min(2*before.backoff, maxRetryDelay)
+		loadErr := &loadError{reason: cannotServe + err.Error(), backoff: minRetryDelay}
+		if failedBefore {
+			loadErr.backoff = min(2*previous.backoff, maxRetryDelay)
 		}
-		t.retryAt = time.Now().Add(t.backoff)
-		d.loadErrors[name] = t
+		loadErr.retryAt = time.Now().Add(loadErr.backoff)
+		d.loadErrors[name] = loadErr
 	}
 	d.mu.Unlock()
-	if err != nil && !failed {
+	if err != nil && !failedBefore {
 		d.n.Log.Error("cannot serve deployed code on this node; will retry", "code", name, "reason", err)
 	}
-	if err != nil || before != nil {
+	if err != nil || previous != nil {
 		d.n.declare()
 	}
 }
@@ -222,7 +223,7 @@ func (d *deployments) drop(workspace string) {
 	d.mu.Lock()
 	needed := d.needed(d.n.Store.View(), workspace) // read again: a request that just ended may have made its code current
 	for name, c := range d.codes {
-		if _, still := needed[name]; still || c.users > 0 || !c.isReady() || !d.n.Pool.Unload(name) {
+		if _, stillNeeded := needed[name]; stillNeeded || c.users > 0 || !c.isReady() || !d.n.Pool.Unload(name) {
 			continue
 		}
 		delete(d.codes, name)
@@ -232,7 +233,7 @@ func (d *deployments) drop(workspace string) {
 		}
 	}
 	d.mu.Unlock()
-	d.guard.drop(func(code string) bool { _, is := needed[code]; return is })
+	d.guard.drop(func(code string) bool { _, ok := needed[code]; return ok })
 	if dropped {
 		d.n.declare()
 		d.sweep()
@@ -242,7 +243,7 @@ func (d *deployments) drop(workspace string) {
 // sweep removes the Python environments that no code uses.
 func (d *deployments) sweep() {
 	if !d.preparing.TryLock() {
-		return // next time
+		return // the next sweep will remove them
 	}
 	defer d.preparing.Unlock()
 	var used []json.RawMessage
@@ -285,8 +286,8 @@ func (d *deployments) addToManifest(m *manifest) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	m.Errors = map[string]string{}
-	for name, t := range d.loadErrors {
-		m.Errors[name] = t.reason
+	for name, loadErr := range d.loadErrors {
+		m.Errors[name] = loadErr.reason
 	}
 	m.Suspects = d.guard.suspected(true)
 	counts := map[string]int{}

@@ -6,14 +6,15 @@
 // of them failed. It is for display only: work is placed according to what sessions have declared.
 //
 // A deployment is one row with its versions. The name of a version's code is a hash of its bundle,
-// modules and environment, so a rollback to an older version needs nothing new. The node that
-// receives the client's request imports the code first. One request then makes the version current,
-// provided that the version the client saw is still the latest.
+// modules and environment, so a rollback to an older version reuses the existing code. The node
+// that receives the client's request imports the code first. One request then makes the version
+// current, provided that the version the client saw is still the latest.
 //
-// Every node compares its workspace's rows with what it serves whenever one of them is written, and
-// once a minute. It must serve the current versions and those that unfinished executions refer to.
-// That is sufficient, because only such executions can lead to others with old code. "runs rerun
-// --same-version" is the exception, and therefore writes the row.
+// Every node reconciles the code that it serves with its workspace's rows whenever one of the rows
+// is written, and once a minute. It must serve the current versions and the versions that
+// unfinished executions refer to. That is sufficient, because only such executions can create
+// further executions with old code. "runs rerun --same-version" is the exception, and therefore
+// writes the row.
 //
 // A session declares its targets with the name of their code, and an execution's queue has that
 // name too, so placement needs no rule for versions. A node without --repo does not start Python or

@@ -16,22 +16,23 @@ import (
 )
 
 const (
-	// freshFor is how long code counts as new. Only new code is imported by the nodes in turn,
-	// because some of them have already served older code.
+	// freshFor is how long code counts as new. Nodes take turns importing only new code, because
+	// some nodes have already served older code.
 	freshFor = 10 * time.Minute
 	// turnTimeout is how long a node waits for the nodes ahead of it, which may be slow rather than
 	// dead.
 	turnTimeout = 30 * time.Second
 	// turnPollInterval is how often a node checks whether it is its turn.
 	turnPollInterval = 200 * time.Millisecond
-	// lostAfter is how long a node ahead may be missing before it counts as lost. Gossip about a
-	// node that has just restarted may cross with older messages.
+	// lostAfter is how long a node earlier in the import order may be missing before it counts as
+	// lost. Gossip about a node that has just restarted may race with older messages.
 	lostAfter = 5 * time.Second
-	// trustedStarts is how many consecutive starts may die during the import of code that was
-	// served before. Every start imports all code, so the cause is usually something else.
+	// trustedStarts is how many consecutive starts may crash while importing previously served code
+	// before that code is suspected. Every start imports all code, so the cause is usually
+	// something else.
 	trustedStarts = 3
-	// provenTTL is how long a node keeps the record that it has served some code. The other nodes
-	// avoid new code for less time than that.
+	// provenTTL is how long a node keeps the record that it has served a code version. It is longer
+	// than the time for which other nodes avoid new code.
 	provenTTL = 24 * time.Hour
 )
 
@@ -50,7 +51,7 @@ type importGuard struct {
 
 // suspect is code that was being imported when the node died.
 type suspect struct {
-	Starts int       `json:"starts"` // consecutive starts that died during its import
+	Starts int       `json:"starts"` // consecutive starts that crashed during its import
 	New    bool      `json:"new"`    // no node had served it for long
 	At     time.Time `json:"at"`
 }
@@ -59,21 +60,21 @@ type suspect struct {
 // is retried immediately for the first trustedStarts starts. Each further crash during its import
 // quadruples the wait.
 func (s suspect) until() time.Time {
-	times := s.Starts
+	crashes := s.Starts
 	if !s.New {
-		times -= trustedStarts
+		crashes -= trustedStarts
 	}
-	if times < 1 {
+	if crashes < 1 {
 		return time.Time{}
 	}
-	return s.At.Add(freshFor << min(2*(times-1), 20))
+	return s.At.Add(freshFor << min(2*(crashes-1), 20))
 }
 
 // turn is a node's state while it waits for its turn to import code.
 type turn struct {
-	since time.Time
-	ahead map[string]string    // names of the nodes that come first, by ID
-	gone  map[string]time.Time // when each was first seen missing
+	since        time.Time
+	ahead        map[string]string    // names of the nodes that come first, by ID
+	missingSince map[string]time.Time // when each was first seen missing
 }
 
 // machineBoot returns an identifier for the machine's current boot.
@@ -85,23 +86,23 @@ func machineBoot() string {
 // openImportGuard reads the records of an earlier start. boot identifies the machine's boot: if the
 // machine has rebooted since, the code is not suspected.
 func openImportGuard(dir, boot string) (*importGuard, error) {
-	t := &importGuard{dir: filepath.Join(dir, boot), proven: dir + "-proven", served: map[string]bool{}, suspects: map[string]suspect{}, turns: map[string]*turn{}}
-	entries, err := os.ReadDir(t.dir)
+	g := &importGuard{dir: filepath.Join(dir, boot), proven: dir + "-proven", served: map[string]bool{}, suspects: map[string]suspect{}, turns: map[string]*turn{}}
+	entries, err := os.ReadDir(g.dir)
 	if errors.Is(err, os.ErrNotExist) {
-		err = errors.Join(os.RemoveAll(dir), os.MkdirAll(t.dir, 0o700))
+		err = errors.Join(os.RemoveAll(dir), os.MkdirAll(g.dir, 0o700))
 	}
-	err = errors.Join(err, t.readProven())
+	err = errors.Join(err, g.readProven())
 	for _, e := range entries {
 		var s suspect
-		text, err := os.ReadFile(filepath.Join(t.dir, e.Name()))
+		text, err := os.ReadFile(filepath.Join(g.dir, e.Name()))
 		if err == nil && json.Unmarshal(text, &s) == nil {
-			t.suspects[e.Name()] = s
+			g.suspects[e.Name()] = s
 		}
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read the records of interrupted imports: %w", err)
 	}
-	return t, nil
+	return g, nil
 }
 
 func (t *importGuard) readProven() error {
@@ -127,8 +128,8 @@ func (t *importGuard) markProven(code string) {
 	_ = os.WriteFile(filepath.Join(t.proven, code), nil, 0o600) // on error, the next start is merely more cautious
 }
 
-// isProven reports whether this node has served code before. If so, other nodes' suspicions of it
-// are ignored.
+// isProven reports whether this node has served the code before. If so, it ignores other nodes'
+// reports that the code is suspect.
 func (t *importGuard) isProven(code string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -167,8 +168,8 @@ func (t *importGuard) markCleanShutdown() {
 	_ = os.RemoveAll(t.dir)
 }
 
-// suspected returns the code that this node does not import, and until when. Other nodes avoid only
-// new code, because they have already served the rest.
+// suspected returns the code that this node refuses to import, and until when. Other nodes avoid
+// only new code, because they have already served the rest.
 func (t *importGuard) suspected(onlyNew bool) map[string]time.Time {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -192,38 +193,38 @@ type servingNode struct {
 func (t *importGuard) isNext(code, self string, alive map[string]servingNode, removed func(id string) bool, now time.Time) (ok bool, lost string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	mine := t.turns[code]
-	if mine == nil {
-		mine = &turn{since: now, ahead: map[string]string{}, gone: map[string]time.Time{}}
+	waiting := t.turns[code]
+	if waiting == nil {
+		waiting = &turn{since: now, ahead: map[string]string{}, missingSince: map[string]time.Time{}}
 		for id, c := range alive {
 			if c.pending && strings.Compare(id, self) < 0 {
-				mine.ahead[id] = c.name
+				waiting.ahead[id] = c.name
 			}
 		}
-		t.turns[code] = mine
+		t.turns[code] = waiting
 	}
 	busy := 0
-	for _, id := range slices.Sorted(maps.Keys(mine.ahead)) {
+	for _, id := range slices.Sorted(maps.Keys(waiting.ahead)) {
 		c, present := alive[id]
 		if present {
-			delete(mine.gone, id)
-		} else if mine.gone[id].IsZero() {
-			mine.gone[id] = now
+			delete(waiting.missingSince, id)
+		} else if waiting.missingSince[id].IsZero() {
+			waiting.missingSince[id] = now
 		}
 		switch {
 		case !present && removed(id):
-			delete(mine.ahead, id)
-		case !present && now.Sub(mine.gone[id]) < lostAfter:
+			delete(waiting.ahead, id)
+		case !present && now.Sub(waiting.missingSince[id]) < lostAfter:
 			return false, ""
 		case !present:
-			return false, mine.ahead[id]
+			return false, waiting.ahead[id]
 		case c.pending:
 			busy++
 		default:
-			delete(mine.ahead, id)
+			delete(waiting.ahead, id)
 		}
 	}
-	return busy < max(1, (len(alive)-1)/2) || now.Sub(mine.since) > turnTimeout, ""
+	return busy < max(1, (len(alive)-1)/2) || now.Sub(waiting.since) > turnTimeout, ""
 }
 
 // drop discards the turns of code that is no longer needed.
@@ -243,7 +244,7 @@ func isNew(v *state.View, workspace, code string) bool {
 // of the next check. It sets changed if there is a reason that has not been published yet. The
 // caller must hold mu.
 func (d *deployments) deferImport(v *state.View, workspace, code string, delay *time.Duration, changed *bool) bool {
-	reason, held := d.held(v, workspace, code)
+	reason, held := d.mustPostpone(v, workspace, code)
 	if !held {
 		return false
 	}
@@ -252,7 +253,7 @@ func (d *deployments) deferImport(v *state.View, workspace, code string, delay *
 		return true
 	}
 	*delay = min(*delay, minRetryDelay)
-	if t := d.loadErrors[code]; t == nil || t.reason != cannotServe+reason {
+	if loadErr := d.loadErrors[code]; loadErr == nil || loadErr.reason != cannotServe+reason {
 		d.n.Log.Error("skipping import of deployed code", "code", code, "reason", reason)
 		d.loadErrors[code] = &loadError{reason: cannotServe + reason}
 		*changed = true
@@ -264,11 +265,11 @@ func (d *deployments) deferImport(v *state.View, workspace, code string, delay *
 // on its first word.
 const cannotServe = "cannot serve it: "
 
-// held reports whether this node must postpone importing code that its workspace needs. An empty
-// reason means that other nodes come first.
-func (d *deployments) held(v *state.View, workspace, code string) (reason string, held bool) {
-	if why := d.suspicion(code); why != "" {
-		return why, true
+// mustPostpone reports whether this node must postpone importing code that its workspace needs. An
+// empty reason means that other nodes come first.
+func (d *deployments) mustPostpone(v *state.View, workspace, code string) (reason string, held bool) {
+	if suspectReason := d.suspectReasonFor(code); suspectReason != "" {
+		return suspectReason, true
 	}
 	row := v.Workspace(workspace)
 	if row == nil || !isNew(v, workspace, code) || d.guard.isProven(code) {
@@ -276,20 +277,21 @@ func (d *deployments) held(v *state.View, workspace, code string) (reason string
 	}
 	alive := map[string]servingNode{}
 	for member, m := range d.n.inWorkspace(row) { // including unresponsive ones
-		alive[member.ID] = servingNode{member.Name, m.Errors[code] == "" && !offers(v, member.ID, code)}
+		alive[member.ID] = servingNode{member.Name, m.Errors[code] == "" && !hasImported(v, member.ID, code)}
 	}
-	next, lost := d.guard.isNext(code, d.n.Self, alive, d.n.Members.Removed, time.Now())
+	myTurn, lost := d.guard.isNext(code, d.n.Self, alive, d.n.Members.Removed, time.Now())
 	if lost != "" {
 		return "node " + lost + " disappeared before it had imported this code, so this node is waiting for it to return", true
 	}
-	return "", !next
+	return "", !myTurn
 }
 
-// suspicion returns why no node should import code, or "" if the code is not suspected.
-func (d *deployments) suspicion(code string) string {
-	const after = " died while importing this code. Deploy different code. If this code was not the cause, stop and start "
-	if _, is := d.guard.suspected(false)[code]; is {
-		return "this node" + after + "the node to retry"
+// suspectReasonFor returns the reason why no node should import code, or "" if the code is not
+// suspected.
+func (d *deployments) suspectReasonFor(code string) string {
+	const middle = " died while importing this code. Deploy different code. If this code was not the cause, stop and start "
+	if _, suspected := d.guard.suspected(false)[code]; suspected {
+		return "this node" + middle + "the node to retry"
 	}
 	if d.guard.isProven(code) {
 		return ""
@@ -297,15 +299,15 @@ func (d *deployments) suspicion(code string) string {
 	manifests := d.n.Gossip.Manifests()
 	for _, member := range d.n.Gossip.Members() {
 		m, err := decodeManifest(manifests[member.ID])
-		if until, is := m.Suspects[code]; err == nil && is && until.After(time.Now()) {
-			return "node " + member.Name + after + "that node to retry"
+		if until, suspected := m.Suspects[code]; err == nil && suspected && until.After(time.Now()) {
+			return "node " + member.Name + middle + "that node to retry"
 		}
 	}
 	return ""
 }
 
-// offers reports whether a node has imported code.
-func offers(v *state.View, node, code string) bool {
+// hasImported reports whether a node has imported code.
+func hasImported(v *state.View, node, code string) bool {
 	for s := range v.SessionsByNode(node) {
 		if s.State != state.SessionLost && slices.ContainsFunc(s.Targets, func(t state.DeclaredTarget) bool { return t.Code == code }) {
 			return true

@@ -6,8 +6,9 @@ import (
 	"time"
 )
 
-// Code that was being taken over when a node died is suspect: new code for a while, and old code
-// after a second time. No code is suspect after a clean stop or a reboot.
+// Code that was being imported when a node crashed becomes suspect: new code temporarily after the
+// first crash, and old code only after repeated crashes. No code is suspect after a clean shutdown
+// or a reboot.
 func TestSuspectCode(t *testing.T) {
 	dir := t.TempDir()
 	start := func(boot string) *importGuard {
@@ -55,8 +56,8 @@ func TestSuspectCode(t *testing.T) {
 	}
 }
 
-// A node that is killed during startup is taking over all code at that moment. Code that it has
-// served before is not suspect, however new it is.
+// A node imports all code at startup, so a kill during startup interrupts every import. Code that
+// the node has served before does not become suspect, however new it is.
 func TestPreviouslyServedCodeIsTrusted(t *testing.T) {
 	dir := t.TempDir()
 	start := func() *importGuard {
@@ -85,37 +86,37 @@ func TestPreviouslyServedCodeIsTrusted(t *testing.T) {
 	}
 }
 
-// A minority of the nodes takes over new code immediately. If one of them disappears, the next ones
-// wait.
+// A minority of the nodes imports new code immediately. If one of them disappears, the remaining
+// nodes wait.
 func TestTakeoverOrder(t *testing.T) {
 	now, removed := time.Now(), ""
-	gone := func(id string) bool { return id == removed }
+	isRemoved := func(id string) bool { return id == removed }
 	alive := map[string]servingNode{"a": {"first", false}, "b": {"second", true}, "c": {"third", true}}
-	takeoversFor := func(self string) *importGuard {
+	guardFor := func(self string) *importGuard {
 		s := &importGuard{turns: map[string]*turn{}}
-		s.isNext("x@1", self, alive, gone, now)
+		s.isNext("x@1", self, alive, isRemoved, now)
 		return s
 	}
-	second, third := takeoversFor("b"), takeoversFor("c")
+	second, third := guardFor("b"), guardFor("c")
 	check := func(s *importGuard, self string, now time.Time, want bool, wantLost string) {
 		t.Helper()
-		if yes, lost := s.isNext("x@1", self, alive, gone, now); yes != want || lost != wantLost {
-			t.Errorf("%s: %v, lost %q", self, yes, lost)
+		if got, lost := s.isNext("x@1", self, alive, isRemoved, now); got != want || lost != wantLost {
+			t.Errorf("%s: %v, lost %q", self, got, lost)
 		}
 	}
 	check(second, "b", now, true, "")
 	check(third, "c", now, false, "")
-	check(third, "c", now.Add(2*turnTimeout), true, "") // the second is slow
+	check(third, "c", now.Add(2*turnTimeout), true, "") // the second node is slow
 	delete(alive, "b")
-	check(third, "c", now.Add(2*turnTimeout), false, "") // the absence may be brief
+	check(third, "c", now.Add(2*turnTimeout), false, "") // the second node may be only briefly offline
 	check(third, "c", now.Add(2*turnTimeout+lostAfter), false, "second")
 	removed = "b"
-	check(takeoversFor("c"), "c", now, true, "")
+	check(guardFor("c"), "c", now, true, "")
 	alive["b"] = servingNode{"second", true}
 	check(third, "c", now, false, "")
 	alive["b"] = servingNode{"second", false}
 	check(third, "c", now, true, "")
 	alive["d"], alive["e"] = servingNode{"fourth", true}, servingNode{"fifth", true}
-	check(takeoversFor("d"), "d", now, true, "") // two of five may proceed: d and c
-	check(takeoversFor("e"), "e", now, false, "")
+	check(guardFor("d"), "d", now, true, "") // two of five may proceed: d and c
+	check(guardFor("e"), "e", now, false, "")
 }

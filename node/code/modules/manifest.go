@@ -66,28 +66,28 @@ func (m manifest) aboutToServe(flow state.Class, sessions []*state.Session) bool
 			return true
 		}
 	}
-	offers := slices.ContainsFunc(m.Modules, func(mod manifestModule) bool {
+	inManifest := slices.ContainsFunc(m.Modules, func(mod manifestModule) bool {
 		return slices.ContainsFunc(mod.Targets, func(t pyexec.Target) bool {
 			return t.Module == flow.Module && t.Name == flow.Target && t.Type == string(flow.Type) && !t.IsStub
 		})
 	})
-	return offers && !slices.ContainsFunc(sessions, func(s *state.Session) bool { return s.Serves(flow) })
+	return inManifest && !slices.ContainsFunc(sessions, func(s *state.Session) bool { return s.Serves(flow) })
 }
 
-// explainMissing adds to found what this manifest shows about a workflow that the node does not
+// explainMissing adds to info what this manifest shows about a workflow that the node does not
 // offer.
-func (m manifest) explainMissing(flow state.Class, found *apitype.MissingWorkflow) {
+func (m manifest) explainMissing(flow state.Class, info *apitype.MissingWorkflow) {
 	for _, mod := range m.Modules {
 		if flow.Module == mod.Name || strings.HasPrefix(flow.Module, mod.Name+".") {
-			found.Served = true
-			found.Stale = found.Stale || !m.Reload
+			info.Served = true
+			info.Stale = info.Stale || !m.Reload
 		}
-		found.Plain = found.Plain || slices.Contains(mod.Plain, flow.Module+"/"+flow.Target)
+		info.Plain = info.Plain || slices.Contains(mod.Plain, flow.Module+"/"+flow.Target)
 	}
 }
 
 // Missing returns what the manifests of the workspace's nodes show about an unregistered workflow.
-func (mods *Modules) Missing(v *state.View, flow state.Class) (found apitype.MissingWorkflow) {
+func (mods *Modules) Missing(v *state.View, flow state.Class) (info apitype.MissingWorkflow) {
 	workspace := v.Workspace(flow.Workspace)
 	manifests := mods.Gossip.Manifests()
 	for _, member := range mods.Gossip.Members() {
@@ -102,11 +102,11 @@ func (mods *Modules) Missing(v *state.View, flow state.Class) (found apitype.Mis
 			}
 		}
 		if m.aboutToServe(flow, sessions) {
-			found.Importing = "node " + member.Name
+			info.Importing = "node " + member.Name
 		}
-		m.explainMissing(flow, &found)
+		m.explainMissing(flow, &info)
 	}
-	return found
+	return info
 }
 
 // Describe adds a node's manifest to its API document.
@@ -114,11 +114,11 @@ func Describe(content []byte, node *apitype.Node) {
 	if man, err := decodeManifest(content); err == nil {
 		node.Project, node.Workspace, node.Python, node.Platform = man.Project, man.Workspace, man.Python, man.Platform
 		for _, mod := range man.Modules {
-			shown := apitype.NodeModule{Name: mod.Name, Targets: len(mod.Targets), Error: apitype.OrNil(mod.Error), Serving: len(mod.Targets) > 0, Refused: mod.Refused}
-			if !shown.Serving {
-				shown.Plain = mod.Plain
+			doc := apitype.NodeModule{Name: mod.Name, Targets: len(mod.Targets), Error: apitype.OrNil(mod.Error), Serving: len(mod.Targets) > 0, Refused: mod.Refused}
+			if !doc.Serving {
+				doc.Plain = mod.Plain
 			}
-			node.Modules = append(node.Modules, shown)
+			node.Modules = append(node.Modules, doc)
 		}
 		for _, name := range slices.Sorted(maps.Keys(man.Deployed)) {
 			node.Modules = append(node.Modules, apitype.NodeModule{Name: name, Targets: man.Deployed[name], Serving: true})

@@ -62,7 +62,7 @@ func TestRegistrable(t *testing.T) {
 	}
 }
 
-// Checks what nodes report about a workflow that they do not offer.
+// This test checks what nodes report about a workflow that they do not serve.
 func TestExplainMissing(t *testing.T) {
 	t.Parallel()
 	d := pyexec.Discovery{Modules: []pyexec.Module{{Name: "jobs", Plain: []string{"jobs.deco/main"}}}}

@@ -22,8 +22,8 @@ import (
 // is something to run.
 type Modules struct {
 	Settings
-	Self    string // the id of the node
-	Dir     string // the node's ID
+	Self    string // the node's ID
+	Dir     string // the node's data directory
 	Pool    *pyexec.Pool
 	Agent   *agent.Agent
 	Store   *state.Store
@@ -42,7 +42,7 @@ type Modules struct {
 	started struct{ pool, agent bool }
 
 	offerMu sync.Mutex // guards the fields below
-	// own holds the node's own modules, and registered their manifests.
+	// own holds the node's own modules, and registered holds their manifests.
 	own        pyexec.Discovery
 	registered []scheduler.ModuleManifest
 	acked      <-chan struct{} // closed when the leader has the latest declaration
@@ -58,12 +58,12 @@ type Blobs interface {
 
 // Open loads the deployed-code records left by an earlier start.
 func (mods *Modules) Open() error {
-	t, err := openImportGuard(filepath.Join(mods.Dir, "takeovers"), machineBoot())
+	guard, err := openImportGuard(filepath.Join(mods.Dir, "takeovers"), machineBoot())
 	if err != nil {
 		return err
 	}
 	mods.tried = map[string]string{}
-	mods.deployments = &deployments{n: mods, dir: filepath.Join(mods.Dir, "scratch", "deployed"), guard: t, codes: map[string]*deployedCode{}, loadErrors: map[string]*loadError{}}
+	mods.deployments = &deployments{n: mods, dir: filepath.Join(mods.Dir, "scratch", "deployed"), guard: guard, codes: map[string]*deployedCode{}, loadErrors: map[string]*loadError{}}
 	return os.RemoveAll(mods.deployments.dir) // a power failure may have corrupted it, and unpacking is fast
 }
 
@@ -101,7 +101,7 @@ func (mods *Modules) Wait() { mods.work.Wait() }
 // Start imports the node's own modules, if any, and connects to the leader. A node that has been a
 // member of a mesh stays up even if no module can be imported, because its vote does not depend on
 // user code.
-func (mods *Modules) Start(ctx, run context.Context, member bool) error {
+func (mods *Modules) Start(ctx, runCtx context.Context, wasMember bool) error {
 	if len(mods.Repos) == 0 {
 		return nil
 	}
@@ -109,11 +109,11 @@ func (mods *Modules) Start(ctx, run context.Context, member bool) error {
 		return err
 	}
 	checkFatal := importFailure
-	if mods.Reload || member {
+	if mods.Reload || wasMember {
 		checkFatal = func(pyexec.Discovery) error { return nil }
 	}
 	s := Serving{Pool: mods.Pool, Reload: mods.Reload, Changed: mods.discovered, CheckFatal: checkFatal, Halt: mods.Halt}
-	if err := s.Start(ctx, run, &mods.work); err != nil {
+	if err := s.Start(ctx, runCtx, &mods.work); err != nil {
 		return err
 	}
 	mods.startAgent()

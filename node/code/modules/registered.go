@@ -45,41 +45,41 @@ func Manifests(d pyexec.Discovery) map[string]map[string]apitype.Definition {
 }
 
 // manifests returns the manifests to register after a discovery. A module that cannot be imported
-// keeps its existing registration. before holds the manifests registered since the node started;
+// keeps its existing registration. previous holds the manifests registered since the node started;
 // some of those modules may no longer exist.
-func manifests(d pyexec.Discovery, before []scheduler.ModuleManifest) (out []scheduler.ModuleManifest, err error) {
+func manifests(d pyexec.Discovery, previous []scheduler.ModuleManifest) (out []scheduler.ModuleManifest, err error) {
 	modules, broken := Manifests(d), map[string]bool{}
 	for _, mod := range d.Modules {
 		broken[mod.Name] = mod.Error != ""
 	}
-	for _, m := range before {
+	for _, m := range previous {
 		if modules[m.Module] == nil && !broken[m.Module] {
 			modules[m.Module] = map[string]apitype.Definition{}
 		}
 	}
-	var failed []error
+	var errs []error
 	for _, name := range slices.Sorted(maps.Keys(modules)) {
 		m := scheduler.ModuleManifest{Module: name}
-		for _, flow := range slices.Sorted(maps.Keys(modules[name])) {
-			w, err := definition.Registration(flow, modules[name][flow])
+		for _, workflowName := range slices.Sorted(maps.Keys(modules[name])) {
+			w, err := definition.Registration(workflowName, modules[name][workflowName])
 			if err != nil {
-				failed = append(failed, fmt.Errorf("%s/%s: %w", name, flow, err))
+				errs = append(errs, fmt.Errorf("%s/%s: %w", name, workflowName, err))
 				continue
 			}
 			m.Workflows = append(m.Workflows, w)
 		}
 		out = append(out, m)
 	}
-	return out, errors.Join(failed...)
+	return out, errors.Join(errs...)
 }
 
-// recoverCheck wraps check so that it refuses a target for which it panics. The module is then
-// refused and the node keeps running.
+// recoverCheck wraps check so that a panic is returned as an error for the target. The module is
+// then refused and the node keeps running.
 func recoverCheck(log hclog.Logger, check func(pyexec.Target) error) func(pyexec.Target) error {
 	return func(t pyexec.Target) (err error) {
-		bug := panics.Call(log, "the definition of "+t.Module+"/"+t.Name, func() { err = check(t) })
-		if bug != nil {
-			return fmt.Errorf("the node cannot read its definition (this is a bug): %w", bug)
+		panicErr := panics.Call(log, "the definition of "+t.Module+"/"+t.Name, func() { err = check(t) })
+		if panicErr != nil {
+			return fmt.Errorf("the node cannot read its definition (this is a bug): %w", panicErr)
 		}
 		return err
 	}
@@ -88,7 +88,7 @@ func recoverCheck(log hclog.Logger, check func(pyexec.Target) error) func(pyexec
 // checkRegistrable returns an error if a workflow cannot be registered, for example because its
 // schedule is never due.
 func checkRegistrable(t pyexec.Target) error {
-	_ = declaredTarget(t, "") // called later for each target, where a panic would not be recovered
+	_ = declaredTarget(t, "") // this runs again later for each target, where a panic would not be recovered
 	if t.Type != string(state.TypeWorkflow) || t.IsStub {
 		return nil
 	}
@@ -135,21 +135,21 @@ func UpdateManifests(log hclog.Logger, d pyexec.Discovery, last *[]scheduler.Mod
 	return all
 }
 
-// AddOptions returns the requests that add options to workflows registered in the first format,
-// which stored them only in the definitions. A workflow gets its options anyway when a node
+// AddOptions returns the requests that add options to workflows registered in the original format,
+// which stored options only in the definitions. A workflow gets its options anyway when a node
 // registers it, but it may be submitted before that, and some nodes register nothing.
 func AddOptions(v *state.View) (requests []scheduler.Request) {
 	type module struct{ workspace, name string }
 	done := map[module]bool{}
 	for row := range v.AllWorkflows() {
 		m := module{row.Workspace, row.Module}
-		if done[m] || hasOptions(row.Options) || !hasOptions(registered(row).Options) {
+		if done[m] || hasOptions(row.Options) || !hasOptions(registrationOf(row).Options) {
 			continue
 		}
 		done[m] = true
 		manifest := scheduler.ModuleManifest{Module: m.name}
 		for other := range v.ModuleWorkflows(m.workspace, m.name) {
-			manifest.Workflows = append(manifest.Workflows, registered(other))
+			manifest.Workflows = append(manifest.Workflows, registrationOf(other))
 		}
 		requests = append(requests, &scheduler.RegisterManifests{Workspace: m.workspace, Modules: []scheduler.ModuleManifest{manifest}})
 	}
@@ -161,8 +161,8 @@ func hasOptions(o state.Options) bool {
 	return !state.Equal(&state.Workflow{Options: o}, &state.Workflow{})
 }
 
-// registered reconstructs a stored workflow as it was given at registration.
-func registered(row *state.Workflow) scheduler.WorkflowDefinition {
+// registrationOf reconstructs a stored workflow as it was given at registration.
+func registrationOf(row *state.Workflow) scheduler.WorkflowDefinition {
 	var d apitype.Definition
 	if err := json.Unmarshal(row.Definition, &d); err != nil {
 		return scheduler.WorkflowDefinition{Name: row.Name, Definition: row.Definition, Options: row.Options}
@@ -181,8 +181,8 @@ func Log(log hclog.Logger, d pyexec.Discovery) {
 		if !m.Fresh {
 			continue
 		}
-		for _, why := range m.Refused {
-			log.Warn("target is not served", "module", m.Name, "reason", why)
+		for _, reason := range m.Refused {
+			log.Warn("target is not served", "module", m.Name, "reason", reason)
 		}
 		if m.Error != "" {
 			log.Error("module cannot be imported", "module", m.Name, "reason", m.Error, "still-serving", len(m.Targets))

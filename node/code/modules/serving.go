@@ -19,9 +19,9 @@ type Serving struct {
 	Halt       func(error)                  // called with that error if Start has already returned
 }
 
-// Start imports the modules, and continues in the background until run is done. It returns when
-// some of them are served or when that takes too long, so a slow module blocks nothing else.
-func (s Serving) Start(ctx, run context.Context, wg *sync.WaitGroup) error {
+// Start imports the modules, and continues in the background until runCtx is done. It returns once
+// some of them are served, or after a timeout, so that a slow module blocks nothing else.
+func (s Serving) Start(ctx, runCtx context.Context, wg *sync.WaitGroup) error {
 	first := make(chan error, 1)
 	complete := false
 	onDiscovery := func(d pyexec.Discovery) {
@@ -41,9 +41,9 @@ func (s Serving) Start(ctx, run context.Context, wg *sync.WaitGroup) error {
 	}
 	wg.Go(func() {
 		if s.Reload {
-			s.Pool.Watch(run, onDiscovery)
+			s.Pool.Watch(runCtx, onDiscovery)
 		} else {
-			_ = s.Pool.DiscoverEach(run, onDiscovery) // fails only when run is done
+			_ = s.Pool.DiscoverEach(runCtx, onDiscovery) // fails only when runCtx is done
 		}
 	})
 	select {
@@ -54,24 +54,24 @@ func (s Serving) Start(ctx, run context.Context, wg *sync.WaitGroup) error {
 	}
 }
 
-// importFailure returns an error if no module could be imported, and nil if some were or still may
-// be.
+// importFailure returns an error if no module could be imported. It returns nil if some were
+// imported, or if imports are still in progress.
 func importFailure(d pyexec.Discovery) error {
 	if len(d.Importing) > 0 || len(d.Modules) == 0 {
 		return nil
 	}
-	var all []error
+	var errs []error
 	for _, m := range d.Modules {
 		if m.Error == "" || len(m.Targets) > 0 {
 			return nil
 		}
-		all = append(all, fmt.Errorf("module %s cannot be imported: %s", m.Name, m.Error))
+		errs = append(errs, fmt.Errorf("module %s cannot be imported: %s", m.Name, m.Error))
 	}
-	return errors.Join(all...)
+	return errors.Join(errs...)
 }
 
-// NoTargets returns an error that explains why there is nothing to serve, or nil if there is
-// something.
+// NoTargets returns an error that explains why there are no targets to serve, or nil if there are
+// some.
 func NoTargets(d pyexec.Discovery) error {
 	if len(Declared(d)) > 0 {
 		return nil

@@ -131,13 +131,13 @@ func (c Settings) Validate() error {
 func (c Settings) checkRepos() error {
 	seen := map[string]bool{}
 	for _, r := range c.Repos {
-		module, env, own := strings.Cut(r, "@")
+		module, env, hasEnv := strings.Cut(r, "@")
 		switch {
 		case !moduleName.MatchString(module):
 			return fmt.Errorf("--repo %q is not a valid Python module name: write it as in an import statement, for example example1.repo, or example1.repo@./envs/example1 to use a separate environment", r)
-		case own && env == "":
+		case hasEnv && env == "":
 			return fmt.Errorf("--repo %q has no environment after the @: specify an interpreter or a virtual environment directory", r)
-		case own && len(c.Adapter) > 0:
+		case hasEnv && len(c.Adapter) > 0:
 			return fmt.Errorf("--repo %q has its own environment, which cannot be combined with --adapter: remove one or the other", r)
 		case seen[module]:
 			return fmt.Errorf("--repo %q: module %s is specified twice", r, module)

@@ -28,8 +28,8 @@ func TestBlobThreshold(t *testing.T) {
 	}
 }
 
-// Deployed code has its own path, so a missing --path directory blocks only a node with modules of
-// its own.
+// Deployed code has its own search path, so a missing --path directory is an error only for a node
+// with modules of its own.
 func TestMissingPath(t *testing.T) {
 	t.Parallel()
 	for _, repos := range [][]string{nil, {"shop"}} {

@@ -23,9 +23,9 @@ func (mods *Modules) TryCode(ctx context.Context, workspace *state.Workspace, co
 	}
 	c, release, err := mods.deployments.use(ctx, code)
 	if err != nil {
-		var failed *pyexec.ImportError
-		if errors.As(err, &failed) {
-			err = &apitype.Error{Code: apitype.CodeImportFailed, Message: err.Error(), Details: map[string]string{"traceback": failed.Traceback}}
+		var importErr *pyexec.ImportError
+		if errors.As(err, &importErr) {
+			err = &apitype.Error{Code: apitype.CodeImportFailed, Message: err.Error(), Details: map[string]string{"traceback": importErr.Traceback}}
 		}
 		return nil, 0, nil, err
 	}
@@ -37,8 +37,8 @@ func (mods *Modules) TryCode(ctx context.Context, workspace *state.Workspace, co
 	return modules, c.size, release, nil
 }
 
-// checkCanServe refuses code that this node would not serve. The error names a node that would, if
-// there is one.
+// checkCanServe refuses code that this node would not serve. The error names a node that would
+// serve it, if there is one.
 func (mods *Modules) checkCanServe(workspace *state.Workspace, spec json.RawMessage) error {
 	serves := mods.Pool != nil && mods.Pool.Interpreter().Executable != "" && mods.Project == workspace.Project && mods.Workspace == workspace.Name
 	if serves && canInstall(spec, mods.Pool.Interpreter().Release(), mods.Pool.Interpreter().Platform) {
@@ -54,7 +54,7 @@ func (mods *Modules) checkCanServe(workspace *state.Workspace, spec json.RawMess
 	case len(hosts) > 0:
 		return &apitype.Error{Code: apitype.CodeImportFailed, Message: "this node does not run this code in workspace " + workspace.Name, Hint: "try another node", ForwardTo: hosts[rand.IntN(len(hosts))]}
 	case serves:
-		return nil // the import will report why it cannot
+		return nil // the import will report why the environment cannot be built
 	}
 	return &apitype.Error{Code: apitype.CodeImportFailed, Message: "no node is running code for workspace " + workspace.Name + " right now, so the code cannot be tested",
 		Hint: "start a node with --workspace " + workspace.Name + " on a machine that has Python, or deploy to another workspace"}

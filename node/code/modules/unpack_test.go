@@ -17,25 +17,25 @@ import (
 // completely.
 func TestBundleCannotFillDisk(t *testing.T) {
 	t.Parallel()
-	read, write := io.Pipe()
+	pr, pw := io.Pipe()
 	go func() {
-		zip, err := zstd.NewWriter(write)
+		encoder, err := zstd.NewWriter(pw)
 		if err != nil {
 			t.Error(err)
 		}
-		to := tar.NewWriter(zip)
-		_ = to.WriteHeader(&tar.Header{Name: "zeros", Typeflag: tar.TypeReg, Size: 1 << 40}) // until the reader closes the pipe
+		tw := tar.NewWriter(encoder)
+		_ = tw.WriteHeader(&tar.Header{Name: "zeros", Typeflag: tar.TypeReg, Size: 1 << 40}) // until the reader closes the pipe
 		for block := make([]byte, 1<<16); err == nil; {
-			_, err = to.Write(block)
+			_, err = tw.Write(block)
 		}
 	}()
 	dir := filepath.Join(t.TempDir(), "code")
 	d := &disk.Disk{Reserve: 80, Free: func() (int64, error) { return 0, nil }}
-	if err := unpack(t.Context(), d, read, dir); !errors.Is(err, blob.ErrFull) {
+	if err := unpack(t.Context(), d, pr, dir); !errors.Is(err, blob.ErrFull) {
 		t.Errorf("unpack returned %v", err)
 	}
-	read.Close()
-	if left, err := os.ReadDir(filepath.Dir(dir)); err != nil || len(left) > 0 {
-		t.Errorf("left behind: %v %v", left, err)
+	pr.Close()
+	if leftovers, err := os.ReadDir(filepath.Dir(dir)); err != nil || len(leftovers) > 0 {
+		t.Errorf("left behind: %v %v", leftovers, err)
 	}
 }

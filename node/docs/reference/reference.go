@@ -53,36 +53,36 @@ func Sentence(text string) string {
 	return outsideCode(text, special.Replace)
 }
 
-// outsideCode applies change to the parts of text that are not code.
-func outsideCode(text string, change func(string) string) string {
+// outsideCode applies transform to the parts of text that are not code.
+func outsideCode(text string, transform func(string) string) string {
 	var out strings.Builder
-	at := 0
+	pos := 0
 	for _, m := range code.FindAllStringIndex(text, -1) {
-		out.WriteString(change(text[at:m[0]]) + text[m[0]:m[1]])
-		at = m[1]
+		out.WriteString(transform(text[pos:m[0]]) + text[m[0]:m[1]])
+		pos = m[1]
 	}
-	return out.String() + change(text[at:])
+	return out.String() + transform(text[pos:])
 }
 
 // Prose converts a help text of several paragraphs to Markdown. Indented lines are examples.
 func Prose(help string) string {
 	var out strings.Builder
-	examples := false
+	inExample := false
 	for _, line := range strings.Split(strings.Trim(help, "\n"), "\n") {
 		indented := strings.HasPrefix(line, "  ")
 		switch {
-		case indented && !examples:
+		case indented && !inExample:
 			out.WriteString("\n```text\n")
-		case !indented && examples:
+		case !indented && inExample:
 			out.WriteString("```\n")
 		}
-		if examples = indented; indented {
+		if inExample = indented; indented {
 			out.WriteString(strings.TrimPrefix(line, "  ") + "\n")
 		} else {
 			out.WriteString(Sentence(line) + "\n")
 		}
 	}
-	if examples {
+	if inExample {
 		out.WriteString("```\n")
 	}
 	return strings.TrimLeft(regexp.MustCompile(`\n{3,}`).ReplaceAllString(out.String(), "\n\n"), "\n")

@@ -78,7 +78,7 @@ func (o *Object) Millis(field string) (ms int64) {
 	return o.CheckMillis(field, ms)
 }
 
-// CheckMillis returns ms, and records a problem with the field if it is out of range.
+// CheckMillis returns ms, and records a validation error for the field if it is out of range.
 func (o *Object) CheckMillis(field string, ms int64) int64 {
 	if !IsMillis(ms) {
 		o.Invalid(field, "milliseconds, from 0 to 100 years")

@@ -1,5 +1,5 @@
-// Package fields decodes a JSON object field by field and collects the problems with each field, so
-// that a single error can report all of them.
+// Package fields decodes a JSON object field by field and collects the validation errors of each
+// field, so that a single error can report all of them.
 package fields
 
 import (
@@ -15,14 +15,14 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 )
 
-// Object is a JSON object and the problems that were found in its fields.
+// Object is a JSON object and the validation errors of its fields.
 type Object struct {
 	raw      map[string]json.RawMessage
 	codes    map[string]string // by field; machine-readable
 	messages map[string]string // by field; human-readable
 }
 
-// New returns an empty object, which only collects problems.
+// New returns an empty object, which only collects validation errors.
 func New() *Object {
 	return &Object{codes: map[string]string{}, messages: map[string]string{}}
 }
@@ -48,7 +48,7 @@ func (o *Object) Has(field string) bool {
 	return ok && string(raw) != "null"
 }
 
-// Reject records a problem with a field. It replaces an earlier one.
+// Reject records a validation error for a field, replacing any earlier one.
 func (o *Object) Reject(field, code, message string) {
 	o.codes[field], o.messages[field] = code, message
 }
@@ -59,16 +59,16 @@ func (o *Object) Missing(field string) { o.Reject(field, "required", field+" is 
 // Invalid records that a field has an invalid value. want describes the valid ones.
 func (o *Object) Invalid(field, want string) { o.Reject(field, "invalid", field+" takes "+want) }
 
-// Ignore drops the problem that was recorded for a field.
+// Ignore drops the validation error that was recorded for a field.
 func (o *Object) Ignore(field string) {
 	delete(o.codes, field)
 	delete(o.messages, field)
 }
 
-// Failed reports whether a problem was recorded for a field.
+// Failed reports whether a validation error was recorded for a field.
 func (o *Object) Failed(field string) bool { return o.codes[field] != "" }
 
-// Field decodes a field into out. An absent or null field leaves out unchanged.
+// Field decodes a field into out. If the field is absent or null, out is unchanged.
 func (o *Object) Field(field string, out any) {
 	if !o.Has(field) {
 		return
@@ -105,10 +105,10 @@ func describeType(t reflect.Type) string {
 	return "an integer"
 }
 
-// maxMessages is the maximum number of problems that an error message describes.
+// maxMessages is the maximum number of validation errors that an error message describes.
 const maxMessages = 5
 
-// Err returns a bad_request error with all recorded problems, or nil if there are none.
+// Err returns a bad_request error with all recorded validation errors, or nil if there are none.
 func (o *Object) Err() error {
 	if len(o.codes) == 0 {
 		return nil
@@ -116,14 +116,14 @@ func (o *Object) Err() error {
 	return &apitype.Error{Code: apitype.CodeBadRequest, Message: o.Message(), Details: o.codes}
 }
 
-// Message describes the recorded problems, or returns "" if there are none.
+// Message describes the recorded validation errors, or returns "" if there are none.
 func (o *Object) Message() string {
 	var messages []string
 	for _, field := range slices.Sorted(maps.Keys(o.messages)) {
 		messages = append(messages, o.messages[field])
 	}
-	if more := len(messages) - maxMessages; more > 0 {
-		messages = append(messages[:maxMessages], fmt.Sprintf("and %d more (see the details)", more))
+	if omitted := len(messages) - maxMessages; omitted > 0 {
+		messages = append(messages[:maxMessages], fmt.Sprintf("and %d more (see the details)", omitted))
 	}
 	return strings.Join(messages, "; ")
 }

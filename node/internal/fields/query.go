@@ -11,7 +11,8 @@ import (
 
 // DecodeQuery decodes query parameters into the struct that out points to, and returns an error for
 // the first invalid one. The json tags name the parameters and mark the optional ones. Fields are
-// strings, or integers with the tags range:"MIN,MAX" and, unless it is 0, default:"N".
+// strings or integers. An integer has the tag range:"MIN,MAX", and also default:"N" unless its
+// default is 0.
 func DecodeQuery(query url.Values, out any) error {
 	v := reflect.ValueOf(out).Elem()
 	for _, f := range fieldsOf(v.Type()) {
@@ -42,7 +43,7 @@ func RequiredParam(query url.Values, name string) (string, error) {
 	return value, nil
 }
 
-// IntParam returns a query parameter from low to high, or fallback if it is empty.
+// IntParam returns an integer query parameter in the range low to high, or fallback if it is empty.
 func IntParam(query url.Values, name string, fallback, low, high int64) (int64, error) {
 	value := query.Get(name)
 	if value == "" {

@@ -11,11 +11,11 @@ import (
 
 // Call calls f, which handles external input such as a frame, a request or a module. If f panics,
 // Call logs the stack and returns an error, and the node keeps running (node/RULES.md 13).
-func Call(log hclog.Logger, what string, f func()) error {
-	err := state.Contain(func() error { f(); return nil })
-	var bug *state.Panic
-	if errors.As(err, &bug) {
-		log.Error("recovered from a panic (this is a bug); the node keeps running", "with", what, "panic", bug.Value, "stack", bug.Stack)
+func Call(log hclog.Logger, subject string, f func()) error {
+	err := state.Recover(func() error { f(); return nil })
+	var panicErr *state.Panic
+	if errors.As(err, &panicErr) {
+		log.Error("recovered from a panic (this is a bug); the node keeps running", "while_handling", subject, "panic", panicErr.Value, "stack", panicErr.Stack)
 	}
 	return err
 }
@@ -26,7 +26,7 @@ func Call(log hclog.Logger, what string, f func()) error {
 func Handler(log hclog.Logger, h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		aborted := false
-		bug := Call(log, r.Method+" "+r.URL.Path+" from another node", func() {
+		panicErr := Call(log, r.Method+" "+r.URL.Path+" from another node", func() {
 			defer func() {
 				if p := recover(); p == http.ErrAbortHandler {
 					aborted = true
@@ -36,7 +36,7 @@ func Handler(log hclog.Logger, h http.Handler) http.Handler {
 			}()
 			h.ServeHTTP(w, r)
 		})
-		if aborted || bug != nil {
+		if aborted || panicErr != nil {
 			panic(http.ErrAbortHandler)
 		}
 	})

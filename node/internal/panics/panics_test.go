@@ -14,25 +14,25 @@ import (
 // deliberate abort is not reported as a bug.
 func TestPanicAtARequest(t *testing.T) {
 	for _, c := range []struct {
-		with any
-		want bool
+		panicValue any
+		want       bool
 	}{{"planted", true}, {http.ErrAbortHandler, false}} {
 		log, logged := testkit.Logger()
 		server := httptest.NewServer(Handler(log, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 			_, _ = w.Write(make([]byte, 100_000)) // more than the write buffer holds
-			panic(c.with)
+			panic(c.panicValue)
 		})))
-		rep, err := http.Get(server.URL + "/v1/load")
+		resp, err := http.Get(server.URL + "/v1/load")
 		if err == nil {
-			_, err = io.Copy(io.Discard, rep.Body)
-			_ = rep.Body.Close()
+			_, err = io.Copy(io.Discard, resp.Body)
+			_ = resp.Body.Close()
 		}
 		server.Close()
 		if err == nil {
-			t.Errorf("%v: the response appears complete", c.with)
+			t.Errorf("%v: the response appears complete", c.panicValue)
 		}
 		if text := logged.String(); strings.Contains(text, "TestPanicAtARequest") != c.want || strings.Contains(text, "/v1/load") != c.want {
-			t.Errorf("%v: log: %s", c.with, text)
+			t.Errorf("%v: log: %s", c.panicValue, text)
 		}
 	}
 }

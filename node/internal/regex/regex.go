@@ -77,25 +77,25 @@ func (p *Pattern) Match(text string, cancelled func() bool) bool {
 	if p.Steps(text) <= stepsPerCheck {
 		return p.MatchString(text)
 	}
-	r := &reader{text: text, cancelled: cancelled, every: stepsPerCheck / p.size}
-	return p.MatchReader(r) && !r.ended
+	r := &reader{text: text, cancelled: cancelled, checkInterval: stepsPerCheck / p.size}
+	return p.MatchReader(r) && !r.stopped
 }
 
 // reader yields the runes of a string until it is cancelled.
 type reader struct {
-	text      string
-	cancelled func() bool
-	every     int // runes between checks for cancellation
-	read      int
-	ended     bool
+	text          string
+	cancelled     func() bool
+	checkInterval int // runes between checks for cancellation
+	read          int
+	stopped       bool
 }
 
 // ReadRune implements io.RuneReader.
 func (r *reader) ReadRune() (rune, int, error) {
-	if r.read++; r.read%r.every == 0 && r.cancelled() {
-		r.ended = true
+	if r.read++; r.read%r.checkInterval == 0 && r.cancelled() {
+		r.stopped = true
 	}
-	if r.text == "" || r.ended {
+	if r.text == "" || r.stopped {
 		return 0, 0, io.EOF
 	}
 	c, size := utf8.DecodeRuneInString(r.text)

@@ -52,15 +52,15 @@ func nodeAddr(n *memberlist.Node) string {
 	return net.JoinHostPort(n.Addr.String(), strconv.Itoa(int(n.Port)))
 }
 
-// conflicts is owned by the run loop. Other nodes refuse a node at a new address until they have
-// declared its previous incarnation dead, and do not query it again. A node therefore reasserts
-// that it is alive for a while after it starts and after each refusal.
+// conflicts tracks node ID conflicts, and is owned by the run loop. Other nodes refuse a node at a
+// new address until they have declared its previous incarnation dead, and do not query it again. A
+// node therefore reasserts that it is alive for a while after it starts and after each refusal.
 type conflicts struct {
-	seen     map[string]*sighting // by ID and both addresses
-	reassert time.Time            // reassert until this time
+	seen          map[string]*sighting // by ID and both addresses
+	reassertUntil time.Time            // reassert until this time
 }
 
-func (c *conflicts) due(now time.Time) bool { return now.Before(c.reassert) }
+func (c *conflicts) due(now time.Time) bool { return now.Before(c.reassertUntil) }
 
 type sighting struct {
 	first, last time.Time
@@ -82,7 +82,7 @@ func (c *conflicts) record(e *ConflictError, now time.Time) error {
 	}
 	s.last = now
 	if e.Self && !s.reported {
-		c.reassert = now.Add(reassertFor)
+		c.reassertUntil = now.Add(reassertFor)
 	}
 	if s.reported || now.Sub(s.first) < conflictThreshold {
 		return nil

@@ -87,15 +87,15 @@ func (d delegate) NotifyConflict(existing, other *memberlist.Node) {
 func (d delegate) AckPayload() []byte { return nil }
 
 func (d delegate) NotifyPingComplete(n *memberlist.Node, _ time.Duration, _ []byte) {
-	d.g.answered(n.Name)
+	d.g.onProbeAck(n.Name)
 }
 
 // recoverCall calls f, which handles a message from another node. If f panics, the stack is logged
 // and the node keeps running.
-func (g *Gossip) recoverCall(what string, f func()) {
+func (g *Gossip) recoverCall(subject string, f func()) {
 	defer func() {
 		if p := recover(); p != nil {
-			g.log.Error("recovered from a panic (this is a bug); the node keeps running", "with", what, "panic", p, "stack", string(debug.Stack()))
+			g.log.Error("recovered from a panic (this is a bug); the node keeps running", "while_handling", subject, "panic", p, "stack", string(debug.Stack()))
 		}
 	}()
 	f()
@@ -104,12 +104,12 @@ func (g *Gossip) recoverCall(what string, f func()) {
 // maxHint is the maximum size of a user message. Hints are the only user messages.
 const maxHint = 512
 
-// hint notifies other nodes that a member did not answer this node.
+// hint notifies other nodes that a member did not respond to this node's probe.
 type hint struct {
 	Suspect string `json:"suspect"`
 	Boot    string `json:"boot"`
 	By      string `json:"by"`
-	Seq     uint64 `json:"seq"` // numbers By's hints, even across restarts, to detect duplicates
+	Seq     uint64 `json:"seq"` // sequence number of By's hints, increasing even across restarts, to detect duplicates
 }
 
 func decodeHint(b []byte) (hint, bool) {
@@ -120,10 +120,10 @@ func decodeHint(b []byte) (hint, bool) {
 	return h, true
 }
 
-// unanswered is called by memberlist each time a direct probe of a member times out, before it
-// probes through other nodes. memberlist does not expose its own suspicion, so this is where that
-// becomes visible.
-func (g *Gossip) unanswered(id string) bool {
+// onProbeTimeout is called by memberlist each time a direct probe of a member times out, before it
+// probes through other nodes. memberlist does not expose its suspect state, so this callback is
+// where suspicion can be observed.
+func (g *Gossip) onProbeTimeout(id string) bool {
 	m, _ := g.Lookup(id)
 	h := hint{Suspect: id, Boot: m.Boot, By: g.cfg.NodeID, Seq: g.hintSeq.Add(1)}
 	if b, err := json.Marshal(h); err == nil && len(b) <= maxHint {

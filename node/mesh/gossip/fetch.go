@@ -18,11 +18,11 @@ const (
 func (g *Gossip) SetManifest(content []byte) error {
 	m := manifest{ID: g.cfg.NodeID}
 	if content != nil {
-		packed, err := compress(content)
+		compressed, err := compress(content)
 		if err != nil {
 			return err
 		}
-		m.Hash, m.Gzip = Hash(content), packed
+		m.Hash, m.Gzip = Hash(content), compressed
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -135,7 +135,7 @@ func (g *Gossip) fetch(ctx context.Context, id string) {
 			continue
 		}
 		if g.cfg.Fetch == nil {
-			return // push/pull will bring it
+			return // the next push/pull will deliver it
 		}
 		g.log.Debug("cannot fetch a manifest yet", "node", id, "manifest", m.ManifestHash, "error", err)
 		select {

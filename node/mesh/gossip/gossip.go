@@ -115,7 +115,7 @@ func New(cfg Config) (*Gossip, error) {
 		rows:   map[string]*row{}, fetching: map[string]bool{}, vacant: map[string]time.Time{}, subs: map[int]chan struct{}{},
 	}
 	var err error
-	if g.keyring, err = memberlist.NewKeyring(cfg.SecretKeys, first(cfg.SecretKeys)); err != nil {
+	if g.keyring, err = memberlist.NewKeyring(cfg.SecretKeys, primaryKey(cfg.SecretKeys)); err != nil {
 		return nil, fmt.Errorf("gossip cannot use the mesh secret: %w", err)
 	}
 	g.memberLog = newMemberLog(g.log)
@@ -136,7 +136,7 @@ func New(cfg Config) (*Gossip, error) {
 	return g, nil
 }
 
-func first(keys [][]byte) []byte {
+func primaryKey(keys [][]byte) []byte {
 	if len(keys) == 0 {
 		return nil
 	}
@@ -172,8 +172,8 @@ func (g *Gossip) Start(ctx context.Context) error {
 	if g.stopped || g.ml != nil {
 		return errors.New("gossip has already been started: create a new instance")
 	}
-	run, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	mc, err := g.memberlistConfig(ctx, run)
+	runCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	mc, err := g.memberlistConfig(ctx, runCtx)
 	if err != nil {
 		cancel()
 		return err
@@ -185,10 +185,10 @@ func (g *Gossip) Start(ctx context.Context) error {
 	}
 	g.ml, g.cancel = ml, cancel
 	g.wg.Add(4)
-	go g.runLoop(run)
-	go g.metaLoop(run)
-	go g.fetchLoop(run)
-	go g.joinLoop(run)
+	go g.runLoop(runCtx)
+	go g.metaLoop(runCtx)
+	go g.fetchLoop(runCtx)
+	go g.joinLoop(runCtx)
 	return nil
 }
 
@@ -230,7 +230,7 @@ func (g *Gossip) runLoop(ctx context.Context) {
 	tick := time.NewTicker(reassertInterval)
 	defer tick.Stop()
 	hints := map[string]uint64{} // the last sequence number from each member
-	c := conflicts{seen: map[string]*sighting{}, reassert: time.Now().Add(reassertFor)}
+	c := conflicts{seen: map[string]*sighting{}, reassertUntil: time.Now().Add(reassertFor)}
 	for {
 		select {
 		case <-ctx.Done():

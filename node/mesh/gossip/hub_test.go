@@ -14,10 +14,10 @@ import (
 
 // hub is an in-memory network with addresses, delays and partitions.
 type hub struct {
-	mu    sync.Mutex
-	ports map[string]*port
-	next  int
-	cut   func(from, to string) bool // nil means no partition
+	mu          sync.Mutex
+	ports       map[string]*port
+	next        int
+	partitioned func(from, to string) bool // nil means no partition
 }
 
 func newHub() *hub { return &hub{ports: map[string]*port{}} }
@@ -44,17 +44,17 @@ func (h *hub) port() *port {
 	return p
 }
 
-func (h *hub) setCut(f func(from, to string) bool) {
+func (h *hub) setPartition(f func(from, to string) bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.cut = f
+	h.partitioned = f
 }
 
 func (p *port) reach(addr string) *port {
 	p.h.mu.Lock()
 	defer p.h.mu.Unlock()
 	q := p.h.ports[addr]
-	if q == nil || q.down || p.down || (p.h.cut != nil && p.h.cut(p.addr, addr)) {
+	if q == nil || q.down || p.down || (p.h.partitioned != nil && p.h.partitioned(p.addr, addr)) {
 		return nil
 	}
 	return q
@@ -171,8 +171,8 @@ func (m *mesh) fetch(_ context.Context, from Member, hash string) ([]byte, error
 	return nil, errUnreachable
 }
 
-// within waits until ok is true for every node and returns the virtual time that this took.
-func (m *mesh) within(limit time.Duration, what string, ok func(*Gossip) bool) time.Duration {
+// waitAll waits until ok is true for every node and returns the elapsed virtual time.
+func (m *mesh) waitAll(limit time.Duration, description string, ok func(*Gossip) bool) time.Duration {
 	m.t.Helper()
 	start := time.Now()
 	for {
@@ -188,7 +188,7 @@ func (m *mesh) within(limit time.Duration, what string, ok func(*Gossip) bool) t
 			for id, g := range m.nodes {
 				m.t.Logf("%s sees %+v", id, g.Members())
 			}
-			m.t.Fatalf("%s: not seen by all nodes within %s", what, limit)
+			m.t.Fatalf("%s: not seen by all nodes within %s", description, limit)
 		}
 		time.Sleep(10 * time.Millisecond) // virtual
 	}

@@ -26,26 +26,26 @@ const (
 	startupProbeInterval, startupPeriod = time.Second, time.Minute
 )
 
-// joinLoop contacts the configured peers until one of them answers, and again whenever this node is
-// alone. After that it probes the addresses of missing members, one at a time, for as long as the
-// node runs.
+// joinLoop contacts the configured peers until one of them responds, and again whenever this node
+// is alone. After that it probes the addresses of missing members, one at a time, for as long as
+// the node runs.
 func (g *Gossip) joinLoop(ctx context.Context) {
 	defer g.wg.Done()
 	wait := backoff.NewExponentialBackOff()
 	wait.InitialInterval, wait.MaxInterval = minJoinBackoff, maxJoinBackoff
-	answered, turn := false, 0
+	joined, round := false, 0
 	started := time.Now()
-	var lastLogged time.Time // when it was last logged that no node answers
+	var lastLogged time.Time // when the lack of a response was last logged
 	for {
 		pause := lostProbeInterval
 		if time.Since(started) < startupPeriod {
 			pause = startupProbeInterval
 		}
-		if !answered || g.alone() {
+		if !joined || g.alone() {
 			err := g.join(ctx, slices.Concat(g.cfg.Join, g.lost()))
-			answered = err == nil
+			joined = err == nil
 			switch {
-			case answered:
+			case joined:
 				wait.Reset()
 			case errors.Is(err, errSecretMismatch) && g.cfg.OnRefused != nil:
 				pause = maxJoinBackoff
@@ -65,9 +65,9 @@ func (g *Gossip) joinLoop(ctx context.Context) {
 				g.log.Log(level, "no other node has responded yet", "next_try_in", pause.Round(time.Millisecond), "reason", strings.ReplaceAll(err.Error(), "\n", "; "))
 			}
 		} else if peers := append(g.missingPeers(), g.lost()...); len(peers) > 0 {
-			turn++
-			peer, before := peers[turn%len(peers)], len(g.Alive())
-			if err := g.join(ctx, []string{peer}); err == nil && len(g.Alive()) > before {
+			round++
+			peer, aliveBefore := peers[round%len(peers)], len(g.Alive())
+			if err := g.join(ctx, []string{peer}); err == nil && len(g.Alive()) > aliveBefore {
 				g.log.Info("found a missing member", "address", peer)
 			}
 		}
@@ -82,7 +82,7 @@ func (g *Gossip) joinLoop(ctx context.Context) {
 func (g *Gossip) sleep(ctx context.Context, pause time.Duration) bool {
 	changed, cancel := g.Subscribe()
 	defer cancel()
-	was := g.alone()
+	wasAlone := g.alone()
 	timer := time.NewTimer(pause)
 	defer timer.Stop()
 	for {
@@ -92,7 +92,7 @@ func (g *Gossip) sleep(ctx context.Context, pause time.Duration) bool {
 		case <-timer.C:
 			return true
 		case <-changed:
-			if !was && g.alone() {
+			if !wasAlone && g.alone() {
 				return true
 			}
 		}
@@ -138,8 +138,8 @@ func (g *Gossip) lost() []string {
 	return out
 }
 
-// join contacts the peers that are not members until one answers. It also succeeds if there are
-// none.
+// join contacts the peers that are not members until one responds. It also succeeds if there are no
+// peers.
 func (g *Gossip) join(ctx context.Context, peers []string) error {
 	if len(peers) == 0 {
 		return nil

@@ -61,7 +61,7 @@ func TestNoFalseDeathsUnderLoad(t *testing.T) {
 	t.Logf("%d of 13500 samples found a suspect", suspects)
 }
 
-// spin is the busy loop of the other processes. It exits on its own if it is not killed.
+// spin is the busy loop that the child processes run. It exits on its own if it is not killed.
 func spin() {
 	for begin := time.Now(); time.Since(begin) < time.Minute; {
 	}

@@ -61,8 +61,8 @@ func (l *memberLog) tally(now time.Time) {
 	if l.count == 0 || now.Sub(l.since) < warningWindow {
 		return
 	}
-	if more := l.count - maxWarnings; more > 0 {
-		l.log.Warn("suppressed similar messages", "count", more, "since", l.since.Format(time.TimeOnly))
+	if suppressed := l.count - maxWarnings; suppressed > 0 {
+		l.log.Warn("suppressed similar messages", "count", suppressed, "since", l.since.Format(time.TimeOnly))
 	}
 	l.count = 0
 }

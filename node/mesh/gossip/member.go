@@ -13,11 +13,11 @@ import (
 const keepGone = 24 * time.Hour
 
 // suspectFor is how long a suspicion lasts without new evidence. The failure detector decides well
-// before that, so a suspicion that remains is due to a lost answer.
+// before that, so a suspicion that remains is due to a lost ack.
 const suspectFor = 5 * time.Second
 
-// missedProbeTTL is how long one unanswered probe counts. maxMissedProbes limits the memory that
-// other nodes can consume here.
+// missedProbeTTL is how long a missed probe counts. maxMissedProbes limits the memory that reports
+// from other nodes can use on this node.
 const (
 	missedProbeTTL  = 2 * time.Second
 	maxMissedProbes = 8
@@ -26,7 +26,7 @@ const (
 // State is a member's status according to gossip. It is a hint, never a proof.
 type State int
 
-// A member that does not answer is Suspect until it answers or is Gone.
+// A member that does not respond is Suspect until it responds or is Gone.
 const (
 	Alive State = iota
 	Suspect
@@ -65,7 +65,7 @@ type Member struct {
 // member announces.
 type row struct {
 	Member
-	missedProbes map[string]time.Time // by probing node, since this node last got an answer
+	missedProbes map[string]time.Time // by probing node, since this node last received an ack from the member
 	suspectedAt  time.Time
 	contentHash  string
 	content      []byte
@@ -115,7 +115,7 @@ func (g *Gossip) upsert(n *memberlist.Node) {
 		}
 	}
 	g.rows[m.ID] = r
-	for id, other := range g.rows { // a node that lost its identity returns at its address with a new one
+	for id, other := range g.rows { // a node that lost its identity comes back at the same address with a new ID
 		if other.State == Gone && id != m.ID && other.GossipAddr == m.GossipAddr {
 			delete(g.rows, id)
 		}
@@ -132,10 +132,10 @@ func (g *Gossip) markGone(id string) {
 	}
 }
 
-// recordMissedProbe records that a node got no answer from a member. A single lost packet does not
-// make the member suspect: that takes reports from two nodes, or two from one node, within a short
-// time.
-func (g *Gossip) recordMissedProbe(id, by string) {
+// recordMissedProbe records that a node got no response from a member. A single lost packet does
+// not make the member suspect: that takes reports from two nodes, or two reports from one node,
+// within a short time.
+func (g *Gossip) recordMissedProbe(id, reporter string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	r := g.rows[id]
@@ -148,14 +148,14 @@ func (g *Gossip) recordMissedProbe(id, by string) {
 			delete(r.missedProbes, node)
 		}
 	}
-	enough := len(r.missedProbes) > 0
+	confirmed := len(r.missedProbes) > 0
 	if r.missedProbes == nil {
 		r.missedProbes = map[string]time.Time{}
 	}
 	if len(r.missedProbes) < maxMissedProbes {
-		r.missedProbes[by] = now
+		r.missedProbes[reporter] = now
 	}
-	if !enough {
+	if !confirmed {
 		return
 	}
 	r.suspectedAt = now
@@ -164,7 +164,7 @@ func (g *Gossip) recordMissedProbe(id, by string) {
 	}
 }
 
-func (g *Gossip) answered(id string) {
+func (g *Gossip) onProbeAck(id string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	r := g.rows[id]
@@ -204,7 +204,7 @@ func (g *Gossip) notifyLocked() {
 	}
 }
 
-// kick raises a coalesced signal.
+// kick sends a signal without blocking. Pending signals are coalesced.
 func kick(c chan struct{}) {
 	select {
 	case c <- struct{}{}:
@@ -237,7 +237,7 @@ func (g *Gossip) Lookup(id string) (Member, bool) {
 }
 
 // Alive returns the sorted IDs of the members that are not gone, including this node. Suspects are
-// included, because suspicion is only a hint that an answer may refute.
+// included, because suspicion is only a hint, which a response may refute.
 func (g *Gossip) Alive() []string {
 	var out []string
 	for _, m := range g.Members() {

@@ -62,7 +62,7 @@ func startReloadDie(t *testing.T, n, trial int) {
 		ids = append(ids, fmt.Sprint("node", i))
 		m.start(ids[i], nil)
 	}
-	started := m.within(limit, "start", func(g *Gossip) bool {
+	started := m.waitAll(limit, "start", func(g *Gossip) bool {
 		return slices.Equal(g.Alive(), ids) && len(g.Manifests()) == n
 	})
 	time.Sleep(3*time.Second + time.Duration(trial)*37*time.Millisecond)
@@ -70,11 +70,11 @@ func startReloadDie(t *testing.T, n, trial int) {
 	if err := m.nodes[last].SetManifest([]byte("new code")); err != nil {
 		t.Fatal(err)
 	}
-	reloaded := m.within(limit, "reload", hasCode(last, "new code"))
+	reloaded := m.waitAll(limit, "reload", hasCode(last, "new code"))
 	time.Sleep(3 * time.Second)
 	m.kill(last)
 	suspected := false
-	died := m.within(limit, "death", func(g *Gossip) bool {
+	died := m.waitAll(limit, "death", func(g *Gossip) bool {
 		suspected = suspected || sees(last, Suspect)(g)
 		return sees(last, Gone)(g)
 	})
@@ -95,14 +95,14 @@ func TestLeaveIsSeenImmediately(t *testing.T) {
 		m.start("a", nil)
 		m.start("b", nil)
 		m.start("c", nil)
-		m.within(2*time.Second, "start", func(g *Gossip) bool { return len(g.Alive()) == 3 })
+		m.waitAll(2*time.Second, "start", func(g *Gossip) bool { return len(g.Alive()) == 3 })
 		m.nodes["c"].Leave(time.Second)
 		m.kill("c")
-		m.within(500*time.Millisecond, "leave", sees("c", Gone))
+		m.waitAll(500*time.Millisecond, "leave", sees("c", Gone))
 	})
 }
 
-// A node returns with the same ID on another address while its previous instance is still
+// A node restarts with the same ID on another address while its previous instance is still
 // considered alive.
 func TestRestartOnAnotherAddress(t *testing.T) {
 	t.Parallel()
@@ -115,12 +115,12 @@ func TestRestartOnAnotherAddress(t *testing.T) {
 			m.start("a", watch)
 			m.start("b", watch)
 			m.start("c", watch)
-			m.within(2*time.Second, "start", func(g *Gossip) bool { return len(g.Alive()) == 3 })
+			m.waitAll(2*time.Second, "start", func(g *Gossip) bool { return len(g.Alive()) == 3 })
 			time.Sleep(time.Duration(trial) * 31 * time.Millisecond)
 			m.kill("c")
 			c := m.start("c", watch)
 			self, _ := c.Lookup("c")
-			took := m.within(3*time.Second, "new address", func(g *Gossip) bool {
+			took := m.waitAll(3*time.Second, "new address", func(g *Gossip) bool {
 				got, _ := g.Lookup("c")
 				return got.GossipAddr == self.GossipAddr && got.Boot == self.Boot && got.State == Alive
 			})
@@ -140,7 +140,7 @@ func TestTwoLiveNodesWithOneID(t *testing.T) {
 		defer m.stop()
 		m.start("a", nil)
 		defer m.start("b", nil).Stop()
-		m.within(2*time.Second, "start", func(g *Gossip) bool { return len(g.Alive()) == 2 })
+		m.waitAll(2*time.Second, "start", func(g *Gossip) bool { return len(g.Alive()) == 2 })
 		conflicts := make(chan error, 8)
 		m.start("b", func(c *Config) { c.OnConflict = func(err error) { conflicts <- err } })
 		first := m.boots - 1
@@ -169,13 +169,13 @@ func TestPartitionHeals(t *testing.T) {
 			m.start(fmt.Sprint("node", i), nil)
 		}
 		all := func(g *Gossip) bool { return len(g.Alive()) == 5 }
-		m.within(2*time.Second, "start", all)
+		m.waitAll(2*time.Second, "start", all)
 		side := func(addr string) bool { return addr < "10.0.0.4" }
-		m.h.setCut(func(from, to string) bool { return side(from) != side(to) })
-		m.within(5*time.Second, "partition", func(g *Gossip) bool { return len(g.Alive()) < 4 })
+		m.h.setPartition(func(from, to string) bool { return side(from) != side(to) })
+		m.waitAll(5*time.Second, "partition", func(g *Gossip) bool { return len(g.Alive()) < 4 })
 		time.Sleep(3 * time.Minute)
-		m.h.setCut(nil)
-		took := m.within(15*time.Second, "heal", all)
+		m.h.setPartition(nil)
+		took := m.waitAll(15*time.Second, "heal", all)
 		t.Logf("healed after %s", took)
 	})
 }
@@ -206,7 +206,7 @@ func TestJoinNamesAreResolvedAtEveryDial(t *testing.T) {
 		m.nodes["a"] = a
 		time.Sleep(10 * time.Minute)
 		m.start("b", func(c *Config) { c.Join = nil })
-		m.within(10*time.Second, "join", func(g *Gossip) bool { return len(g.Alive()) == 2 })
+		m.waitAll(10*time.Second, "join", func(g *Gossip) bool { return len(g.Alive()) == 2 })
 	})
 }
 
@@ -235,11 +235,11 @@ func TestPushPullAloneCarriesManifests(t *testing.T) {
 		none := func(c *Config) { c.Fetch = nil }
 		m.start("a", none)
 		m.start("b", none)
-		m.within(2*time.Second, "start", func(g *Gossip) bool { return len(g.Manifests()) == 2 })
+		m.waitAll(2*time.Second, "start", func(g *Gossip) bool { return len(g.Manifests()) == 2 })
 		if err := m.nodes["b"].SetManifest([]byte("later")); err != nil {
 			t.Fatal(err)
 		}
-		m.within(25*time.Second, "reload by push/pull", hasCode("b", "later"))
+		m.waitAll(25*time.Second, "reload by push/pull", hasCode("b", "later"))
 	})
 }
 
@@ -250,7 +250,7 @@ func TestMetaChangeAndSubscription(t *testing.T) {
 		defer m.stop()
 		a := m.start("a", nil)
 		b := m.start("b", nil)
-		m.within(2*time.Second, "start", func(g *Gossip) bool { return len(g.Manifests()) == 2 })
+		m.waitAll(2*time.Second, "start", func(g *Gossip) bool { return len(g.Manifests()) == 2 })
 		time.Sleep(5 * time.Second)
 		changed, cancel := b.Subscribe()
 		defer cancel()
@@ -278,7 +278,7 @@ func TestMetaChangeAndSubscription(t *testing.T) {
 	})
 }
 
-// Members that are gone are kept for a day, unless another node takes their address.
+// Departed members are kept for a day, unless another node takes their address.
 func TestGoneMembersAreKeptForADay(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -318,7 +318,7 @@ func TestSeveralNodesRestart(t *testing.T) {
 		m.start("b", nil)
 		c, _ := m.start("c", nil).Lookup("c")
 		all := func(g *Gossip) bool { return len(g.Alive()) == 3 }
-		m.within(2*time.Second, "start", all)
+		m.waitAll(2*time.Second, "start", all)
 		time.Sleep(2 * time.Minute)
 		m.kill("a")
 		m.kill("b")
@@ -326,12 +326,12 @@ func TestSeveralNodesRestart(t *testing.T) {
 		known := []string{"10.0.0.2:7946", c.GossipAddr}
 		first, _ := m.start("a", func(c *Config) { c.Join, c.Known = nil, known }).Lookup("a")
 		m.start("b", func(c *Config) { c.Join, c.Known = []string{first.GossipAddr}, known })
-		t.Logf("converged after %s", m.within(3*time.Second, "all", all))
+		t.Logf("converged after %s", m.waitAll(3*time.Second, "all", all))
 	})
 }
 
-// A node has joined the mesh through its first peer. Another peer starts late, has no address of
-// the mesh, and is found by its own address. So is a peer that a name resolves to only later.
+// A node has joined the mesh through its first join address. Peers that start later and know no
+// member of the mesh are still found, because the node keeps trying its other join addresses.
 func TestLaterJoinAddressesAreTried(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -339,18 +339,18 @@ func TestLaterJoinAddressesAreTried(t *testing.T) {
 		defer m.stop()
 		m.start("a", nil)
 		m.start("b", func(c *Config) { c.Join = []string{"10.0.0.1:7946", "10.0.0.9:7946", "10.0.0.3:7946", "10.0.0.4:7946"} })
-		m.within(2*time.Second, "start", func(g *Gossip) bool { return len(g.Alive()) == 2 })
+		m.waitAll(2*time.Second, "start", func(g *Gossip) bool { return len(g.Alive()) == 2 })
 		time.Sleep(2 * time.Minute)
 		m.start("c", func(c *Config) { c.Join = []string{"10.0.0.8:7946"} })
-		m.within(time.Minute, "the third node", func(g *Gossip) bool { return len(g.Alive()) == 3 })
+		m.waitAll(time.Minute, "the third node", func(g *Gossip) bool { return len(g.Alive()) == 3 })
 		time.Sleep(time.Minute)
 		m.start("d", func(c *Config) { c.Join = nil })
-		m.within(time.Minute, "the fourth node", func(g *Gossip) bool { return len(g.Alive()) == 4 })
+		m.waitAll(time.Minute, "the fourth node", func(g *Gossip) bool { return len(g.Alive()) == 4 })
 	})
 }
 
-// A name resolves to one address per node, as for the pods of a service. The node uses it to find a
-// node that is added later, and sends no requests once all are members.
+// A name resolves to one address per node, as for the pods of a Kubernetes service. The node uses
+// the name to find a node that is added later, and sends no join requests once all are members.
 func TestNamesResolveToSeveralPeers(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -368,9 +368,9 @@ func TestNamesResolveToSeveralPeers(t *testing.T) {
 			t.Fatal(err)
 		}
 		m.nodes["b"] = b
-		m.within(2*time.Second, "start", func(g *Gossip) bool { return len(g.Alive()) == 2 })
+		m.waitAll(2*time.Second, "start", func(g *Gossip) bool { return len(g.Alive()) == 2 })
 		time.Sleep(2 * time.Minute)
 		m.start("c", func(c *Config) { c.Join = nil })
-		m.within(time.Minute, "the third node", func(g *Gossip) bool { return len(g.Alive()) == 3 })
+		m.waitAll(time.Minute, "the third node", func(g *Gossip) bool { return len(g.Alive()) == 3 })
 	})
 }

@@ -39,7 +39,7 @@ type meta struct {
 	Schema    uint16 `json:"f,omitempty"`
 }
 
-// encode never returns more than memberlist.MetaMaxSize bytes for a checked meta.
+// encode never returns more than memberlist.MetaMaxSize bytes for a meta that has passed check.
 func (m meta) encode() ([]byte, error) {
 	var buf bytes.Buffer
 	enc := json.NewEncoder(&buf)
@@ -54,8 +54,8 @@ func (m meta) encode() ([]byte, error) {
 // on the wire or on a terminal.
 func (m meta) check() error {
 	for _, f := range []struct {
-		what, value string
-		max         int
+		label, value string
+		max          int
 	}{
 		{"name", m.Name, maxName},
 		{"boot ID", m.Boot, maxBoot},
@@ -64,20 +64,20 @@ func (m meta) check() error {
 		{"cluster ID", m.ClusterID, maxCluster},
 		{"manifest hash", m.Manifest, hashLen},
 	} {
-		if err := checkText(f.what, f.value, f.max); err != nil {
+		if err := checkText(f.label, f.value, f.max); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func checkText(what, value string, limit int) error {
+func checkText(label, value string, limit int) error {
 	if len(value) > limit {
-		return fmt.Errorf("the node's %s is %d bytes long, and gossip allows at most %d: use a shorter one", what, len(value), limit)
+		return fmt.Errorf("the node's %s is %d bytes long, and gossip allows at most %d: use a shorter one", label, len(value), limit)
 	}
 	if !utf8.ValidString(value) || strings.ContainsAny(value, `"\`) ||
 		strings.ContainsFunc(value, func(r rune) bool { return !unicode.IsPrint(r) }) {
-		return fmt.Errorf("the node's %s %q contains a quote, a backslash or an unprintable character: use plain text", what, value)
+		return fmt.Errorf("the node's %s %q contains a quote, a backslash or an unprintable character: use plain text", label, value)
 	}
 	return nil
 }

@@ -69,7 +69,7 @@ func TestWrongJoinAddresses(t *testing.T) {
 	})
 	for text, want := range map[string]error{
 		"failed to join x: remote state is not encrypted and encryption is configured": errWrongPort, // an HTTP server
-		"read tcp: read: connection reset by peer":                                     errWrongPort, // a port for nodes that have joined
+		"read tcp: read: connection reset by peer":                                     errWrongPort, // a port that only accepts mesh members
 		"failed to decrypt: no installed keys could decrypt the message":               errSecretMismatch,
 		"dial tcp: connect: connection refused":                                        nil,
 	} {
@@ -100,9 +100,9 @@ func TestKeyRotation(t *testing.T) {
 				}
 				for range 50 {
 					time.Sleep(100 * time.Millisecond)
-					for _, at := range ids {
-						if diff := cmp.Diff(ids, m.nodes[at].Alive()); diff != "" {
-							t.Fatalf("%s after %s got %v keys: %s", at, id, len(keys), diff)
+					for _, observer := range ids {
+						if diff := cmp.Diff(ids, m.nodes[observer].Alive()); diff != "" {
+							t.Fatalf("%s after %s got %v keys: %s", observer, id, len(keys), diff)
 						}
 					}
 				}
@@ -136,7 +136,7 @@ func TestForgedMessage(t *testing.T) {
 		}()
 		_, _ = io.ReadAll(conn)
 		m.start("b", key(1))
-		m.within(5*time.Second, "a new member", func(g *Gossip) bool { return len(g.Alive()) == 2 })
+		m.waitAll(5*time.Second, "a new member", func(g *Gossip) bool { return len(g.Alive()) == 2 })
 	})
 }
 
@@ -168,7 +168,7 @@ func TestStreamsAreBounded(t *testing.T) {
 	a, b := net.Pipe()
 	defer b.Close()
 	go func() { _, _ = b.Write(make([]byte, 20)) }()
-	c := &countedConn{Conn: a, held: &held}
+	c := &countedConn{Conn: a, totalRead: &held}
 	buf := make([]byte, 8)
 	if n, err := c.Read(buf); n != 8 || err != nil {
 		t.Errorf("%d, %v", n, err)

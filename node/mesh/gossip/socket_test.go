@@ -59,7 +59,7 @@ func TestRealSockets(t *testing.T) {
 }
 
 // waitForAll polls with a deadline that leaves room for a busy machine.
-func waitForAll(t *testing.T, what string, nodes []*Gossip, ok func(*Gossip) bool) {
+func waitForAll(t *testing.T, description string, nodes []*Gossip, ok func(*Gossip) bool) {
 	t.Helper()
 	start := time.Now()
 	tick := time.NewTicker(5 * time.Millisecond)
@@ -70,11 +70,11 @@ func waitForAll(t *testing.T, what string, nodes []*Gossip, ok func(*Gossip) boo
 			all = all && ok(g)
 		}
 		if all {
-			t.Logf("%s seen by all nodes after %s", what, time.Since(start).Round(time.Millisecond))
+			t.Logf("%s seen by all nodes after %s", description, time.Since(start).Round(time.Millisecond))
 			return
 		}
 		if time.Since(start) > 8*time.Second {
-			t.Fatalf("%s: not seen by all nodes within 8 s", what)
+			t.Fatalf("%s: not seen by all nodes within 8 s", description)
 		}
 	}
 }

@@ -21,16 +21,16 @@ var errReceiveLimit = errors.New("too much data is being received concurrently")
 // tlsMark is the first byte of a TLS handshake. No memberlist stream starts with it.
 const tlsMark = 0x16
 
-// incoming separates memberlist's streams from those of machines that request to join, and counts
-// their bytes. It exits after the listener, which blocks until its streams are accepted.
-func (t *transport) incoming() {
-	var held atomic.Int64
+// acceptLoop separates memberlist's streams from the connections of joining machines, and counts
+// their bytes. It must outlive the listener, which blocks until its streams are accepted.
+func (t *transport) acceptLoop() {
+	var totalRead atomic.Int64
 	var dispatching sync.WaitGroup
 	defer dispatching.Wait()
 	for {
 		select {
 		case conn := <-t.NetTransport.StreamCh():
-			dispatching.Go(func() { t.dispatch(&countedConn{Conn: conn, held: &held}) })
+			dispatching.Go(func() { t.dispatch(&countedConn{Conn: conn, totalRead: &totalRead}) })
 		case <-t.down:
 			return
 		}
@@ -71,9 +71,9 @@ func (t *transport) Shutdown() error {
 
 type countedConn struct {
 	net.Conn
-	held *atomic.Int64 // bytes read by all streams
-	read atomic.Int64  // bytes read by this stream
-	once sync.Once
+	totalRead *atomic.Int64 // bytes read by all streams
+	read      atomic.Int64  // bytes read by this stream
+	once      sync.Once
 	// first is replayed by the next Read. It is owned by the single reader.
 	first []byte
 }
@@ -86,13 +86,13 @@ func (c *countedConn) Read(b []byte) (int, error) {
 	}
 	n, err := c.Conn.Read(b)
 	c.read.Add(int64(n))
-	if c.held.Add(int64(n)) > maxUnread {
+	if c.totalRead.Add(int64(n)) > maxUnread {
 		return 0, errReceiveLimit
 	}
 	return n, err
 }
 
 func (c *countedConn) Close() error {
-	c.once.Do(func() { c.held.Add(-c.read.Load()) })
+	c.once.Do(func() { c.totalRead.Add(-c.read.Load()) })
 	return c.Conn.Close()
 }

@@ -35,15 +35,15 @@ func (t *transport) DialAddressTimeout(a memberlist.Address, d time.Duration) (n
 	return t.DialTimeout(a.Addr, d)
 }
 
-// memberlistConfig builds memberlist's configuration. start bounds name resolution, and run bounds
-// the lifetime of connections.
-func (g *Gossip) memberlistConfig(start, run context.Context) (*memberlist.Config, error) {
+// memberlistConfig builds memberlist's configuration. startCtx bounds name resolution, and runCtx
+// bounds the lifetime of connections.
+func (g *Gossip) memberlistConfig(startCtx, runCtx context.Context) (*memberlist.Config, error) {
 	c := memberlist.DefaultLANConfig()
 	c.Name, c.Label = g.cfg.NodeID, g.cfg.Label
 	c.BindAddr, c.BindPort = g.cfg.BindAddr, g.cfg.BindPort
 	c.ProbeInterval, c.ProbeTimeout = 200*time.Millisecond, 100*time.Millisecond
 	c.SuspicionMult = 3
-	c.GossipInterval = 100 * time.Millisecond // at 200, like the probes, some updates reach a node only with the next push/pull
+	c.GossipInterval = 100 * time.Millisecond // at 200 ms, the probe interval, some updates reach a node only with the next push/pull
 	c.EnableCompression = false               // packets are small, and each one would take 50 kB of memory
 	c.PushPullInterval = 10 * time.Second
 	c.TCPTimeout = 5 * time.Second
@@ -52,8 +52,8 @@ func (g *Gossip) memberlistConfig(start, run context.Context) (*memberlist.Confi
 	c.Logger = log.New(g.memberLog, "", 0)
 	d := delegate{g}
 	c.Delegate, c.Events, c.Conflict, c.Ping = d, d, d, d
-	c.DisableTcpPingsForNode = g.unanswered
-	if err := g.setAdvertise(start, c); err != nil {
+	c.DisableTcpPingsForNode = g.onProbeTimeout
+	if err := g.setAdvertise(startCtx, c); err != nil {
 		return nil, err
 	}
 	if c.Transport = g.cfg.Transport; c.Transport != nil {
@@ -63,8 +63,8 @@ func (g *Gossip) memberlistConfig(start, run context.Context) (*memberlist.Confi
 	if err != nil {
 		return nil, err
 	}
-	t := &transport{NetTransport: nt, ctx: run, streams: make(chan net.Conn), joining: g.cfg.OnJoining, down: make(chan struct{})}
-	g.wg.Go(t.incoming)
+	t := &transport{NetTransport: nt, ctx: runCtx, streams: make(chan net.Conn), joining: g.cfg.OnJoining, down: make(chan struct{})}
+	g.wg.Go(t.acceptLoop)
 	c.Transport = t
 	c.BindPort = nt.GetAutoBindPort()
 	if c.AdvertisePort == 0 {

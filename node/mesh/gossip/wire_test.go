@@ -61,7 +61,7 @@ func TestMetaFromOtherVersion(t *testing.T) {
 
 func TestConfigIsValidated(t *testing.T) {
 	t.Parallel()
-	for what, cfg := range map[string]Config{
+	for name, cfg := range map[string]Config{
 		"no id":      {Logger: testLogger(t)},
 		"no logger":  {NodeID: "a"},
 		"long id":    {NodeID: strings.Repeat("i", maxID+1), Logger: testLogger(t)},
@@ -72,7 +72,7 @@ func TestConfigIsValidated(t *testing.T) {
 		"bad expect": {NodeID: "a", BootstrapExpect: -1, Logger: testLogger(t)},
 	} {
 		if _, err := New(cfg); err == nil {
-			t.Errorf("%s: was accepted", what)
+			t.Errorf("%s: was accepted", name)
 		}
 	}
 }

@@ -30,7 +30,7 @@ func (r *Ring) ForClients(ln net.Listener, proxies []string, certFile, keyFile s
 	return &securedListener{Listener: ln, proxies: proxies, config: certs.config()}, nil
 }
 
-// securedListener accepts clients with TLS, and proxies without.
+// securedListener accepts TLS connections from clients, and plain connections from proxies.
 type securedListener struct {
 	net.Listener
 	config  *tls.Config
@@ -46,15 +46,15 @@ func (l *securedListener) Accept() (net.Conn, error) {
 }
 
 func isProxy(proxies []string, remote string) bool {
-	at, err := netip.ParseAddrPort(remote)
+	addrPort, err := netip.ParseAddrPort(remote)
 	return err == nil && slices.ContainsFunc(proxies, func(p string) bool {
 		ip, err := netip.ParseAddr(p)
-		return err == nil && ip.Unmap() == at.Addr().Unmap().WithZone("")
+		return err == nil && ip.Unmap() == addrPort.Addr().Unmap().WithZone("")
 	})
 }
 
-// BehindProxy sets the remote address of a request from a proxy to that of the original client. It
-// ignores the header from other senders.
+// BehindProxy sets the remote address of a request from a proxy to the original client's address.
+// It ignores the X-Forwarded-For header from other senders.
 func BehindProxy(proxies []string, next http.Handler) http.Handler {
 	if len(proxies) == 0 {
 		return next

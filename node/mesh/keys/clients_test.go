@@ -135,18 +135,18 @@ func TestCustomCertificateReload(t *testing.T) {
 	write(pairs[0][0], pairs[0][1])
 	url := "https://" + serveSecured(t, certs)
 	for _, step := range []struct {
-		what      string
+		name      string
 		cert, key []byte
 		served    int
 	}{{"the first", pairs[0][0], pairs[0][1], 0}, {"half written", pairs[1][0], pairs[0][1], 0}, {"the second", pairs[1][0], pairs[1][1], 1}} {
 		write(step.cert, step.key)
 		for i, trusted := range roots {
 			if _, err := get(t, url, trusted.Clone()); (err == nil) != (i == step.served) {
-				t.Errorf("%s: a client that trusts issuer %d: %v", step.what, i, err)
+				t.Errorf("%s: a client that trusts issuer %d: %v", step.name, i, err)
 			}
 		}
 		if _, err := get(t, url, trust.Pinned(mesh.Fingerprint())); err != nil {
-			t.Errorf("%s: a client that pins the mesh: %v", step.what, err)
+			t.Errorf("%s: a client that pins the mesh: %v", step.name, err)
 		}
 	}
 }

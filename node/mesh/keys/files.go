@@ -88,9 +88,9 @@ func WriteKeys(out, dataDir string) (files []string, err error) {
 }
 
 // Adopt installs the secret in file on a stopped node. All nodes of the mesh must be given the same
-// secret. Former secrets are kept to decrypt what was encrypted with them.
+// secret. Previous secrets are kept to decrypt existing data.
 func Adopt(dataDir, file string) error {
-	given, err := readSecrets(file)
+	newSecrets, err := readSecrets(file)
 	if err != nil {
 		return err
 	}
@@ -103,19 +103,19 @@ func Adopt(dataDir, file string) error {
 	}
 	defer dir.Close()
 	path := filepath.Join(dir.Path(), SecretFile)
-	former, err := readSecrets(path)
+	oldSecrets, err := readSecrets(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return saveSecrets(path, given)
+		return saveSecrets(path, newSecrets)
 	}
 	if err != nil {
 		return err
 	}
-	for _, secret := range former.All() {
-		if !slices.Contains(given.All(), secret) {
-			given.Past = append(given.Past, secret)
+	for _, secret := range oldSecrets.All() {
+		if !slices.Contains(newSecrets.All(), secret) {
+			newSecrets.Past = append(newSecrets.Past, secret)
 		}
 	}
-	return saveSecrets(path, given)
+	return saveSecrets(path, newSecrets)
 }
 
 // userSecretDirs returns the directories in which the current user's nodes search for their shared
@@ -140,7 +140,7 @@ func userSecret(dirs []string) (s transport.Secret, err error) {
 		file := filepath.Join(dir, SecretFile)
 		if _, err = os.Lstat(file); errors.Is(err, fs.ErrNotExist) {
 			text := transport.Only(transport.NewSecret()).Text()
-			err = atomicfile.WriteNew(file, []byte(text), atomicfile.Options{Sync: atomicfile.SyncContent}) // fails if another node was faster
+			err = atomicfile.WriteNew(file, []byte(text), atomicfile.Options{Sync: atomicfile.SyncContent}) // fails if another node created it first
 			if err != nil && !errors.Is(err, fs.ErrExist) {
 				continue
 			}
@@ -148,8 +148,8 @@ func userSecret(dirs []string) (s transport.Secret, err error) {
 		if err := checkPrivate(dir, file); err != nil {
 			return s, err
 		}
-		found, err := readSecrets(file)
-		return found.Now, err
+		secrets, err := readSecrets(file)
+		return secrets.Now, err
 	}
 	return s, fmt.Errorf("found no directory for the secret that this user's nodes share on loopback; set %s to the output of 'openssl rand -hex 32' for all of them: %w", SecretEnvVar, err)
 }
@@ -157,8 +157,8 @@ func userSecret(dirs []string) (s transport.Secret, err error) {
 // sharesUserSecret reports whether s is the secret that userSecret returns.
 func sharesUserSecret(s transport.Secret, dirs []string) bool {
 	return slices.ContainsFunc(dirs, func(dir string) bool {
-		found, err := readSecrets(filepath.Join(dir, SecretFile))
-		return err == nil && found.Now == s
+		secrets, err := readSecrets(filepath.Join(dir, SecretFile))
+		return err == nil && secrets.Now == s
 	})
 }
 
@@ -178,11 +178,11 @@ func checkPrivate(paths ...string) error {
 			owner, ok := i.Sys().(*syscall.Stat_t)
 			return ok && int(owner.Uid) == os.Geteuid()
 		}
-		others := fs.FileMode(0o077)
+		forbiddenBits := fs.FileMode(0o077)
 		if info.IsDir() {
-			others = 0o022
+			forbiddenBits = 0o022
 		}
-		if !ownedByUser(link) || !ownedByUser(info) || info.Mode()&others != 0 {
+		if !ownedByUser(link) || !ownedByUser(info) || info.Mode()&forbiddenBits != 0 {
 			return fmt.Errorf("%s holds the secret for this user's nodes, but other users can modify or read it, or another user owns it: remove it, or set %s", path, SecretEnvVar)
 		}
 	}

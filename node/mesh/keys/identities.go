@@ -52,8 +52,8 @@ func (i *identities) mesh() trust.Fingerprint { return i.all()[0].Fingerprint() 
 
 // meshes returns all fingerprints by which clients identify the mesh, the current one first.
 func (i *identities) meshes() (all []trust.Fingerprint) {
-	for _, one := range i.all() {
-		all = append(all, one.Fingerprint())
+	for _, id := range i.all() {
+		all = append(all, id.Fingerprint())
 	}
 	return all
 }
@@ -61,7 +61,7 @@ func (i *identities) meshes() (all []trust.Fingerprint) {
 // byFingerprint returns the identity with fingerprint f, or the current identity if there is none.
 func (i *identities) byFingerprint(f trust.Fingerprint) identity {
 	all := i.all()
-	return all[max(0, slices.IndexFunc(all, func(one identity) bool { return one.Fingerprint() == f }))]
+	return all[max(0, slices.IndexFunc(all, func(id identity) bool { return id.Fingerprint() == f }))]
 }
 
 // authority returns the CA certificate with fingerprint f, or the current one if there is none.

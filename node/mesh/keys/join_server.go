@@ -55,10 +55,10 @@ func (d *JoinServer) ServeConn(ctx context.Context, conn net.Conn) {
 	defer conn.Close()
 	done := d.track(conn)
 	_ = conn.SetDeadline(time.Now().Add(joinReadTimeout))
-	secure := tls.Server(conn, &tls.Config{MinVersion: tls.VersionTLS13,
+	tlsConn := tls.Server(conn, &tls.Config{MinVersion: tls.VersionTLS13,
 		GetCertificate: d.ring.identities.currentCert})
 	var request joinRequest
-	err := json.NewDecoder(io.LimitReader(secure, 4<<10)).Decode(&request)
+	err := json.NewDecoder(io.LimitReader(tlsConn, 4<<10)).Decode(&request)
 	done()
 	if err != nil {
 		d.log.Debug("connection did not send a join request", "remote", conn.RemoteAddr().String(), "error", err)
@@ -73,17 +73,17 @@ func (d *JoinServer) ServeConn(ctx context.Context, conn net.Conn) {
 	ctx, cancel := context.WithTimeout(ctx, joinExchangeTimeout)
 	defer cancel()
 	_ = conn.SetDeadline(time.Now().Add(joinExchangeTimeout))
-	answer := d.answer(ctx, request)
-	if answer.Secret != "" {
+	response := d.handleJoin(ctx, request)
+	if response.Secret != "" {
 		d.log.Info("sending the mesh secret to a machine that presented a join token", "remote", conn.RemoteAddr().String())
 	} else {
-		d.log.Warn("join request rejected", "remote", conn.RemoteAddr().String(), "reason", answer.Refused+answer.Later)
+		d.log.Warn("join request rejected", "remote", conn.RemoteAddr().String(), "reason", response.Refused+response.Later)
 	}
-	_ = json.NewEncoder(secure).Encode(answer) // the machine retries if this is lost
-	_ = secure.Close()
+	_ = json.NewEncoder(tlsConn).Encode(response) // the machine retries if this is lost
+	_ = tlsConn.Close()
 }
 
-func (d *JoinServer) answer(ctx context.Context, request joinRequest) joinResponse {
+func (d *JoinServer) handleJoin(ctx context.Context, request joinRequest) joinResponse {
 	token, err := trust.ParseToken(trust.JoinPrefix, request.Token)
 	machine, machineErr := transport.ParseSecret(request.Machine)
 	if err != nil || machineErr != nil {

@@ -57,12 +57,12 @@ func TestLostJoinResponse(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if answer, err := sendJoinRequest(t.Context(), addr, token, machine); err != nil || answer.Secret != transport.Only(secret).Text() {
-			t.Fatalf("%+v, %v", answer, err)
+		if resp, err := sendJoinRequest(t.Context(), addr, token, machine); err != nil || resp.Secret != transport.Only(secret).Text() {
+			t.Fatalf("%+v, %v", resp, err)
 		}
 	}
-	if answer, err := sendJoinRequest(t.Context(), addr, token, transport.NewSecret()); err != nil || answer.Refused == "" {
-		t.Errorf("another machine: %+v, %v", answer, err)
+	if resp, err := sendJoinRequest(t.Context(), addr, token, transport.NewSecret()); err != nil || resp.Refused == "" {
+		t.Errorf("another machine: %+v, %v", resp, err)
 	}
 }
 
@@ -77,9 +77,9 @@ func TestMalformedJoinRequests(t *testing.T) {
 		}
 		_, _ = io.WriteString(conn, sent)
 		_ = conn.CloseWrite()
-		var answer joinResponse
-		if err := json.NewDecoder(conn).Decode(&answer); err == nil && (answer.Secret != "" || answer.Refused == "") {
-			t.Errorf("%.20q: %+v", sent, answer)
+		var resp joinResponse
+		if err := json.NewDecoder(conn).Decode(&resp); err == nil && (resp.Secret != "" || resp.Refused == "") {
+			t.Errorf("%.20q: %+v", sent, resp)
 		}
 		conn.Close()
 	}
@@ -103,7 +103,7 @@ func TestJoinDespiteIdleConnections(t *testing.T) {
 		_, _ = conn.Write([]byte{0x16})
 	}
 	testkit.Eventually(t, joinReadTimeout, "there are more pending connections than slots", func() bool { return pending() > maxConcurrentJoins })
-	if answer, err := sendJoinRequest(t.Context(), addr, token, transport.NewSecret()); err != nil || answer.Secret == "" {
-		t.Errorf("%+v, %v", answer, err)
+	if resp, err := sendJoinRequest(t.Context(), addr, token, transport.NewSecret()); err != nil || resp.Secret == "" {
+		t.Errorf("%+v, %v", resp, err)
 	}
 }

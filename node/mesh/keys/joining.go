@@ -112,23 +112,23 @@ func joinAny(ctx context.Context, nodes []string, token trust.Token, machine tra
 	for {
 		var failures []error
 		for _, addr := range nodes {
-			answer, err := sendJoinRequest(ctx, addr, token, machine)
+			response, err := sendJoinRequest(ctx, addr, token, machine)
 			switch {
-			case err == nil && answer.Secret != "":
-				return transport.ParseSecrets(answer.Secret)
-			case answer.Refused != "":
-				return transport.Secrets{}, fmt.Errorf("the mesh at %s refused to admit this machine: %s; create a new token with 'coflux join-token'", addr, answer.Refused)
+			case err == nil && response.Secret != "":
+				return transport.ParseSecrets(response.Secret)
+			case response.Refused != "":
+				return transport.Secrets{}, fmt.Errorf("the mesh at %s refused to admit this machine: %s; create a new token with 'coflux join-token'", addr, response.Refused)
 			case errors.Is(err, trust.ErrOtherMesh):
 				return transport.Secrets{}, fmt.Errorf("the node at %s belongs to a different mesh than the join token, or the mesh secret has since been rotated: check --join, and create a new token with 'coflux join-token'", addr)
 			case err == nil:
-				err = errors.New(answer.Later)
+				err = errors.New(response.Later)
 			}
 			failures = append(failures, fmt.Errorf("%s: %w", addr, err))
 		}
-		why := errors.Join(failures...)
-		if text := why.Error(); text != lastLogged && ctx.Err() == nil {
+		joinErr := errors.Join(failures...)
+		if text := joinErr.Error(); text != lastLogged && ctx.Err() == nil {
 			lastLogged = text
-			log.Warn("cannot join the mesh yet; retrying every second", "error", why)
+			log.Warn("cannot join the mesh yet; retrying every second", "error", joinErr)
 		}
 		if !clock.Pause(ctx, time.Second) {
 			return transport.Secrets{}, fmt.Errorf("cannot join the mesh because no node responded: %s; check --join, and that the TCP port is open", lastLogged)
@@ -136,23 +136,23 @@ func joinAny(ctx context.Context, nodes []string, token trust.Token, machine tra
 	}
 }
 
-func sendJoinRequest(ctx context.Context, addr string, token trust.Token, machine transport.Secret) (answer joinResponse, err error) {
+func sendJoinRequest(ctx context.Context, addr string, token trust.Token, machine transport.Secret) (response joinResponse, err error) {
 	ctx, cancel := context.WithTimeout(ctx, joinExchangeTimeout)
 	defer cancel()
 	dialer := tls.Dialer{Config: trust.PinnedNode(token.Mesh)}
 	conn, err := dialer.DialContext(ctx, "tcp", addr)
 	if err != nil {
-		return answer, err
+		return response, err
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
 	if err := json.NewEncoder(conn).Encode(joinRequest{Token: token.Text(), Machine: machine.Text()}); err != nil {
-		return answer, err
+		return response, err
 	}
 	var syntaxErr *json.SyntaxError
-	err = json.NewDecoder(io.LimitReader(conn, maxSecretsBytes)).Decode(&answer)
+	err = json.NewDecoder(io.LimitReader(conn, maxSecretsBytes)).Decode(&response)
 	if errors.As(err, &syntaxErr) || err != nil && strings.Contains(err.Error(), "tls: certificate required") {
 		err = errors.New("a mesh node is listening there, but machines must join at its gossip port (--gossip-port, 7946 by default)")
 	}
-	return answer, err
+	return response, err
 }

@@ -84,15 +84,15 @@ func (r *Ring) use(s transport.Secrets) error {
 func (r *Ring) ApplyStep(s transport.Secrets) error {
 	r.stepMu.Lock()
 	defer r.stepMu.Unlock()
-	have := r.Secrets()
-	learning := have.Also != (transport.Secret{}) && !have.Promoted()
+	current := r.Secrets()
+	learning := current.Also != (transport.Secret{}) && !current.Promoted()
 	switch {
-	case !slices.Contains(have.Accepted(), s.Now):
+	case !slices.Contains(current.Accepted(), s.Now):
 		return errors.New("the node has not received the secret that it was asked to use")
-	case learning && s.Now == have.Now && s.Also != have.Also && time.Since(r.learnedAt) < rotationTimeout:
+	case learning && s.Now == current.Now && s.Also != current.Also && time.Since(r.learnedAt) < rotationTimeout:
 		return errors.New("another request is already rotating the secret: try again in a minute")
 	}
-	if s.Also != have.Also {
+	if s.Also != current.Also {
 		r.learnedAt = time.Now()
 	}
 	return r.use(s)

@@ -22,11 +22,11 @@ import (
 
 // The mesh secret is rotated in three steps: all nodes learn the next secret, then use it, then
 // refuse the previous one. One node coordinates, and starts a step once all other nodes have
-// applied the one before. Nodes that are one step apart can still communicate. If the coordinator
-// dies partway, the mesh keeps working, and an operator restarts the rotation.
+// applied the previous step. Nodes that are one step apart can still communicate. If the
+// coordinator dies partway, the mesh keeps working, and an operator restarts the rotation.
 const (
 	// rotationTimeout limits the duration of a rotation. Until it expires, a node that has learned
-	// a new secret accepts none from another rotation.
+	// a new secret refuses secrets from any other rotation.
 	rotationTimeout = 30 * time.Second
 	// stepDelay is the pause after each step, which lets in-flight requests finish.
 	stepDelay = time.Second
@@ -34,7 +34,8 @@ const (
 	maxSecretsBytes = 64 << 10
 )
 
-// secretsDoc asks a node to apply a rotation step. If Secrets is empty, the node only responds.
+// secretsDoc is a request to apply a rotation step, and the response to it. If Secrets is empty,
+// the node applies nothing and only reports Uses.
 type secretsDoc struct {
 	Secrets string `json:"secrets,omitempty"`
 	// Uses is the SHA-256 of the secret that the node uses.
@@ -79,9 +80,9 @@ func hashOf(s transport.Secret) string {
 	return hex.EncodeToString(sum[:])
 }
 
-// sendStep asks node id to apply the step s, and returns the hash of the secret that the node uses.
-// If s is nil, it only fetches the hash.
-func (rep *Rotator) sendStep(ctx context.Context, id string, s *transport.Secrets) (uses string, err error) {
+// sendStep sends the rotation step s to node id, and returns the hash of the secret that the node
+// uses. If s is nil, it only fetches the hash.
+func (rep *Rotator) sendStep(ctx context.Context, id string, s *transport.Secrets) (secretHash string, err error) {
 	var doc secretsDoc
 	if s != nil {
 		doc.Secrets = s.Text()
@@ -92,7 +93,7 @@ func (rep *Rotator) sendStep(ctx context.Context, id string, s *transport.Secret
 
 // Rotate rotates the mesh secret. If the mesh had a first token, that token expires with the old
 // secret, and Rotate returns the new one.
-func (rep *Rotator) Rotate(ctx context.Context) (first string, err error) {
+func (rep *Rotator) Rotate(ctx context.Context) (firstToken string, err error) {
 	if rep.Loopback && sharesUserSecret(rep.Current(), userSecretDirs()) {
 		return "", &apitype.Error{Code: scheduler.CodeBadRequest, Message: "the nodes of this mesh are on loopback and use their user's secret, which other users cannot access"}
 	}
@@ -104,7 +105,7 @@ func (rep *Rotator) Rotate(ctx context.Context) (first string, err error) {
 	}
 	for i, step := range steps {
 		if i == len(steps)-1 {
-			if first, err = rep.replaceFirstToken(ctx); err != nil {
+			if firstToken, err = rep.replaceFirstToken(ctx); err != nil {
 				return "", err
 			}
 		}
@@ -120,17 +121,17 @@ func (rep *Rotator) Rotate(ctx context.Context) (first string, err error) {
 		clock.Pause(ctx, stepDelay)
 	}
 	rep.Log.Info("rotated the mesh secret")
-	return first, ctx.Err()
+	return firstToken, ctx.Err()
 }
 
 // steps returns the rotation steps to apply. If an earlier rotation was interrupted between two
 // steps, they are the remainder of that rotation.
 func (rep *Rotator) steps(ctx context.Context) ([]transport.Secrets, error) {
-	have := rep.Secrets()
+	current := rep.Secrets()
 	var interrupted atomic.Bool
 	if err := rep.forEachNode(ctx, func(ctx context.Context, id string) error {
-		uses, err := rep.sendStep(ctx, id, nil)
-		if uses != hashOf(have.Now) {
+		secretHash, err := rep.sendStep(ctx, id, nil)
+		if secretHash != hashOf(current.Now) {
 			interrupted.Store(true)
 		}
 		return err
@@ -139,12 +140,12 @@ func (rep *Rotator) steps(ctx context.Context) ([]transport.Secrets, error) {
 	}
 	switch {
 	case !interrupted.Load():
-		next := have.FinishRotation().BeginRotation(transport.NewSecret())
+		next := current.FinishRotation().BeginRotation(transport.NewSecret())
 		return []transport.Secrets{next, next.Promote(), next.Promote().FinishRotation()}, nil
-	case have.Promoted():
-		return []transport.Secrets{have, have.FinishRotation()}, nil
+	case current.Promoted():
+		return []transport.Secrets{current, current.FinishRotation()}, nil
 	}
-	return []transport.Secrets{have.Promote(), have.Promote().FinishRotation()}, nil
+	return []transport.Secrets{current.Promote(), current.Promote().FinishRotation()}, nil
 }
 
 // forEachNode runs call concurrently for all other nodes of the mesh. It fails if any node is
@@ -181,29 +182,29 @@ func incompleteRotationError(err error) error {
 // replaceFirstToken revokes the first tokens of earlier secrets. If there were any, it creates and
 // returns the first token of the current secret.
 func (rep *Rotator) replaceFirstToken(ctx context.Context) (string, error) {
-	do := func(r scheduler.Request) error {
+	submit := func(r scheduler.Request) error {
 		reply, err := rep.Router.Decide(ctx, r)
 		if err == nil && reply.Err != nil {
 			err = reply.Err
 		}
 		return err
 	}
-	had := false
+	revoked := false
 	for _, old := range rep.Secrets().Past {
 		token, err := FirstToken(old)
 		if err != nil {
 			return "", err
 		}
 		if row := rep.Store.View().TokenByHash(token.Hash()); row != nil {
-			had = true
-			if err := do(&scheduler.RevokeToken{Token: row.ID}); err != nil {
+			revoked = true
+			if err := submit(&scheduler.RevokeToken{Token: row.ID}); err != nil {
 				return "", err
 			}
 		}
 	}
 	token, err := FirstToken(rep.Current())
-	if err != nil || !had {
+	if err != nil || !revoked {
 		return "", err
 	}
-	return token.Text(), do(FirstTokenRequest(token))
+	return token.Text(), submit(FirstTokenRequest(token))
 }

@@ -54,9 +54,9 @@ func (c Settings) Secrets() (s transport.Secrets, err error) {
 // configuredSecrets returns the secrets in the settings, unless the mesh secret has been rotated
 // since the settings were written.
 func (c Settings) configuredSecrets(file string, stored transport.Secrets, isStored bool) (s transport.Secrets, err error) {
-	from := c.SecretFile
+	source := c.SecretFile
 	if c.Secret != "" {
-		from = SecretEnvVar
+		source = SecretEnvVar
 		if s, err = transport.ParseSecrets(c.Secret); err != nil {
 			return s, fmt.Errorf("%s cannot be used: %w", SecretEnvVar, err)
 		}
@@ -70,7 +70,7 @@ func (c Settings) configuredSecrets(file string, stored transport.Secrets, isSto
 		return stored, nil
 	}
 	return s, fmt.Errorf("%s has a different secret than this node's mesh, whose secret is in %s: omit it, or run 'coflux-node init --data-dir %s --secret-file FILE' if all nodes of the mesh are switching to the secret in FILE",
-		from, file, c.DataDir)
+		source, file, c.DataDir)
 }
 
 func (c Settings) hasState() bool {
@@ -96,17 +96,17 @@ func (c Settings) firstSecret() (s transport.Secrets, err error) {
 }
 
 func (c Settings) joinToken() (trust.Token, error) {
-	text, from := c.JoinToken, JoinEnvVar
+	text, source := c.JoinToken, JoinEnvVar
 	if text == "" {
-		from = c.JoinTokenFile
+		source = c.JoinTokenFile
 		var err error
-		if text, err = decode.File(from); err != nil {
+		if text, err = decode.File(source); err != nil {
 			return trust.Token{}, fmt.Errorf("cannot read the join token: %w", err)
 		}
 	}
 	token, err := trust.ParseToken(trust.JoinPrefix, text)
 	if err != nil {
-		err = fmt.Errorf("%s does not contain a join token: %w; create one with 'coflux join-token'", from, err)
+		err = fmt.Errorf("%s does not contain a join token: %w; create one with 'coflux join-token'", source, err)
 	}
 	return token, err
 }

@@ -11,7 +11,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/transport"
 )
 
-// Nodes of one user that start concurrently agree on a secret, in whichever directory is writable.
+// Nodes that the same user starts concurrently agree on one secret, stored in whichever directory
+// is writable.
 func TestUserSecret(t *testing.T) {
 	t.Parallel()
 	dirs := []string{filepath.Join("/proc", "nothing"), filepath.Join(t.TempDir(), "coflux")}
@@ -106,8 +107,8 @@ func TestNewMeshAfterRefusedJoin(t *testing.T) {
 	}
 }
 
-// A stopped node adopts the secret that its mesh agrees on, and can still decrypt data that was
-// encrypted with its own.
+// A stopped node adopts the mesh's shared secret, and can still decrypt data that was encrypted
+// with its previous secret.
 func TestAdopt(t *testing.T) {
 	t.Parallel()
 	dir, common := t.TempDir(), transport.NewSecret()

@@ -23,8 +23,8 @@ const (
 	// LeaderTimeout is how long the leader may take to respond. After that, a node reports its
 	// local view.
 	LeaderTimeout = time.Second
-	// voterGracePeriod is how long a voter that has responded to the leader may be silent and still
-	// count as present, so that a busy machine does not count as lost.
+	// voterGracePeriod is how long a voter that has responded to the leader may be unresponsive and
+	// still count as online, so that a busy machine does not count as lost.
 	voterGracePeriod = 2 * time.Second
 )
 
@@ -35,13 +35,13 @@ type FaultTolerance struct {
 	Load    func() wire.Load         // this node's load
 	Waiting func() map[string]string // by ID of a leaving node, what its removal is waiting for
 
-	mu     sync.Mutex // guards the fields below; held while querying the leader, so that callers share the result
-	last   apitype.Standing
-	at     time.Time
-	config []consensus.Server // the Raft configuration that last describes
+	mu         sync.Mutex // guards the fields below; held while querying the leader, so that callers share the result
+	last       apitype.Standing
+	computedAt time.Time
+	config     []consensus.Server // the Raft configuration for which last was computed
 }
 
-const pathStanding = "/v1/standing" // GET the mesh's failure tolerance from the leader
+const pathStanding = "/v1/standing" // GET the mesh's fault tolerance from the leader
 
 // Routes returns the routes that the leader serves to other nodes.
 func (st *FaultTolerance) Routes() peers.Routes {
@@ -55,24 +55,24 @@ func (st *FaultTolerance) Current(ctx context.Context) apitype.Standing {
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	servers := st.Host.Servers()
-	if !st.at.IsZero() && time.Since(st.at) < standingTTL && slices.Equal(servers, st.config) {
+	if !st.computedAt.IsZero() && time.Since(st.computedAt) < standingTTL && slices.Equal(servers, st.config) {
 		return st.last
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), LeaderTimeout) // other callers share this result
 	defer cancel()
-	leader, _, self := st.Host.Leader()
-	var now apitype.Standing
+	leader, _, isLeader := st.Host.Leader()
+	var standing apitype.Standing
 	var err error
-	if self {
-		now, err = st.computeAsLeader(ctx)
+	if isLeader {
+		standing, err = st.computeAsLeader(ctx)
 	} else {
-		now, err = st.askLeader(ctx, leader)
+		standing, err = st.fetchFromLeader(ctx, leader)
 	}
 	if err != nil {
-		now = withoutLeader(Describe(st.localStanding(), st.Name, NodeReports{}))
+		standing = withoutLeader(Describe(st.localHealth(), st.Name, NodeReports{}))
 	}
-	st.last, st.at, st.config = now, time.Now(), servers
-	return now
+	st.last, st.computedAt, st.config = standing, time.Now(), servers
+	return standing
 }
 
 // withoutLeader removes from s any claim that the mesh survives a loss: gossip detects a failure
@@ -84,7 +84,7 @@ func withoutLeader(s apitype.Standing) apitype.Standing {
 	return s
 }
 
-// computeAsLeader computes the standing. It returns an error if this node is not the leader.
+// computeAsLeader computes the fault tolerance. It returns an error if this node is not the leader.
 func (st *FaultTolerance) computeAsLeader(ctx context.Context) (apitype.Standing, error) {
 	servers, ok := st.Host.Health()
 	if !ok {
@@ -95,21 +95,21 @@ func (st *FaultTolerance) computeAsLeader(ctx context.Context) (apitype.Standing
 			servers.Servers[i].Alive = false
 		}
 	}
-	now := Describe(servers, st.Name, st.collectReports(ctx))
-	now.Leaving = st.Waiting()
-	return now, nil
+	standing := Describe(servers, st.Name, st.collectReports(ctx))
+	standing.Leaving = st.Waiting()
+	return standing, nil
 }
 
-func (st *FaultTolerance) askLeader(ctx context.Context, leader string) (now apitype.Standing, err error) {
+func (st *FaultTolerance) fetchFromLeader(ctx context.Context, leader string) (standing apitype.Standing, err error) {
 	if leader == "" {
-		return now, peers.ErrNoQuorum
+		return standing, peers.ErrNoQuorum
 	}
-	return now, st.Peers.GetJSON(ctx, leader, pathStanding, &now)
+	return standing, st.Peers.GetJSON(ctx, leader, pathStanding, &standing)
 }
 
-// localStanding returns the voters known to this node, with their gossip state. It is used when
-// there is no leader.
-func (st *FaultTolerance) localStanding() (s consensus.Health) {
+// localHealth returns the voters known to this node, with their gossip state. It is used when there
+// is no leader.
+func (st *FaultTolerance) localHealth() (s consensus.Health) {
 	for _, server := range st.Host.Servers() {
 		m, ok := st.Gossip.Lookup(server.ID)
 		s.Servers = append(s.Servers, consensus.ServerHealth{ID: server.ID, Voter: server.Voter, For: time.Hour,
@@ -129,25 +129,25 @@ type NodeReports struct {
 // collectReports fetches the status of all nodes.
 func (st *FaultTolerance) collectReports(ctx context.Context) NodeReports {
 	self := st.Load()
-	a := NodeReports{Copying: self.Copying, Full: map[string]bool{st.Self: self.Full}, Stopping: map[string]bool{st.Self: self.Stopping}}
+	reports := NodeReports{Copying: self.Copying, Full: map[string]bool{st.Self: self.Full}, Stopping: map[string]bool{st.Self: self.Stopping}}
 	ctx, cancel := context.WithTimeout(ctx, LeaderTimeout/3) // a hung node must not delay the result
 	defer cancel()
 	var wg sync.WaitGroup
-	var mu sync.Mutex // guards a
+	var mu sync.Mutex // guards reports
 	for _, id := range st.Others() {
 		wg.Go(func() {
 			l, err := LoadOf(ctx, st.Peers, id)
 			mu.Lock()
 			defer mu.Unlock()
-			a.Copying, a.Full[id], a.Stopping[id] = a.Copying || err == nil && l.Copying, err == nil && l.Full, err == nil && l.Stopping
+			reports.Copying, reports.Full[id], reports.Stopping[id] = reports.Copying || err == nil && l.Copying, err == nil && l.Full, err == nil && l.Stopping
 		})
 	}
 	wg.Wait()
-	return a
+	return reports
 }
 
-// Describe returns how many more node losses the mesh survives, and why. This is computed nowhere
-// else.
+// Describe returns how many more node losses the mesh survives, and why. It is the only place where
+// this is computed.
 func Describe(s consensus.Health, name func(id string) string, reports NodeReports) apitype.Standing {
 	voters, online, spare := 0, 0, 0
 	var stopping []string
@@ -168,9 +168,9 @@ func Describe(s consensus.Health, name func(id string) string, reports NodeRepor
 		}
 	}
 	out := apitype.Standing{Survives: online - (voters/2 + 1)}
-	spared := out.Survives
-	if spared > 0 {
-		out.Survives = max(0, spared-len(stopping))
+	margin := out.Survives
+	if margin > 0 {
+		out.Survives = max(0, margin-len(stopping))
 	}
 	count := fmt.Sprintf("%d of %d voters are online", online, voters)
 	if online == 1 {
@@ -186,7 +186,7 @@ func Describe(s consensus.Health, name func(id string) string, reports NodeRepor
 		if len(missing) > 0 {
 			out.Text += ": " + count
 		}
-	case spared > 0:
+	case margin > 0:
 		verb := " is"
 		if len(stopping) > 1 {
 			verb = " are"
@@ -232,8 +232,8 @@ func describeSingleVoter(s consensus.Health, name func(id string) string, spare 
 
 // remedy returns advice on how to get a spare voter again.
 func remedy(s consensus.Health, missing []consensus.ServerHealth, name func(id string) string, full map[string]bool) string {
-	if in := nextVote(s, 1); in >= 0 {
-		return "wait until a replacement becomes a voter (" + formatETA(in) + ")"
+	if eta := nextVote(s, 1); eta >= 0 {
+		return "wait until a replacement becomes a voter (" + formatETA(eta) + ")"
 	}
 	missing = slices.DeleteFunc(missing, func(srv consensus.ServerHealth) bool { return srv.Leaving })
 	if len(missing) == 0 {
@@ -244,16 +244,16 @@ func remedy(s consensus.Health, missing []consensus.ServerHealth, name func(id s
 
 // restoreAdvice returns advice on how to bring back the missing voters.
 func restoreAdvice(missing []consensus.ServerHealth, name func(id string) string, full map[string]bool, conjunction string) string {
-	var off, diskFull, parts []string
+	var offline, diskFull, parts []string
 	for _, srv := range missing {
 		if full[srv.ID] {
 			diskFull = append(diskFull, name(srv.ID))
 		} else {
-			off = append(off, name(srv.ID))
+			offline = append(offline, name(srv.ID))
 		}
 	}
-	if len(off) > 0 {
-		parts = append(parts, "start "+strings.Join(off, conjunction)+" again or check the network")
+	if len(offline) > 0 {
+		parts = append(parts, "start "+strings.Join(offline, conjunction)+" again or check the network")
 	}
 	if len(diskFull) > 0 {
 		parts = append(parts, "free up disk space on "+strings.Join(diskFull, conjunction))
@@ -261,24 +261,24 @@ func restoreAdvice(missing []consensus.ServerHealth, name func(id string) string
 	return strings.Join(parts, conjunction)
 }
 
-// nextVote returns the time until count replicas can vote, or -1 if there are fewer replicas than
-// that.
+// nextVote returns the time until count replicas can become voters, or -1 if there are fewer
+// replicas than that.
 func nextVote(s consensus.Health, count int) time.Duration {
 	var replicas []time.Duration
-	replaced := time.Duration(-1) // until the first missing voter may be replaced
+	untilReplaced := time.Duration(-1) // until the first missing voter may be replaced
 	for _, srv := range s.Servers {
 		switch {
 		case !srv.Voter && srv.Healthy && !srv.Leaving:
 			replicas = append(replicas, srv.Due)
-		case srv.Voter && !srv.Healthy && (replaced < 0 || srv.Due < replaced):
-			replaced = srv.Due
+		case srv.Voter && !srv.Healthy && (untilReplaced < 0 || srv.Due < untilReplaced):
+			untilReplaced = srv.Due
 		}
 	}
 	if len(replicas) < count {
 		return -1
 	}
 	slices.Sort(replicas)
-	return max(replicas[count-1], replaced)
+	return max(replicas[count-1], untilReplaced)
 }
 
 // formatETA formats d as a human-readable estimate, rounded up.

@@ -56,21 +56,21 @@ func TestFaultToleranceSummary(t *testing.T) {
 	}
 }
 
-// Just after the leader has died, its successor has received nothing from it. It counts as missing
-// immediately, although it has been silent only briefly.
+// Just after the leader has died, its successor has had no response from it. The old leader counts
+// as missing immediately, although it has been silent only briefly.
 func TestFaultToleranceJustAfterLeaderDeath(t *testing.T) {
 	t.Parallel()
-	voter := func(id string, healthy, heard bool) consensus.ServerHealth {
-		return consensus.ServerHealth{ID: id, Voter: true, Alive: true, Healthy: healthy, Responded: heard}
+	voter := func(id string, healthy, responded bool) consensus.ServerHealth {
+		return consensus.ServerHealth{ID: id, Voter: true, Alive: true, Healthy: healthy, Responded: responded}
 	}
 	name := func(id string) string { return id }
 	for _, c := range []struct {
-		heard    bool
-		survives int
+		responded bool
+		survives  int
 	}{{false, 0}, {true, 1}} {
-		s := consensus.Health{Target: 5, Servers: []consensus.ServerHealth{voter("a", true, true), voter("b", true, true), voter("c", false, c.heard)}}
+		s := consensus.Health{Target: 5, Servers: []consensus.ServerHealth{voter("a", true, true), voter("b", true, true), voter("c", false, c.responded)}}
 		if got := Describe(s, name, NodeReports{}); got.Survives != c.survives {
-			t.Errorf("responded %v: %+v", c.heard, got)
+			t.Errorf("responded %v: %+v", c.responded, got)
 		}
 	}
 	stopped := voter("c", true, true)

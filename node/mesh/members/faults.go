@@ -19,8 +19,8 @@ const (
 	// faultCheckInterval is how often a node checks for faults. Other nodes have half of that time
 	// to respond.
 	faultCheckInterval = 10 * time.Second
-	// maxClockSkew is how far a clock may be from those of the other nodes. Machines that use a
-	// time server differ by less than a second.
+	// maxClockSkew is the maximum difference between a node's clock and the other nodes' clocks.
+	// Machines that use a time server differ by less than a second.
 	maxClockSkew = 5 * time.Second
 	// faultGracePeriod is how long a node must be suspected, or its peer port unresponsive, before
 	// a fault is reported. A restart takes less time.
@@ -71,15 +71,15 @@ type probeResult struct {
 
 func (f *Faults) check(ctx context.Context) {
 	timezones.Refresh() // the system's package may have been updated
-	answers := f.probe(ctx)
-	found := slices.Concat(f.unreachablePeers(f.Name(f.Self), answers, time.Now()), blockedUDP(answers, time.Now()), skewedClocks(f.Name(f.Self), f.Self, answers), duplicateNames(f.Gossip.Members()), f.deadJoinAddresses(), f.logTimeAhead(time.Now()))
-	found = append(found, oldTimeZones(append(answers, probeResult{Member: gossip.Member{ID: f.Self, Name: f.Name(f.Self)}, zones: timezones.Version()}))...)
+	results := f.probe(ctx)
+	found := slices.Concat(f.unreachablePeers(f.Name(f.Self), results, time.Now()), blockedUDP(results, time.Now()), skewedClocks(f.Name(f.Self), f.Self, results), duplicateNames(f.Gossip.Members()), f.deadJoinAddresses(), f.logTimeAhead(time.Now()))
+	found = append(found, oldTimeZones(append(results, probeResult{Member: gossip.Member{ID: f.Self, Name: f.Name(f.Self)}, zones: timezones.Version()}))...)
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	var list []observedFault
 	for _, fault := range found {
 		s := observedFault{fault, time.Now()}
-		if k := slices.IndexFunc(f.list, func(before observedFault) bool { return before.Same(fault) }); k >= 0 {
+		if k := slices.IndexFunc(f.list, func(previous observedFault) bool { return previous.Same(fault) }); k >= 0 {
 			s.since = f.list[k].since
 		}
 		list = append(list, s)
@@ -91,32 +91,32 @@ func (f *Faults) check(ctx context.Context) {
 func (f *Faults) probe(ctx context.Context) []probeResult {
 	ctx, cancel := context.WithTimeout(ctx, faultCheckInterval/2)
 	defer cancel()
-	var answers []probeResult
+	var results []probeResult
 	for _, m := range f.Gossip.Members() {
 		if !m.Self && m.State != gossip.Gone {
-			answers = append(answers, probeResult{Member: m})
+			results = append(results, probeResult{Member: m})
 		}
 	}
 	var wg sync.WaitGroup
-	for i := range answers {
+	for i := range results {
 		wg.Go(func() {
-			a, start := &answers[i], time.Now()
+			a, start := &results[i], time.Now()
 			load, err := LoadOf(ctx, f.Peers, a.ID)
-			took := time.Since(start)
+			roundTrip := time.Since(start)
 			a.zones = load.TimeZones
 			if a.responded = err == nil; a.responded && load.Wall != 0 {
-				a.clockOffset = time.UnixMilli(load.Wall).Sub(start.Add(took / 2))
+				a.clockOffset = time.UnixMilli(load.Wall).Sub(start.Add(roundTrip / 2))
 			}
 		})
 	}
 	wg.Wait()
-	return answers
+	return results
 }
 
 // unreachablePeers returns faults for nodes that gossip can reach but this node cannot.
-func (f *Faults) unreachablePeers(name string, answers []probeResult, now time.Time) (found []wire.Fault) {
+func (f *Faults) unreachablePeers(name string, results []probeResult, now time.Time) (found []wire.Fault) {
 	unresponsive := map[string]time.Time{}
-	for _, a := range answers {
+	for _, a := range results {
 		if a.responded || a.State != gossip.Alive {
 			continue
 		}
@@ -135,8 +135,8 @@ func (f *Faults) unreachablePeers(name string, answers []probeResult, now time.T
 
 // blockedUDP returns faults for nodes that respond although gossip has suspected them for a long
 // time.
-func blockedUDP(answers []probeResult, now time.Time) (found []wire.Fault) {
-	for _, a := range answers {
+func blockedUDP(results []probeResult, now time.Time) (found []wire.Fault) {
+	for _, a := range results {
 		if a.responded && a.State == gossip.Suspect && now.Sub(a.Since) >= faultGracePeriod {
 			found = append(found, wire.Fault{Kind: "UDP", Node: a.ID, Name: a.Name,
 				Text: fmt.Sprintf("%s responds, but not over UDP: allow UDP traffic to %s, and from there to the other nodes", a.Name, a.GossipAddr)})
@@ -145,32 +145,32 @@ func blockedUDP(answers []probeResult, now time.Time) (found []wire.Fault) {
 	return found
 }
 
-// skewedClocks returns faults for nodes whose clocks are far from those of most nodes.
-func skewedClocks(name, self string, answers []probeResult) (found []wire.Fault) {
-	answers = slices.DeleteFunc(slices.Clone(answers), func(a probeResult) bool { return !a.responded })
-	answers = append(answers, probeResult{Member: gossip.Member{ID: self, Name: name}})
-	slices.SortFunc(answers, func(a, b probeResult) int { return strings.Compare(a.ID, b.ID) }) // so that all nodes report the same faults
+// skewedClocks returns faults for nodes whose clocks differ too much from the clocks of most nodes.
+func skewedClocks(name, self string, results []probeResult) (found []wire.Fault) {
+	results = slices.DeleteFunc(slices.Clone(results), func(a probeResult) bool { return !a.responded })
+	results = append(results, probeResult{Member: gossip.Member{ID: self, Name: name}})
+	slices.SortFunc(results, func(a, b probeResult) int { return strings.Compare(a.ID, b.ID) }) // so that all nodes report the same faults
 	var clocks []time.Duration
-	for _, a := range answers {
+	for _, a := range results {
 		clocks = append(clocks, a.clockOffset)
 	}
 	slices.Sort(clocks)
-	if len(answers) == 2 {
-		if apart := clocks[1] - clocks[0]; apart > maxClockSkew {
-			return []wire.Fault{{Kind: "clock", Node: answers[0].ID, Name: answers[0].Name,
-				Text: fmt.Sprintf("the clocks of %s and %s differ by %s: synchronize both with a time server", answers[0].Name, answers[1].Name, formatApproxDuration(apart))}}
+	if len(results) == 2 {
+		if skew := clocks[1] - clocks[0]; skew > maxClockSkew {
+			return []wire.Fault{{Kind: "clock", Node: results[0].ID, Name: results[0].Name,
+				Text: fmt.Sprintf("the clocks of %s and %s differ by %s: synchronize both with a time server", results[0].Name, results[1].Name, formatApproxDuration(skew))}}
 		}
 		return nil
 	}
 	median := clocks[len(clocks)/2]
-	for _, a := range answers {
-		if apart := a.clockOffset - median; apart.Abs() > maxClockSkew {
+	for _, a := range results {
+		if skew := a.clockOffset - median; skew.Abs() > maxClockSkew {
 			direction := "ahead of"
-			if apart < 0 {
+			if skew < 0 {
 				direction = "behind"
 			}
 			found = append(found, wire.Fault{Kind: "clock", Node: a.ID, Name: a.Name,
-				Text: fmt.Sprintf("the clock of %s is %s %s most other nodes: synchronize that machine with a time server", a.Name, formatApproxDuration(apart.Abs()), direction)})
+				Text: fmt.Sprintf("the clock of %s is %s %s most other nodes: synchronize that machine with a time server", a.Name, formatApproxDuration(skew.Abs()), direction)})
 		}
 	}
 	return found

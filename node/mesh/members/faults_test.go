@@ -20,24 +20,24 @@ func textsOf(faults []wire.Fault) (texts []string) {
 
 func TestSkewedClocks(t *testing.T) {
 	t.Parallel()
-	const ask = ": synchronize that machine with a time server"
+	const advice = ": synchronize that machine with a time server"
 	for name, tt := range map[string]struct {
 		ahead []time.Duration // of b, c, ...
 		want  []string
 	}{
 		"alone":              {},
 		"all in sync":        {ahead: []time.Duration{time.Second, -time.Second}},
-		"one is ahead":       {ahead: []time.Duration{2 * time.Hour, 0}, want: []string{"the clock of b is 2 hours ahead of most other nodes" + ask}},
-		"this one is behind": {ahead: []time.Duration{time.Minute, time.Minute}, want: []string{"the clock of a is 60 seconds behind most other nodes" + ask}},
+		"one is ahead":       {ahead: []time.Duration{2 * time.Hour, 0}, want: []string{"the clock of b is 2 hours ahead of most other nodes" + advice}},
+		"this one is behind": {ahead: []time.Duration{time.Minute, time.Minute}, want: []string{"the clock of a is 60 seconds behind most other nodes" + advice}},
 		"two nodes disagree": {ahead: []time.Duration{-5 * time.Minute}, want: []string{"the clocks of a and b differ by 5 minutes: synchronize both with a time server"}},
-		"a year":             {ahead: []time.Duration{400 * 24 * time.Hour, 0}, want: []string{"the clock of b is 400 days ahead of most other nodes" + ask}},
+		"a year":             {ahead: []time.Duration{400 * 24 * time.Hour, 0}, want: []string{"the clock of b is 400 days ahead of most other nodes" + advice}},
 	} {
-		answers := []probeResult{{Member: gossip.Member{ID: "z", Name: "z"}, clockOffset: time.Hour}} // did not answer
+		results := []probeResult{{Member: gossip.Member{ID: "z", Name: "z"}, clockOffset: time.Hour}} // did not respond
 		for i, ahead := range tt.ahead {
 			id := string(rune('b' + i))
-			answers = append(answers, probeResult{Member: gossip.Member{ID: id, Name: id}, responded: true, clockOffset: ahead})
+			results = append(results, probeResult{Member: gossip.Member{ID: id, Name: id}, responded: true, clockOffset: ahead})
 		}
-		if diff := cmp.Diff(tt.want, textsOf(skewedClocks("a", "a", answers))); diff != "" {
+		if diff := cmp.Diff(tt.want, textsOf(skewedClocks("a", "a", results))); diff != "" {
 			t.Errorf("%s: %s", name, diff)
 		}
 	}
@@ -46,13 +46,13 @@ func TestSkewedClocks(t *testing.T) {
 func TestBlockedPorts(t *testing.T) {
 	t.Parallel()
 	now := time.Now()
-	answers := func(state gossip.State, here bool) []probeResult {
-		return []probeResult{{responded: here, Member: gossip.Member{ID: "b", Name: "b", State: state, Since: now.Add(-faultGracePeriod), PeerAddr: "10.0.0.2:7947", GossipAddr: "10.0.0.2:7946"}}}
+	probeResults := func(state gossip.State, responded bool) []probeResult {
+		return []probeResult{{responded: responded, Member: gossip.Member{ID: "b", Name: "b", State: state, Since: now.Add(-faultGracePeriod), PeerAddr: "10.0.0.2:7947", GossipAddr: "10.0.0.2:7946"}}}
 	}
-	if found := blockedUDP(answers(gossip.Suspect, true), now); len(found) != 1 || !strings.Contains(found[0].Text, "allow UDP traffic to 10.0.0.2:7946") {
+	if found := blockedUDP(probeResults(gossip.Suspect, true), now); len(found) != 1 || !strings.Contains(found[0].Text, "allow UDP traffic to 10.0.0.2:7946") {
 		t.Errorf("suspected, but responding: %v", found)
 	}
-	if found := append(blockedUDP(answers(gossip.Suspect, false), now), blockedUDP(answers(gossip.Alive, true), now)...); found != nil {
+	if found := append(blockedUDP(probeResults(gossip.Suspect, false), now), blockedUDP(probeResults(gossip.Alive, true), now)...); found != nil {
 		t.Errorf("silent, or alive: %v", found)
 	}
 	f := &Faults{}
@@ -64,7 +64,7 @@ func TestBlockedPorts(t *testing.T) {
 		{0, false, nil}, {faultGracePeriod, false, []string{"a gets no response from b at 10.0.0.2:7947: allow TCP traffic to that port"}}, {0, true, nil}, {faultGracePeriod, false, nil},
 	} {
 		now = now.Add(tt.after)
-		if diff := cmp.Diff(tt.want, textsOf(f.unreachablePeers("a", answers(gossip.Alive, tt.responded), now))); diff != "" {
+		if diff := cmp.Diff(tt.want, textsOf(f.unreachablePeers("a", probeResults(gossip.Alive, tt.responded), now))); diff != "" {
 			t.Errorf("check %d: %s", i, diff)
 		}
 	}

@@ -61,8 +61,8 @@ func (t *Table) SaveAddresses() {
 // withMissing adds previously known addresses to seen until there is one for each other member of
 // the mesh. A node that starts while some members are away must keep their addresses, because they
 // may be the only ones up at its next start.
-func withMissing(seen, before []string, others int) []string {
-	for _, address := range before {
+func withMissing(seen, previous []string, others int) []string {
+	for _, address := range previous {
 		if len(seen) < others && !slices.Contains(seen, address) {
 			seen = append(seen, address)
 		}

@@ -10,16 +10,16 @@ import (
 func TestAbsentMembersStayKnown(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
-		seen, before, want []string
-		others             int
+		seen, previous, want []string
+		others               int
 	}{
 		{[]string{"a"}, []string{"a", "b"}, []string{"a", "b"}, 2},
 		{[]string{"c", "a"}, []string{"a", "b"}, []string{"a", "c"}, 2}, // b has another address now, or was removed
 		{[]string{"a"}, nil, []string{"a"}, 2},
 		{[]string{"b", "a"}, []string{"c"}, []string{"a", "b"}, 0}, // the member table is not available yet
 	} {
-		if got := withMissing(c.seen, c.before, c.others); !slices.Equal(got, c.want) {
-			t.Errorf("%v after %v: %v, want %v", c.seen, c.before, got, c.want)
+		if got := withMissing(c.seen, c.previous, c.others); !slices.Equal(got, c.want) {
+			t.Errorf("%v after %v: %v, want %v", c.seen, c.previous, got, c.want)
 		}
 	}
 }

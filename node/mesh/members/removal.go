@@ -24,8 +24,8 @@ import (
 const (
 	// removalCheckInterval is how often the leader checks whether a node can be removed.
 	removalCheckInterval = 500 * time.Millisecond
-	// lostScanInterval is how long the leader waits before it scans again for values that only a
-	// dead node had.
+	// lostScanInterval is how long the leader waits before it rescans for values that were stored
+	// only on a dead node.
 	lostScanInterval = 10 * time.Second
 )
 
@@ -35,7 +35,7 @@ const (
 type removals struct {
 	mu    sync.Mutex          // guards the fields below
 	waits map[string]string   // by node ID, what the removal is waiting for
-	scans map[string]lostScan // by node ID, the last scan for values that only that dead node had
+	scans map[string]lostScan // by node ID, the last scan for values stored only on that dead node
 }
 
 // lostScan records why a dead node cannot be removed, and when that was determined.
@@ -87,12 +87,12 @@ func (rm *Removal) Routes() peers.Routes {
 
 // Follow performs this node's part in the removal of any node, including itself.
 func (rm *Removal) Follow(ctx context.Context) {
-	var before map[string]int64
+	var previous map[string]int64
 	for ctx.Err() == nil {
 		view := rm.Store.View().Watching()
 		rm.depart(ctx, view)
-		if now := Leavers(view); !maps.Equal(now, before) {
-			before = now
+		if current := LeavingNodes(view); !maps.Equal(current, previous) {
+			previous = current
 			rm.Jobs.RepairSoon()
 		}
 		_ = view.Changed().Wait(ctx)
@@ -104,7 +104,7 @@ func (rm *Removal) Follow(ctx context.Context) {
 func (rm *Removal) Run(ctx context.Context) {
 	defer rm.removals.setWaiting(nil)
 	for clock.Pause(ctx, removalCheckInterval) {
-		if view := rm.Store.View().Watching(); len(Leavers(view)) == 0 {
+		if view := rm.Store.View().Watching(); len(LeavingNodes(view)) == 0 {
 			rm.removals.setWaiting(nil)
 			_ = view.Changed().Wait(ctx)
 			continue
@@ -113,7 +113,7 @@ func (rm *Removal) Run(ctx context.Context) {
 		waits := map[string]string{}
 		if l != nil {
 			view := rm.Store.View()
-			for id := range Leavers(view) {
+			for id := range LeavingNodes(view) {
 				waits[id] = rm.blockedReason(ctx, view.Member(id))
 				if waits[id] != "" {
 					continue
@@ -147,10 +147,10 @@ type pendingWork struct {
 
 // blockedReason returns the reason why m cannot be removed yet, or "" if it can.
 func (rm *Removal) blockedReason(ctx context.Context, m *state.Member) string {
-	seen, known := rm.Gossip.Lookup(m.ID)
-	alive := m.ID == rm.Self || known && seen.State != gossip.Gone
-	all := rm.collectPendingWork(ctx, m.ID)
-	if own := all[m.ID]; alive && own.Running > 0 {
+	member, known := rm.Gossip.Lookup(m.ID)
+	alive := m.ID == rm.Self || known && member.State != gossip.Gone
+	workByNode := rm.collectPendingWork(ctx, m.ID)
+	if own := workByNode[m.ID]; alive && own.Running > 0 {
 		return "it is still running " + pluralize(own.Running, "execution")
 	}
 	servers, ok := rm.Host.Health()
@@ -159,15 +159,15 @@ func (rm *Removal) blockedReason(ctx context.Context, m *state.Member) string {
 	}
 	switch servers.RemovalStatus(m.ID) {
 	case consensus.AwaitsReplacement:
-		if in := nextVote(servers, 1); in > 0 {
-			return "another node must replace it as a voter first (" + formatETA(in) + ")"
+		if eta := nextVote(servers, 1); eta > 0 {
+			return "another node must replace it as a voter first (" + formatETA(eta) + ")"
 		}
 		return "another node must replace it as a voter first"
 	case consensus.AwaitsMajority:
 		return "the other voters do not form a healthy majority: start the missing voters, or start another node with --join"
 	}
-	for _, id := range slices.Sorted(maps.Keys(all)) {
-		switch work := all[id]; {
+	for _, id := range slices.Sorted(maps.Keys(workByNode)) {
+		switch work := workByNode[id]; {
 		case work.Unaware:
 			return rm.Name(id) + " has not seen the removal yet"
 		case work.Values:
@@ -192,31 +192,31 @@ func (rm *Removal) liveOthers() []string {
 	})
 }
 
-// collectPendingWork asks all live nodes what they have to do before leaver can be removed. A node
-// that does not respond counts as Unaware.
-func (rm *Removal) collectPendingWork(ctx context.Context, leaver string) map[string]pendingWork {
+// collectPendingWork queries all live nodes for the work that remains before leavingID can be
+// removed. A node that does not respond counts as Unaware.
+func (rm *Removal) collectPendingWork(ctx context.Context, leavingID string) map[string]pendingWork {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	all := map[string]pendingWork{rm.Self: rm.pendingWorkFor(leaver)}
+	all := map[string]pendingWork{rm.Self: rm.pendingWorkFor(leavingID)}
 	var mu sync.Mutex // guards all
 	var wg sync.WaitGroup
 	for _, id := range rm.liveOthers() {
 		wg.Go(func() {
-			var l pendingWork
-			if rm.Peers.GetJSON(ctx, id, pathUnfinished+leaver, &l) != nil {
-				l = pendingWork{Unaware: true}
+			var work pendingWork
+			if rm.Peers.GetJSON(ctx, id, pathUnfinished+leavingID, &work) != nil {
+				work = pendingWork{Unaware: true}
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			all[id] = l
+			all[id] = work
 		})
 	}
 	wg.Wait()
 	return all
 }
 
-// checkLostValues scans for values of which the dead node id had the only copy. It returns the
-// reason why the node cannot be removed, or "" if it can.
+// checkLostValues scans for values whose only copy was on the dead node id. It returns the reason
+// why the node cannot be removed, or "" if it can.
 func (rm *Removal) checkLostValues(ctx context.Context, id string) string {
 	rm.removals.mu.Lock()
 	last, known := rm.removals.scans[id]
@@ -225,12 +225,12 @@ func (rm *Removal) checkLostValues(ctx context.Context, id string) string {
 		return last.reason
 	}
 	lost, err := rm.lostBlobs(ctx)
-	why := ""
+	reason := ""
 	switch {
 	case err != nil:
-		why = "cannot determine yet whether it has the only copy of a value: " + err.Error()
+		reason = "cannot determine yet whether it has the only copy of a value: " + err.Error()
 	case len(lost) > 0:
-		why = fmt.Sprintf("no live node has a copy of %s referenced by the history: restart the node, or rerun this command with --destroyed if its disk is lost", pluralize(len(lost), "value"))
+		reason = fmt.Sprintf("no live node has a copy of %s referenced by the history: restart the node, or rerun this command with --destroyed if its disk is lost", pluralize(len(lost), "value"))
 	default:
 		return ""
 	}
@@ -239,8 +239,8 @@ func (rm *Removal) checkLostValues(ctx context.Context, id string) string {
 	if rm.removals.scans == nil {
 		rm.removals.scans = map[string]lostScan{}
 	}
-	rm.removals.scans[id] = lostScan{why, time.Now()}
-	return why
+	rm.removals.scans[id] = lostScan{reason, time.Now()}
+	return reason
 }
 
 func pluralize(n int, noun string) string {
@@ -305,21 +305,21 @@ func (rm *Removal) Ready() bool {
 	return d != nil && d.logsCopied.Load()
 }
 
-// pendingWorkFor returns what this node has to do before leaver can be removed.
-func (rm *Removal) pendingWorkFor(leaver string) pendingWork {
-	row := rm.Store.View().Member(leaver)
+// pendingWorkFor returns the work that remains on this node before leavingID can be removed.
+func (rm *Removal) pendingWorkFor(leavingID string) pendingWork {
+	row := rm.Store.View().Member(leavingID)
 	if row == nil || row.LeavingAt == 0 {
 		return pendingWork{Unaware: true}
 	}
-	l := pendingWork{Values: !rm.Jobs.CopiedWithout(leaver, row.LeavingAt)}
-	if leaver == rm.Self {
+	work := pendingWork{Values: !rm.Jobs.CopiedWithout(leavingID, row.LeavingAt)}
+	if leavingID == rm.Self {
 		d := rm.departure.Load()
-		l.Lines = d == nil || !d.logsCopied.Load()
+		work.Lines = d == nil || !d.logsCopied.Load()
 		if a := rm.Agent(); a != nil && (d == nil || !d.drained.Load()) {
-			l.Running = max(a.NumExecutions(), 1)
+			work.Running = max(a.NumExecutions(), 1)
 		}
 	}
-	return l
+	return work
 }
 
 // depart advances this node's own removal: it drains the local executions, and stops the node once
@@ -353,8 +353,8 @@ func (rm *Removal) depart(ctx context.Context, view *state.View) {
 // prepare waits for the local executions to finish, and copies log lines to other nodes.
 func (rm *Removal) prepare(ctx context.Context, d *departure) {
 	if a := rm.Agent(); a != nil {
-		drain, cancel := rm.DrainContext(ctx)
-		a.Drain(drain, false)
+		drainCtx, cancel := rm.DrainContext(ctx)
+		a.Drain(drainCtx, false)
 		cancel()
 	}
 	d.drained.Store(true)
@@ -365,9 +365,9 @@ func (rm *Removal) prepare(ctx context.Context, d *departure) {
 			d.logsCopied.Store(true)
 			return
 		}
-		if why := err.Error(); why != lastLogged && ctx.Err() == nil {
+		if message := err.Error(); message != lastLogged && ctx.Err() == nil {
 			rm.Log.Warn("cannot copy log lines to other nodes yet; retrying every second", "error", err)
-			lastLogged = why
+			lastLogged = message
 		}
 	}
 }

@@ -11,15 +11,15 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// The scan for values that only a dead node has does not run on every turn. Its result survives a
-// leader change.
+// The scan for values that only a dead node has does not run on every iteration. Its result
+// survives a leader change.
 func TestLostValueScanSurvivesLeaderChange(t *testing.T) {
 	t.Parallel()
 	n := &Removal{}
 	n.removals.scans = map[string]lostScan{"N": {"a value is missing", time.Now()}}
 	n.removals.waits = map[string]string{} // this node briefly lost leadership
-	if why := n.checkLostValues(t.Context(), "N"); why != "a value is missing" {
-		t.Errorf("the node may be removed: %q", why)
+	if reason := n.checkLostValues(t.Context(), "N"); reason != "a value is missing" {
+		t.Errorf("the node may be removed: %q", reason)
 	}
 }
 
@@ -38,28 +38,28 @@ func TestAwaitedMembers(t *testing.T) {
 		testkit.Decide(t, store, now, append(memberUpdates(store.View(), members), awayUpdates(store.View(), alive, since, now)...)...)
 		return awaitedMembers(store.View(), alive, now.UnixMilli())
 	}
-	want := func(what string, got []string, ids ...string) {
+	check := func(step string, got []string, ids ...string) {
 		t.Helper()
 		if !slices.Equal(got, ids) {
-			t.Errorf("%s: waiting for %v, want %v", what, got, ids)
+			t.Errorf("%s: waiting for %v, want %v", step, got, ids)
 		}
 	}
-	want("all are up", update("a", "b", "c"))
-	want("one has just gone down", update("a", "b"), "c")
+	check("all are up", update("a", "b", "c"))
+	check("one has just gone down", update("a", "b"), "c")
 	now = now.Add(awayAfter)
-	want("the absence is recorded", update("a", "b"), "c")
+	check("the absence is recorded", update("a", "b"), "c")
 	if away := store.View().Member("c").AwaySince; away != now.UnixMilli() {
 		t.Errorf("away since %d", away)
 	}
 	now = now.Add(awayRetention - time.Second)
 	clear(since) // a new leader
-	want("not a day yet", update("a", "b"), "c")
+	check("not a day yet", update("a", "b"), "c")
 	now = now.Add(time.Second)
-	want("a day", update("a", "b"))
-	want("the node reconnects", update("a", "b", "c"))
-	want("the node has gone down again", update("a", "b"), "c")
+	check("a day", update("a", "b"))
+	check("the node reconnects", update("a", "b", "c"))
+	check("the node has gone down again", update("a", "b"), "c")
 	now = now.Add(awayAfter)
 	update("a", "b")
 	testkit.Decide(t, store, now, &scheduler.RemoveMember{ID: "c"})
-	want("node was removed", update("a", "b"))
+	check("node was removed", update("a", "b"))
 }

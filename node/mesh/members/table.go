@@ -16,8 +16,8 @@ import (
 // takes less time.
 const awayAfter = scheduler.AwayAfter * time.Millisecond
 
-// Table is a node's view of mesh membership. Gossip determines which nodes are alive, Raft which of
-// them vote, and the state which belong to the mesh.
+// Table is a node's view of mesh membership. Gossip determines which nodes are alive, Raft
+// determines which of them vote, and the replicated state records which belong to the mesh.
 type Table struct {
 	Self   string // this node's ID
 	Dir    string // the data directory
@@ -64,21 +64,21 @@ func (t *Table) Removed(id string) bool {
 }
 
 // SameNode reports whether two IDs belong to nodes with the same name.
-func (t *Table) SameNode(old, by string) bool {
-	row := t.Store.View().Member(old)
-	m, ok := t.Gossip.Lookup(by)
+func (t *Table) SameNode(oldID, newID string) bool {
+	row := t.Store.View().Member(oldID)
+	m, ok := t.Gossip.Lookup(newID)
 	return ok && row != nil && m.Name != "" && m.Name == row.Name
 }
 
-// ReplaceID removes the ID old from the member table after its node has come back under a new ID.
-func (t *Table) ReplaceID(old, by string) {
+// ReplaceID removes oldID from the member table after its node has rejoined as newID.
+func (t *Table) ReplaceID(oldID, newID string) {
 	l := t.Coord.Leader()
-	if l == nil || t.Store.View().Member(old) == nil {
+	if l == nil || t.Store.View().Member(oldID) == nil {
 		return
 	}
-	_ = l.Enqueue(&scheduler.RemoveMember{ID: old}, false, func(r scheduler.Reply, err error) {
+	_ = l.Enqueue(&scheduler.RemoveMember{ID: oldID}, false, func(r scheduler.Reply, err error) {
 		if err == nil && r.Err == nil {
-			t.Log.Info("permanently retired a node ID", "id", old, "node", by)
+			t.Log.Info("permanently retired a node ID", "id", oldID, "node", newID)
 		}
 	})
 }
@@ -89,9 +89,9 @@ func (t *Table) Leaving(id string) bool {
 	return m != nil && m.LeavingAt > 0
 }
 
-// Leavers returns the time at which removal was requested for each node that is being removed, by
+// LeavingNodes returns the time at which removal was requested for each node that is being removed, by
 // ID. If a removal is cancelled and requested again, the time changes.
-func Leavers(v *state.View) map[string]int64 {
+func LeavingNodes(v *state.View) map[string]int64 {
 	since := map[string]int64{}
 	for m := range v.Members() {
 		if m.LeavingAt > 0 && !m.Removed {
@@ -114,14 +114,14 @@ func (t *Table) Name(id string) string {
 
 // Reconcile, on the leader, records in the member table which nodes belong to the mesh and which of
 // them are away. It also raises the schema number once all nodes have supported a higher one for
-// long enough. since holds the time at which this node first found each node missing.
-func (t *Table) Reconcile(since map[string]time.Time) {
+// long enough. missingSince holds the time at which this node first found each node missing.
+func (t *Table) Reconcile(missingSince map[string]time.Time) {
 	l := t.Coord.Leader()
 	if l == nil {
-		clear(since)
+		clear(missingSince)
 		return
 	}
-	requests := append(t.PendingUpdates(), awayUpdates(t.Store.View(), t.Gossip.Alive(), since, time.Now())...)
+	requests := append(t.PendingUpdates(), awayUpdates(t.Store.View(), t.Gossip.Alive(), missingSince, time.Now())...)
 	if scheduler.SchemaDue(t.Store.View(), l.LogTime()) > 0 {
 		requests = append(requests, &scheduler.RaiseSchema{})
 	}
@@ -155,15 +155,15 @@ func memberUpdates(v *state.View, members []gossip.Member) (requests []scheduler
 
 // awayUpdates returns requests for the members that have been away for a while but are not yet
 // marked as away in the member table.
-func awayUpdates(v *state.View, alive []string, since map[string]time.Time, now time.Time) (requests []scheduler.Request) {
+func awayUpdates(v *state.View, alive []string, missingSince map[string]time.Time, now time.Time) (requests []scheduler.Request) {
 	for row := range v.Members() {
 		switch {
 		case slices.Contains(alive, row.ID):
-			delete(since, row.ID)
+			delete(missingSince, row.ID)
 		case row.Removed || row.AwaySince > 0:
-		case since[row.ID].IsZero():
-			since[row.ID] = now
-		case now.Sub(since[row.ID]) >= awayAfter:
+		case missingSince[row.ID].IsZero():
+			missingSince[row.ID] = now
+		case now.Sub(missingSince[row.ID]) >= awayAfter:
 			requests = append(requests, &scheduler.SeeMember{ID: row.ID, Away: true})
 		}
 	}
@@ -195,8 +195,8 @@ func (t *Table) Present() (nodes []string, complete bool) {
 // that were removed or have been away for awayRetention.
 func awaitedMembers(v *state.View, alive []string, now int64) (ids []string) {
 	for m := range v.Members() {
-		long := m.AwaySince > 0 && now-m.AwaySince >= awayRetention.Milliseconds()
-		if !m.Removed && !long && !slices.Contains(alive, m.ID) {
+		expired := m.AwaySince > 0 && now-m.AwaySince >= awayRetention.Milliseconds()
+		if !m.Removed && !expired && !slices.Contains(alive, m.ID) {
 			ids = append(ids, m.ID)
 		}
 	}

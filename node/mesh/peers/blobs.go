@@ -16,11 +16,11 @@ const pathBlob = "/v1/blob/" // GET, PUT a blob by key
 
 // ServeBlobs returns the routes for the blobs on this node's disk.
 func ServeBlobs(local *blob.Local, jobs *maintenance.Jobs) Routes {
-	missingHandler := func(lacked func(context.Context, []string) ([]string, error)) http.HandlerFunc {
+	missingHandler := func(findMissing func(context.Context, []string) ([]string, error)) http.HandlerFunc {
 		return func(w http.ResponseWriter, r *http.Request) {
 			var keys []string
 			if decode(w, r, 1<<20, &keys) {
-				missing, err := lacked(r.Context(), keys)
+				missing, err := findMissing(r.Context(), keys)
 				writeResult(w, missing, err)
 			}
 		}
@@ -81,7 +81,8 @@ var _ blob.Peers = Blobs{}
 // Live returns the IDs of the live nodes, including this one.
 func (b Blobs) Live() []string { return append(b.Others(), b.Self) }
 
-// VotersMajority returns the number of nodes that store a committed entry.
+// VotersMajority returns the size of a majority of the voters, which is the number of nodes that
+// must store an entry to commit it.
 func (b Blobs) VotersMajority() int { return b.Voters()/2 + 1 }
 
 // Put copies a blob to a node.
@@ -91,14 +92,14 @@ func (b Blobs) Put(ctx context.Context, node, key string, open func() (io.ReadCl
 		return err
 	}
 	defer body.Close()
-	answer, err := b.do(ctx, http.MethodPut, node, pathBlob+key, nil, body)
+	respBody, err := b.do(ctx, http.MethodPut, node, pathBlob+key, nil, body)
 	if errors.Is(err, errPeerFull) {
 		return fmt.Errorf("%w on the peer: %w", blob.ErrFull, err)
 	}
 	if err != nil {
 		return err
 	}
-	return answer.Close()
+	return respBody.Close()
 }
 
 // Get fetches a blob from a node.

@@ -53,13 +53,13 @@ func (p *Client) dial(ctx context.Context, _, addr string) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	at, ok := p.lookup(id)
+	peerAddr, ok := p.lookup(id)
 	if !ok {
 		return nil, fmt.Errorf("node %s is not a known gossip member", id)
 	}
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
 	defer cancel()
-	return p.dialer.HTTP(ctx, id, at)
+	return p.dialer.HTTP(ctx, id, peerAddr)
 }
 
 func urlOf(id, path string, query url.Values) string {
@@ -78,7 +78,7 @@ func (e *peerError) Error() string { return e.text }
 // Call posts body and decodes the response. It returns errPeerNotLeader if the peer is not the
 // leader, in which case the request had no effect. After any other error except a peerError, the
 // outcome is unknown.
-func (p *Client) Call(ctx context.Context, id, path string, body []byte, answer any) error {
+func (p *Client) Call(ctx context.Context, id, path string, body []byte, response any) error {
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, urlOf(id, path, nil), bytes.NewReader(body))
 	if err != nil {
 		return err
@@ -99,7 +99,7 @@ func (p *Client) Call(ctx context.Context, id, path string, body []byte, answer 
 	case resp.StatusCode != http.StatusOK:
 		return &peerError{fmt.Sprintf("node %s returned %s: %s", id, resp.Status, bytes.TrimSpace(data))}
 	}
-	return codec.NewDecoderBytes(data, wire.FrameHandle).Decode(answer)
+	return codec.NewDecoderBytes(data, wire.FrameHandle).Decode(response)
 }
 
 // Get sends a GET request and returns the response body, which the caller must close.
@@ -118,12 +118,12 @@ func (p *Client) PostJSON(ctx context.Context, id, path string, request, respons
 	if err != nil {
 		return err
 	}
-	text, err := p.Post(ctx, id, path, body)
+	respBody, err := p.Post(ctx, id, path, body)
 	if err != nil {
 		return err
 	}
-	defer text.Close()
-	if err := json.NewDecoder(io.LimitReader(text, wire.MaxMessage)).Decode(response); err != nil {
+	defer respBody.Close()
+	if err := json.NewDecoder(io.LimitReader(respBody, wire.MaxMessage)).Decode(response); err != nil {
 		return fmt.Errorf("read the response from node %s: %w", id, err)
 	}
 	return nil

@@ -48,7 +48,7 @@ func limitBodies(maxBytes int64, idleTimeout time.Duration, next http.Handler) h
 			next.ServeHTTP(w, r)
 			return
 		}
-		b := &limitedBody{ReadCloser: r.Body, conn: http.NewResponseController(w), idleTimeout: idleTimeout, all: inFlight, maxBytes: maxBytes, inMemory: r.Method == http.MethodPost}
+		b := &limitedBody{ReadCloser: r.Body, conn: http.NewResponseController(w), idleTimeout: idleTimeout, inFlight: inFlight, maxBytes: maxBytes, inMemory: r.Method == http.MethodPost}
 		defer func() { inFlight.Add(-b.held) }()
 		r.Body = b
 		next.ServeHTTP(w, r)
@@ -69,7 +69,7 @@ type limitedBody struct {
 	conn        *http.ResponseController
 	idleTimeout time.Duration
 	maxBytes    int64
-	all         *atomic.Int64 // bytes held by all requests
+	inFlight    *atomic.Int64 // bytes held by all requests
 	held        int64
 	inMemory    bool
 }
@@ -80,7 +80,7 @@ func (b *limitedBody) Read(p []byte) (int, error) {
 	_ = b.conn.SetReadDeadline(time.Time{}) // the handler may take longer, and the server watches the connection meanwhile
 	if b.inMemory {
 		b.held += int64(n)
-		if b.all.Add(int64(n)) > b.maxBytes {
+		if b.inFlight.Add(int64(n)) > b.maxBytes {
 			err = errTooManyBytes
 		}
 	}

@@ -54,24 +54,24 @@ func TestUnfinishedMessages(t *testing.T) {
 		fmt.Fprintf(c, "POST / HTTP/1.1\r\nHost: x\r\nConnection: close\r\nContent-Length: %d\r\n\r\n%s", size, body)
 		return c
 	}
-	answered := func(c net.Conn, want string) bool {
-		answer, err := io.ReadAll(c)
-		return err == nil && strings.Contains(string(answer), want)
+	responseContains := func(c net.Conn, want string) bool {
+		response, err := io.ReadAll(c)
+		return err == nil && strings.Contains(string(response), want)
 	}
-	if !answered(send(serve(1000, 20*time.Millisecond), 10, "half"), "503") {
+	if !responseContains(send(serve(1000, 20*time.Millisecond), 10, "half"), "503") {
 		t.Error("the server kept waiting for a stalled message")
 	}
 	s := serve(1000, time.Hour)
 	open := send(s, 900, strings.Repeat("x", 800))
-	until := func(want, what string) {
+	waitForStatus := func(want, failure string) {
 		t.Helper()
-		for deadline := time.Now().Add(time.Minute); !answered(send(s, 300, strings.Repeat("x", 300)), want); time.Sleep(time.Millisecond) {
+		for deadline := time.Now().Add(time.Minute); !responseContains(send(s, 300, strings.Repeat("x", 300)), want); time.Sleep(time.Millisecond) {
 			if time.Now().After(deadline) {
-				t.Fatal(what)
+				t.Fatal(failure)
 			}
 		}
 	}
-	until("503", "messages that exceed the memory limit are still read")
+	waitForStatus("503", "messages that exceed the memory limit are still read")
 	open.Close()
-	until("200 OK", "the bytes of an abandoned message still count")
+	waitForStatus("200 OK", "the bytes of an abandoned message still count")
 }

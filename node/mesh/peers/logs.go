@@ -19,9 +19,9 @@ const (
 
 // ServeLogs returns the routes of a journal: one for queries, and one for storing lines from other
 // nodes.
-func ServeLogs(m *logs.Journals, query, keep string) Routes {
+func ServeLogs(m *logs.Journals, queryPath, storePath string) Routes {
 	return Routes{
-		"POST " + query: func(w http.ResponseWriter, r *http.Request) {
+		"POST " + queryPath: func(w http.ResponseWriter, r *http.Request) {
 			var q journal.Query
 			if !decode(w, r, 1<<20, &q) {
 				return
@@ -33,12 +33,12 @@ func ServeLogs(m *logs.Journals, query, keep string) Routes {
 			}
 			_ = json.NewEncoder(w).Encode(page) // a disconnected client retries
 		},
-		"POST " + keep: func(w http.ResponseWriter, r *http.Request) {
+		"POST " + storePath: func(w http.ResponseWriter, r *http.Request) {
 			var b logs.Batch
 			if !decode(w, r, wire.MaxMessage, &b) {
 				return
 			}
-			if err := m.Store(r.Context(), b); err != nil { // the lines are on disk before the response
+			if err := m.Store(r.Context(), b); err != nil { // the lines are on disk before the response is sent
 				http.Error(w, err.Error(), http.StatusInsufficientStorage)
 			}
 		},

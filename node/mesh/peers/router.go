@@ -21,7 +21,7 @@ import (
 const requestTimeout = 10 * time.Second
 
 // leaderlessTimeout is how long a request waits while there is no leader. An election takes well
-// under a second, so after this time there is no majority.
+// under a second, so exceeding this timeout means that there is no quorum.
 const leaderlessTimeout = 3 * time.Second
 
 // ErrNoQuorum is returned when no leader with a majority could be reached in time. The request may
@@ -37,9 +37,10 @@ type Router struct {
 	Log    hclog.Logger
 	// Lag returns the error for a read when this node is behind.
 	Lag func() error
-	// late is an index that this node did not reach in time. Until it does, reads do not wait.
-	late atomic.Uint64
-	open sync.WaitGroup // connections returned by Open
+	// missedIndex is an index that this node did not reach in time. Until the node reaches it,
+	// reads do not wait.
+	missedIndex atomic.Uint64
+	openConns   sync.WaitGroup // connections returned by Open
 }
 
 // Decide submits a request and waits for the reply. It retries until a leader responds; the
@@ -90,26 +91,26 @@ func (r *Router) Linear(ctx context.Context) (*state.View, error) {
 		return nil, err
 	}
 	timeout := catchUpTimeout
-	if r.late.Load() > r.Store.Index() {
+	if r.missedIndex.Load() > r.Store.Index() {
 		timeout = 0
 	}
-	wait, cancel := context.WithTimeout(ctx, timeout)
+	waitCtx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	if err := r.Store.WaitIndex(wait, index); err != nil {
+	if err := r.Store.WaitIndex(waitCtx, index); err != nil {
 		if errors.Is(ctx.Err(), context.Canceled) {
 			return nil, ctx.Err()
 		}
-		r.late.Store(index)
+		r.missedIndex.Store(index)
 		return nil, r.Lag()
 	}
 	return r.Store.View(), nil
 }
 
-// retryOnLeader calls try with the leader's ID until it succeeds. It retries errors that another
-// leader or a later attempt may not produce, and returns all others. An attempt is cancelled when
-// the leader changes, so a hung leader does not block the caller.
+// retryOnLeader calls try with the leader's ID until it succeeds. It retries on transient errors,
+// which another leader or a later attempt may not produce, and returns all others. An attempt is
+// cancelled when the leader changes, so a hung leader does not block the caller.
 func (r *Router) retryOnLeader(ctx context.Context, try func(ctx context.Context, id string, self bool) error) error {
-	wait := 5 * time.Millisecond
+	backoff := 5 * time.Millisecond
 	leaderSeenAt := time.Now()
 	for {
 		id, _, self := r.Host.Leader()
@@ -118,9 +119,9 @@ func (r *Router) retryOnLeader(ctx context.Context, try func(ctx context.Context
 		}
 		if id != "" {
 			leaderSeenAt = time.Now()
-			attempt, cancel := context.WithCancel(ctx)
+			attemptCtx, cancel := context.WithCancel(ctx)
 			stop := context.AfterFunc(r.Host.LedBy(id), cancel)
-			err := try(attempt, id, self)
+			err := try(attemptCtx, id, self)
 			stop()
 			cancel()
 			if err == nil || ctx.Err() == nil && isPermanent(err, self) {
@@ -128,7 +129,7 @@ func (r *Router) retryOnLeader(ctx context.Context, try func(ctx context.Context
 			}
 		}
 		select {
-		case <-time.After(wait):
+		case <-time.After(backoff):
 		case <-ctx.Done():
 		}
 		if errors.Is(ctx.Err(), context.Canceled) {
@@ -137,7 +138,7 @@ func (r *Router) retryOnLeader(ctx context.Context, try func(ctx context.Context
 		if ctx.Err() != nil {
 			return ErrNoQuorum
 		}
-		wait = min(2*wait, 100*time.Millisecond)
+		backoff = min(2*backoff, 100*time.Millisecond)
 	}
 }
 
@@ -163,20 +164,20 @@ func (r *Router) Open(ctx context.Context) (wire.Conn, error) {
 			return nil, err
 		}
 		stop := context.AfterFunc(r.Host.LedBy(id), s.Close) // a hung leader does not close its connections
-		r.open.Go(func() { <-s.Done(); stop() })
+		r.openConns.Go(func() { <-s.Done(); stop() })
 		return s, nil
 	}
 	if r.Local.Leader() == nil {
 		return nil, leader.ErrNotLeading
 	}
-	mine, theirs := wire.Pipe()
-	r.open.Go(func() {
-		if err := r.Local.ServeConn(context.WithoutCancel(ctx), theirs); err != nil {
+	agentConn, leaderConn := wire.Pipe()
+	r.openConns.Go(func() {
+		if err := r.Local.ServeConn(context.WithoutCancel(ctx), leaderConn); err != nil {
 			r.Log.Debug("local agent stream ended", "error", err)
 		}
 	})
-	return mine, nil
+	return agentConn, nil
 }
 
 // Wait blocks until all connections returned by Open have ended.
-func (r *Router) Wait() { r.open.Wait() }
+func (r *Router) Wait() { r.openConns.Wait() }

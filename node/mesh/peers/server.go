@@ -65,22 +65,22 @@ func GetJSONHandler(f func(*http.Request) (any, error)) http.HandlerFunc {
 }
 
 // PostJSONHandler returns a handler that serves the requests of Client.PostJSON with f.
-func PostJSONHandler[Question any](f func(context.Context, Question) (any, error)) http.HandlerFunc {
+func PostJSONHandler[Req any](f func(context.Context, Req) (any, error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		var q Question
+		var q Req
 		if !decode(w, r, 1<<20, &q) {
 			return
 		}
 		v, err := f(r.Context(), q)
-		var text []byte
+		var body []byte
 		if err == nil {
-			text, err = json.Marshal(v)
+			body, err = json.Marshal(v)
 		}
 		if err != nil {
 			http.Error(w, err.Error(), http.StatusConflict)
 			return
 		}
-		_, _ = w.Write(text) // a node that misses the response retries
+		_, _ = w.Write(body) // a node that misses the response retries
 	}
 }
 

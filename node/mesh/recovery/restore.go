@@ -27,12 +27,12 @@ func Restore(ctx context.Context, file string, bases []string, dataDir string) (
 	if entries, err := os.ReadDir(dir); err == nil && len(entries) > 0 {
 		return contents, fmt.Errorf("%s is not empty: restore a backup into an empty or new directory", dataDir)
 	}
-	work := filepath.Join(filepath.Dir(dir), "."+filepath.Base(dir)+".restoring")
-	if err := os.RemoveAll(work); err != nil { // left by a restore that was killed
+	tmpDir := filepath.Join(filepath.Dir(dir), "."+filepath.Base(dir)+".restoring")
+	if err := os.RemoveAll(tmpDir); err != nil { // left by a restore that was killed
 		return contents, fmt.Errorf("cannot remove an unfinished restore next to %s: %w", dataDir, err)
 	}
-	defer os.RemoveAll(work) // already renamed, unless there was an error
-	r := &restorer{ctx: ctx, dir: work, missing: map[string]bool{}}
+	defer os.RemoveAll(tmpDir) // already renamed, unless there was an error
+	r := &restorer{ctx: ctx, dir: tmpDir, missing: map[string]bool{}}
 	if file, bases, err = r.newestFirst(file, bases); err != nil {
 		return contents, err
 	}
@@ -48,7 +48,7 @@ func Restore(ctx context.Context, file string, bases []string, dataDir string) (
 	if err := os.Remove(dir); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return contents, fmt.Errorf("cannot replace %s: %w", dataDir, err)
 	}
-	if err := os.Rename(work, dir); err != nil {
+	if err := os.Rename(tmpDir, dir); err != nil {
 		return contents, fmt.Errorf("cannot move the data directory into place: %w", err)
 	}
 	return contents, atomicfile.SyncDir(filepath.Dir(dir))
@@ -106,35 +106,35 @@ func (r *restorer) blob(key string, _ int64, in io.Reader) error {
 	return r.blobs.PutKey(r.ctx, key, in)
 }
 
-// newestFirst separates the newest backup from the rest, because its state is the one restored,
-// regardless of the order in which the backups were given.
+// newestFirst separates the newest backup from the rest, because the state is restored from the
+// newest backup regardless of the order in which the backups were given.
 func (r *restorer) newestFirst(file string, bases []string) (newest string, rest []string, err error) {
 	if len(bases) == 0 {
 		return file, nil, nil
 	}
 	all := append([]string{file}, bases...)
-	at, savedAt := 0, int64(-1)
+	newestIndex, savedAt := 0, int64(-1)
 	for i, file := range all {
 		info, err := r.info(file)
 		if err != nil {
 			return "", nil, err
 		}
 		if info.SavedAt > savedAt {
-			at, savedAt = i, info.SavedAt
+			newestIndex, savedAt = i, info.SavedAt
 		}
 	}
-	return all[at], append(all[:at:at], all[at+1:]...), nil
+	return all[newestIndex], append(all[:newestIndex:newestIndex], all[newestIndex+1:]...), nil
 }
 
-// readBases reads the blobs that the backup omits from its base backups.
+// readBases reads, from the base backups, the blobs that an incremental backup omits.
 func (r *restorer) readBases(c backup.Contents, files []string) error {
-	left := append([]string{}, files...)
+	remaining := append([]string{}, files...)
 	for base, name := c.Base, c.BaseName; len(r.missing) > 0; {
 		if base == "" {
 			return fmt.Errorf("%w: the state references %d blobs that are not in any backup", backup.ErrCorrupt, len(r.missing))
 		}
 		found := -1
-		for i, file := range left {
+		for i, file := range remaining {
 			info, err := r.info(file)
 			if err != nil {
 				return err
@@ -147,11 +147,11 @@ func (r *restorer) readBases(c backup.Contents, files []string) error {
 		if found < 0 {
 			return fmt.Errorf("%d blobs are in the base backup %s, which was named %s: specify that backup too", len(r.missing), base, name)
 		}
-		info, err := r.read(left[found], backup.Parts{Blob: r.blob})
+		info, err := r.read(remaining[found], backup.Parts{Blob: r.blob})
 		if err != nil {
 			return err
 		}
-		base, name, left = info.Base, info.BaseName, append(left[:found], left[found+1:]...)
+		base, name, remaining = info.Base, info.BaseName, append(remaining[:found], remaining[found+1:]...)
 	}
 	return nil
 }

@@ -24,7 +24,8 @@ import (
 const (
 	// leaseRenewInterval is how often blob leases are renewed.
 	leaseRenewInterval = blob.Lease / 4
-	// maxBackupAttempts limits how often a save is attempted when blobs are removed concurrently.
+	// maxBackupAttempts limits how many times a save is attempted when blobs are removed
+	// concurrently.
 	maxBackupAttempts = 3
 )
 
@@ -114,7 +115,7 @@ func writeBackup(ctx context.Context, w io.Writer, p backupParts) error {
 // freezeAndLease returns the current state and the keys of all blobs that it references, after
 // leasing those blobs.
 func (s *Saver) freezeAndLease(ctx context.Context) (*state.Frozen, *state.View, []string, error) {
-	for try := 1; ; try++ {
+	for attempt := 1; ; attempt++ {
 		if _, err := s.Router.Linear(ctx); err != nil {
 			return nil, nil, nil, err
 		}
@@ -125,7 +126,7 @@ func (s *Saver) freezeAndLease(ctx context.Context) (*state.Frozen, *state.View,
 		if err == nil {
 			err = s.Blobs.Hold(ctx, keys)
 		}
-		if err == nil || try == maxBackupAttempts || !errors.Is(err, blob.ErrNotFound) {
+		if err == nil || attempt == maxBackupAttempts || !errors.Is(err, blob.ErrNotFound) {
 			return frozen, view, keys, err
 		}
 	}
@@ -151,7 +152,7 @@ func infoOf(v *state.View) backup.Info {
 	return info
 }
 
-// writeState writes the tables through a temporary file, because their size precedes them.
+// writeState writes the tables through a temporary file, because their size must be written first.
 func writeState(out *backup.Writer, frozen *state.Frozen, scratch string) error {
 	f, err := os.CreateTemp(scratch, ".backup-*")
 	if err != nil {

@@ -96,10 +96,10 @@ func percentEncode(s, keep string) string {
 // surrounding bytes. The secret may start at any of three offsets in a group, and its ends share
 // characters with the adjacent bytes.
 func base64Forms(s string) (forms []string) {
-	for before := range 3 {
-		first, last := (before*8+5)/6, (before+len(s))*8/6
+	for offset := range 3 {
+		first, last := (offset*8+5)/6, (offset+len(s))*8/6
 		for _, e := range []*base64.Encoding{base64.RawStdEncoding, base64.RawURLEncoding} {
-			forms = append(forms, e.EncodeToString(append(make([]byte, before), s...))[first:last])
+			forms = append(forms, e.EncodeToString(append(make([]byte, offset), s...))[first:last])
 		}
 	}
 	return forms

@@ -55,11 +55,11 @@ func (m *Masker) With(secrets ...string) *Masker {
 	if m == nil {
 		return New(secrets...)
 	}
-	fresh := slices.DeleteFunc(slices.Clone(secrets), func(s string) bool { return slices.Contains(m.secrets, s) })
-	if len(fresh) == 0 {
+	added := slices.DeleteFunc(slices.Clone(secrets), func(s string) bool { return slices.Contains(m.secrets, s) })
+	if len(added) == 0 {
 		return m
 	}
-	return New(append(fresh, m.secrets...)...)
+	return New(append(added, m.secrets...)...)
 }
 
 // Secrets returns the secrets that m masks.
@@ -116,20 +116,20 @@ func (l *Lines) Text(m *Masker, stream int, text string) string {
 	if m == nil {
 		return text
 	}
-	lead := ""
+	prefix := ""
 	for _, rest := range l.remainders[stream] {
 		if after, found := strings.CutPrefix(text, rest); found {
-			lead, text = Placeholder, after
+			prefix, text = Placeholder, after
 			break
 		}
 	}
 	delete(l.remainders, stream)
-	whole := len(text) < splitLineLen
+	complete := len(text) < splitLineLen
 	text = m.Text(text)
-	if whole {
-		return lead + text
+	if complete {
+		return prefix + text
 	}
-	hidden := 0
+	maskedLen := 0
 	for _, form := range m.forms {
 		for n := min(len(form)-1, len(text)); n > 0; n-- {
 			if strings.HasSuffix(text, form[:n]) {
@@ -138,14 +138,14 @@ func (l *Lines) Text(m *Masker, stream int, text string) string {
 				}
 				l.remainders[stream] = append(l.remainders[stream], form[n:])
 				if n >= minFragmentLen {
-					hidden = max(hidden, n)
+					maskedLen = max(maskedLen, n)
 				}
 			}
 		}
 	}
 	slices.SortFunc(l.remainders[stream], func(a, b string) int { return len(b) - len(a) })
-	if hidden > 0 {
-		text = text[:len(text)-hidden] + Placeholder
+	if maskedLen > 0 {
+		text = text[:len(text)-maskedLen] + Placeholder
 	}
-	return lead + text
+	return prefix + text
 }

@@ -8,37 +8,37 @@ import (
 
 func TestVault(t *testing.T) {
 	t.Parallel()
-	one, err := New(bytes.Repeat([]byte{1}, 32))
+	first, err := New(bytes.Repeat([]byte{1}, 32))
 	if err != nil {
 		t.Fatal(err)
 	}
-	two, err := New(bytes.Repeat([]byte{2}, 32))
+	second, err := New(bytes.Repeat([]byte{2}, 32))
 	if err != nil {
 		t.Fatal(err)
 	}
 	const value = "correct horse"
-	sealed, again := one.Seal("W1", "DB_URL", value), one.Seal("W1", "DB_URL", value)
-	if bytes.Contains(sealed, []byte(value)) || bytes.Equal(sealed, again) {
-		t.Errorf("%q, then %q", sealed, again)
+	sealed, resealed := first.Seal("W1", "DB_URL", value), first.Seal("W1", "DB_URL", value)
+	if bytes.Contains(sealed, []byte(value)) || bytes.Equal(sealed, resealed) {
+		t.Errorf("%q, then %q", sealed, resealed)
 	}
-	if got, err := one.Open("W1", "DB_URL", sealed); got != value || err != nil {
+	if got, err := first.Open("W1", "DB_URL", sealed); got != value || err != nil {
 		t.Errorf("%q, %v", got, err)
 	}
-	if got, err := two.Open("W1", "DB_URL", sealed); got != "" || !errors.Is(err, ErrUnknownKey) {
+	if got, err := second.Open("W1", "DB_URL", sealed); got != "" || !errors.Is(err, ErrUnknownKey) {
 		t.Errorf("a different key: got %q, %v", got, err)
 	}
-	if d := one.Digest(value); d != one.Digest(value) || d == two.Digest(value) || len(d) != 64 {
+	if d := first.Digest(value); d != first.Digest(value) || d == second.Digest(value) || len(d) != 64 {
 		t.Errorf("the digest is %s", d)
 	}
 	damaged := append(bytes.Clone(sealed[:len(sealed)-1]), sealed[len(sealed)-1]^1)
-	for what, open := range map[string]func() (string, error){
-		"another workspace": func() (string, error) { return one.Open("W2", "DB_URL", sealed) },
-		"another name":      func() (string, error) { return one.Open("W1", "DB", sealed) },
-		"a changed byte":    func() (string, error) { return one.Open("W1", "DB_URL", damaged) },
-		"truncated":         func() (string, error) { return one.Open("W1", "DB_URL", sealed[:10]) },
+	for name, open := range map[string]func() (string, error){
+		"another workspace": func() (string, error) { return first.Open("W2", "DB_URL", sealed) },
+		"another name":      func() (string, error) { return first.Open("W1", "DB", sealed) },
+		"a changed byte":    func() (string, error) { return first.Open("W1", "DB_URL", damaged) },
+		"truncated":         func() (string, error) { return first.Open("W1", "DB_URL", sealed[:10]) },
 	} {
 		if got, err := open(); got != "" || err == nil || errors.Is(err, ErrUnknownKey) {
-			t.Errorf("%s: got %q, %v", what, got, err)
+			t.Errorf("%s: got %q, %v", name, got, err)
 		}
 	}
 }

@@ -128,13 +128,13 @@ func (k *archiveFixture) files() (n int) {
 	return n
 }
 
-func (k *archiveFixture) expect(what string, want, got []string) {
+func (k *archiveFixture) expect(label string, want, got []string) {
 	k.Helper()
 	want, got = slices.Clone(want), slices.Clone(got)
 	slices.Sort(want)
 	slices.Sort(got)
 	if diff := cmp.Diff(want, got); diff != "" {
-		k.Errorf("%s: %s", what, diff)
+		k.Errorf("%s: %s", label, diff)
 	}
 }
 
@@ -143,8 +143,8 @@ func TestSmallFilesAreMerged(t *testing.T) {
 	k := newArchiveFixture(t)
 	a, b := k.finished("a", 6), k.finished("b", 4)
 	all := slices.Concat(a, b)
-	for some := range slices.Chunk(all, 2) {
-		k.archive(some...)
+	for batch := range slices.Chunk(all, 2) {
+		k.archive(batch...)
 	}
 	k.expect("all", all, k.listed(""))
 	k.expect("one workflow", b, k.listed("b"))
@@ -165,9 +165,9 @@ func TestSmallFilesAreMerged(t *testing.T) {
 	if err := <-restored; err != nil {
 		t.Fatal(err)
 	}
-	again := k.do(rerun)
-	if again.ExecutionID != a[0]+":1:2" || k.store.View().Run(a[0]) == nil {
-		t.Errorf("%+v", again)
+	rerunResult := k.do(rerun)
+	if rerunResult.ExecutionID != a[0]+":1:2" || k.store.View().Run(a[0]) == nil {
+		t.Errorf("%+v", rerunResult)
 	}
 	k.expect("without the run that was rerun", all[1:], k.listed(""))
 	if !k.p.justRestored(a[0]) {
@@ -211,9 +211,9 @@ func TestRetentionKeepsNewestRuns(t *testing.T) {
 	if got := k.listed("b"); len(got) != 1 {
 		t.Errorf("want one run of b kept, got %v", got)
 	}
-	left := k.listed("a")
+	remaining := k.listed("a")
 	retain(state.SettingKeepBytes, "", 0)
-	if got := k.listed(""); len(got) != 0 || len(left) < 3 {
+	if got := k.listed(""); len(got) != 0 || len(remaining) < 3 {
 		t.Errorf("want nothing kept, got %v", got)
 	}
 	reply, err := k.decide(k.Context(), &scheduler.RerunStep{RequestID: ulid.Make().String(), Workspace: k.workspace, Step: a[0] + ":1"})
@@ -234,7 +234,7 @@ func TestNothingIsRestoredAfterTermEnds(t *testing.T) {
 	}
 }
 
-// running returns an execution that session S runs.
+// running starts an execution in session S and returns its ID.
 func (k *archiveFixture) running() string {
 	k.Helper()
 	k.do(&scheduler.OpenSession{Session: "S", Project: "default", Workspace: "default", Node: "n", Boot: "1", Slots: 1})

@@ -69,11 +69,11 @@ func NewArchiver(ctx context.Context, cfg Config) *Archiver {
 
 // Run archives finished runs until the term ends.
 func (p *Archiver) Run() {
-	retained := p.Clock()
+	lastRetention := p.Clock()
 	for clock.Pause(p.ctx, archiveInterval) {
 		p.try("cannot move stream items out of memory right now", func() error { return p.mergeItems(p.ctx) })
-		if p.Clock()-retained >= retentionInterval {
-			retained = p.Clock()
+		if p.Clock()-lastRetention >= retentionInterval {
+			lastRetention = p.Clock()
 			p.try("cannot scan the archive right now; keeping all archived runs", func() error { return cmp.Or(p.merge(p.ctx), p.applyRetention(p.ctx)) })
 		}
 		for more := true; more && p.ctx.Err() == nil; {
@@ -89,14 +89,14 @@ func (p *Archiver) Run() {
 // try calls do and logs warning if it fails. It recovers from panics, because the next leader would
 // encounter the same runs.
 func (p *Archiver) try(warning string, do func() error) {
-	err := state.Contain(do)
+	err := state.Recover(do)
 	if err == nil || p.ctx.Err() != nil {
 		return
 	}
 	args := []any{"error", err}
-	var bug *state.Panic
-	if errors.As(err, &bug) {
-		args = append(args, "stack", bug.Stack)
+	var panicErr *state.Panic
+	if errors.As(err, &panicErr) {
+		args = append(args, "stack", panicErr.Stack)
 	}
 	p.Logger.Warn(warning, args...)
 }
@@ -104,22 +104,22 @@ func (p *Archiver) try(warning string, do func() error) {
 // Round archives runs of one workspace. more reports whether there may be more runs to archive.
 func (p *Archiver) Round(ctx context.Context) (more bool, err error) {
 	v := p.State.View()
-	after := v.Setting(state.SettingArchiveAfter, defaultArchiveAfter)
-	before := p.LogTime() - after
-	for workspace, runs := range p.readyRuns(v, before, 2*after) {
+	archiveAfter := v.Setting(state.SettingArchiveAfter, defaultArchiveAfter)
+	cutoff := p.LogTime() - archiveAfter
+	for workspace, runs := range p.readyRuns(v, cutoff, 2*archiveAfter) {
 		full := len(runs) > FileRuns
-		if runs = p.packable(v, runs[:min(len(runs), FileRuns)], before); len(runs) == 0 {
+		if runs = p.packable(v, runs[:min(len(runs), FileRuns)], cutoff); len(runs) == 0 {
 			more = more || full
 			continue
 		}
-		done, err := p.archive(ctx, v, workspace, before, runs)
+		done, err := p.archive(ctx, v, workspace, cutoff, runs)
 		return err == nil && (done || full), err
 	}
 	return more, nil
 }
 
-// defaultArchiveAfter is how many milliseconds finished runs stay in the tables if there is no
-// setting yet.
+// defaultArchiveAfter is how many milliseconds finished runs stay in the tables if the setting has
+// not been set yet.
 const defaultArchiveAfter = 5 * 60 * 1000
 
 type readyRun struct {
@@ -128,11 +128,11 @@ type readyRun struct {
 
 // readyRuns returns the runs to archive now, by workspace, oldest first. The runs of a workspace
 // wait until there are enough for a file, but no longer than maxWait.
-func (p *Archiver) readyRuns(v *state.View, before, maxWait int64) map[string][]readyRun {
+func (p *Archiver) readyRuns(v *state.View, cutoff, maxWait int64) map[string][]readyRun {
 	seen, scanned := map[string]bool{}, 0
 	waiting, oldest := map[string][]readyRun{}, map[string]int64{}
 	for e := range v.EndedRoots() {
-		if scanned++; e.CompletedAt > before || scanned > maxScannedRuns {
+		if scanned++; e.CompletedAt > cutoff || scanned > maxScannedRuns {
 			break
 		}
 		run := v.Run(e.Run)
@@ -146,7 +146,7 @@ func (p *Archiver) readyRuns(v *state.View, before, maxWait int64) map[string][]
 		waiting[run.Workspace] = append(waiting[run.Workspace], readyRun{run.ID, ulidOrder(run.CreatedAt) + run.ID})
 	}
 	for workspace, runs := range waiting {
-		if len(runs) < FileRuns && before-oldest[workspace] < maxWait && len(seen) < backlogThreshold {
+		if len(runs) < FileRuns && cutoff-oldest[workspace] < maxWait && len(seen) < backlogThreshold {
 			delete(waiting, workspace)
 		}
 		slices.SortFunc(runs, func(a, b readyRun) int { return strings.Compare(a.created, b.created) })
@@ -161,23 +161,23 @@ func (p *Archiver) readyRuns(v *state.View, before, maxWait int64) map[string][]
 
 // packable returns the subset of runs that can be archived without the others. The rest are checked
 // again after recheckDelay.
-func (p *Archiver) packable(v *state.View, runs []readyRun, before int64) (out []readyRun) {
-	together := map[string]bool{}
+func (p *Archiver) packable(v *state.View, runs []readyRun, cutoff int64) (out []readyRun) {
+	candidates := map[string]bool{}
 	for _, r := range runs {
-		together[r.id] = true
+		candidates[r.id] = true
 	}
 	for changed := true; changed; {
 		changed = false
-		for id := range together {
-			if !scheduler.Packable(v, id, before, together) {
-				delete(together, id)
+		for id := range candidates {
+			if !scheduler.Packable(v, id, cutoff, candidates) {
+				delete(candidates, id)
 				changed = true
 				p.blocked[id] = p.LogTime() + recheckDelay
 			}
 		}
 	}
 	for _, r := range runs {
-		if together[r.id] {
+		if candidates[r.id] {
 			out = append(out, r)
 		}
 	}
@@ -197,9 +197,9 @@ func ulidOrder(ms int64) string {
 
 // archive writes the runs of one workspace into a file, stores the file, and removes the runs from
 // the tables. done is false if no run was removed.
-func (p *Archiver) archive(ctx context.Context, v *state.View, workspace string, before int64, runs []readyRun) (done bool, err error) {
+func (p *Archiver) archive(ctx context.Context, v *state.View, workspace string, cutoff int64, runs []readyRun) (done bool, err error) {
 	w := NewWriter(p.Reader.References)
-	request := scheduler.PackRuns{Workspace: workspace, Before: before}
+	request := scheduler.PackRuns{Workspace: workspace, Before: cutoff}
 	var packed []scheduler.PackedRun
 	var sizes []int
 	for _, r := range runs {

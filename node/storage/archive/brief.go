@@ -32,7 +32,7 @@ type Brief struct {
 }
 
 // BriefOf returns the Brief of a run. root is the latest attempt of its workflow, and last is the
-// execution that has its outcome. Both are nil if there is no attempt.
+// execution that holds that attempt's outcome. Both are nil if there is no attempt.
 func BriefOf(v *state.View, run string, root, last *state.Execution) (b Brief) {
 	b.RerunAt = RerunAt(v, root)
 	if row := v.Run(run); row != nil {
@@ -60,10 +60,10 @@ func BriefOf(v *state.View, run string, root, last *state.Execution) (b Brief) {
 	return b
 }
 
-// RerunAt returns when a user requested the attempt root, or the attempt that root retries. It
-// returns 0 if that was the start of the run.
+// RerunAt returns when a user requested the attempt root or, if root is a retry, the original
+// attempt. It returns 0 if that attempt was the first of the run.
 func RerunAt(v *state.View, root *state.Execution) int64 {
-	if first := rerun(v, root); first != nil {
+	if first := rerunAttempt(v, root); first != nil {
 		return first.CreatedAt
 	}
 	return 0
@@ -71,23 +71,24 @@ func RerunAt(v *state.View, root *state.Execution) int64 {
 
 // RerunBy returns who requested the rerun that RerunAt describes, or "" if unknown.
 func RerunBy(v *state.View, root *state.Execution) string {
-	if first := rerun(v, root); first != nil {
+	if first := rerunAttempt(v, root); first != nil {
 		return Creator(v, first.CreatedBy)
 	}
 	return ""
 }
 
-// rerun returns the attempt with which a step was last rerun, or nil if it never was.
-func rerun(v *state.View, last *state.Execution) *state.Execution {
+// rerunAttempt returns the attempt that began the latest rerun of a step, or nil if the step was
+// never rerun.
+func rerunAttempt(v *state.View, last *state.Execution) *state.Execution {
 	if last == nil || last.Attempt == 1 {
 		return nil
 	}
 	first := last
-	for before := range v.AttemptsBefore(last.ID()) {
-		if before.Result == nil || before.Result.Retry != first.Attempt {
+	for prev := range v.AttemptsBefore(last.ID()) {
+		if prev.Result == nil || prev.Result.Retry != first.Attempt {
 			return first
 		}
-		first = before
+		first = prev
 	}
 	return nil
 }

@@ -53,7 +53,7 @@ type Summary struct {
 	Outcome     string `json:"outcome"`
 	Steps       int    `json:"steps"`
 	Brief              // absent in files of older versions
-	Costs       []Cost `json:"costs,omitempty"`  // likewise
+	Costs       []Cost `json:"costs,omitempty"`  // also absent in files of older versions
 	Person      string `json:"person,omitempty"` // see PersonOf
 	// Digest is the state.RowsDigest of the run's rows.
 	Digest uint64 `json:"digest"`
@@ -112,10 +112,10 @@ func (p *fileWriter) endBlock() {
 	if len(p.block) == 0 || p.err != nil {
 		return
 	}
-	at := p.n
+	offset := p.n
 	p.write(p.enc.EncodeAll(p.block, nil))
 	for i := p.written; i < len(p.runs); i++ {
-		p.runs[i].Block, p.runs[i].BlockSize = at, p.n-at
+		p.runs[i].Block, p.runs[i].BlockSize = offset, p.n-offset
 	}
 	p.written, p.block = len(p.runs), p.block[:0]
 }
@@ -130,10 +130,10 @@ func (p *fileWriter) Close() error {
 	if p.err = errors.Join(p.err, err); p.err != nil {
 		return fmt.Errorf("write the archive file: %w", p.err)
 	}
-	at := p.n
+	offset := p.n
 	p.write(p.enc.EncodeAll(directory, nil))
-	footer := binary.LittleEndian.AppendUint64(nil, uint64(at))
-	footer = binary.LittleEndian.AppendUint64(footer, uint64(p.n-at))
+	footer := binary.LittleEndian.AppendUint64(nil, uint64(offset))
+	footer = binary.LittleEndian.AppendUint64(footer, uint64(p.n-offset))
 	p.write(append(footer, magic...))
 	if p.err != nil {
 		return fmt.Errorf("write the archive file: %w", p.err)
@@ -153,9 +153,9 @@ func cmpCreated(at int64, id string, otherAt int64, otherID string) int {
 
 // file is an archive file opened for reading. It is safe for concurrent use.
 type file struct {
-	r    io.ReaderAt
-	runs []Summary
-	at   map[string]int // index into runs
+	r       io.ReaderAt
+	runs    []Summary
+	indexOf map[string]int // index into runs
 }
 
 // openFile reads the directory of a file of the given size. Corruption of the directory or of rows
@@ -168,15 +168,15 @@ func openFile(r io.ReaderAt, size int64) (*file, error) {
 	if _, err := r.ReadAt(footer, size-int64(footerSize)); err != nil {
 		return nil, fmt.Errorf("read the archive file: %w", err)
 	}
-	at, n := binary.LittleEndian.Uint64(footer), binary.LittleEndian.Uint64(footer[8:])
-	if string(footer[16:]) != magic || at > uint64(size) || n > uint64(size) || at+n != uint64(size)-uint64(footerSize) {
+	offset, n := binary.LittleEndian.Uint64(footer), binary.LittleEndian.Uint64(footer[8:])
+	if string(footer[16:]) != magic || offset > uint64(size) || n > uint64(size) || offset+n != uint64(size)-uint64(footerSize) {
 		return nil, fmt.Errorf("%w: invalid footer", errCorrupt)
 	}
-	directory, err := readFrame(r, int64(at), int64(n))
+	directory, err := readFrame(r, int64(offset), int64(n))
 	if err != nil {
 		return nil, err
 	}
-	p := &file{r: r, at: map[string]int{}}
+	p := &file{r: r, indexOf: map[string]int{}}
 	if err := json.Unmarshal(directory, &p.runs); err != nil {
 		return nil, fmt.Errorf("%w: invalid directory: %w", errCorrupt, err)
 	}
@@ -184,15 +184,15 @@ func openFile(r io.ReaderAt, size int64) (*file, error) {
 		if s.Block < 0 || s.BlockSize < 0 || s.Block > size || s.BlockSize > size-s.Block {
 			return nil, fmt.Errorf("%w: run %s is out of bounds", errCorrupt, s.Run)
 		}
-		p.at[s.Run] = i
+		p.indexOf[s.Run] = i
 	}
 	return p, nil
 }
 
 // readFrame reads and decompresses a zstd frame of the file.
-func readFrame(r io.ReaderAt, at, size int64) ([]byte, error) {
-	packed := make([]byte, size)
-	if _, err := r.ReadAt(packed, at); err != nil {
+func readFrame(r io.ReaderAt, offset, size int64) ([]byte, error) {
+	compressed := make([]byte, size)
+	if _, err := r.ReadAt(compressed, offset); err != nil {
 		return nil, fmt.Errorf("read the archive file: %w", err)
 	}
 	dec, err := zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxMemory(maxMemory))
@@ -200,7 +200,7 @@ func readFrame(r io.ReaderAt, at, size int64) ([]byte, error) {
 		return nil, fmt.Errorf("read the archive file: %w", err)
 	}
 	defer dec.Close()
-	content, err := dec.DecodeAll(packed, nil)
+	content, err := dec.DecodeAll(compressed, nil)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", errCorrupt, err)
 	}
@@ -212,7 +212,7 @@ func (p *file) Runs() []Summary { return p.runs }
 
 // Rows returns the rows of a run. ok is false if the run is not in the file.
 func (p *file) Rows(run string) (rows []state.Effect, s Summary, ok bool, err error) {
-	i, ok := p.at[run]
+	i, ok := p.indexOf[run]
 	if !ok {
 		return nil, Summary{}, false, nil
 	}
@@ -230,13 +230,13 @@ func (p *file) Rows(run string) (rows []state.Effect, s Summary, ok bool, err er
 func (p *file) All(err *error) func(yield func(Summary, []state.Effect) bool) {
 	return func(yield func(Summary, []state.Effect) bool) {
 		var block []byte
-		at := int64(-1)
+		blockOffset := int64(-1)
 		for _, s := range p.runs {
-			if s.Block != at {
+			if s.Block != blockOffset {
 				if block, *err = readFrame(p.r, s.Block, s.BlockSize); *err != nil {
 					return
 				}
-				at = s.Block
+				blockOffset = s.Block
 			}
 			var rows []state.Effect
 			if rows, *err = s.rows(block); *err != nil || !yield(s, rows) {
@@ -269,8 +269,8 @@ func decode(section []byte) (rows []state.Effect, err error) {
 		if err != nil || n > uint64(in.Len()) {
 			return nil, fmt.Errorf("%w: a row is truncated", errCorrupt)
 		}
-		at := len(section) - in.Len()
-		rows = append(rows, state.Effect{Table: state.Table(table), Row: section[at : at+int(n)]})
+		offset := len(section) - in.Len()
+		rows = append(rows, state.Effect{Table: state.Table(table), Row: section[offset : offset+int(n)]})
 		_, _ = in.Seek(int64(n), io.SeekCurrent)
 	}
 	return rows, nil

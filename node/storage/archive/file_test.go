@@ -108,12 +108,12 @@ func TestFullDiskIsAnError(t *testing.T) {
 }
 
 type limitedWriter struct {
-	left int
-	err  error
+	remaining int
+	err       error
 }
 
 func (l *limitedWriter) Write(b []byte) (int, error) {
-	if l.left -= len(b); l.left < 0 {
+	if l.remaining -= len(b); l.remaining < 0 {
 		return 0, l.err
 	}
 	return len(b), nil

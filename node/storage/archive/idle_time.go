@@ -15,41 +15,41 @@ type span struct{ from, to int64 }
 // it was not due yet, no node accepted it, or it waited for user input. For a run in progress, it
 // returns the time before its workflow started.
 func IdleTime(v *state.View, run *state.Run, start int64, last *state.Execution) int64 {
-	var root []span
+	var busy []span
 	simple := run.Inputs == 0
 	for e := range v.Attempts(state.StepID{Run: run.ID, Number: 1}) {
 		if e.AssignedAt >= start && e.AssignedAt > 0 && e.Workspace == run.Workspace {
-			root = append(root, span{e.AssignedAt, e.CompletedAt})
+			busy = append(busy, span{e.AssignedAt, e.CompletedAt})
 			simple = simple && (e.Result == nil || e.Result.Type != state.ResultSuspended)
 		}
 	}
 	switch {
-	case len(root) == 0:
+	case len(busy) == 0:
 		return 0
 	case last == nil || last.Result == nil:
-		return root[0].from - start
+		return busy[0].from - start
 	case !simple: // other steps may have run while the workflow itself was suspended or waited for user input
-		root = busySpans(v, run, start, last.CompletedAt)
+		busy = busySpans(v, run, start, last.CompletedAt)
 	}
-	return last.CompletedAt - start - coveredTime(root, start, last.CompletedAt)
+	return last.CompletedAt - start - coveredTime(busy, start, last.CompletedAt)
 }
 
 // busySpans returns the intervals in which steps of a run were working. A step that calls others or
 // requests user input does not count as working while an input request is open.
 func busySpans(v *state.View, run *state.Run, start, end int64) (out []span) {
-	var open []span
+	var openInputs []span
 	for in := range v.RunInputs(run.ID) {
 		until := end
 		if in.Response != nil {
 			until = in.Response.CreatedAt
 		}
-		open = append(open, span{in.CreatedAt, until})
+		openInputs = append(openInputs, span{in.CreatedAt, until})
 	}
-	open = mergeSpans(open)
+	openInputs = mergeSpans(openInputs)
 	for e := range v.RunExecutions(run.ID, 0) {
 		work := span{e.AssignedAt, end}
 		if last := scheduler.Last(v, e.ID()); e.Result != nil {
-			if work.to = e.CompletedAt; e.Result.Link != "" && last != nil { // it became a run of its own
+			if work.to = e.CompletedAt; e.Result.Link != "" && last != nil { // the call spawned a separate run
 				work = span{e.CreatedAt, cmp.Or(last.CompletedAt, end)}
 			}
 		}
@@ -57,8 +57,8 @@ func busySpans(v *state.View, run *state.Run, start, end int64) (out []span) {
 			continue
 		}
 		if mayWait(v, e.ID()) {
-			first, _ := slices.BinarySearchFunc(open, work.from+1, func(q span, at int64) int { return cmp.Compare(q.to, at) })
-			for _, q := range open[first:] {
+			first, _ := slices.BinarySearchFunc(openInputs, work.from+1, func(q span, at int64) int { return cmp.Compare(q.to, at) })
+			for _, q := range openInputs[first:] {
 				if q.from >= work.to {
 					break
 				}

@@ -26,8 +26,8 @@ import (
 const indexFormat = ".index4"
 
 // matching returns the runs of an archive file that match the outcomes and search terms of q.
-func (p *Reader) matching(ctx context.Context, v *state.View, at *state.Pack, q *Query) (map[string]bool, error) {
-	index, err := p.index(ctx, v, at.BlobKey)
+func (p *Reader) matching(ctx context.Context, v *state.View, pack *state.Pack, q *Query) (map[string]bool, error) {
+	index, err := p.index(ctx, v, pack.BlobKey)
 	if err != nil {
 		return nil, err
 	}
@@ -42,7 +42,7 @@ func (p *Reader) matching(ctx context.Context, v *state.View, at *state.Pack, q 
 			found[run] = true
 		}
 	}
-	delete(found, "") // what follows the last record
+	delete(found, "") // the empty string after the last record
 	return found, nil
 }
 
@@ -59,9 +59,9 @@ func (p *Reader) index(ctx context.Context, v *state.View, key string) ([]byte, 
 	}
 	index = nil
 	for s, rows := range reader.All(&err) {
-		run, bad := state.NewView(rows)
-		if bad != nil {
-			return nil, bad
+		run, viewErr := state.NewView(rows)
+		if viewErr != nil {
+			return nil, viewErr
 		}
 		index = append(index, s.Run+" "+s.Outcome+"\n"+strings.ReplaceAll(SearchText(v, run, s.Run), "\x00", "")+"\x00"...)
 		if ctx.Err() != nil {
@@ -91,10 +91,10 @@ func (p *Reader) Index(ctx context.Context, read func(context.Context) (*state.V
 		return fmt.Errorf("cannot create the index directory for archived runs: %w", err)
 	}
 	for tick := time.NewTicker(indexInterval); ; {
-		short, cancel := context.WithTimeout(ctx, indexInterval)
-		v, err := read(short)
+		readCtx, cancel := context.WithTimeout(ctx, indexInterval)
+		v, err := read(readCtx)
 		cancel()
-		if err == nil { // otherwise there is no majority now
+		if err == nil { // an error means that there is currently no quorum
 			p.update(ctx, v)
 		}
 		select {
@@ -108,14 +108,14 @@ func (p *Reader) Index(ctx context.Context, read func(context.Context) (*state.V
 
 func (p *Reader) update(ctx context.Context, v *state.View) {
 	wanted := map[string]bool{}
-	for at := range v.Packs() {
-		if at.BlobKey == "" || at.Runs == "" {
+	for pack := range v.Packs() {
+		if pack.BlobKey == "" || pack.Runs == "" {
 			continue
 		}
-		name := at.BlobKey + indexFormat
+		name := pack.BlobKey + indexFormat
 		wanted[name] = true
 		if _, err := os.Stat(filepath.Join(p.indexes, name)); errors.Is(err, fs.ErrNotExist) {
-			_, _ = p.index(ctx, v, at.BlobKey) // failures are retried later
+			_, _ = p.index(ctx, v, pack.BlobKey) // failures are retried later
 		}
 		if ctx.Err() != nil {
 			return

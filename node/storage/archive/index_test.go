@@ -18,8 +18,8 @@ import (
 	"github.com/oklog/ulid/v2"
 )
 
-// A search finds archived runs by their arguments and errors, and finds runs in the tables by the
-// same words.
+// A search finds runs by their arguments and errors, with the same results whether the runs are
+// archived or still in the tables.
 func TestSearch(t *testing.T) {
 	t.Parallel()
 	k := newArchiveFixture(t)
@@ -30,7 +30,7 @@ func TestSearch(t *testing.T) {
 		nameByRun[run.RunID] = name
 	}
 	searches := map[string]string{"4711": "ann bob", "customer 4711": "ann", `"customer": 4711`: "ann", "GRÖSSE": "", "größe": "bob", `"two words" shop/`: "eve", `"words two"`: "", "items": "", "by:ann": ""}
-	check := func(when string) {
+	check := func(stage string) {
 		t.Helper()
 		for text, want := range searches {
 			search, err := ParseSearch(text)
@@ -51,7 +51,7 @@ func TestSearch(t *testing.T) {
 				}
 			}
 			if slices.Sort(got); strings.Join(got, " ") != want {
-				t.Errorf("%s: %s found %v, want %q", when, text, got, want)
+				t.Errorf("%s: %s found %v, want %q", stage, text, got, want)
 			}
 		}
 	}
@@ -68,7 +68,7 @@ func TestSearch(t *testing.T) {
 		t.Errorf("%d index files: %v", len(entries), err)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
-	if err := k.p.Reader.Index(ctx, func(context.Context) (*state.View, error) { // as after a start, before the node has the state
+	if err := k.p.Reader.Index(ctx, func(context.Context) (*state.View, error) { // simulates a node that has just started and has no state yet
 		cancel()
 		return state.New().View(), errors.New("this node is behind")
 	}); err != nil {

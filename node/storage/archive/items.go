@@ -69,17 +69,17 @@ func (w *itemWriter) close() (*bytes.Buffer, error) {
 	if err := w.endBlock(); err != nil {
 		return nil, err
 	}
-	at := w.file.Len()
+	offset := w.file.Len()
 	w.file.Write(w.directory)
-	w.file.Write(binary.LittleEndian.AppendUint64(nil, uint64(at)))
+	w.file.Write(binary.LittleEndian.AppendUint64(nil, uint64(offset)))
 	return &w.file, nil
 }
 
-// Items returns the items of a stream starting at item, as many as one read yields. It returns none
-// if there are none yet.
+// Items returns the items of a stream starting at item, as many as one read yields. The result is
+// empty if those items do not exist yet.
 func (p *Reader) Items(ctx context.Context, v *state.View, id state.StreamID, item int64) ([]state.Value, error) {
 	for c := range v.Chunks(id, item) {
-		if c.Next() <= item || c.First > item { // later chunks come first while the run is leaving the tables and is also read from its archive
+		if c.Next() <= item || c.First > item { // later chunks come first if the run is being removed from the tables and is also read from its archive
 			continue
 		}
 		if c.BlobKey == "" {
@@ -113,25 +113,25 @@ func readItems(f io.ReaderAt, size int64, id state.StreamID, item int64) ([]stat
 	if _, err := f.ReadAt(footer, end); err != nil {
 		return nil, errCorrupt
 	}
-	at := int64(binary.LittleEndian.Uint64(footer))
-	if at < 0 || at >= end || (end-at)%16 != 0 {
+	dirOffset := int64(binary.LittleEndian.Uint64(footer))
+	if dirOffset < 0 || dirOffset >= end || (end-dirOffset)%16 != 0 {
 		return nil, errCorrupt
 	}
-	directory := make([]byte, end-at)
-	if _, err := f.ReadAt(directory, at); err != nil {
+	directory := make([]byte, end-dirOffset)
+	if _, err := f.ReadAt(directory, dirOffset); err != nil {
 		return nil, err
 	}
-	number := func(i int) int64 { return int64(binary.LittleEndian.Uint64(directory[8*i:])) }
+	fieldAt := func(i int) int64 { return int64(binary.LittleEndian.Uint64(directory[8*i:])) }
 	blocks := len(directory) / 16
-	block := sort.Search(blocks, func(i int) bool { return number(2*i) > item }) - 1
+	block := sort.Search(blocks, func(i int) bool { return fieldAt(2*i) > item }) - 1
 	if block < 0 {
 		return nil, errCorrupt
 	}
-	from, to := number(2*block+1), at
+	from, to := fieldAt(2*block+1), dirOffset
 	if block+1 < blocks {
-		to = number(2*block + 3)
+		to = fieldAt(2*block + 3)
 	}
-	if from < 0 || from >= to || to > at {
+	if from < 0 || from >= to || to > dirOffset {
 		return nil, errCorrupt
 	}
 	row, err := readFrame(f, from, to-from)
@@ -185,10 +185,10 @@ func (p *Archiver) mergeChunks(ctx context.Context, v *state.View, last *state.C
 		r.First = c.First
 	}
 	w, err := newItemWriter(last.Stream, r.First)
-	for at := r.First; err == nil && at < r.Next; {
+	for next := r.First; err == nil && next < r.Next; {
 		var items []state.Value
-		if items, err = p.Reader.Items(ctx, v, id, at); err == nil {
-			at, err = at+int64(len(items)), w.add(items)
+		if items, err = p.Reader.Items(ctx, v, id, next); err == nil {
+			next, err = next+int64(len(items)), w.add(items)
 		}
 	}
 	if err != nil {

@@ -12,8 +12,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// Individual items are merged out of the tables, eventually 64 times 64 of them into one row, and
-// all remain readable.
+// Items are merged out of the tables until one row holds 64 × 64 of them, and all remain readable.
 func TestLongStreamUsesFewRows(t *testing.T) {
 	t.Parallel()
 	k := newArchiveFixture(t)
@@ -75,7 +74,8 @@ func TestMergingSkipsUnmergeableStreams(t *testing.T) {
 		}
 		return id
 	}
-	// The first chunks of this run are missing, as while it is archived or restored.
+	// The first chunks of this run are missing, as happens while a run is being archived or
+	// restored.
 	root := k.running()
 	partial := write(root, state.MergedChunks)
 	k.do(&scheduler.ReportResult{Session: "S", Execution: root, Result: state.Result{Type: state.ResultCancelled}})
@@ -150,7 +150,8 @@ func TestDamagedItems(t *testing.T) {
 	}
 }
 
-// The first items are already gone from the tables, and the archive has all of them.
+// While a run is being archived, its first items are already gone from the tables, so they are read
+// from the archive, which has all of them.
 func TestItemsOfRunBeingArchived(t *testing.T) {
 	t.Parallel()
 	rows := func(from int64) (rows []state.Effect) {
@@ -163,7 +164,7 @@ func TestItemsOfRunBeingArchived(t *testing.T) {
 		}
 		return rows
 	}
-	left, err := state.NewView(rows(4))
+	remaining, err := state.NewView(rows(4))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -173,7 +174,7 @@ func TestItemsOfRunBeingArchived(t *testing.T) {
 	}
 	id, _ := state.ParseStreamID("R:1_0")
 	for item := range int64(6) {
-		got, err := (&Reader{}).Items(t.Context(), left.WithFallback(archived), id, item)
+		got, err := (&Reader{}).Items(t.Context(), remaining.WithFallback(archived), id, item)
 		if err != nil || len(got) == 0 || string(got[0].Data) != fmt.Sprint(item) {
 			t.Errorf("item %d is %v, %v", item, got, err)
 		}

@@ -48,21 +48,21 @@ type Run struct {
 
 // List returns the archived runs that match q, newest first.
 func (p *Reader) List(ctx context.Context, v *state.View, q Query) (out []Run, err error) {
-	newer := func(a, b Run) int {
+	newestFirst := func(a, b Run) int {
 		return cmp.Or(cmp.Compare(b.CreatedAt, a.CreatedAt), strings.Compare(b.Run, a.Run))
 	}
-	for at, runs := range p.files(ctx, v, q, &err) {
-		if len(out) >= q.Limit && at.Last < out[q.Limit-1].CreatedAt {
+	for pack, runs := range p.files(ctx, v, q, &err) {
+		if len(out) >= q.Limit && pack.Last < out[q.Limit-1].CreatedAt {
 			break // the remaining files are even older
 		}
-		before := len(out)
+		prevLen := len(out)
 		for i := range runs {
 			if q.matches(&runs[i]) {
 				out = append(out, runs[i])
 			}
 		}
-		if len(out) > before {
-			slices.SortFunc(out, newer)
+		if len(out) > prevLen {
+			slices.SortFunc(out, newestFirst)
 			out = out[:min(len(out), q.Limit)]
 		}
 	}
@@ -91,19 +91,19 @@ func (p *Reader) Each(ctx context.Context, v *state.View, q Query) iter.Seq2[*Ru
 // candidate runs. It stops at the first error and stores it in *err.
 func (p *Reader) files(ctx context.Context, v *state.View, q Query, err *error) iter.Seq2[*state.Pack, []Run] {
 	return func(yield func(*state.Pack, []Run) bool) {
-		for at := range v.PacksOf(q.Workspace) {
-			if at.Last < q.Since {
+		for pack := range v.PacksOf(q.Workspace) {
+			if pack.Last < q.Since {
 				return // the remaining files are even older
 			}
-			if at.Runs == "" || q.Before > 0 && at.First > q.Before || !q.mayMatch(at.Targets) {
+			if pack.Runs == "" || q.Before > 0 && pack.First > q.Before || !q.mayMatch(pack.Targets) {
 				continue
 			}
 			if *err = ctx.Err(); *err != nil {
 				return
 			}
 			var found map[string]bool
-			if len(q.Search) > 0 || len(q.Outcomes) > 0 && !p.lists.Contains(at.BlobKey) {
-				if found, *err = p.matching(ctx, v, at, &q); *err != nil {
+			if len(q.Search) > 0 || len(q.Outcomes) > 0 && !p.lists.Contains(pack.BlobKey) {
+				if found, *err = p.matching(ctx, v, pack, &q); *err != nil {
 					return
 				}
 				if len(found) == 0 {
@@ -111,13 +111,13 @@ func (p *Reader) files(ctx context.Context, v *state.View, q Query, err *error) 
 				}
 			}
 			var runs []Run
-			if runs, *err = p.list(ctx, at.BlobKey); *err != nil {
+			if runs, *err = p.list(ctx, pack.BlobKey); *err != nil {
 				return
 			}
-			if at.Count() < len(runs) || found != nil { // the other runs were removed or restored, or do not match
-				runs = slices.DeleteFunc(slices.Clone(runs), func(r Run) bool { return found != nil && !found[r.Run] || !at.Has(r.Run) })
+			if pack.Count() < len(runs) || found != nil { // the other runs were removed or restored, or do not match
+				runs = slices.DeleteFunc(slices.Clone(runs), func(r Run) bool { return found != nil && !found[r.Run] || !pack.Has(r.Run) })
 			}
-			if !yield(at, runs) {
+			if !yield(pack, runs) {
 				return
 			}
 		}
@@ -163,8 +163,8 @@ func (p *Reader) list(ctx context.Context, key string) ([]Run, error) {
 	}
 	runs, interned := make([]Run, 0, len(reader.runs)), map[string]string{}
 	intern := func(text string) string { // most runs have the same workflow and the same outcome
-		if known, ok := interned[text]; ok {
-			return known
+		if cached, ok := interned[text]; ok {
+			return cached
 		}
 		interned[text] = text
 		return text

@@ -22,21 +22,21 @@ const (
 func (p *Archiver) merge(ctx context.Context) error {
 	v := p.State.View()
 	seen := map[string]bool{}
-	for at := range v.Packs() {
-		if seen[at.Workspace] {
+	for pack := range v.Packs() {
+		if seen[pack.Workspace] {
 			continue
 		}
-		seen[at.Workspace] = true
+		seen[pack.Workspace] = true
 		var small []*state.Pack
-		for at := range v.PacksOf(at.Workspace) {
-			if at.Count() >= smallFileRuns || at.Size > maxFileBytes/4 || len(at.Runs)+len(at.Removed) > maxMergeIDBytes {
+		for file := range v.PacksOf(pack.Workspace) {
+			if file.Count() >= smallFileRuns || file.Size > maxFileBytes/4 || len(file.Runs)+len(file.Removed) > maxMergeIDBytes {
 				if len(small) >= minMergeFiles {
 					break
 				}
 				small = nil
 				continue
 			}
-			if small = append(small, at); len(small) == maxMergeFiles {
+			if small = append(small, file); len(small) == maxMergeFiles {
 				break
 			}
 		}

@@ -123,21 +123,21 @@ type archivedRun struct {
 var errNotArchived = errors.New("the run is not archived")
 
 func (p *Reader) read(ctx context.Context, v *state.View, run string) (*archivedRun, error) {
-	at := v.Packed(run)
-	if at == nil || !at.Has(run) || v.Run(run) != nil {
+	pack := v.Packed(run)
+	if pack == nil || !pack.Has(run) || v.Run(run) != nil {
 		return nil, errNotArchived
 	}
-	name := [2]string{at.BlobKey, run}
-	if known, ok := p.runs.Get(name); ok {
-		return known.(*archivedRun), nil
+	cacheKey := [2]string{pack.BlobKey, run}
+	if cached, ok := p.runs.Get(cacheKey); ok {
+		return cached.(*archivedRun), nil
 	}
-	reader, err := p.open(ctx, at.BlobKey)
+	reader, err := p.open(ctx, pack.BlobKey)
 	if err != nil {
 		return nil, err
 	}
 	rows, summary, ok, err := reader.Rows(run)
 	if err == nil && !ok {
-		err = fmt.Errorf("archive file %s does not contain run %s", at.ID, run)
+		err = fmt.Errorf("archive file %s does not contain run %s", pack.ID, run)
 	}
 	if err != nil {
 		return nil, err
@@ -146,13 +146,13 @@ func (p *Reader) read(ctx context.Context, v *state.View, run string) (*archived
 	if err != nil {
 		return nil, err
 	}
-	found := &archivedRun{run, at.ID, rows, summary, view}
-	p.runs.Add(name, found)
+	found := &archivedRun{run, pack.ID, rows, summary, view}
+	p.runs.Add(cacheKey, found)
 	return found, nil
 }
 
 // WithRun returns a view that contains the rows of a run, even if it is archived. Unlike
-// WithRelatedRuns, it does not add the runs that the run mentions.
+// WithRelated, it does not add the runs that the run mentions.
 func (p *Reader) WithRun(ctx context.Context, v *state.View, run string) (*state.View, error) {
 	r, err := p.read(ctx, v, run)
 	if errors.Is(err, errNotArchived) {
@@ -164,8 +164,8 @@ func (p *Reader) WithRun(ctx context.Context, v *state.View, run string) (*state
 	return v.WithFallback(r.view), nil
 }
 
-// withLinked reads an archived run and the archived runs that its results link to, directly or not.
-// Linked runs come first.
+// withLinked reads an archived run and the archived runs that its results link to, directly or
+// indirectly. Linked runs come first.
 func (p *Reader) withLinked(ctx context.Context, v *state.View, run string) (out []*archivedRun, err error) {
 	seen := map[string]bool{}
 	var add func(run string) error
@@ -198,7 +198,7 @@ func (p *Reader) withLinked(ctx context.Context, v *state.View, run string) (out
 // names.
 const maxRelatedRuns = 50
 
-// WithRelatedRuns returns v extended with the archived runs that a run's document needs: the run
+// WithRelated returns v extended with the archived runs that a run's document needs: the run
 // itself, the runs that its results link to, and, for their names, other runs that it mentions. It
 // returns v itself if nothing is missing.
 func (p *Reader) WithRelated(ctx context.Context, v *state.View, run string) (*state.View, error) {
@@ -223,15 +223,15 @@ func (p *Reader) WithRelated(ctx context.Context, v *state.View, run string) (*s
 	if len(runs) > 0 {
 		runView = runs[len(runs)-1].view
 	}
-	left := maxRelatedRuns
+	remaining := maxRelatedRuns
 	for id := range mentioned(runView, run) {
-		if left == 0 {
+		if remaining == 0 {
 			break
 		}
 		if seen[id] || v.Run(id) != nil || v.Packed(id) == nil {
 			continue
 		}
-		left--
+		remaining--
 		if r, err := p.read(ctx, v, id); err == nil { // on failure, only names are missing
 			add(r)
 		}
@@ -239,11 +239,11 @@ func (p *Reader) WithRelated(ctx context.Context, v *state.View, run string) (*s
 	if len(rows) == 0 {
 		return v, nil
 	}
-	other, err := state.NewView(rows)
+	archived, err := state.NewView(rows)
 	if err != nil {
 		return v, err
 	}
-	return v.WithFallback(other), nil
+	return v.WithFallback(archived), nil
 }
 
 // mentioned returns an iterator over the runs that a run's document names: its caller, runs that

@@ -110,7 +110,7 @@ func restoreRequests(runs []*archivedRun) (out []*scheduler.UnpackRuns) {
 	bytes := restoreBytes + 1
 	for _, r := range runs {
 		// The scheduler compares the rows as this version encodes them. The version that archived
-		// them may have had other fields, and therefore another order.
+		// them may have had different fields, and therefore a different order.
 		_, digest, _ := state.EncodeRun(r.view, r.run) // the rows were just decoded
 		part := scheduler.UnpackedRun{Run: r.run, Pack: r.pack, Digest: digest}
 		size, from := 0, 0

@@ -52,9 +52,9 @@ func (p *Archiver) applyRetentionIn(ctx context.Context, v *state.View, workspac
 			continue
 		}
 		bytes += pack.Size
-		left := keepRuns - runs
+		quota := keepRuns - runs
 		runs += int64(pack.Count())
-		expired, err := p.expiredRuns(ctx, v, pack, left, bytes > keepBytes, counts)
+		expired, err := p.expiredRuns(ctx, v, pack, quota, bytes > keepBytes, counts)
 		if err != nil {
 			return err
 		}
@@ -74,9 +74,9 @@ func (p *Archiver) applyRetentionIn(ctx context.Context, v *state.View, workspac
 	return nil
 }
 
-// expiredRuns returns the runs of a file that are not retained: those beyond the newest quota runs,
-// those that ended too long ago, or all of them if the newer files have used up the size limit. It
-// reads the file only if necessary.
+// expiredRuns returns the runs of a file that are not retained: those that exceed the quota
+// (counting from the newest), those that ended too long ago, or all of them if the newer files have
+// used up the size limit. It reads the file only if necessary.
 func (p *Archiver) expiredRuns(ctx context.Context, v *state.View, pack *state.Pack, quota int64, all bool, counts map[string]int64) (expired []string, err error) {
 	if all || quota <= 0 {
 		return slices.Collect(pack.List()), nil
@@ -95,9 +95,9 @@ func (p *Archiver) expiredRuns(ctx context.Context, v *state.View, pack *state.P
 		}
 		workflow := s.Module + "/" + s.Target
 		age := v.ScopedSetting(state.SettingKeepAge, pack.Workspace, workflow, DefaultKeepAge)
-		own := v.Setting(state.Scoped(state.SettingKeepRuns, pack.Workspace, workflow), -1)
+		workflowLimit := v.Setting(state.Scoped(state.SettingKeepRuns, pack.Workspace, workflow), -1)
 		counts[workflow]++
-		if quota--; quota < 0 || s.CompletedAt+age < now || own >= 0 && counts[workflow] > own {
+		if quota--; quota < 0 || s.CompletedAt+age < now || workflowLimit >= 0 && counts[workflow] > workflowLimit {
 			expired = append(expired, s.Run)
 		}
 	}
@@ -106,8 +106,8 @@ func (p *Archiver) expiredRuns(ctx context.Context, v *state.View, pack *state.P
 
 // needsScan reports whether a file has to be read, because it may contain excess or expired runs,
 // or because a workflow has its own setting.
-func (p *Archiver) needsScan(v *state.View, pack *state.Pack, left int64) bool {
-	if int64(pack.Count()) > left {
+func (p *Archiver) needsScan(v *state.View, pack *state.Pack, quota int64) bool {
+	if int64(pack.Count()) > quota {
 		return true
 	}
 	age := v.ScopedSetting(state.SettingKeepAge, pack.Workspace, "", DefaultKeepAge)

@@ -43,9 +43,9 @@ func SearchText(names, v *state.View, run string) string {
 		w.line("label:" + name + "=" + value)
 		w.line("label:" + name)
 	}
-	left := maxArgumentBytes
+	remaining := maxArgumentBytes
 	for step := range v.Steps(run) {
-		if left -= w.line(preview.SearchText(step.Arguments, left)); left <= 0 {
+		if remaining -= w.line(preview.SearchText(step.Arguments, remaining)); remaining <= 0 {
 			break
 		}
 	}
@@ -53,7 +53,7 @@ func SearchText(names, v *state.View, run string) string {
 		w.line(in.Title)
 		w.line(in.Template)
 	}
-	steps, errors, code := 0, 0, ""
+	steps, errorBytes, code := 0, 0, ""
 	for e := range v.RunExecutions(run, 0) {
 		if steps++; steps > maxIndexedSteps {
 			break
@@ -64,23 +64,23 @@ func SearchText(names, v *state.View, run string) string {
 		}
 		if e.Code != code {
 			code = e.Code
-			if by, version := names.DeployedAs(e.Workspace, code); version != nil {
+			if deployment, version := names.DeployedAs(e.Workspace, code); version != nil {
 				w.line(fmt.Sprintf("version:%d", version.Number))
-				w.line(fmt.Sprintf("version:%s@%d", by.Name, version.Number))
+				w.line(fmt.Sprintf("version:%s@%d", deployment.Name, version.Number))
 			}
 		}
 		if e.Code == "" && len(e.Files) >= shortDigestLen && !w.seen[e.Files] {
 			w.seen[e.Files] = true
 			w.line("version:" + e.Files[:shortDigestLen])
 		}
-		if e.Result == nil || errors > maxErrorBytes {
+		if e.Result == nil || errorBytes > maxErrorBytes {
 			continue
 		}
 		text := e.Result.Reason
 		if e.Result.Error != nil {
 			text = e.Result.Error.Summary()
 		}
-		errors += w.line(text)
+		errorBytes += w.line(text)
 	}
 	return w.String()
 }
@@ -104,7 +104,8 @@ func (w *searchTextBuilder) line(text string) (size int) {
 	return len(text)
 }
 
-// Creator returns the display name of the creator by, or "" for a client without a token.
+// Creator returns the display name of the user or token that by identifies, or "" for a client
+// without a token.
 func Creator(v *state.View, by string) string {
 	if user, ok := scheduler.UserOf(by); ok {
 		return user
@@ -135,7 +136,7 @@ func ParseSearch(text string) (search []string, err error) {
 		for qualifier, sample := range qualifiers {
 			if value, found := strings.CutPrefix(text, qualifier+":"); found {
 				key, example, text = qualifier+":", sample, value
-				if name, value, found := strings.Cut(text, `="`); found && !strings.ContainsAny(name, `" `) { // customer="Joe Doe" is "customer=Joe Doe"
+				if name, value, found := strings.Cut(text, `="`); found && !strings.ContainsAny(name, `" `) { // customer="Joe Doe" is equivalent to "customer=Joe Doe"
 					text = `"` + name + "=" + value
 				}
 				word, rest, _ = strings.Cut(text, " ")
@@ -161,8 +162,8 @@ func ParseSearch(text string) (search []string, err error) {
 }
 
 // MatchesSearch reports whether the SearchText of a run contains all terms of search.
-func MatchesSearch(words string, search []string) bool {
-	return containsAll([]byte("\n"+words), search)
+func MatchesSearch(text string, search []string) bool {
+	return containsAll([]byte("\n"+text), search)
 }
 
 func containsAll(text []byte, search []string) bool {

@@ -27,9 +27,9 @@ type Writer struct {
 	bytes   int // total size of the rows
 }
 
-// NewWriter starts an archive file. lists is Reader.References.
-func NewWriter(lists func(ctx context.Context, key string) ([]string, error)) *Writer {
-	w := &Writer{refs: references{lists, map[string]bool{}}, targets: map[string]bool{},
+// NewWriter starts an archive file. readKeyList is Reader.References.
+func NewWriter(readKeyList func(ctx context.Context, key string) ([]string, error)) *Writer {
+	w := &Writer{refs: references{readKeyList, map[string]bool{}}, targets: map[string]bool{},
 		row: scheduler.PackFile{ID: "P" + ulid.MustNew(ulid.Now(), rand.Reader).String()}}
 	w.writer = newFileWriter(&w.file)
 	return w
@@ -73,8 +73,8 @@ func (w *Writer) Store(ctx context.Context, blobs Blobs) (scheduler.PackFile, er
 
 // references collects the blobs referenced by rows that are leaving the tables.
 type references struct {
-	lists func(ctx context.Context, key string) ([]string, error)
-	keys  map[string]bool
+	readKeyList func(ctx context.Context, key string) ([]string, error)
+	keys        map[string]bool
 }
 
 // add adds keys, and the keys in list, which is a blob written by store.
@@ -85,8 +85,8 @@ func (r references) add(ctx context.Context, keys iter.Seq[string], list string)
 	if list == "" {
 		return nil
 	}
-	further, err := r.lists(ctx, list)
-	for _, key := range further {
+	listed, err := r.readKeyList(ctx, list)
+	for _, key := range listed {
 		r.keys[key] = true
 	}
 	return err

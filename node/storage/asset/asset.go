@@ -50,9 +50,9 @@ func (e *Entry) UnmarshalJSON(text []byte) error {
 	}
 	err := errors.Join(json.Unmarshal(parts[0], &e.BlobKey), json.Unmarshal(parts[1], &e.Size))
 	if len(parts) == 3 {
-		numbers := json.NewDecoder(bytes.NewReader(parts[2]))
-		numbers.UseNumber() // preserve numbers as written
-		err = errors.Join(err, numbers.Decode(&e.Metadata))
+		dec := json.NewDecoder(bytes.NewReader(parts[2]))
+		dec.UseNumber() // preserve numbers as written
+		err = errors.Join(err, dec.Decode(&e.Metadata))
 	}
 	if err != nil {
 		return fmt.Errorf("an asset entry must be [blob key, size, metadata], not %.100s: %w", text, err)

@@ -17,17 +17,17 @@ func list(paths ...string) List {
 
 func TestEquivalentListsEncodeIdentically(t *testing.T) {
 	name := "n"
-	one := List{Name: &name, Entries: map[string]Entry{}}
-	err := json.Unmarshal([]byte(`{"b/x":["k",3,{"z":1.50,"a":"<"}],"a":["l",2]}`), &one.Entries)
+	first := List{Name: &name, Entries: map[string]Entry{}}
+	err := json.Unmarshal([]byte(`{"b/x":["k",3,{"z":1.50,"a":"<"}],"a":["l",2]}`), &first.Entries)
 	if err != nil {
 		t.Fatal(err)
 	}
-	two := List{Name: &name, Entries: map[string]Entry{}}
-	if err := json.Unmarshal([]byte(`{"a":["l",2,{}], "b/x":["k",3,{"a":"\u003c","z":1.50}]}`), &two.Entries); err != nil {
+	second := List{Name: &name, Entries: map[string]Entry{}}
+	if err := json.Unmarshal([]byte(`{"a":["l",2,{}], "b/x":["k",3,{"a":"\u003c","z":1.50}]}`), &second.Entries); err != nil {
 		t.Fatal(err)
 	}
-	a, errA := Encode(one)
-	b, errB := Encode(two)
+	a, errA := Encode(first)
+	b, errB := Encode(second)
 	if errA != nil || errB != nil || string(a) != string(b) {
 		t.Fatalf("%s %v\n%s %v", a, errA, b, errB)
 	}
@@ -73,12 +73,12 @@ func FuzzDecode(f *testing.F) {
 		if err != nil {
 			return
 		}
-		again, err := Encode(l)
+		encoded, err := Encode(l)
 		if err != nil {
 			t.Fatalf("a decoded list cannot be encoded: %v", err)
 		}
-		if third, err := Decode(again); err != nil || len(third.Entries) != len(l.Entries) {
-			t.Fatalf("%s: %v", again, err)
+		if decoded, err := Decode(encoded); err != nil || len(decoded.Entries) != len(l.Entries) {
+			t.Fatalf("%s: %v", encoded, err)
 		}
 	})
 }

@@ -96,18 +96,18 @@ func NewWriter(w io.Writer, info Info) (*Writer, error) {
 // Abort abandons an incomplete backup. Nothing is written after it returns, even though compression
 // runs in separate goroutines.
 func (b *Writer) Abort() {
-	b.out.shut()
+	b.out.close()
 	_ = b.zip.Close() // waits for work in progress
 }
 
-// gate forwards writes to w until it is shut, and then discards them.
+// gate forwards writes to w until it is closed, and then discards them.
 type gate struct {
 	mu     sync.Mutex // guards the fields below
 	w      io.Writer
 	closed bool
 }
 
-func (g *gate) shut() {
+func (g *gate) close() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.closed = true

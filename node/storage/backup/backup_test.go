@@ -20,7 +20,7 @@ func keyOf(text string) string {
 }
 
 // sampleBackup returns a backup of a state and two blobs, one of which is omitted.
-func sampleBackup(t testing.TB, close bool) []byte {
+func sampleBackup(t testing.TB, finish bool) []byte {
 	t.Helper()
 	var out bytes.Buffer
 	w, err := NewWriter(&out, Info{ID: "01", Base: "00", BaseName: "old", ClusterID: "C", Index: 7, SavedAt: 1_795_417_523_000, Version: "v", Workspaces: 1, Runs: 2, PackedRuns: 3, Assets: 4})
@@ -33,7 +33,7 @@ func sampleBackup(t testing.TB, close bool) []byte {
 		func() error { return w.Keys([]string{keyOf("a"), keyOf("b")}) },
 		func() error { return w.Blob(keyOf("b"), 1, strings.NewReader("b")) },
 	}
-	if close {
+	if finish {
 		steps = append(steps, w.Close)
 	}
 	for _, step := range steps {
@@ -41,7 +41,7 @@ func sampleBackup(t testing.TB, close bool) []byte {
 			t.Fatal(err)
 		}
 	}
-	if !close {
+	if !finish {
 		w.zip.Close()
 	}
 	return out.Bytes()
@@ -86,16 +86,16 @@ func TestRoundTrip(t *testing.T) {
 // readContents reads a backup and returns everything that is passed to the callbacks for its parts.
 func readContents(t *testing.T, data []byte) (all string, err error) {
 	t.Helper()
-	copied := func(name string, r io.Reader) error {
+	appendPart := func(name string, r io.Reader) error {
 		part, err := io.ReadAll(r)
 		all += name + string(part)
 		return err
 	}
 	_, err = Read(bytes.NewReader(data), Parts{
 		Info:  func(i Info) error { all += fmt.Sprint(i); return nil },
-		State: func(_ int64, r io.Reader) error { return copied("state", r) },
+		State: func(_ int64, r io.Reader) error { return appendPart("state", r) },
 		Keys:  func(k []string) error { all += fmt.Sprint(k); return nil },
-		Blob:  func(key string, _ int64, r io.Reader) error { return copied(key, r) },
+		Blob:  func(key string, _ int64, r io.Reader) error { return appendPart(key, r) },
 	})
 	return all, err
 }

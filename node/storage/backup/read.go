@@ -62,23 +62,23 @@ type reader struct {
 	sum   hash.Hash
 }
 
-func corruptError(what string, err error) error {
+func corruptError(part string, err error) error {
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 		return fmt.Errorf("%w: it is truncated", ErrCorrupt)
 	}
-	return fmt.Errorf("%w: %s: %w", ErrCorrupt, what, err)
+	return fmt.Errorf("%w: %s: %w", ErrCorrupt, part, err)
 }
 
 // entry advances to the next tar entry, which must have the given name.
 func (b *reader) entry(name string) (*tar.Header, error) {
-	head, err := b.tar.Next()
+	header, err := b.tar.Next()
 	if err != nil {
 		return nil, corruptError("tar header", err)
 	}
-	if head.Name != name {
-		return nil, fmt.Errorf("%w: found %.80q where %s was expected", ErrCorrupt, head.Name, name)
+	if header.Name != name {
+		return nil, fmt.Errorf("%w: found %.80q where %s was expected", ErrCorrupt, header.Name, name)
 	}
-	return head, nil
+	return header, nil
 }
 
 func (b *reader) info() error {
@@ -102,14 +102,14 @@ func (b *reader) info() error {
 }
 
 func (b *reader) state() error {
-	head, err := b.entry(nameState)
+	header, err := b.entry(nameState)
 	if err != nil {
 		return err
 	}
-	b.StateBytes = head.Size
+	b.StateBytes = header.Size
 	in := io.TeeReader(b.tar, b.sum)
 	if b.parts.State != nil {
-		if err := b.parts.State(head.Size, in); err != nil {
+		if err := b.parts.State(header.Size, in); err != nil {
 			return err
 		}
 	}
@@ -141,25 +141,25 @@ func (b *reader) keys() error {
 // blobs reads the blob contents and the trailer.
 func (b *reader) blobs() error {
 	for {
-		head, err := b.tar.Next()
+		header, err := b.tar.Next()
 		if err != nil {
 			return corruptError("tar header", err)
 		}
-		key, blob := strings.CutPrefix(head.Name, dirBlobs)
-		if !blob {
-			return b.finish(head)
+		key, isBlob := strings.CutPrefix(header.Name, dirBlobs)
+		if !isBlob {
+			return b.finish(header)
 		}
 		b.Stored++
-		b.BlobBytes += head.Size
+		b.BlobBytes += header.Size
 		sum := sha256.New()
 		in := io.TeeReader(b.tar, sum)
 		if b.parts.Blob != nil {
-			if err := b.parts.Blob(key, head.Size, in); err != nil {
+			if err := b.parts.Blob(key, header.Size, in); err != nil {
 				return err
 			}
 		}
 		if _, err := io.Copy(io.Discard, in); err != nil {
-			return corruptError(head.Name, err)
+			return corruptError(header.Name, err)
 		}
 		if got := hex.EncodeToString(sum.Sum(nil)); got != key {
 			return fmt.Errorf("%w: the content of blob %.80s has hash %s", ErrCorrupt, key, got)
@@ -167,17 +167,17 @@ func (b *reader) blobs() error {
 	}
 }
 
-func (b *reader) finish(head *tar.Header) error {
+func (b *reader) finish(header *tar.Header) error {
 	var e trailer
 	text, err := io.ReadAll(io.LimitReader(b.tar, maxInfo))
-	if err == nil && head.Name == nameEnd {
+	if err == nil && header.Name == nameEnd {
 		err = json.Unmarshal(text, &e)
 	}
 	switch {
 	case err != nil:
 		return corruptError(nameEnd, err)
-	case head.Name != nameEnd:
-		return fmt.Errorf("%w: found %.80q where %s was expected", ErrCorrupt, head.Name, nameEnd)
+	case header.Name != nameEnd:
+		return fmt.Errorf("%w: found %.80q where %s was expected", ErrCorrupt, header.Name, nameEnd)
 	case e.SHA256 != hex.EncodeToString(b.sum.Sum(nil)):
 		return fmt.Errorf("%w: its checksum does not match its content", ErrCorrupt)
 	case e.Contents != b.Stored:

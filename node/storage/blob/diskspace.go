@@ -14,27 +14,27 @@ const spaceCheckBytes = 4 << 20
 type spaceCheckReader struct {
 	r          io.Reader
 	checkSpace func() error
-	left       int // bytes until the next check
+	remaining  int // bytes until the next check
 }
 
 func (r *spaceCheckReader) Read(b []byte) (int, error) {
-	if r.left <= 0 {
+	if r.remaining <= 0 {
 		if err := r.checkSpace(); err != nil {
 			return 0, err
 		}
-		r.left = spaceCheckBytes
+		r.remaining = spaceCheckBytes
 	}
 	n, err := r.r.Read(b)
-	r.left -= n
+	r.remaining -= n
 	return n, err
 }
 
 // withSpaceCheck wraps r so that reads fail once the disk has no space.
-func (l *Local) withSpaceCheck(r io.Reader, own bool) io.Reader {
+func (l *Local) withSpaceCheck(r io.Reader, forLocalUse bool) io.Reader {
 	if l.checkSpace == nil {
 		return r
 	}
-	return &spaceCheckReader{r: r, checkSpace: func() error { return l.checkSpace(own) }}
+	return &spaceCheckReader{r: r, checkSpace: func() error { return l.checkSpace(forLocalUse) }}
 }
 
 // wrapDiskFull wraps err in ErrFull if a full disk caused it.

@@ -13,10 +13,10 @@ func TestFullDiskRefusesWrites(t *testing.T) {
 	t.Parallel()
 	l := local(t)
 	errNoSpace := fmt.Errorf("%w: so", ErrFull)
-	checks, left := 0, 1<<30
+	checks, space := 0, 1<<30
 	l.checkSpace = func(own bool) error {
 		checks++
-		if left <= 0 && !own {
+		if space <= 0 && !own {
 			return errNoSpace
 		}
 		return nil
@@ -25,7 +25,7 @@ func TestFullDiskRefusesWrites(t *testing.T) {
 	if err != nil || checks != 1 {
 		t.Fatal(err, checks)
 	}
-	left = 0
+	space = 0
 	if err := l.PutKey(t.Context(), KeyOf([]byte("new")), strings.NewReader("new")); !errors.Is(err, ErrFull) {
 		t.Errorf("%v", err)
 	}
@@ -39,9 +39,9 @@ func TestFullDiskRefusesWrites(t *testing.T) {
 	}
 
 	// The disk fills up during the write, and no partial data remains.
-	left = 2
+	space = 2
 	l.checkSpace = func(bool) error {
-		if left--; left < 0 {
+		if space--; space < 0 {
 			return errNoSpace
 		}
 		return nil
@@ -57,21 +57,21 @@ func TestFullDiskRefusesWrites(t *testing.T) {
 	}
 }
 
-// A node with a full disk is treated like a missing one: the others hold the copies that they would
-// without it.
+// A node with a full disk is treated as unavailable: the copies go to the nodes that would hold
+// them in its absence.
 func TestCopiesSkipFullNode(t *testing.T) {
 	t.Parallel()
 	m := newMesh(t, 3)
 	m.voters = 2
-	full := func(node string) {
+	fillDisk := func(node string) {
 		m.stores[node].checkSpace = func(bool) error { return fmt.Errorf("%w: %s", ErrFull, node) }
 	}
-	full("n1")
+	fillDisk("n1")
 	key, _, err := m.store("n0").Put(t.Context(), strings.NewReader("one"))
-	if on := m.nodesWith(key); err != nil || fmt.Sprint(on) != "[n0 n2]" {
-		t.Errorf("the blob is on %v: %v", on, err)
+	if nodes := m.nodesWith(key); err != nil || fmt.Sprint(nodes) != "[n0 n2]" {
+		t.Errorf("the blob is on %v: %v", nodes, err)
 	}
-	full("n2")
+	fillDisk("n2")
 	start := time.Now()
 	if _, _, err := m.store("n0").Put(t.Context(), strings.NewReader("two")); !errors.Is(err, ErrFull) || !errors.Is(err, ErrUnderReplicated) {
 		t.Errorf("%v", err)
@@ -81,17 +81,18 @@ func TestCopiesSkipFullNode(t *testing.T) {
 	}
 }
 
-// A write waits for another node that is briefly down, because with it there are enough copies.
+// A write waits for a node that is briefly down if that node is needed to reach the required number
+// of copies.
 func TestPutWaitsForDownNodeWhenAnotherIsFull(t *testing.T) {
 	t.Parallel()
 	m := newMesh(t, 3)
 	m.voters = 2
 	m.stores["n1"].checkSpace = func(bool) error { return ErrFull }
-	m.set("n2", errNodeDown)
-	back := time.AfterFunc(300*time.Millisecond, func() { m.set("n2", nil) })
-	defer back.Stop()
+	m.setFault("n2", errNodeDown)
+	recovery := time.AfterFunc(300*time.Millisecond, func() { m.setFault("n2", nil) })
+	defer recovery.Stop()
 	key, _, err := m.store("n0").Put(t.Context(), strings.NewReader("one"))
-	if on := m.nodesWith(key); err != nil || fmt.Sprint(on) != "[n0 n2]" {
-		t.Errorf("the blob is on %v: %v", on, err)
+	if nodes := m.nodesWith(key); err != nil || fmt.Sprint(nodes) != "[n0 n2]" {
+		t.Errorf("the blob is on %v: %v", nodes, err)
 	}
 }

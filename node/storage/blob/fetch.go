@@ -11,19 +11,19 @@ import (
 	"time"
 )
 
-// fetchHedgeDelay is how long a node may take to start responding before the next node is also
-// asked.
+// fetchHedgeDelay is how long a node may take to start responding before a hedged request is sent
+// to the next node.
 const fetchHedgeDelay = 250 * time.Millisecond
 
-// offer is a node's response to a request for a blob. stop cancels its transfer.
-type offer struct {
+// fetchResponse is a node's response to a request for a blob. stop cancels its transfer.
+type fetchResponse struct {
 	node string
 	r    io.ReadCloser
 	err  error
 	stop context.CancelFunc
 }
 
-// fetchRound copies a blob to this node from the first node that returns an intact copy. It asks
+// fetchRound copies a blob to this node from the first node that returns an intact copy. It tries
 // the holders in rank order, then all other nodes. If a node is slow, it sends a hedged request to
 // the next one.
 func (m *Mesh) fetchRound(ctx context.Context, key string) error {
@@ -35,57 +35,57 @@ func (m *Mesh) fetchRound(ctx context.Context, key string) error {
 			nodes = append(nodes, node)
 		}
 	}
-	offers, asked, inFlight := make(chan offer, len(nodes)), 0, 0
-	defer func() { go discardOffers(offers, inFlight) }()
+	responses, started, inFlight := make(chan fetchResponse, len(nodes)), 0, 0
+	defer func() { go discardResponses(responses, inFlight) }()
 	hedge := time.NewTicker(fetchHedgeDelay)
 	defer hedge.Stop()
 	var failed []error
-	for asked < len(nodes) || inFlight > 0 {
+	for started < len(nodes) || inFlight > 0 {
 		if inFlight == 0 {
-			m.startFetch(ctx, nodes[asked], key, offers)
-			asked, inFlight = asked+1, inFlight+1
+			m.startFetch(ctx, nodes[started], key, responses)
+			started, inFlight = started+1, inFlight+1
 		}
 		select {
-		case o := <-offers:
+		case resp := <-responses:
 			inFlight--
-			err := o.err
+			err := resp.err
 			if err == nil {
-				err = m.receive(ctx, key, o)
+				err = m.receive(ctx, key, resp)
 			}
-			o.stop()
+			resp.stop()
 			if err == nil {
 				return nil
 			}
 			if !errors.Is(err, ErrNotFound) {
-				failed = append(failed, fmt.Errorf("node %s: %w", o.node, err))
+				failed = append(failed, fmt.Errorf("node %s: %w", resp.node, err))
 			}
 		case <-hedge.C:
-			if asked < len(nodes) {
-				m.startFetch(ctx, nodes[asked], key, offers)
-				asked, inFlight = asked+1, inFlight+1
+			if started < len(nodes) {
+				m.startFetch(ctx, nodes[started], key, responses)
+				started, inFlight = started+1, inFlight+1
 			}
 		}
 	}
 	return noCopyError(key, failed)
 }
 
-// startFetch requests a blob from a node, and sends the response to offers. The request is cancelled
-// if the response does not start within peerTimeout.
-func (m *Mesh) startFetch(ctx context.Context, node, key string, offers chan<- offer) {
+// startFetch requests a blob from a node, and sends the result to responses. The request is
+// cancelled if the response does not start within peerTimeout.
+func (m *Mesh) startFetch(ctx context.Context, node, key string, responses chan<- fetchResponse) {
 	ctx, stop := context.WithCancel(ctx)
 	watchdog := time.AfterFunc(peerTimeout, stop)
 	go func() {
 		r, err := m.Peers.Get(ctx, node, key)
 		watchdog.Stop()
-		offers <- offer{node, r, err, stop}
+		responses <- fetchResponse{node, r, err, stop}
 	}()
 }
 
 // receive stores the content that a node sends.
-func (m *Mesh) receive(ctx context.Context, key string, o offer) error {
-	watchdog := time.AfterFunc(peerTimeout, o.stop)
+func (m *Mesh) receive(ctx context.Context, key string, resp fetchResponse) error {
+	watchdog := time.AfterFunc(peerTimeout, resp.stop)
 	watchdog.Stop() // it runs only during reads, so that a slow local disk does not count against the peer
-	return errors.Join(m.Local.putFetched(ctx, key, &transfer{o.r, watchdog, o.stop}), o.r.Close())
+	return errors.Join(m.Local.putFetched(ctx, key, &transfer{resp.r, watchdog, resp.stop}), resp.r.Close())
 }
 
 // OpenRemote streams a blob from another node, trying the holders first, without storing a local
@@ -135,15 +135,15 @@ func (t *transfer) Close() error {
 
 // Checked returns a reader that verifies r against key. On a mismatch it returns an error instead
 // of io.EOF, so the content must not be used before EOF.
-func Checked(key string, r io.Reader) io.Reader { return &checked{r, key, sha256.New()} }
+func Checked(key string, r io.Reader) io.Reader { return &checkedReader{r, key, sha256.New()} }
 
-type checked struct {
+type checkedReader struct {
 	r   io.Reader
 	key string
 	sum hash.Hash
 }
 
-func (c *checked) Read(b []byte) (int, error) {
+func (c *checkedReader) Read(b []byte) (int, error) {
 	n, err := c.r.Read(b)
 	c.sum.Write(b[:n]) // never fails
 	if errors.Is(err, io.EOF) {
@@ -154,13 +154,13 @@ func (c *checked) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// discardOffers receives n offers and closes them.
-func discardOffers(offers <-chan offer, n int) {
+// discardResponses receives n responses and closes them.
+func discardResponses(responses <-chan fetchResponse, n int) {
 	for range n {
-		o := <-offers
-		o.stop()
-		if o.r != nil {
-			_ = o.r.Close() // nothing was read
+		resp := <-responses
+		resp.stop()
+		if resp.r != nil {
+			_ = resp.r.Close() // nothing was read
 		}
 	}
 }
@@ -174,7 +174,7 @@ func (m *Mesh) fetchExternal(ctx context.Context, key string, cause error) error
 	r, err := m.External.Get(ctx, key)
 	watchdog.Stop()
 	if err == nil {
-		err = m.receive(ctx, key, offer{node: "beyond", r: r, stop: stop})
+		err = m.receive(ctx, key, fetchResponse{node: "beyond", r: r, stop: stop})
 	}
 	switch {
 	case err == nil:

@@ -27,8 +27,8 @@ func TestFetchDoesNotWaitForSlowHolder(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		m.set(others[0], errHang)
-		m.set(others[1], errHang)
+		m.setFault(others[0], errHang)
+		m.setFault(others[1], errHang)
 		start := time.Now()
 		r, size, err := m.store("n0").Open(t.Context(), key)
 		if err != nil || size != int64(len("content")) {
@@ -103,7 +103,7 @@ func TestOpenRemoteStreamsWithoutStoring(t *testing.T) {
 	if _, err := m.store(reader).OpenRemote(t.Context(), KeyOf([]byte("none"))); !errors.Is(err, ErrNotFound) {
 		t.Error(err)
 	}
-	m.set("n1", errNodeDown)
+	m.setFault("n1", errNodeDown)
 	if _, err := m.store(reader).OpenRemote(t.Context(), key); errors.Is(err, ErrNotFound) || err == nil {
 		t.Errorf("an unreachable node is treated as not having the blob: %v", err)
 	}

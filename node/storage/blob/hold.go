@@ -10,30 +10,30 @@ import (
 )
 
 // Hold leases blobs on enough nodes, as Put does, so that they are kept until a row references
-// them. It copies content only if a blob is under-replicated. ask leases blobs on another node. If
-// no node has a blob, the error wraps ErrNotFound.
-func (m *Mesh) Hold(ctx context.Context, ask MissingFunc, keys []string) error {
+// them. It copies content only if a blob is under-replicated. holdRemote leases blobs on another
+// node. If no node has a blob, the error wraps ErrNotFound.
+func (m *Mesh) Hold(ctx context.Context, holdRemote MissingFunc, keys []string) error {
 	for _, key := range keys {
 		if err := CheckKey(key); err != nil {
 			return err
 		}
 	}
 	for batch := range slices.Chunk(keys, keyBatchSize) {
-		if err := m.holdBatch(ctx, ask, batch); err != nil {
+		if err := m.holdBatch(ctx, holdRemote, batch); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (m *Mesh) holdBatch(ctx context.Context, ask MissingFunc, keys []string) error {
+func (m *Mesh) holdBatch(ctx context.Context, holdRemote MissingFunc, keys []string) error {
 	live, _ := m.targets(keys[0])
 	var mu sync.Mutex // guards the next two variables
 	copies, anyFailed := map[string]int{}, false
 	var wg sync.WaitGroup
 	for _, node := range live {
 		wg.Go(func() {
-			missing, err := m.holdOn(ctx, ask, node, keys)
+			missing, err := m.holdOn(ctx, holdRemote, node, keys)
 			mu.Lock()
 			defer mu.Unlock()
 			if err != nil {
@@ -64,9 +64,9 @@ func (m *Mesh) holdBatch(ctx context.Context, ask MissingFunc, keys []string) er
 // holdConcurrency is how many under-replicated blobs are replicated concurrently.
 const holdConcurrency = 8
 
-// rereplicate replicates an under-replicated blob. gone indicates that no node has a copy.
-func (m *Mesh) rereplicate(ctx context.Context, key string, gone bool) error {
-	if gone {
+// rereplicate replicates an under-replicated blob. noCopies indicates that no node has a copy.
+func (m *Mesh) rereplicate(ctx context.Context, key string, noCopies bool) error {
+	if noCopies {
 		if has, err := m.hasExternal(ctx, key); !has {
 			return cmp.Or(err, notFound(key))
 		}
@@ -79,13 +79,13 @@ func (m *Mesh) rereplicate(ctx context.Context, key string, gone bool) error {
 	return m.replicate(ctx, key, size)
 }
 
-func (m *Mesh) holdOn(ctx context.Context, ask MissingFunc, node string, keys []string) ([]string, error) {
+func (m *Mesh) holdOn(ctx context.Context, holdRemote MissingFunc, node string, keys []string) ([]string, error) {
 	if node == m.Self {
 		return m.Local.Hold(ctx, keys)
 	}
 	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
 	defer cancel()
-	return ask(ctx, node, keys)
+	return holdRemote(ctx, node, keys)
 }
 
 // Hold leases the blobs that are stored locally, and returns the keys of the others.

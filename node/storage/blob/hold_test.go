@@ -52,8 +52,8 @@ func TestHoldLeasesAndReplicates(t *testing.T) {
 		t.Fatal(err)
 	}
 	for i, key := range keys {
-		if on := m.nodesWith(key); len(on) != 3 {
-			t.Errorf("blob %d is on %v", i, on)
+		if nodes := m.nodesWith(key); len(nodes) != 3 {
+			t.Errorf("blob %d is on %v", i, nodes)
 		}
 	}
 	for name, l := range m.stores {
@@ -80,7 +80,7 @@ func TestHoldFailsForMissingBlob(t *testing.T) {
 	if err := m.store("n0").Hold(t.Context(), m.hold, nil); err != nil {
 		t.Error(err)
 	}
-	m.set("n2", errNodeDown)
+	m.setFault("n2", errNodeDown)
 	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 	defer cancel()
 	if err := m.store("n0").Hold(ctx, m.hold, []string{missing}); err == nil || errors.Is(err, ErrNotFound) {

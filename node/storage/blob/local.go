@@ -21,8 +21,8 @@ type Local struct {
 	leases     *leases
 	checkSpace SpaceCheck
 
-	mu    sync.Mutex      // guards known, and is held while directories are made durable
-	known map[string]bool // directories whose names are durable
+	mu         sync.Mutex      // guards syncedDirs, and is held while directories are made durable
+	syncedDirs map[string]bool // directories whose entries have been synced to disk
 }
 
 var _ Store = (*Local)(nil)
@@ -33,9 +33,9 @@ const (
 )
 
 // SpaceCheck returns an error that wraps ErrFull while the disk has no space, in which case nothing
-// is written. own indicates that the data is for this node's own work: values produced here, and
-// copies to be read here. A nil SpaceCheck means that there is always space.
-type SpaceCheck func(own bool) error
+// is written. forLocalUse indicates that the data is for this node's own work: values produced
+// here, and copies to be read here. A nil SpaceCheck means that there is always space.
+type SpaceCheck func(forLocalUse bool) error
 
 // Open opens the store in dir, creating the directory if necessary, and removes partial writes left
 // by a killed process.
@@ -63,7 +63,7 @@ func Open(dir string, checkSpace SpaceCheck) (*Local, error) {
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("cannot prepare the blob directory %s: %w", abs, err), root.Close())
 	}
-	return &Local{root: root, dir: abs, known: map[string]bool{}, leases: newLeases(), checkSpace: checkSpace}, nil
+	return &Local{root: root, dir: abs, syncedDirs: map[string]bool{}, leases: newLeases(), checkSpace: checkSpace}, nil
 }
 
 // Close releases the directory.
@@ -148,7 +148,7 @@ func (l *Local) makeDir(dir string) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, d := range []string{filepath.Dir(dir), dir} {
-		if l.known[d] {
+		if l.syncedDirs[d] {
 			continue
 		}
 		if err := l.root.MkdirAll(d, 0o700); err != nil {
@@ -157,7 +157,7 @@ func (l *Local) makeDir(dir string) error {
 		if err := syncDir(l.root, filepath.Dir(d)); err != nil {
 			return err
 		}
-		l.known[d] = true
+		l.syncedDirs[d] = true
 	}
 	return nil
 }
@@ -237,7 +237,7 @@ func (l *Local) Offer(ctx context.Context, key string) (io.ReadCloser, int64, er
 	}
 	f, err := l.root.Open(file)
 	if err != nil {
-		return l.Open(ctx, key) // which reports the cause
+		return l.Open(ctx, key) // Open reports the cause
 	}
 	return f, info.Size(), nil
 }

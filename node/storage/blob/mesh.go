@@ -27,7 +27,7 @@ const (
 // Peers is how a Mesh reaches the other nodes. Nodes are addressed by ID, and a peer's handlers
 // operate on its Local store. All calls return when their context is done.
 type Peers interface {
-	// Live returns the members that are not gone, including this node.
+	// Live returns the members that gossip has not marked as gone, including this node.
 	Live() []string
 	// VotersMajority returns the minimum number of voters that store a committed entry.
 	VotersMajority() int
@@ -74,8 +74,8 @@ type fetch struct {
 	err  error
 }
 
-// maxFetchAttempts limits how often a blob is stored again if the disk does not return what was
-// written.
+// maxFetchAttempts limits how many times a blob is fetched and stored again if the disk does not
+// return what was written.
 const maxFetchAttempts = 3
 
 var _ Store = (*Mesh)(nil)
@@ -132,12 +132,12 @@ func (m *Mesh) PutKey(ctx context.Context, key string, r io.Reader) error {
 // Open reads a blob from the local store, falling back to its holders and then to any member. It
 // retries for 30 seconds. A fetched copy is verified and kept locally.
 func (m *Mesh) Open(ctx context.Context, key string) (io.ReadCloser, int64, error) {
-	for try := 1; ; try++ {
+	for attempt := 1; ; attempt++ {
 		r, size, err := m.Local.Open(ctx, key)
 		if err == nil {
 			m.Local.leases.renew(key) // so that the blob stays for the next reader
 		}
-		if err == nil || try > maxFetchAttempts {
+		if err == nil || attempt > maxFetchAttempts {
 			return r, size, err
 		}
 		if err := m.fetchShared(ctx, key, err); err != nil {
@@ -148,12 +148,12 @@ func (m *Mesh) Open(ctx context.Context, key string) (io.ReadCloser, int64, erro
 
 // Path is like Open, but returns the path of a read-only file, for a process on this node.
 func (m *Mesh) Path(ctx context.Context, key string) (string, error) {
-	for try := 1; ; try++ {
+	for attempt := 1; ; attempt++ {
 		path, err := m.Local.Path(ctx, key)
 		if err == nil {
 			m.Local.leases.renew(key)
 		}
-		if err == nil || try > maxFetchAttempts {
+		if err == nil || attempt > maxFetchAttempts {
 			return path, err
 		}
 		if err := m.fetchShared(ctx, key, err); err != nil {
@@ -162,8 +162,8 @@ func (m *Mesh) Path(ctx context.Context, key string) (string, error) {
 	}
 }
 
-// Has reports whether a blob exists. It asks every member once and does not wait for those that are
-// away, so it returns quickly where Open would retry.
+// Has reports whether a blob exists. It queries every member once and does not wait for those that
+// are away, so it returns quickly where Open would retry.
 func (m *Mesh) Has(ctx context.Context, key string) (bool, error) {
 	ok, err := m.Local.Has(ctx, key)
 	if ok || err != nil {
@@ -240,9 +240,9 @@ func (m *Mesh) fetchShared(ctx context.Context, key string, cause error) error {
 }
 
 func (m *Mesh) fetch(ctx context.Context, key string) error {
-	limit, cancel := context.WithTimeout(ctx, fetchTimeout)
+	retryCtx, cancel := context.WithTimeout(ctx, fetchTimeout)
 	defer cancel()
-	for wait := minRetryDelay; ; wait = min(2*wait, maxRetryDelay) {
+	for backoff := minRetryDelay; ; backoff = min(2*backoff, maxRetryDelay) {
 		err := m.fetchRound(ctx, key)
 		if err != nil && m.External != nil {
 			err = m.fetchExternal(ctx, key, err)
@@ -250,7 +250,7 @@ func (m *Mesh) fetch(ctx context.Context, key string) error {
 		if err == nil {
 			return nil
 		}
-		if !clock.Pause(limit, wait) {
+		if !clock.Pause(retryCtx, backoff) {
 			if ctx.Err() != nil {
 				return fmt.Errorf("%w: %w", err, ctx.Err())
 			}
@@ -259,14 +259,14 @@ func (m *Mesh) fetch(ctx context.Context, key string) error {
 	}
 }
 
-// tryEachPeer calls ask for the holders of key, then for all other nodes, until one call succeeds.
-func (m *Mesh) tryEachPeer(key string, ask func(node string) error) error {
+// tryEachPeer calls try for the holders of key, then for all other nodes, until one call succeeds.
+func (m *Mesh) tryEachPeer(key string, try func(node string) error) error {
 	var failed []error
 	for _, node := range Rank(key, m.Peers.Live()) {
 		if node == m.Self {
 			continue
 		}
-		err := ask(node)
+		err := try(node)
 		if err == nil {
 			return nil
 		}

@@ -45,14 +45,14 @@ func newMesh(t *testing.T, n int) *fakeMesh {
 	return m
 }
 
-func (m *fakeMesh) set(node string, fault error) {
+func (m *fakeMesh) setFault(node string, fault error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.fault[node] = fault
 }
 
 func (m *fakeMesh) store(self string) *Mesh {
-	return NewMesh(Config{Self: self, Local: m.stores[self], Peers: m, Log: quiet()})
+	return NewMesh(Config{Self: self, Local: m.stores[self], Peers: m, Log: discardLogger()})
 }
 
 // nodesWith returns the nodes that have an intact copy of key.
@@ -125,17 +125,17 @@ func (m *fakeMesh) Get(ctx context.Context, node, key string) (io.ReadCloser, er
 		return io.NopCloser(io.MultiReader(strings.NewReader("!"), r)), nil
 	}
 	if slow && err == nil {
-		return trickle{ctx, r}, nil
+		return slowReader{ctx, r}, nil
 	}
 	return r, err
 }
 
-type trickle struct {
+type slowReader struct {
 	ctx context.Context
 	io.ReadCloser
 }
 
-func (r trickle) Read(b []byte) (int, error) {
+func (r slowReader) Read(b []byte) (int, error) {
 	if !clock.Pause(r.ctx, 2*time.Second) {
 		return 0, r.ctx.Err()
 	}
@@ -149,7 +149,7 @@ func TestProgressingTransferIsNotAborted(t *testing.T) {
 	content := []byte("more than half a minute")
 	key := KeyOf(content)
 	must(t, m.stores["n1"].PutKey(t.Context(), key, bytes.NewReader(content)))
-	m.set("n1", errSlow)
+	m.setFault("n1", errSlow)
 	synctest.Test(t, func(t *testing.T) {
 		start := time.Now()
 		got, err := Content(t.Context(), m.store("n0"), key, 100)
@@ -213,7 +213,7 @@ func TestDeadNodeDoesNotStopWrites(t *testing.T) {
 	t.Parallel()
 	m := newMesh(t, 3)
 	m.voters = 2
-	m.set("n2", errGone)
+	m.setFault("n2", errGone)
 	key, _, err := m.store("n0").Put(t.Context(), strings.NewReader("content"))
 	must(t, err)
 	if diff := cmp.Diff([]string{"n0", "n1"}, m.nodesWith(key)); diff != "" {
@@ -226,8 +226,8 @@ func TestPutWithoutMajorityWaitsAndReportsWhy(t *testing.T) {
 	t.Parallel()
 	m := newMesh(t, 3)
 	m.voters = 2
-	m.set("n1", errGone)
-	m.set("n2", errNodeDown)
+	m.setFault("n1", errGone)
+	m.setFault("n2", errNodeDown)
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
@@ -236,7 +236,7 @@ func TestPutWithoutMajorityWaitsAndReportsWhy(t *testing.T) {
 			!strings.Contains(err.Error(), "is on 1 of 2 required nodes") || !strings.Contains(err.Error(), "node n2") {
 			t.Errorf("got %v", err)
 		}
-		time.AfterFunc(time.Hour, func() { m.set("n2", nil) })
+		time.AfterFunc(time.Hour, func() { m.setFault("n2", nil) })
 		start := time.Now()
 		key, _, err := m.store("n0").Put(t.Context(), strings.NewReader("content"))
 		must(t, err)
@@ -259,10 +259,10 @@ func TestPutDoesNotWaitForSlowNode(t *testing.T) {
 		hanging := Rank(KeyOf([]byte(content)), m.Live())[0]
 		writer := Rank(KeyOf([]byte(content)), m.Live())[1]
 		m.voters = 2
-		m.set(hanging, errHang)
+		m.setFault(hanging, errHang)
 		synctest.Test(t, func(t *testing.T) {
-			gone := time.AfterFunc(1200*time.Millisecond, func() { m.set(hanging, errGone) })
-			defer gone.Stop()
+			death := time.AfterFunc(1200*time.Millisecond, func() { m.setFault(hanging, errGone) })
+			defer death.Stop()
 			start := time.Now()
 			key, _, err := m.store(writer).Put(t.Context(), strings.NewReader(content))
 			must(t, err)
@@ -286,9 +286,9 @@ func TestReadFromAnyNodeWithCopy(t *testing.T) {
 	last, reader := order[5], order[4]
 	must(t, m.stores[last].PutKey(t.Context(), key, bytes.NewReader(content)))
 	must(t, m.stores[order[2]].PutKey(t.Context(), key, bytes.NewReader(content)))
-	m.set(order[0], errNodeDown)
-	m.set(order[1], errHang)
-	m.set(order[2], errWrongBytes)
+	m.setFault(order[0], errNodeDown)
+	m.setFault(order[1], errHang)
+	m.setFault(order[2], errWrongBytes)
 	synctest.Test(t, func(t *testing.T) {
 		start := time.Now()
 		got, err := Content(t.Context(), m.store(reader), key, 100)
@@ -321,12 +321,12 @@ func TestMissingHolderIsRetriedUntilTimeout(t *testing.T) {
 		if took := time.Since(start); !errors.Is(err, ErrNotFound) || took != fetchTimeout || !strings.Contains(err.Error(), "blob not found: "+key) {
 			t.Errorf("%v after %s", err, took)
 		}
-		m.set("n1", errNodeDown)
+		m.setFault("n1", errNodeDown)
 		if _, _, err = m.store("n0").Open(t.Context(), key); !errors.Is(err, ErrUnavailable) || errors.Is(err, ErrNotFound) {
 			t.Errorf("with a node down: %v", err)
 		}
 		must(t, m.stores["n1"].PutKey(t.Context(), key, bytes.NewReader(content)))
-		time.AfterFunc(20*time.Second, func() { m.set("n1", nil) })
+		time.AfterFunc(20*time.Second, func() { m.setFault("n1", nil) })
 		start = time.Now()
 		got, err := Content(t.Context(), m.store("n0"), key, 100)
 		if took := time.Since(start); err != nil || !bytes.Equal(got, content) || took < 20*time.Second || took > 23*time.Second {
@@ -343,7 +343,7 @@ func TestOneFetchForManyReaders(t *testing.T) {
 	key := KeyOf(content)
 	must(t, m.stores["n1"].PutKey(t.Context(), key, bytes.NewReader(content)))
 	synctest.Test(t, func(t *testing.T) {
-		m.set("n1", errNodeDown)
+		m.setFault("n1", errNodeDown)
 		s := m.store("n0")
 		short, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
@@ -361,7 +361,7 @@ func TestOneFetchForManyReaders(t *testing.T) {
 				}
 			})
 		}
-		time.AfterFunc(5*time.Second, func() { m.set("n1", nil) })
+		time.AfterFunc(5*time.Second, func() { m.setFault("n1", nil) })
 		wg.Wait()
 		if m.gets > 20 {
 			t.Errorf("%d requests for one blob", m.gets)

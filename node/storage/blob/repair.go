@@ -55,53 +55,53 @@ type RepairResult struct {
 	Err      error // the last failure
 }
 
-// MissingFunc asks a node which of the keys it does not have.
+// MissingFunc queries a node and returns the keys of the blobs that it does not have.
 type MissingFunc func(ctx context.Context, node string, keys []string) ([]string, error)
 
 // Repair checks which nodes have copies of the local blobs, and creates the missing copies on the
 // blobs' holders. Copies are missing after nodes have left or joined. Of the nodes that have a
 // blob, the highest-ranked one makes the copies. A blob that is kept in external storage and is not
 // leased needs none.
-func (m *Mesh) Repair(ctx context.Context, ask MissingFunc) (r RepairResult, err error) {
+func (m *Mesh) Repair(ctx context.Context, findMissing MissingFunc) (r RepairResult, err error) {
 	var batch []string
 	for key, err := range m.Local.Keys() {
 		if err != nil {
 			return r, err
 		}
 		if batch = append(batch, key); len(batch) == keyBatchSize {
-			m.repairBatch(ctx, ask, batch, &r)
+			m.repairBatch(ctx, findMissing, batch, &r)
 			batch = batch[:0]
 		}
 		if ctx.Err() != nil {
 			return r, ctx.Err()
 		}
 	}
-	m.repairBatch(ctx, ask, batch, &r)
+	m.repairBatch(ctx, findMissing, batch, &r)
 	return r, ctx.Err()
 }
 
-func (m *Mesh) repairBatch(ctx context.Context, ask MissingFunc, keys []string, r *RepairResult) {
+func (m *Mesh) repairBatch(ctx context.Context, findMissing MissingFunc, keys []string, r *RepairResult) {
 	r.Examined += len(keys)
-	asked, holders := map[string][]string{}, map[string][]string{}
+	keysByNode, holders := map[string][]string{}, map[string][]string{}
 	for _, key := range keys {
 		live, need := m.targets(key)
 		holders[key] = live[:min(need, len(live))]
 		for _, node := range holders[key] {
 			if node != m.Self {
-				asked[node] = append(asked[node], key)
+				keysByNode[node] = append(keysByNode[node], key)
 			}
 		}
 	}
 	missing, unresponsive := map[string]map[string]bool{}, map[string]bool{}
-	for node, keys := range asked {
-		lacks, err := ask(ctx, node, keys)
+	for node, keys := range keysByNode {
+		missingKeys, err := findMissing(ctx, node, keys)
 		if err != nil {
 			unresponsive[node] = true // its copies are checked in the next repair
 			r.Failed, r.Err = r.Failed+1, fmt.Errorf("node %s: %w", node, err)
 			continue
 		}
 		missing[node] = map[string]bool{}
-		for _, key := range lacks {
+		for _, key := range missingKeys {
 			missing[node][key] = true
 		}
 	}
@@ -120,17 +120,17 @@ func (m *Mesh) repairOne(ctx context.Context, key string, holders []string, lack
 			return
 		}
 	}
-	asked := false
+	checkedExternal := false
 	for _, node := range holders {
 		if lacking, known := lacks(node); node == m.Self || !known || !lacking || ctx.Err() != nil {
 			continue
 		}
-		if !asked && m.keptExternally(ctx, key) {
+		if !checkedExternal && m.keptExternally(ctx, key) {
 			return
 		}
-		asked = true
-		limit, cancel := context.WithTimeout(ctx, time.Hour)
-		err := m.copyTo(limit, node, key)
+		checkedExternal = true
+		copyCtx, cancel := context.WithTimeout(ctx, time.Hour)
+		err := m.copyTo(copyCtx, node, key)
 		cancel()
 		if err != nil {
 			r.Failed, r.Err = r.Failed+1, fmt.Errorf("node %s: %w", node, err)

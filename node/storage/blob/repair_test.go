@@ -41,31 +41,31 @@ func TestRepairRestoresCopies(t *testing.T) {
 		}
 		keys = append(keys, key)
 	}
-	m.set("n1", errGone)
-	m.stores["n4"] = local(t) // replaces n1
-	m.set("n3", errNodeDown)  // does not answer
+	m.setFault("n1", errGone)
+	m.stores["n4"] = local(t)     // replaces n1
+	m.setFault("n3", errNodeDown) // does not respond
 	first, err := m.store("n0").Repair(t.Context(), m.Missing)
 	if err != nil || first.Examined == 0 || first.Failed == 0 {
 		t.Fatalf("%+v %v", first, err)
 	}
-	m.set("n3", nil)
-	made := first.Copied
+	m.setFault("n3", nil)
+	copies := first.Copied
 	for _, n := range []string{"n0", "n2", "n3", "n4"} {
 		r, err := m.store(n).Repair(t.Context(), m.Missing)
 		if err != nil || r.Failed > 0 {
 			t.Fatalf("%+v %v", r, err)
 		}
-		made += r.Copied
+		copies += r.Copied
 	}
 	for _, key := range keys {
-		on := m.nodesWith(key)
+		nodes := m.nodesWith(key)
 		for _, want := range m.holders(key) {
-			if !slices.Contains(on, want) {
-				t.Errorf("%s is on %v, not on %s", key, on, want)
+			if !slices.Contains(nodes, want) {
+				t.Errorf("%s is on %v, not on %s", key, nodes, want)
 			}
 		}
 	}
-	if made == 0 {
+	if copies == 0 {
 		t.Error("nothing was copied")
 	}
 	for _, n := range []string{"n0", "n2", "n3", "n4"} {
@@ -83,16 +83,16 @@ func TestOnlyOneHolderRepairs(t *testing.T) {
 		t.Fatal(err)
 	}
 	m.stores["n3"] = local(t)
-	m.set("n1", errGone)
-	made := 0
-	for _, n := range []string{"n0", "n2"} { // both see that it is missing
+	m.setFault("n1", errGone)
+	copies := 0
+	for _, n := range []string{"n0", "n2"} { // both nodes see that n3 lacks the blob
 		missing := map[string]bool{"n3": true}
 		var r RepairResult
 		m.store(n).repairOne(t.Context(), key, Rank(key, []string{"n0", "n2", "n3"}), func(node string) (bool, bool) { return missing[node], true }, &r)
-		made += r.Copied
+		copies += r.Copied
 	}
-	if made != 1 {
-		t.Errorf("%d copies were made", made)
+	if copies != 1 {
+		t.Errorf("%d copies were made", copies)
 	}
 }
 
@@ -109,11 +109,11 @@ func TestScrubReplacesDamagedBlobs(t *testing.T) {
 	}
 	corrupt := func(node, key string) {
 		_, file := blobPath(key)
-		at := filepath.Join(m.stores[node].dir, file)
-		if err := os.Chmod(at, 0o600); err != nil {
+		blobFile := filepath.Join(m.stores[node].dir, file)
+		if err := os.Chmod(blobFile, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if err := os.WriteFile(at, []byte("rotten"), 0o600); err != nil {
+		if err := os.WriteFile(blobFile, []byte("rotten"), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -161,8 +161,8 @@ func TestExternallyStoredBlobIsNotReplicated(t *testing.T) {
 		m.stores[fmt.Sprint("n", i)] = local(t)
 	}
 	n0 := m.store("n0")
-	kept, alone := KeyOf([]byte("kept")), KeyOf([]byte("alone"))
-	n0.External = fakeExternal{kept: "kept"}
+	externalKey, localOnlyKey := KeyOf([]byte("kept")), KeyOf([]byte("alone"))
+	n0.External = fakeExternal{externalKey: "kept"}
 	for _, text := range []string{"kept", "alone"} {
 		must(t, m.stores["n0"].PutKey(t.Context(), KeyOf([]byte(text)), strings.NewReader(text)))
 	}
@@ -170,13 +170,13 @@ func TestExternallyStoredBlobIsNotReplicated(t *testing.T) {
 	if r, err := n0.Repair(t.Context(), m.Missing); err != nil || r.Copied != 2 {
 		t.Errorf("%+v %v", r, err)
 	}
-	if got := len(m.nodesWith(kept)); got != 1 {
+	if got := len(m.nodesWith(externalKey)); got != 1 {
 		t.Errorf("on %d nodes", got)
 	}
-	if got := len(m.nodesWith(alone)); got != 3 {
+	if got := len(m.nodesWith(localOnlyKey)); got != 3 {
 		t.Errorf("on %d nodes", got)
 	}
-	r, _, err := n0.Open(t.Context(), kept) // leases it
+	r, _, err := n0.Open(t.Context(), externalKey) // leases it
 	must(t, err)
 	must(t, r.Close())
 	if r, err := n0.Repair(t.Context(), m.Missing); err != nil || r.Copied != 2 {

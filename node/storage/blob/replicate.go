@@ -16,7 +16,7 @@ import (
 func (m *Mesh) replicate(ctx context.Context, key string, size int64) error {
 	have := map[string]bool{m.Self: true}
 	warned := false
-	for wait := minRetryDelay; ; wait = min(2*wait, maxRetryDelay) {
+	for backoff := minRetryDelay; ; backoff = min(2*backoff, maxRetryDelay) {
 		roundErr := m.replicateRound(ctx, key, size, have)
 		if roundErr == nil || errors.Is(roundErr, ErrFull) {
 			return roundErr // full disks may stay full for a long time
@@ -25,7 +25,7 @@ func (m *Mesh) replicate(ctx context.Context, key string, size int64) error {
 			m.Log.Warn("blob is waiting for more copies", "blob", key, "error", roundErr)
 			warned = true
 		}
-		if !clock.Pause(ctx, wait) {
+		if !clock.Pause(ctx, backoff) {
 			return fmt.Errorf("%w: %w", roundErr, ctx.Err())
 		}
 	}
@@ -55,29 +55,29 @@ func (m *Mesh) replicateRound(ctx context.Context, key string, size int64, have 
 	hedge := time.NewTicker(hedgeAfter)
 	defer hedge.Stop()
 	live, need := m.targets(key)
-	answers := make(chan copyResult, len(live))
-	next, inFlight, good, slow := 0, 0, 0, 0
+	results := make(chan copyResult, len(live))
+	next, inFlight, copies, hedges := 0, 0, 0, 0
 	var failed, fullErrs []error
-	for good < need {
-		for next < len(live) && good+inFlight < need+slow {
+	for copies < need {
+		for next < len(live) && copies+inFlight < need+hedges {
 			node := live[next]
 			next++
 			if have[node] {
-				good++
+				copies++
 				continue
 			}
 			inFlight++
-			go func() { answers <- copyResult{node, m.copyTo(ctx, node, key)} }()
+			go func() { results <- copyResult{node, m.copyTo(ctx, node, key)} }()
 		}
 		if inFlight == 0 {
 			break
 		}
 		select {
-		case a := <-answers:
+		case res := <-results:
 			inFlight--
-			if a.err != nil {
-				err := fmt.Errorf("node %s: %w", a.node, a.err)
-				if errors.Is(err, ErrFull) { // a full node counts as gone
+			if res.err != nil {
+				err := fmt.Errorf("node %s: %w", res.node, res.err)
+				if errors.Is(err, ErrFull) { // a node with a full disk does not count as live
 					fullErrs = append(fullErrs, err)
 					need = requiredCopies(len(live)-len(fullErrs), m.Peers.VotersMajority())
 				} else {
@@ -85,28 +85,28 @@ func (m *Mesh) replicateRound(ctx context.Context, key string, size int64, have 
 				}
 				continue
 			}
-			have[a.node] = true
-			good++
+			have[res.node] = true
+			copies++
 		case <-hedge.C:
-			slow++
-			again, _ := m.targets(key) // an unresponsive node may be gone by now
-			need = requiredCopies(len(again)-len(fullErrs), m.Peers.VotersMajority())
+			hedges++
+			current, _ := m.targets(key) // an unresponsive node may have been marked as gone by now
+			need = requiredCopies(len(current)-len(fullErrs), m.Peers.VotersMajority())
 		}
 	}
-	if good >= need {
+	if copies >= need {
 		return nil
 	}
-	why := fmt.Errorf("%w: %s is on %d of %d required nodes; %d are live", ErrUnderReplicated, key, good, need, len(live))
+	shortfallErr := fmt.Errorf("%w: %s is on %d of %d required nodes; %d are live", ErrUnderReplicated, key, copies, need, len(live))
 	switch {
 	case len(failed) > 0: // these failures may be transient
 		for _, err := range fullErrs {
 			failed = append(failed, errors.New(err.Error()))
 		}
-		return fmt.Errorf("%w: %w", why, errors.Join(failed...))
+		return fmt.Errorf("%w: %w", shortfallErr, errors.Join(failed...))
 	case len(fullErrs) > 0:
-		return fmt.Errorf("%w: %w", why, errors.Join(fullErrs...))
+		return fmt.Errorf("%w: %w", shortfallErr, errors.Join(fullErrs...))
 	}
-	return why
+	return shortfallErr
 }
 
 // targets returns the live nodes that can hold copies, in rank order for key, and the required

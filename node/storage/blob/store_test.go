@@ -26,7 +26,7 @@ func must(t testing.TB, err error) {
 	}
 }
 
-func quiet() hclog.Logger { return hclog.New(&hclog.LoggerOptions{Output: io.Discard}) }
+func discardLogger() hclog.Logger { return hclog.New(&hclog.LoggerOptions{Output: io.Discard}) }
 
 func local(t testing.TB) *Local {
 	t.Helper()
@@ -39,36 +39,36 @@ func local(t testing.TB) *Local {
 // TestConformance checks every implementation against the contract of Store.
 func TestConformance(t *testing.T) {
 	t.Parallel()
-	for name, make := range map[string]func(*testing.T) Store{
+	for name, newStore := range map[string]func(*testing.T) Store{
 		"local":           func(t *testing.T) Store { return local(t) },
 		"mesh of one":     func(t *testing.T) Store { return newMesh(t, 1).store("n0") },
 		"mesh of five":    func(t *testing.T) Store { return newMesh(t, 5).store("n0") },
-		"read elsewhere":  func(t *testing.T) Store { m := newMesh(t, 5); return split{m.store("n1"), m.store("n4")} },
-		"kept externally": func(t *testing.T) Store { return newDropped(t) },
-		"one of six down": func(t *testing.T) Store { m := newMesh(t, 6); m.set("n3", errNodeDown); return m.store("n0") },
+		"read elsewhere":  func(t *testing.T) Store { m := newMesh(t, 5); return splitStore{m.store("n1"), m.store("n4")} },
+		"kept externally": func(t *testing.T) Store { return newExternalOnlyStore(t) },
+		"one of six down": func(t *testing.T) Store { m := newMesh(t, 6); m.setFault("n3", errNodeDown); return m.store("n0") },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			checkConformance(t, make(t))
+			checkConformance(t, newStore(t))
 		})
 	}
 }
 
-// dropped is a mesh whose nodes keep no blobs: all blobs are in the external store.
-type dropped struct {
+// externalOnlyStore is a mesh whose nodes keep no blobs: all blobs are in the external store.
+type externalOnlyStore struct {
 	*Mesh
 	external fakeExternal
 	mu       *sync.Mutex // guards external
 }
 
-func newDropped(t *testing.T) *dropped {
-	d := &dropped{newMesh(t, 1).store("n0"), fakeExternal{}, &sync.Mutex{}}
+func newExternalOnlyStore(t *testing.T) *externalOnlyStore {
+	d := &externalOnlyStore{newMesh(t, 1).store("n0"), fakeExternal{}, &sync.Mutex{}}
 	d.External = lockedExternal{d}
 	return d
 }
 
 // lockedExternal accesses the external store of d under its mutex.
-type lockedExternal struct{ d *dropped }
+type lockedExternal struct{ d *externalOnlyStore }
 
 func (l lockedExternal) Get(ctx context.Context, key string) (io.ReadCloser, error) {
 	l.d.mu.Lock()
@@ -82,7 +82,7 @@ func (l lockedExternal) Keeps(ctx context.Context, key string) (bool, error) {
 	return l.d.external.Keeps(ctx, key)
 }
 
-func (d *dropped) Put(ctx context.Context, r io.Reader) (string, int64, error) {
+func (d *externalOnlyStore) Put(ctx context.Context, r io.Reader) (string, int64, error) {
 	key, size, err := d.Mesh.Put(ctx, r)
 	if err != nil {
 		return "", 0, err
@@ -90,14 +90,14 @@ func (d *dropped) Put(ctx context.Context, r io.Reader) (string, int64, error) {
 	return key, size, d.drop(ctx, key)
 }
 
-func (d *dropped) PutKey(ctx context.Context, key string, r io.Reader) error {
+func (d *externalOnlyStore) PutKey(ctx context.Context, key string, r io.Reader) error {
 	if err := d.Mesh.PutKey(ctx, key, r); err != nil {
 		return err
 	}
 	return d.drop(ctx, key)
 }
 
-func (d *dropped) drop(ctx context.Context, key string) error {
+func (d *externalOnlyStore) drop(ctx context.Context, key string) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	content, err := Content(ctx, d.Local, key, 1<<30)
@@ -111,17 +111,19 @@ func (d *dropped) drop(ctx context.Context, key string) error {
 	return d.Local.root.Remove(fileOf(key))
 }
 
-// split writes to one node and reads from another.
-type split struct{ w, r Store }
+// splitStore writes to one node and reads from another.
+type splitStore struct{ w, r Store }
 
-func (s split) Put(ctx context.Context, r io.Reader) (string, int64, error) { return s.w.Put(ctx, r) }
-func (s split) PutKey(ctx context.Context, key string, r io.Reader) error {
+func (s splitStore) Put(ctx context.Context, r io.Reader) (string, int64, error) {
+	return s.w.Put(ctx, r)
+}
+func (s splitStore) PutKey(ctx context.Context, key string, r io.Reader) error {
 	return s.w.PutKey(ctx, key, r)
 }
-func (s split) Open(ctx context.Context, key string) (io.ReadCloser, int64, error) {
+func (s splitStore) Open(ctx context.Context, key string) (io.ReadCloser, int64, error) {
 	return s.r.Open(ctx, key)
 }
-func (s split) Has(ctx context.Context, key string) (bool, error) { return s.r.Has(ctx, key) }
+func (s splitStore) Has(ctx context.Context, key string) (bool, error) { return s.r.Has(ctx, key) }
 
 func checkConformance(t *testing.T, s Store) {
 	ctx := t.Context()
@@ -162,12 +164,12 @@ func checkConformance(t *testing.T, s Store) {
 		t.Errorf("put after the context was cancelled: %v", err)
 	}
 	for _, key := range badKeys() {
-		_, _, open := s.Open(ctx, key)
-		_, has := s.Has(ctx, key)
-		put := s.PutKey(ctx, key, strings.NewReader("x"))
-		for what, err := range map[string]error{"open": open, "has": has, "put": put} {
+		_, _, openErr := s.Open(ctx, key)
+		_, hasErr := s.Has(ctx, key)
+		putErr := s.PutKey(ctx, key, strings.NewReader("x"))
+		for op, err := range map[string]error{"open": openErr, "has": hasErr, "put": putErr} {
 			if !errors.Is(err, ErrBadKey) {
-				t.Errorf("%s of %q: %v", what, key, err)
+				t.Errorf("%s of %q: %v", op, key, err)
 			}
 		}
 	}
@@ -224,9 +226,9 @@ func TestNothingEscapesDirectory(t *testing.T) {
 	if _, _, err := l.Put(t.Context(), bytes.NewReader(content)); err == nil {
 		t.Error("a blob was written through a symbolic link")
 	}
-	left, err := os.ReadDir(outside)
-	if err != nil || len(left) != 0 {
-		t.Errorf("written outside: %v %v", left, err)
+	entries, err := os.ReadDir(outside)
+	if err != nil || len(entries) != 0 {
+		t.Errorf("written outside: %v %v", entries, err)
 	}
 }
 
@@ -263,9 +265,9 @@ func TestPartialFilesAreRemovedOnOpen(t *testing.T) {
 	for range 2 {
 		l, err := Open(dir, nil)
 		must(t, err)
-		left, err := os.ReadDir(filepath.Join(dir, tmpDir))
-		if err != nil || len(left) != 0 {
-			t.Errorf("left: %v %v", left, err)
+		entries, err := os.ReadDir(filepath.Join(dir, tmpDir))
+		if err != nil || len(entries) != 0 {
+			t.Errorf("left: %v %v", entries, err)
 		}
 		_, f, err := l.createTemp()
 		must(t, err)
@@ -296,9 +298,9 @@ func TestConcurrentWritersOfOneBlob(t *testing.T) {
 		})
 	}
 	wg.Wait()
-	left, err := os.ReadDir(filepath.Join(l.dir, tmpDir))
-	if err != nil || len(left) != 0 {
-		t.Errorf("left in tmp: %v %v", left, err)
+	entries, err := os.ReadDir(filepath.Join(l.dir, tmpDir))
+	if err != nil || len(entries) != 0 {
+		t.Errorf("left in tmp: %v %v", entries, err)
 	}
 }
 

@@ -24,7 +24,7 @@ type Disk struct {
 	Free      func() (int64, error) // free bytes; uses statfs except in tests
 
 	mu         sync.Mutex // guards the next two fields
-	left       int64
+	freeBytes  int64
 	measuredAt time.Time
 }
 
@@ -40,7 +40,7 @@ func New(node, dir string, reserve int64) *Disk {
 }
 
 // Unsafe returns the reason why a data directory should not be on a file system of the given kind,
-// or "" if it may be.
+// or "" if that kind is safe.
 func Unsafe(dir, kind string) string {
 	if kind != "NFS" && kind != "SMB" {
 		return ""
@@ -50,25 +50,25 @@ func Unsafe(dir, kind string) string {
 
 // CheckSpace returns blob.ErrFull if no space is free beyond the reserve. This node's own work may
 // use half of the reserve.
-func (d *Disk) CheckSpace(own bool) error {
+func (d *Disk) CheckSpace(forLocalUse bool) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if time.Since(d.measuredAt) >= freeSpaceTTL {
-		left, err := d.Free()
+		free, err := d.Free()
 		if err != nil {
 			return nil // the write will report the error
 		}
-		d.left, d.measuredAt = left, time.Now()
+		d.freeBytes, d.measuredAt = free, time.Now()
 	}
-	if d.left >= d.Reserve || own && d.left >= d.Reserve/2 {
+	if d.freeBytes >= d.Reserve || forLocalUse && d.freeBytes >= d.Reserve/2 {
 		return nil
 	}
 	return fmt.Errorf("%w: node %s has %s free in %s and reserves %s (--disk-reserve) for the state", blob.ErrFull, d.node,
-		humanize.IBytes(uint64(d.left)), d.dir, humanize.IBytes(uint64(d.Reserve)))
+		humanize.IBytes(uint64(d.freeBytes)), d.dir, humanize.IBytes(uint64(d.Reserve)))
 }
 
-// CancelWhenFull returns a context that is cancelled when there is no space left for this node's own
-// work. The caller must call done.
+// CancelWhenFull returns a context that is cancelled when there is no space left for this node's
+// own work. The caller must call done.
 func (d *Disk) CancelWhenFull(ctx context.Context) (watched context.Context, done func()) {
 	watched, cancel := context.WithCancelCause(ctx)
 	go func() {

@@ -13,37 +13,37 @@ import (
 func TestUnsafeDisks(t *testing.T) {
 	t.Parallel()
 	for kind, unsafe := range map[string]bool{"": false, "FUSE": false, "NFS": true, "SMB": true} {
-		if why := Unsafe("/data", kind); (why != "") != unsafe || unsafe && !strings.HasPrefix(why, "the data directory /data is on "+kind) {
-			t.Errorf("%q: %q", kind, why)
+		if reason := Unsafe("/data", kind); (reason != "") != unsafe || unsafe && !strings.HasPrefix(reason, "the data directory /data is on "+kind) {
+			t.Errorf("%q: %q", kind, reason)
 		}
 	}
 }
 
 func TestReserveIsKeptFree(t *testing.T) {
 	t.Parallel()
-	left, failed := int64(100), error(nil)
-	d := &Disk{node: "n1", dir: "/data", Reserve: 80, Free: func() (int64, error) { return left, failed }}
+	free, freeErr := int64(100), error(nil)
+	d := &Disk{node: "n1", dir: "/data", Reserve: 80, Free: func() (int64, error) { return free, freeErr }}
 	for _, c := range []struct {
-		left        int64
-		others, own bool // may be written
+		free        int64
+		others, own bool // whether writes for other nodes and for this node are allowed
 	}{{100, true, true}, {80, true, true}, {79, false, true}, {40, false, true}, {39, false, false}, {0, false, false}} {
-		left, d.measuredAt = c.left, time.Time{}
+		free, d.measuredAt = c.free, time.Time{}
 		if others, own := d.CheckSpace(false), d.CheckSpace(true); (others == nil) != c.others || (own == nil) != c.own {
-			t.Errorf("%d left: %v, %v", c.left, others, own)
+			t.Errorf("%d left: %v, %v", c.free, others, own)
 		}
 	}
 	if err := d.CheckSpace(false); !errors.Is(err, blob.ErrFull) || !strings.Contains(err.Error(), "node n1 has 0 B free in /data and reserves 80 B (--disk-reserve)") {
 		t.Errorf("%v", err)
 	}
-	left = 100
+	free = 100
 	if d.CheckSpace(false) == nil {
 		t.Error("free space is measured on every write")
 	}
-	d.measuredAt, failed = time.Time{}, errors.New("no such disk")
+	d.measuredAt, freeErr = time.Time{}, errors.New("no such disk")
 	if err := d.CheckSpace(false); err != nil {
 		t.Errorf("a disk that cannot be measured: %v", err)
 	}
-	left, d.measuredAt, failed = 0, time.Time{}, nil
+	free, d.measuredAt, freeErr = 0, time.Time{}, nil
 	ctx, done := d.CancelWhenFull(t.Context())
 	defer done()
 	if <-ctx.Done(); !errors.Is(context.Cause(ctx), blob.ErrFull) {

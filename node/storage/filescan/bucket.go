@@ -7,8 +7,9 @@ import (
 	"github.com/coflux-mesh/coflux/node/storage/s3"
 )
 
-// AddBucket lists the objects that a pattern may match. The bucket was opened without a prefix. A
-// plain name means that object, and all files of the directory with that name.
+// AddBucket lists the objects that a pattern may match. bucket must have been opened without a
+// prefix. A name without wildcards matches both the object with that name and all files in the
+// directory with that name.
 func (l *Listing) AddBucket(ctx context.Context, p Pattern, bucket *s3.Bucket) error {
 	prefix := literalPrefix(p.parts[0])
 	if err := l.list(ctx, p, bucket, prefix, len(p.parts) > 1); err != nil {

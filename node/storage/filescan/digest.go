@@ -16,8 +16,8 @@ const (
 	// For a file larger than maxHashed bytes, only a sample of blocks is hashed, unless the trigger
 	// has identity="content".
 	maxHashed, blocks, blockSize = 256 << 20, 64, 1 << 20
-	// A poll starts hashing files for up to hashTime, and already processed files for up to
-	// catchUpTime.
+	// A poll stops starting new hashes after hashTime, or after catchUpTime for files that have
+	// already been processed.
 	hashTime, catchUpTime = 10 * time.Second, time.Second
 )
 

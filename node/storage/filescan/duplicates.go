@@ -14,8 +14,8 @@ import (
 var outputDirectories = []string{"archive", "archived", "complete", "completed", "done", "error", "errors", "failed", "finished", "imported", "processed", "rejected"}
 
 // inOutputDirectory reports whether a workflow may have moved f to its location: a directory below
-// the pattern's is one of outputDirectories, or is nested in one with the same name, as in
-// old/old/a.csv but not in 2026/12/12/a.csv.
+// the pattern's base directory is one of outputDirectories, or is nested in a directory with the
+// same name, as in old/old/a.csv but not in 2026/12/12/a.csv.
 func inOutputDirectory(f File) (output, nested bool) {
 	names := strings.Split(strings.ToLower(f.Path[f.root:]), "/")
 	names = names[:len(names)-1]
@@ -26,28 +26,28 @@ func inOutputDirectory(f File) (output, nested bool) {
 	return output || nested, nested
 }
 
-// history indexes the files that had runs.
+// history indexes the files that have triggered runs.
 type history struct {
 	contents map[digest]bool
-	// removedAt maps each content to the log time of the latest poll that found such a file gone.
-	// Files that were delivered to an output directory do not count.
+	// removedAt maps each digest to the log time of the latest poll that found a file with that
+	// content missing. Files that were delivered to an output directory do not count.
 	removedAt map[digest]int64
-	// shapes holds each shape with its digest, which may be unknown. anyShape holds the shapes
-	// alone.
-	shapes   map[shaped]bool
+	// shapes holds each shape (see record) with its digest, which may be unknown. anyShape holds
+	// the shapes without digests.
+	shapes   map[shapeKey]bool
 	anyShape map[uint32]bool
 }
 
-type shaped struct {
+type shapeKey struct {
 	shape   uint32
 	content digest
 }
 
 func (m *State) history(present map[identity]bool, now int64) history {
-	h := history{map[digest]bool{}, map[digest]int64{}, map[shaped]bool{}, map[uint32]bool{}}
+	h := history{map[digest]bool{}, map[digest]int64{}, map[shapeKey]bool{}, map[uint32]bool{}}
 	for id, r := range m.records {
 		if m.hadRun(id) {
-			h.contents[r.processed], h.shapes[shaped{r.shape, r.processed}], h.anyShape[r.shape] = true, true, true
+			h.contents[r.processed], h.shapes[shapeKey{r.shape, r.processed}], h.anyShape[r.shape] = true, true, true
 			if !present[id] && r.remark != remarkDeliveredToOutput {
 				h.removedAt[r.processed] = max(h.removedAt[r.processed], cmp.Or(-m.stamps[id], now))
 			}
@@ -56,9 +56,10 @@ func (m *State) history(present map[identity]bool, now int64) history {
 	return h
 }
 
-// moved reports whether a file with the same size and time had a run, and is not known to differ.
+// moved reports whether a file with the same size and modification time has triggered a run, and is
+// not known to have different content.
 func (h history) moved(r record) bool {
-	return h.shapes[shaped{r.shape, r.latest}] || h.shapes[shaped{shape: r.shape}] || !r.latest.known() && h.anyShape[r.shape]
+	return h.shapes[shapeKey{r.shape, r.latest}] || h.shapes[shapeKey{shape: r.shape}] || !r.latest.known() && h.anyShape[r.shape]
 }
 
 // dropRepeats computes the digests of the ready files, and removes the files that need no run.
@@ -78,9 +79,9 @@ func (p *Poll) dropRepeats() {
 	}
 }
 
-// hash computes the digest of a ready file, and reports whether the file can get its run now.
-// Without identity="content" the digest is optional, so that large or unreadable files delay no
-// run.
+// hash computes the digest of a ready file, and reports whether a run can be started for the file
+// now. Without identity="content" the digest is optional, so that large or unreadable files do not
+// delay runs.
 func (p *Poll) hash(f File) bool {
 	id := identityOf(f)
 	r := p.state.records[id]
@@ -113,9 +114,9 @@ func (p *Poll) isRepeat(f File, h history) bool {
 	r := p.state.records[id]
 	skip, known := true, p.state.hadRun(id)
 	output, nested := inOutputDirectory(f)
-	// A move in S3, or by copying and deleting, gives the file a new time. Equal content alone is
-	// no proof of a move, because a sender may deliver it again: the other file must have gone
-	// since this one appeared.
+	// A move in S3, or a move by copying and deleting, gives the file a new modification time.
+	// Equal content alone does not prove a move, because a sender may deliver the same content
+	// again: the other file must have disappeared since this one appeared.
 	copied := f.Size > 0 && r.latest.known() && (h.removedAt[r.latest] >= r.since || nested && h.contents[r.latest])
 	switch {
 	case known && r.latest == r.processed:
@@ -124,8 +125,8 @@ func (p *Poll) isRepeat(f File, h history) bool {
 	case !known && output && (h.moved(r) || copied):
 		r.remark = remarkMoved
 	case p.source.ByContent && p.pending[r.latest]:
-		return true // the next poll determines whether the other file got its run
-	case !known && r.latest.known() && h.shapes[shaped{r.shape, r.latest}]:
+		return true // the next poll determines whether a run was started for the other file
+	case !known && r.latest.known() && h.shapes[shapeKey{r.shape, r.latest}]:
 		r.remark, skip = remarkRepeated, false
 	case output:
 		r.remark, skip = remarkDeliveredToOutput, false

@@ -23,7 +23,7 @@ var (
 )
 
 // skips reports whether a file or directory is excluded by default: it has a system or temporary
-// name that the pattern does not spell out.
+// name that the pattern does not name explicitly.
 func (p Pattern) skips(name string, dir bool) bool {
 	lower, last := strings.ToLower(name), strings.ToLower(p.parts[len(p.parts)-1])
 	if dir {
@@ -51,23 +51,23 @@ type exclusion struct {
 }
 
 // ParseExclusions parses the patterns of exclude=.
-func ParseExclusions(texts []string) (all Exclusions, err error) {
-	for _, text := range texts {
-		e := exclusion{absolute: strings.HasPrefix(text, "/") || s3.IsURL(text)}
-		plain := strings.TrimPrefix(strings.TrimPrefix(text, "./"), "*/") // "*/done/*" is interpreted as by fnmatch
-		if plain == "" || plain == "/" {
+func ParseExclusions(patterns []string) (all Exclusions, err error) {
+	for _, pattern := range patterns {
+		e := exclusion{absolute: strings.HasPrefix(pattern, "/") || s3.IsURL(pattern)}
+		normalized := strings.TrimPrefix(strings.TrimPrefix(pattern, "./"), "*/") // "*/done/*" is interpreted as by fnmatch
+		if normalized == "" || normalized == "/" {
 			return nil, errors.New("exclude contains an empty pattern")
 		}
-		if rest, dir := strings.CutSuffix(plain, "/"); dir {
-			plain = rest + "/*"
-		} else if strings.HasSuffix(plain, "**") {
-			plain += "/*"
+		if rest, isDir := strings.CutSuffix(normalized, "/"); isDir {
+			normalized = rest + "/*"
+		} else if strings.HasSuffix(normalized, "**") {
+			normalized += "/*"
 		}
 		if !e.absolute {
-			plain = "**/" + plain
+			normalized = "**/" + normalized
 		}
-		if e.parts, err = split(plain); err != nil {
-			return nil, fmt.Errorf("exclude=%q %w", text, err)
+		if e.parts, err = split(normalized); err != nil {
+			return nil, fmt.Errorf("exclude=%q %w", pattern, err)
 		}
 		all = append(all, e)
 	}
@@ -84,7 +84,7 @@ func (all Exclusions) match(folder, rest string) bool {
 	})
 }
 
-// matchesPrefix reports whether the first names of a path match all parts of a pattern.
+// matchesPrefix reports whether the leading elements of a path match all parts of a pattern.
 func matchesPrefix(parts, names []string) bool {
 	switch {
 	case len(parts) == 0 || len(names) == 0:

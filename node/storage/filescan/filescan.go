@@ -2,9 +2,9 @@
 // listing and the state left by the previous poll.
 //
 // A file is identified by its path, size and modification time. If only its ctime or ETag changes,
-// a hash of its content decides. Times are compared with each other and not with the clock of a
-// node, because the clock of a file server may be wrong and copies keep old times. Inodes are not
-// used, because they differ between nodes.
+// a hash of its content determines whether the file has changed. Timestamps are compared with each
+// other and not with the clock of a node, because the clock of a file server may be wrong and
+// copies keep old timestamps. Inodes are not used, because they differ between nodes.
 package filescan
 
 import (
@@ -28,10 +28,10 @@ type Poll struct {
 	// Ready holds the files that are ready for runs, oldest first. The files of a group may share a
 	// run.
 	Ready []Group
-	// Again is the delay after which another poll may find more files ready, or 0 if that does not
-	// depend on time.
+	// Again is the delay after which another poll may find more files ready, or 0 if no file
+	// becomes ready merely by waiting.
 	Again time.Duration
-	// Err names a file that cannot be read, although the trigger identifies files by content.
+	// Err reports a file that cannot be read if the trigger identifies files by content.
 	Err error
 
 	state   *State
@@ -40,21 +40,22 @@ type Poll struct {
 	hasher  hasher
 	now     int64
 	present map[identity]bool
-	pending map[digest]bool // the contents of the files in Ready
+	pending map[digest]bool // the digests of the files in Ready
 	report  report
 }
 
 // Group is a list of files that may share a run.
 type Group struct {
 	Files []File
-	// Marked means that the files are one marked tree, so a batch needs all of them.
+	// Marked indicates that the files form one directory tree with a marker, so a batch must
+	// include all of them.
 	Marked bool
 
 	marker File
 }
 
 // Compare finds the new files of a listing, and records its observations in m. now is log time. The
-// caller passes each file that gets a run to Started, and then calls Finish.
+// caller calls Started for each file for which it starts a run, and then calls Finish.
 func (m *State) Compare(l *Listing, now int64, open func(path string) (*os.File, error)) *Poll {
 	p := &Poll{state: m, source: l.source, listing: l, hasher: hasher{source: l.source, open: open}, now: now,
 		present: make(map[identity]bool, len(l.Files)), pending: map[digest]bool{},
@@ -103,7 +104,7 @@ func (p *Poll) classify() (candidates, unhashed []File) {
 		known := m.hadRun(id)
 		switch {
 		case known:
-		case p.source.SkipExisting && len(m.before) == 0:
+		case p.source.SkipExisting && len(m.loadedParts) == 0:
 			m.stamps[id], known = started, true
 		case m.overlookedBeforeUpgrade(p.listing, f):
 			m.stamps[id], known, r.remark = started, true, remarkOverlooked
@@ -128,7 +129,7 @@ func (p *Poll) classify() (candidates, unhashed []File) {
 	return candidates, unhashed
 }
 
-// reread checks whether a new ctime or ETag means new content. It may only be due to chmod.
+// reread checks whether a new ctime or ETag means new content. The change may be due only to chmod.
 func (p *Poll) reread(f File, r *record) {
 	switch d, err := p.hasher.digest(f, hashTime); {
 	case errors.Is(err, errOutOfTime):
@@ -170,7 +171,7 @@ func (p *Poll) stableFiles(files []File) (ready []File) {
 		case stableFor < p.source.Rest:
 			arriving = true
 			p.pollAgainIn(p.source.Rest - stableFor)
-			p.report.wait(untilUnchanged(p.source.Rest), f.Path)
+			p.report.wait(quietPeriodReason(p.source.Rest), f.Path)
 		default:
 			ready, longest = append(ready, f), max(longest, stableFor)
 		}
@@ -179,19 +180,19 @@ func (p *Poll) stableFiles(files []File) (ready []File) {
 		return ready
 	}
 	for _, f := range ready {
-		p.report.wait(untilUnchanged(p.source.Rest), f.Path)
+		p.report.wait(quietPeriodReason(p.source.Rest), f.Path)
 	}
 	return nil
 }
 
-func untilUnchanged(millis int64) string {
+func quietPeriodReason(millis int64) string {
 	return fmt.Sprint("waits until nothing has changed for ", time.Duration(millis)*time.Millisecond)
 }
 
 // pollAgainIn requests another poll in at most millis milliseconds.
 func (p *Poll) pollAgainIn(millis int64) {
-	in := time.Duration(millis) * time.Millisecond
-	p.Again = min(cmp.Or(p.Again, in), in)
+	delay := time.Duration(millis) * time.Millisecond
+	p.Again = min(cmp.Or(p.Again, delay), delay)
 }
 
 // Started records that a run is started for f.
@@ -208,8 +209,8 @@ func (p *Poll) Started(f File) {
 // Finish completes the update of the trigger's state.
 func (p *Poll) Finish() {
 	for _, g := range p.Ready {
-		waits := func(f File) bool { return p.state.records[identityOf(f)].since != 0 }
-		if g.Marked && !slices.ContainsFunc(g.Files, waits) {
+		isWaiting := func(f File) bool { return p.state.records[identityOf(f)].since != 0 }
+		if g.Marked && !slices.ContainsFunc(g.Files, isWaiting) {
 			p.useMarker(g.marker)
 		}
 	}

@@ -18,12 +18,13 @@ import (
 // epoch is second 0 of the tests.
 const epoch = 1_000_000_000
 
-// at returns a file written at the given second, as listed by a server whose ETags are the content.
-func at(second int64, path, content string) File {
+// fileAt returns a file written at the given second, as listed by a server that uses the content as
+// the ETag.
+func fileAt(second int64, path, content string) File {
 	return File{Path: "/" + path, Size: int64(len(content)), Modified: (epoch + second) * 1000, Touched: (epoch + second) * 1e9, ETag: "=" + content}
 }
 
-// copied returns a file as it is after a copy that preserves its time.
+// copied returns f as it is after a copy that preserves its modification time.
 func copied(second int64, f File) File {
 	f.Touched = (epoch + second) * 1e9
 	return f
@@ -45,7 +46,7 @@ type watcher struct {
 	upgradedAt int64
 }
 
-// poll returns the groups that get runs, such as "a b | c".
+// poll runs one poll and returns the groups of files that start runs, such as "a b | c".
 func (w *watcher) poll(second int64, files ...File) string {
 	w.Helper()
 	if w.source.What == nil {
@@ -128,33 +129,33 @@ func playAll(t *testing.T, scenarios map[string]scenario) {
 func TestWhenFileTriggersRun(t *testing.T) {
 	t.Parallel()
 	const day = 24 * 60 * 60
-	a, grown, b := at(0, "a", "1"), at(1, "a", "12"), at(0, "b", "2")
+	a, grown, b := fileAt(0, "a", "1"), fileAt(1, "a", "12"), fileAt(0, "b", "2")
 	rest, batch := state.Source{Rest: 10_000}, state.Source{Rest: 10_000, Batch: state.BatchAll}
-	empty := at(0, "big.csv", "")
+	empty := fileAt(0, "big.csv", "")
 	playAll(t, map[string]scenario{
 		"at rest":               {rest, []step{poll(0, "", a), poll(10, "", grown), poll(19, "", grown), poll(20, "a", grown), poll(99, "", grown)}},
 		"the clock goes back":   {rest, []step{poll(3600, "", a), poll(0, "", a), poll(10, "a", a), poll(-3600, "", a)}},
 		"renamed, then changed": {steps: []step{poll(0, "a", a, a), poll(1, "", a), poll(2, "a", grown)}},
-		"oldest first":          {steps: []step{poll(9, "z a b", at(2, "b", ""), at(2, "a", ""), at(1, "z", ""))}},
+		"oldest first":          {steps: []step{poll(9, "z a b", fileAt(2, "b", ""), fileAt(2, "a", ""), fileAt(1, "z", ""))}},
 		"an unavailable share":  {steps: []step{poll(0, "a", a), poll(1, ""), poll(90*day, ""), poll(91*day, "", a)}},
 		"gone for a long time":  {steps: []step{poll(0, "a b", a, b), poll(1, "", b), poll(31*day, "", b), poll(32*day, "a", a, b)}},
 		"skip existing files":   {state.Source{SkipExisting: true}, []step{poll(0, "", a), poll(1, "b", a, b)}},
 		"none existed":          {state.Source{SkipExisting: true}, []step{poll(0, ""), poll(1, "a", a)}},
 		"a batch waits for all": {batch, []step{poll(0, "", a), poll(10, "", a, b), poll(20, "a b", a, b)}},
 		"but not forever":       {batch, []step{poll(0, "", b), poll(300, "", b, a), poll(310, "b", b, grown)}},
-		"a download by Firefox": {steps: []step{poll(0, "", empty, at(0, "big.Xy3_a.csv.part", "1")), poll(1, "big.csv", at(1, "big.csv", "12"))}},
-		"an empty file":         {steps: []step{poll(0, "big.csv", empty, at(0, "other.csv.part", "1"))}},
+		"a download by Firefox": {steps: []step{poll(0, "", empty, fileAt(0, "big.Xy3_a.csv.part", "1")), poll(1, "big.csv", fileAt(1, "big.csv", "12"))}},
+		"an empty file":         {steps: []step{poll(0, "big.csv", empty, fileAt(0, "other.csv.part", "1"))}},
 	})
 }
 
 func TestContentDecidesWhenSizeAndTimeAreEqual(t *testing.T) {
 	t.Parallel()
-	one, two, three := at(0, "a", "1"), copied(5, at(0, "a", "2")), copied(9, at(0, "a", "3"))
+	one, two, three := fileAt(0, "a", "1"), copied(5, fileAt(0, "a", "2")), copied(9, fileAt(0, "a", "3"))
 	rest, content := state.Source{Rest: 10_000}, state.Source{ByContent: true}
 	playAll(t, map[string]scenario{
 		"replaced":             {steps: []step{poll(0, "a", one), poll(1, ""), poll(5, "a", two), poll(6, "", two), poll(7, "a", copied(7, one))}},
 		"only a new ctime":     {steps: []step{poll(0, "a", one), poll(1, "", copied(1, one))}},
-		"touch":                {steps: []step{poll(0, "a", one), poll(1, "a", at(1, "a", "1"))}},
+		"touch":                {steps: []step{poll(0, "a", one), poll(1, "a", fileAt(1, "a", "1"))}},
 		"a new path":           {steps: []step{poll(0, "a", one), poll(1, "b", movedTo("b", one)), poll(2, "sub/b", movedTo("sub/b", one))}},
 		"changes must settle":  {rest, []step{poll(0, "", one), poll(10, "a", one), poll(11, "", two), poll(20, "", three), poll(29, "", three), poll(30, "a", three)}},
 		"changed and reverted": {rest, []step{poll(0, "", one), poll(10, "a", one), poll(11, "", two), poll(12, "", copied(12, one)), poll(99, "", copied(12, one))}},
@@ -162,23 +163,23 @@ func TestContentDecidesWhenSizeAndTimeAreEqual(t *testing.T) {
 		"existing, replaced":   {state.Source{SkipExisting: true}, []step{poll(0, "", one), poll(5, "a", two)}},
 
 		"by content: moved":      {content, []step{poll(0, "a", one), poll(1, "", movedTo("b", one)), poll(2, "", movedTo("b", one))}},
-		"by content: restored":   {content, []step{poll(0, "a", one), poll(1, "", at(-1, "a", "1")), poll(5, "a", two)}},
-		"by content: duplicates": {content, []step{poll(0, "a", one, at(1, "b", "1")), poll(1, "", one, at(1, "b", "1"))}},
+		"by content: restored":   {content, []step{poll(0, "a", one), poll(1, "", fileAt(-1, "a", "1")), poll(5, "a", two)}},
+		"by content: duplicates": {content, []step{poll(0, "a", one, fileAt(1, "b", "1")), poll(1, "", one, fileAt(1, "b", "1"))}},
 	})
 }
 
 func TestMovingFileWithinPatternDoesNotLoop(t *testing.T) {
 	t.Parallel()
-	a := at(0, "in/a", "1")
+	a := fileAt(0, "in/a", "1")
 	w := &watcher{T: t}
 	w.play(poll(0, "in/a", a), poll(1, "", movedTo("in/done/a", a)), poll(2, "", movedTo("Archive/2026/1-a", a)))
 	w.wantNote("moved to a subfolder after their run: /Archive/2026/1-a")
-	w.play(poll(3, "done/b", at(0, "done/b", "2")), poll(4, "in/alt/a", movedTo("in/alt/a", a)), poll(5, "", movedTo("in/alt/a", a)))
+	w.play(poll(3, "done/b", fileAt(0, "done/b", "2")), poll(4, "in/alt/a", movedTo("in/alt/a", a)), poll(5, "", movedTo("in/alt/a", a)))
 	w.wantNote("started another run for moved or copied files")
-	w.play(poll(6, "", movedTo("in/alt/alt/a", a)), poll(7, "2026/12/12/a", movedTo("2026/12/12/a", a)), poll(8, "", at(8, "done/copy", "1")))
+	w.play(poll(6, "", movedTo("in/alt/alt/a", a)), poll(7, "2026/12/12/a", movedTo("2026/12/12/a", a)), poll(8, "", fileAt(8, "done/copy", "1")))
 
 	object := func(second int64, key string) File {
-		f := at(second, key, "1")
+		f := fileAt(second, key, "1")
 		f.Path = "s3://bucket" + f.Path
 		return f
 	}
@@ -188,19 +189,19 @@ func TestMovingFileWithinPatternDoesNotLoop(t *testing.T) {
 
 func TestDeliveryToOutputDirectoryIsNotAMove(t *testing.T) {
 	t.Parallel()
-	a, copied := at(0, "in/a", "1"), at(1, "done/a", "1")
+	a, copied := fileAt(0, "in/a", "1"), fileAt(1, "done/a", "1")
 	playAll(t, map[string]scenario{
-		"the other file still exists":        {steps: []step{poll(0, "in/a", a), poll(1, "archive/a", a, at(1, "archive/a", "1"))}},
-		"the same report each day":           {steps: []step{poll(0, "completed/1", at(0, "completed/1", "1")), poll(1, ""), poll(2, "completed/2", at(2, "completed/2", "1"))}},
-		"the other file was removed earlier": {steps: []step{poll(0, "in/a", a), poll(1, ""), poll(15, "completed/b", at(15, "completed/b", "1"))}},
+		"the other file still exists":        {steps: []step{poll(0, "in/a", a), poll(1, "archive/a", a, fileAt(1, "archive/a", "1"))}},
+		"the same report each day":           {steps: []step{poll(0, "completed/1", fileAt(0, "completed/1", "1")), poll(1, ""), poll(2, "completed/2", fileAt(2, "completed/2", "1"))}},
+		"the other file was removed earlier": {steps: []step{poll(0, "in/a", a), poll(1, ""), poll(15, "completed/b", fileAt(15, "completed/b", "1"))}},
 		"copied, then deleted":               {state.Source{Rest: 2000}, []step{poll(0, "", a), poll(2, "in/a", a), poll(3, "", a, copied), poll(4, "", copied), poll(5, "", copied)}},
-		"copies do not loop":                 {steps: []step{poll(0, "in/a", a), poll(1, "done/a", a, copied), poll(2, "", a, copied, at(2, "done/done/a", "1"))}},
+		"copies do not loop":                 {steps: []step{poll(0, "in/a", a), poll(1, "done/a", a, copied), poll(2, "", a, copied, fileAt(2, "done/done/a", "1"))}},
 	})
 }
 
 func TestWideningThePattern(t *testing.T) {
 	t.Parallel()
-	old, missed, late := at(-100, "old.CSV", "1"), at(5, "missed.CSV", "2"), copied(9, at(-100, "late.csv", "3"))
+	old, missed, late := fileAt(-100, "old.CSV", "1"), fileAt(5, "missed.CSV", "2"), copied(9, fileAt(-100, "late.csv", "3"))
 	for existing, want := range map[bool]string{true: "late.csv old.CSV missed.CSV", false: "late.csv missed.CSV"} {
 		w := &watcher{T: t, source: state.Source{What: []string{"/*.csv"}, SkipExisting: !existing}}
 		w.play(poll(0, "", old), poll(5, "", old, missed))
@@ -213,8 +214,8 @@ func TestWideningThePattern(t *testing.T) {
 	}
 }
 
-// released returns the state that version 0.1.0 has after starting runs for files.
-func released(files ...File) map[string][]byte {
+// releasedState returns the state that version 0.1.0 stores after starting runs for files.
+func releasedState(files ...File) map[string][]byte {
 	stamps, parts := map[identity]int64{}, map[string][]byte{}
 	for _, f := range files {
 		stamps[identityOf(f)] = started
@@ -225,33 +226,33 @@ func released(files ...File) map[string][]byte {
 
 func TestUpgradeStartsNoRun(t *testing.T) {
 	t.Parallel()
-	a, marker, unfinished := at(0, "a", "1"), at(1, "_SUCCESS", ""), at(2, "b", "1")
-	(&watcher{T: t, parts: released(a)}).play(poll(5, "", copied(3, a)), poll(6, "", copied(6, a)), poll(7, "a", copied(7, at(0, "a", "2"))))
-	(&watcher{T: t, parts: released(a), source: state.Source{Marker: "_SUCCESS"}}).play(poll(5, "", a, marker, unfinished), poll(99, "", a, marker, unfinished))
-	(&watcher{T: t, parts: released(), source: state.Source{SkipExisting: true}}).play(poll(5, "a", a))
+	a, marker, unfinished := fileAt(0, "a", "1"), fileAt(1, "_SUCCESS", ""), fileAt(2, "b", "1")
+	(&watcher{T: t, parts: releasedState(a)}).play(poll(5, "", copied(3, a)), poll(6, "", copied(6, a)), poll(7, "a", copied(7, fileAt(0, "a", "2"))))
+	(&watcher{T: t, parts: releasedState(a), source: state.Source{Marker: "_SUCCESS"}}).play(poll(5, "", a, marker, unfinished), poll(99, "", a, marker, unfinished))
+	(&watcher{T: t, parts: releasedState(), source: state.Source{SkipExisting: true}}).play(poll(5, "a", a))
 
-	// That version overlooked these files.
-	w := &watcher{T: t, parts: released(), source: state.Source{What: []string{"/[2026] in/*"}}}
-	w.play(poll(5, "", at(0, "[2026] in/a", "1")), poll(6, "[2026] in/b", at(0, "[2026] in/a", "1"), at(0, "[2026] in/b", "1")))
+	// Version 0.1.0 did not detect these files.
+	w := &watcher{T: t, parts: releasedState(), source: state.Source{What: []string{"/[2026] in/*"}}}
+	w.play(poll(5, "", fileAt(0, "[2026] in/a", "1")), poll(6, "[2026] in/b", fileAt(0, "[2026] in/a", "1"), fileAt(0, "[2026] in/b", "1")))
 	w.wantNote("missed")
-	below := at(0, "day=1/a", "1")
-	(&watcher{T: t, parts: released(), source: state.Source{Marker: "_SUCCESS"}}).play(poll(5, "", below, marker), poll(99, "", below, marker))
+	below := fileAt(0, "day=1/a", "1")
+	(&watcher{T: t, parts: releasedState(), source: state.Source{Marker: "_SUCCESS"}}).play(poll(5, "", below, marker), poll(99, "", below, marker))
 
 	// A trigger that was paused finds the files that were delivered after the upgrade.
-	delivered := []File{below, marker, copied(50, at(0, "x/day=2/a", "1")), copied(51, at(1, "x/_SUCCESS", ""))}
-	w = &watcher{T: t, parts: released(), source: state.Source{Marker: "_SUCCESS"}, upgradedAt: (epoch + 10) * 1000}
+	delivered := []File{below, marker, copied(50, fileAt(0, "x/day=2/a", "1")), copied(51, fileAt(1, "x/_SUCCESS", ""))}
+	w = &watcher{T: t, parts: releasedState(), source: state.Source{Marker: "_SUCCESS"}, upgradedAt: (epoch + 10) * 1000}
 	w.play(poll(99, "", delivered...), poll(100, "x/day=2/a", delivered...))
 }
 
 // A node of version 0.1.0 reads only the stamps.
 func TestStampsAloneRecordWhichFilesHadRuns(t *testing.T) {
 	t.Parallel()
-	a, b := at(0, "a", "1"), at(0, "b", "1")
+	a, b := fileAt(0, "a", "1"), fileAt(0, "b", "1")
 	w := &watcher{T: t, source: state.Source{Rest: 1000}}
 	w.play(poll(0, "", a), poll(1, "a", a, b))
 	maps.DeleteFunc(w.parts, func(name string, _ []byte) bool { return !strings.HasPrefix(name, "files ") })
-	if !maps.EqualFunc(w.parts, released(a), slices.Equal) {
-		t.Errorf("stamps %q, want %q", w.parts, released(a))
+	if !maps.EqualFunc(w.parts, releasedState(a), slices.Equal) {
+		t.Errorf("stamps %q, want %q", w.parts, releasedState(a))
 	}
 }
 
@@ -260,11 +261,11 @@ func TestFilesOnDisk(t *testing.T) {
 	dir := t.TempDir()
 	name := filepath.Join(dir, "a")
 	w := &watcher{T: t, source: state.Source{What: []string{dir}}}
-	// change writes a byte, and leaves the size and time as they were.
+	// change writes a byte, and keeps the modification time constant.
 	change := func(size, offset int64, b byte, want string) {
 		t.Helper()
-		before, _, _ := stat(name)
-		for now := before; now.Touched == before.Touched; now, _, _ = stat(name) { // ctime has a coarse clock
+		initial, _, _ := stat(name)
+		for current := initial; current.Touched == initial.Touched; current, _, _ = stat(name) { // ctime has a coarse clock
 			file, err := os.OpenFile(name, os.O_CREATE|os.O_WRONLY, 0o600)
 			must(t, err)
 			must(t, file.Truncate(size))
@@ -289,11 +290,11 @@ func TestFilesOnDisk(t *testing.T) {
 
 func TestUnreadableFiles(t *testing.T) {
 	t.Parallel()
-	f := at(0, "dev", "1") // it opens, and reading it fails
+	f := fileAt(0, "dev", "1") // opening it succeeds, but reading it fails
 	f.ETag = ""
 	(&watcher{T: t}).play(poll(0, "dev", f), poll(1, "", copied(1, f)))
 	w := &watcher{T: t, source: state.Source{ByContent: true}}
-	if w.play(poll(0, "b", f, at(0, "b", "2"))); w.last.Err == nil {
+	if w.play(poll(0, "b", f, fileAt(0, "b", "2"))); w.last.Err == nil {
 		t.Error("a file whose content is unknown is skipped silently")
 	}
 }
@@ -305,7 +306,7 @@ func TestEachFileGetsOneRun(t *testing.T) {
 	rng, w, runs := rand.New(rand.NewPCG(1, 1)), &watcher{T: t}, map[string]int{}
 	var all []File
 	for i := range 9000 {
-		all = append(all, at(0, fmt.Sprint(i), "1"))
+		all = append(all, fileAt(0, fmt.Sprint(i), "1"))
 	}
 	count := func(names string) {
 		for name := range strings.FieldsSeq(names) {
@@ -323,7 +324,7 @@ func TestEachFileGetsOneRun(t *testing.T) {
 	if w.poll(9, all...); w.written != 0 {
 		t.Errorf("an empty poll wrote %d parts", w.written)
 	}
-	if w.poll(10, append(all, at(0, "new", "1"))...); w.written != 2 || len(w.parts) != 17 {
+	if w.poll(10, append(all, fileAt(0, "new", "1"))...); w.written != 2 || len(w.parts) != 17 {
 		t.Errorf("one new file wrote %d of %d parts", w.written, len(w.parts))
 	}
 	w.poll(11, all[0])

@@ -25,7 +25,7 @@ type File struct {
 	Path string
 	// Modified is the modification time in Unix milliseconds.
 	Size, Modified int64
-	// Touched is the ctime in nanoseconds. Unlike Modified, a writer cannot set it.
+	// Touched is the ctime in nanoseconds. Unlike Modified, it cannot be set by the writer.
 	Touched int64
 	// ETag is set for objects in S3.
 	ETag string
@@ -57,7 +57,7 @@ func NewListing(s *state.Source) (*Listing, error) {
 		markers: map[string]File{}, incoming: map[string]string{}, downloads: map[string]bool{}, unmatched: map[string]bool{}}, err
 }
 
-// add records the file p.Folder+rest. It calls stat only if the file matters.
+// add records the file p.Folder+rest. It calls stat only if the file is relevant to the trigger.
 func (l *Listing) add(p Pattern, rest string, stat func() (File, bool)) error {
 	name, marker := path.Base(rest), l.source.Marker
 	isMarker := marker != "" && (name == marker || strings.HasPrefix(marker, ".") && strings.HasSuffix(name, marker))
@@ -127,8 +127,8 @@ func (l *Listing) enters(p Pattern, rest string) bool {
 	return true
 }
 
-// AddFolder lists the directory of a pattern, and the subdirectories that may contain matches. The
-// plain name of a directory means all its files.
+// AddFolder lists the directory of a pattern, and the subdirectories that may contain matches. A
+// directory name without wildcards matches all files in that directory.
 func (l *Listing) AddFolder(ctx context.Context, p Pattern) error {
 	if dir, plain := p.asDirectory(); plain {
 		if info, err := os.Stat(dir.Folder); err == nil && info.IsDir() {
@@ -145,13 +145,13 @@ func (l *Listing) AddFolder(ctx context.Context, p Pattern) error {
 	return err
 }
 
-func (l *Listing) walk(ctx context.Context, p Pattern, below string) error {
-	entries, err := os.ReadDir(p.Folder + below)
+func (l *Listing) walk(ctx context.Context, p Pattern, subdir string) error {
+	entries, err := os.ReadDir(p.Folder + subdir)
 	for _, e := range entries {
 		if err != nil || ctx.Err() != nil {
 			break
 		}
-		rest := below + e.Name()
+		rest := subdir + e.Name()
 		isDir := e.IsDir()
 		if e.Type() == fs.ModeSymlink && !slices.Contains(p.parts, "**") { // with **, links could form a cycle
 			info, err := os.Stat(p.Folder + rest)
@@ -159,13 +159,13 @@ func (l *Listing) walk(ctx context.Context, p Pattern, below string) error {
 		}
 		switch {
 		case !isDir:
-			var failed error
+			var statErr error
 			err = l.add(p, rest, func() (f File, ok bool) {
-				f, ok, failed = stat(p.Folder + rest)
+				f, ok, statErr = stat(p.Folder + rest)
 				return f, ok
 			})
-			if failed != nil && matches(p.parts, strings.Split(rest, "/"), false) {
-				err = failed
+			if statErr != nil && matches(p.parts, strings.Split(rest, "/"), false) {
+				err = statErr
 			}
 		case l.enters(p, rest):
 			if err = l.walk(ctx, p, rest+"/"); errors.Is(err, fs.ErrPermission) {
@@ -179,7 +179,7 @@ func (l *Listing) walk(ctx context.Context, p Pattern, below string) error {
 	return cmp.Or(err, ctx.Err())
 }
 
-// stat describes a file. ok is false if it is gone, or is not a regular file.
+// stat describes a file. ok is false if it no longer exists or is not a regular file.
 func stat(name string) (f File, ok bool, err error) {
 	info, err := os.Stat(name)
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ELOOP) {
@@ -191,7 +191,8 @@ func stat(name string) (f File, ok bool, err error) {
 	return File{Path: name, Size: info.Size(), Modified: info.ModTime().UnixMilli(), Touched: info.Sys().(*syscall.Stat_t).Ctim.Nano()}, info.Mode().IsRegular(), nil
 }
 
-// Unchanged reports whether an open file still has the size and time with which it was listed.
+// Unchanged reports whether an open file still has the size and modification time that it had when
+// it was listed.
 func (f File) Unchanged(opened *os.File) bool {
 	info, err := opened.Stat()
 	return err == nil && info.Size() == f.Size && info.ModTime().UnixMilli() == f.Modified

@@ -14,7 +14,7 @@ import (
 // Times in milliseconds.
 const (
 	// A marked tree must be unchanged for confirmQuietPeriod if its marker was written last, and
-	// for copyQuietPeriod if files followed the marker. rest= overrides both.
+	// for copyQuietPeriod if files were written after the marker. rest= overrides both.
 	confirmQuietPeriod, copyQuietPeriod = 1000, 10_000
 	// maxCopyGap is the maximum time between a marker and the next file of the same copy.
 	maxCopyGap = 60 * 60 * 1000
@@ -51,11 +51,12 @@ func (p *Poll) withOwnMarker(files []File) []File {
 	})
 }
 
-// tree is a directory with a marker, and the files below it that have no nearer marker.
+// tree is a directory with a marker, and the files below it that have no closer marker.
 type tree struct {
 	marker File
 	files  []File // new or changed
-	// temporary and other are sums of hashes of the files that get no run now.
+	// temporary and other are sums of the hashes of the files that do not trigger a run in this
+	// poll.
 	temporary, other uint64
 	// writtenAfterMarker means that a file was written after the marker.
 	writtenAfterMarker bool
@@ -80,7 +81,7 @@ func (p *Poll) finishedTrees(candidates []File) (groups []Group) {
 	m, l := p.state, p.listing
 	// A marker that has been processed has a stamp. Markers that predate an upgrade or
 	// existing=False count as processed.
-	existing := len(m.before) == 0 && p.source.SkipExisting
+	existing := len(m.loadedParts) == 0 && p.source.SkipExisting
 	for _, marker := range l.markers {
 		id := identityOf(marker)
 		if p.present[id] = true; existing || m.predatesUpgrade(marker) {
@@ -120,11 +121,11 @@ func (p *Poll) finishedTrees(candidates []File) (groups []Group) {
 	return groups
 }
 
-// expire makes a marker without new files count as used once no copy can be following it.
+// expire records a marker without new files as used once no copy can still be in progress after it.
 func (p *Poll) expire(t *tree) {
 	stableFor := min(p.unchangedFor(identityOf(t.marker)), p.unchangedFor(observationID(t.marker.Path, "idle", t.temporary+t.other)))
-	if left := cmp.Or(p.source.Rest, copyQuietPeriod) - stableFor; left > 0 {
-		p.pollAgainIn(left)
+	if remaining := cmp.Or(p.source.Rest, copyQuietPeriod) - stableFor; remaining > 0 {
+		p.pollAgainIn(remaining)
 	} else {
 		p.useMarker(t.marker)
 	}
@@ -164,7 +165,8 @@ func (p *Poll) addNeighbors(trees map[string]*tree) {
 	}
 }
 
-// observe records a file that gets no run now, but whose changes may mean that a copy continues.
+// observe records a file that does not trigger a run in this poll, but whose changes may indicate
+// that a copy is still in progress.
 func (t *tree) observe(f File, temporary bool) {
 	if hash := xxhash.Sum64String(fmt.Sprint(f.Path, " ", f.Size, " ", f.Modified)); temporary {
 		t.temporary += hash
@@ -175,17 +177,18 @@ func (t *tree) observe(f File, temporary bool) {
 }
 
 // dropUnmarked removes the files that are newer than the marker, unless they were copied with it: a
-// copy that does not preserve times makes the marker older than the files that follow it.
+// copy that does not preserve timestamps makes the marker older than the files that are copied
+// after it.
 func (p *Poll) dropUnmarked(t *tree) {
 	newer := func(f File) bool { return f.Modified > t.marker.Modified }
-	ownTime := t.marker.Touched/1e6-t.marker.Modified < 2000 // some file systems round to two seconds
+	mtimeNotPreserved := t.marker.Touched/1e6-t.marker.Modified < 2000 // some file systems round to two seconds
 	followed := slices.ContainsFunc(t.files, func(f File) bool { return newer(f) && f.Modified-t.marker.Modified <= maxCopyGap })
-	// Once part of such a copy has been processed, that part may include the file that followed the
-	// marker.
-	followed = followed || p.state.records[copiedWith(t.marker)].since != 0
+	// If part of such a copy has already been processed, that part may include the file that was
+	// copied right after the marker.
+	followed = followed || p.state.records[copyObservationID(t.marker)].since != 0
 	used := p.state.hadRun(identityOf(t.marker))
-	if ownTime && followed && !used {
-		p.unchangedFor(copiedWith(t.marker))
+	if mtimeNotPreserved && followed && !used {
+		p.unchangedFor(copyObservationID(t.marker))
 		return
 	}
 	t.files = slices.DeleteFunc(t.files, func(f File) bool {
@@ -197,7 +200,7 @@ func (p *Poll) dropUnmarked(t *tree) {
 	})
 }
 
-func copiedWith(marker File) identity {
+func copyObservationID(marker File) identity {
 	return observationID(marker.Path, "copied", uint64(marker.Modified))
 }
 
@@ -218,7 +221,7 @@ func (p *Poll) settled(t *tree) []File {
 	if other := p.unchangedFor(observationID(t.marker.Path, "other", t.other)); stableFor < maxBatchWait {
 		stableFor = min(stableFor, other)
 	}
-	// A writer that renews the marker after each file may never pause.
+	// A writer that rewrites the marker after each file may never pause.
 	if renewed := p.unchangedFor(observationID(t.marker.Path, "waiting", 0)) > markerAge; renewed && stableFor < quietPeriod && p.source.Rest == 0 {
 		done := slices.DeleteFunc(slices.Clone(t.files), func(f File) bool { return f.Touched > t.marker.Touched })
 		if len(done) > 0 {
@@ -230,7 +233,7 @@ func (p *Poll) settled(t *tree) []File {
 	}
 	p.pollAgainIn(quietPeriod - stableFor)
 	for _, f := range t.files {
-		p.report.wait(untilUnchanged(quietPeriod)+" in the marked folder", f.Path)
+		p.report.wait(quietPeriodReason(quietPeriod)+" in the marked folder", f.Path)
 	}
 	return nil
 }
@@ -240,7 +243,7 @@ func observationID(marker, name string, value uint64) identity {
 	return identityOf(File{Path: marker + "\x00" + name, Size: int64(value)})
 }
 
-// unchangedFor returns for how many milliseconds consecutive polls have queried this identity.
+// unchangedFor returns how long, in milliseconds, id has been observed by consecutive polls.
 func (p *Poll) unchangedFor(id identity) int64 {
 	since := min(cmp.Or(p.state.records[id].since, p.now), p.now)
 	p.present[id], p.state.records[id] = true, record{since: since}

@@ -20,21 +20,21 @@ type Pattern struct {
 }
 
 // Parse parses a pattern. A pattern that ends with a slash matches all files of that directory.
-func Parse(text string) (Pattern, error) {
-	switch bucket, rest, err := s3.Split(text); {
+func Parse(pattern string) (Pattern, error) {
+	switch bucket, rest, err := s3.Split(pattern); {
 	case err == nil && strings.ContainsAny(bucket, wildcards):
-		return Pattern{}, fmt.Errorf("%s: a bucket name cannot contain wildcards", text)
+		return Pattern{}, fmt.Errorf("%s: a bucket name cannot contain wildcards", pattern)
 	case err == nil:
-		text = "s3://" + bucket + "/" + rest
-	case s3.IsURL(text):
+		pattern = "s3://" + bucket + "/" + rest
+	case s3.IsURL(pattern):
 		return Pattern{}, err
-	case !strings.HasPrefix(text, "/"):
-		return Pattern{}, fmt.Errorf("%s must start with / or s3://", text)
+	case !strings.HasPrefix(pattern, "/"):
+		return Pattern{}, fmt.Errorf("%s must start with / or s3://", pattern)
 	}
-	p := Pattern{Folder: directory(literalPrefix(text))}
+	p := Pattern{Folder: directory(literalPrefix(pattern))}
 	var err error
-	if p.parts, err = split(text[len(p.Folder):]); err != nil {
-		return Pattern{}, fmt.Errorf("%s %w", text, err)
+	if p.parts, err = split(pattern[len(p.Folder):]); err != nil {
+		return Pattern{}, fmt.Errorf("%s %w", pattern, err)
 	}
 	switch last := &p.parts[len(p.parts)-1]; *last {
 	case "":
@@ -46,8 +46,8 @@ func Parse(text string) (Pattern, error) {
 }
 
 // split returns the parts of a pattern between its slashes.
-func split(text string) ([]string, error) {
-	parts := slices.CompactFunc(strings.Split(text, "/"), func(a, b string) bool { return a == "**" && b == "**" })
+func split(pattern string) ([]string, error) {
+	parts := slices.CompactFunc(strings.Split(pattern, "/"), func(a, b string) bool { return a == "**" && b == "**" })
 	for _, part := range parts {
 		if _, err := path.Match(goSyntax(part), ""); err != nil {
 			return nil, errors.New("has an unmatched [: write [[] to match a literal bracket")
@@ -63,8 +63,8 @@ func goSyntax(part string) string {
 
 // literalPrefix returns the text before the first wildcard.
 func literalPrefix(text string) string {
-	if at := strings.IndexAny(text, wildcards); at >= 0 {
-		return text[:at]
+	if i := strings.IndexAny(text, wildcards); i >= 0 {
+		return text[:i]
 	}
 	return text
 }
@@ -72,8 +72,8 @@ func literalPrefix(text string) string {
 // directory returns a path up to and including its last slash.
 func directory(name string) string { return name[:strings.LastIndexByte(name, '/')+1] }
 
-// asDirectory returns the pattern for all files of the directory that p names, if p can be a plain
-// name.
+// asDirectory returns the pattern for all files in the directory that p names, and reports whether
+// p can be read as a literal name.
 func (p Pattern) asDirectory() (Pattern, bool) {
 	name := strings.Join(p.parts, "/")
 	return Pattern{Folder: p.Folder + name + "/", parts: []string{"*"}}, !strings.ContainsAny(name, "*?")
@@ -86,8 +86,9 @@ func matchName(part, name string) bool {
 	return ok || part == name
 }
 
-// matches reports whether the names of a path match the parts of a pattern or, with dir, whether
-// something below that path can. As in a shell, wildcards do not match names that begin with a dot.
+// matches reports whether the elements of a path match the parts of a pattern or, if dir is set,
+// whether something below that path can match. As in a shell, wildcards do not match names that
+// begin with a dot.
 func matches(parts, names []string, dir bool) bool {
 	if len(names) == 0 || len(parts) == 0 {
 		return len(names) == 0 && dir == (len(parts) > 0)

@@ -41,7 +41,7 @@ func (t *tally) add(path string) {
 	}
 }
 
-// report collects the reasons why files got no run in a poll.
+// report collects the reasons why files did not trigger a run in a poll.
 type report struct {
 	waiting    map[string]tally // by reason
 	known      map[remark]tally
@@ -55,15 +55,15 @@ func (r *report) wait(reason, path string) {
 	r.waiting[reason] = t
 }
 
-func (r *report) addKnown(f File, why remark) {
-	if why == remarkDeliveredToOutput {
-		why = remarkNone
+func (r *report) addKnown(f File, reason remark) {
+	if reason == remarkDeliveredToOutput {
+		reason = remarkNone
 	}
-	t := r.known[why]
-	if t.count++; t.count == 1 || f.Modified > r.newest[why] {
-		t.example, r.newest[why] = f.Path, f.Modified
+	t := r.known[reason]
+	if t.count++; t.count == 1 || f.Modified > r.newest[reason] {
+		t.example, r.newest[reason] = f.Path, f.Modified
 	}
-	r.known[why] = t
+	r.known[reason] = t
 }
 
 // Waits returns a description of what new files are waiting for, or "" if none are waiting.
@@ -83,8 +83,8 @@ func (p *Poll) Notes() (notes []string) {
 			notes = append(notes, text+": "+FormatExample(t.example, t.count))
 		}
 	}
-	for _, why := range slices.Sorted(maps.Keys(p.report.known)) {
-		note(remarkTexts[why], p.report.known[why])
+	for _, reason := range slices.Sorted(maps.Keys(p.report.known)) {
+		note(remarkTexts[reason], p.report.known[reason])
 	}
 	l := p.listing
 	for _, f := range l.Files {

@@ -17,7 +17,7 @@ type scope struct {
 }
 
 // widened returns a function that reports whether a file is older than the trigger, and matches
-// only because the patterns have changed. It returns nil if they have not.
+// only because the patterns have changed. It returns nil if the patterns have not changed.
 func (old scope) widened(s *state.Source) func(File) bool {
 	if old.Since == 0 || slices.Equal(old.Patterns, s.What) && slices.Equal(old.Exclude, s.Exclude) {
 		return nil
@@ -36,15 +36,16 @@ func (old scope) widened(s *state.Source) func(File) bool {
 	}
 }
 
-// predatesUpgrade reports whether this is the first poll after version 0.1.0, and the file was
-// there at the upgrade. A paused trigger polls long after that.
+// predatesUpgrade reports whether this is the first poll after the upgrade from version 0.1.0, and
+// the file existed at the time of the upgrade. For a paused trigger, that poll may come long after
+// the upgrade.
 func (m *State) predatesUpgrade(f File) bool {
-	return m.scope.Since == 0 && len(m.before) > 0 && (m.UpgradedAt == 0 || f.Touched/1e6 < m.UpgradedAt)
+	return m.scope.Since == 0 && len(m.loadedParts) > 0 && (m.UpgradedAt == 0 || f.Touched/1e6 < m.UpgradedAt)
 }
 
 // overlookedBeforeUpgrade reports whether version 0.1.0 would never have started a run for a file:
-// its marker is in a parent directory, its pattern is the plain name of a directory in S3, or its
-// pattern spells out a name with brackets. Such files may be years old.
+// its marker is in a parent directory, its pattern is the literal name of a directory in S3, or its
+// pattern contains a literal name with brackets. Such files may be years old.
 func (m *State) overlookedBeforeUpgrade(l *Listing, f File) bool {
 	if !m.predatesUpgrade(f) {
 		return false

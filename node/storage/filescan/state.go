@@ -27,7 +27,8 @@ const (
 )
 
 // Names of the parts. Version 0.1.0 reads and writes only the stamps, and leaves the other parts
-// unchanged. So only the stamps determine which files had a run, and a record may be missing.
+// unchanged. So only the stamps determine which files have triggered a run, and a record may be
+// missing.
 const (
 	stampsPrefix  = "files "
 	recordsPrefix = "file records "
@@ -38,14 +39,14 @@ const (
 type identity [12]byte
 
 func identityOf(f File) identity {
-	text := binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64([]byte(f.Path), uint64(f.Size)), uint64(f.Modified))
-	sum := sha256.Sum256(text)
+	buf := binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64([]byte(f.Path), uint64(f.Size)), uint64(f.Modified))
+	sum := sha256.Sum256(buf)
 	return identity(sum[:len(identity{})])
 }
 
-// started is the stamp of a file that had its run and still exists. A negative stamp is the negated
-// time at which such a file disappeared. Version 0.1.0 also writes positive stamps, for files that
-// have no run yet.
+// started is the stamp of a file that has triggered a run and still exists. A negative stamp is the
+// negated time at which such a file disappeared. Version 0.1.0 also writes positive stamps, for
+// files that have not triggered a run yet.
 const started = 0
 
 // record holds the data about a file besides its identity.
@@ -55,7 +56,7 @@ type record struct {
 	// shape is a hash of the size and modification time, which a file keeps when it is moved.
 	shape  uint32
 	remark remark
-	// processed is the digest of the content that had a run.
+	// processed is the digest of the content for which a run was started.
 	processed, latest digest
 	// since is the log time from which the file has been unchanged, while it waits for its run.
 	since int64
@@ -65,10 +66,10 @@ func versionOf(f File) uint32 { return uint32(xxhash.Sum64String(f.ETag)) ^ hash
 func shapeOf(f File) uint32   { return hashNumbers(f.Size, f.Modified) }
 
 func hashNumbers(a, b int64) uint32 {
-	var text [16]byte
-	binary.BigEndian.PutUint64(text[:], uint64(a))
-	binary.BigEndian.PutUint64(text[8:], uint64(b))
-	return uint32(xxhash.Sum64(text[:]))
+	var buf [16]byte
+	binary.BigEndian.PutUint64(buf[:], uint64(a))
+	binary.BigEndian.PutUint64(buf[8:], uint64(b))
+	return uint32(xxhash.Sum64(buf[:]))
 }
 
 // State is the state of a file trigger.
@@ -79,10 +80,10 @@ type State struct {
 	// UpgradedAt is the log time of the upgrade from version 0.1.0. 0 means just before this poll.
 	UpgradedAt int64
 
-	stamps  map[identity]int64
-	records map[identity]record
-	scope   scope
-	before  map[string][]byte
+	stamps      map[identity]int64
+	records     map[identity]record
+	scope       scope
+	loadedParts map[string][]byte
 }
 
 // IsPart reports whether the named part of a trigger's state belongs to this package.
@@ -92,8 +93,8 @@ func IsPart(name string) bool {
 
 // Load decodes a trigger's state from its parts, given by name.
 func Load(parts map[string][]byte) (*State, error) {
-	files := len(parts) / 2 * filesPerPart // an estimate
-	m := &State{stamps: make(map[identity]int64, files), records: make(map[identity]record, files), before: parts}
+	sizeHint := len(parts) / 2 * filesPerPart // an estimate
+	m := &State{stamps: make(map[identity]int64, sizeHint), records: make(map[identity]record, sizeHint), loadedParts: parts}
 	for name, text := range parts {
 		var err error
 		switch {
@@ -111,7 +112,8 @@ func Load(parts map[string][]byte) (*State, error) {
 	return m, nil
 }
 
-// hadRun reports whether a file with this identity had a run, or was deliberately left without one.
+// hadRun reports whether a file with this identity has triggered a run, or was deliberately
+// skipped.
 func (m *State) hadRun(id identity) bool {
 	stamp, ok := m.stamps[id]
 	return ok && stamp <= started
@@ -120,7 +122,7 @@ func (m *State) hadRun(id identity) bool {
 // sweep records which files have disappeared, and forgets those that have been missing for a long
 // time.
 func (m *State) sweep(present map[identity]bool, anyFiles bool, now int64) {
-	var gone []identity
+	var missing []identity
 	for id, stamp := range m.stamps {
 		switch {
 		case stamp > started:
@@ -133,12 +135,12 @@ func (m *State) sweep(present map[identity]bool, anyFiles bool, now int64) {
 			m.stamps[id] = -now
 			fallthrough
 		default:
-			gone = append(gone, id)
+			missing = append(missing, id)
 		}
 	}
-	if len(gone) > maxMissingFiles {
-		slices.SortFunc(gone, func(a, b identity) int { return int(m.stamps[a] - m.stamps[b]) })
-		for _, id := range gone[maxMissingFiles:] {
+	if len(missing) > maxMissingFiles {
+		slices.SortFunc(missing, func(a, b identity) int { return int(m.stamps[a] - m.stamps[b]) })
+		for _, id := range missing[maxMissingFiles:] {
 			delete(m.stamps, id)
 		}
 	}
@@ -155,8 +157,8 @@ func (m *State) Changes() (changed map[string][]byte, dropped []string) {
 	changed = map[string][]byte{}
 	encodeTable(changed, stampsPrefix, m.stamps, binary.AppendVarint)
 	encodeTable(changed, recordsPrefix, m.records, appendRecord)
-	changed[scopePart], _ = json.Marshal(m.scope) // strings and a number cannot fail
-	for name, old := range m.before {
+	changed[scopePart], _ = json.Marshal(m.scope) // marshaling strings and a number cannot fail
+	for name, old := range m.loadedParts {
 		if text, needed := changed[name]; !needed {
 			dropped = append(dropped, name)
 		} else if bytes.Equal(text, old) {

@@ -25,8 +25,8 @@ func Open(bucket, prefix string) (*Bucket, error) { return OpenWith(bucket, pref
 
 // OpenWith is like Open, but the variables in overrides take precedence over the environment.
 func OpenWith(bucket, prefix string, overrides map[string]string) (*Bucket, error) {
-	text := firstNonEmpty(overrides["AWS_ENDPOINT_URL_S3"], overrides["AWS_ENDPOINT_URL"], os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL"), "https://s3.amazonaws.com")
-	endpoint, err := url.Parse(text)
+	rawURL := firstNonEmpty(overrides["AWS_ENDPOINT_URL_S3"], overrides["AWS_ENDPOINT_URL"], os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL"), "https://s3.amazonaws.com")
+	endpoint, err := url.Parse(rawURL)
 	if err != nil || endpoint.Host == "" || endpoint.Scheme != "http" && endpoint.Scheme != "https" {
 		return nil, errors.New("AWS_ENDPOINT_URL is not a valid URL: use a URL such as https://s3.example.com")
 	}
@@ -80,8 +80,8 @@ type credentialChain struct {
 	retryAt time.Time // when to retry after none were found
 }
 
-// RetrieveWithCredContext implements credentials.Provider. If the cloud temporarily fails to
-// respond, the last credentials are used until they expire.
+// RetrieveWithCredContext implements credentials.Provider. If the cloud's metadata service
+// temporarily fails to respond, the last credentials are used until they expire.
 func (k *credentialChain) RetrieveWithCredContext(cc *credentials.CredContext) (credentials.Value, error) {
 	found, err := k.Chain.RetrieveWithCredContext(cc)
 	if err == nil && !found.SignerType.IsAnonymous() {
@@ -108,11 +108,11 @@ type pathPrefixTransport struct {
 
 func (b pathPrefixTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	r = r.Clone(r.Context())
-	at, err := url.ParseRequestURI(b.path + r.URL.EscapedPath())
+	prefixed, err := url.ParseRequestURI(b.path + r.URL.EscapedPath())
 	if err != nil {
 		return nil, err
 	}
-	r.URL.Path, r.URL.RawPath = at.Path, at.RawPath
+	r.URL.Path, r.URL.RawPath = prefixed.Path, prefixed.RawPath
 	// Credential=KEY/DATE/REGION/s3/aws4_request, SignedHeaders=...
 	scope, _, signed := strings.Cut(r.Header.Get("Authorization"), ", ")
 	if parts := strings.Split(scope, "/"); signed && len(parts) >= 5 {

@@ -90,12 +90,13 @@ func (b *Bucket) GetVersion(ctx context.Context, key, etag string) (io.ReadClose
 	if info.ETag == etag {
 		return r, nil
 	}
-	// Some servers list different ETags than they send, so compare with another listing.
-	for o, failed := range b.List(ctx, key, false) {
+	// Some servers return different ETags in listings than in GET responses, so compare with
+	// another listing.
+	for o, listErr := range b.List(ctx, key, false) {
 		if o.Key == key && o.ETag == etag {
 			return r, nil
 		}
-		if err = failed; o.Key == key {
+		if err = listErr; o.Key == key {
 			break
 		}
 	}
@@ -161,7 +162,7 @@ type Object struct {
 // Remove removes an object if it exists.
 func (b *Bucket) Remove(ctx context.Context, key string) error {
 	err := b.errorOf("remove", key, b.client.RemoveObject(ctx, b.name, b.prefix+key, minio.RemoveObjectOptions{}))
-	if errors.Is(err, ErrNotFound) { // Google reports this, Amazon does not
+	if errors.Is(err, ErrNotFound) { // Google returns this error for a missing object, but Amazon does not
 		return nil
 	}
 	return err

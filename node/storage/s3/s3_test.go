@@ -76,16 +76,16 @@ func read(t *testing.T, b *Bucket, key string) ([]byte, error) {
 }
 
 // brokenReader fails after a number of bytes.
-type brokenReader struct{ left int }
+type brokenReader struct{ remaining int }
 
 var errBroken = errors.New("the source broke")
 
 func (b *brokenReader) Read(p []byte) (int, error) {
-	if b.left == 0 {
+	if b.remaining == 0 {
 		return 0, errBroken
 	}
-	n := min(len(p), b.left)
-	b.left -= n
+	n := min(len(p), b.remaining)
+	b.remaining -= n
 	return n, nil
 }
 
@@ -200,7 +200,8 @@ func hash(key []byte, text string) []byte {
 	return h.Sum(nil)
 }
 
-// Some providers show the URL of a bucket where the URL of the server is needed.
+// Some providers display a bucket's URL instead of the server's endpoint, so the endpoint may
+// already include the bucket name.
 func TestEndpointIncludesBucket(t *testing.T) {
 	srv, store := server(t, allowAll)
 	if err := connect(t, srv, srv.URL+"/bucket", "bucket", &credentials.EnvAWS{}).Put(t.Context(), "key", -1, strings.NewReader("text")); err != nil {

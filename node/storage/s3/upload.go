@@ -31,8 +31,9 @@ func (b *Bucket) Put(ctx context.Context, key string, size int64, r io.Reader) e
 	return b.errorOf("write", key, u.run(ctx))
 }
 
-// upload writes an object. minio-go can do the same, but not for Google: it sends an object of
-// unknown size there as one chunked request, which Google refuses with Signature Version 4.
+// upload writes an object. minio-go has its own uploader, but it does not work with Google: it
+// sends an object of unknown size as one chunked request, which Google refuses with Signature
+// Version 4.
 type upload struct {
 	b    *Bucket
 	name string
@@ -60,7 +61,7 @@ func (u *upload) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err = u.sendParts(ctx, core, id); err != nil { // the parts would stay and cost money
+	if err = u.sendParts(ctx, core, id); err != nil { // orphaned parts would remain in the bucket and incur charges
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), abortTimeout)
 		defer cancel()
 		err = errors.Join(err, core.AbortMultipartUpload(ctx, u.b.name, u.name, id))

@@ -30,10 +30,10 @@ func (n Source) Next(ctx context.Context, workspace, stream string, item int64, 
 	for refreshed := false; ; {
 		view, err := n.Archive.WithRun(ctx, n.Store.View().Watching(), id.Run)
 		if err != nil {
-			return nil, unreadable(fmt.Errorf("run %s is archived and cannot be read right now: %w", id.Run, err)), ctx.Err()
+			return nil, unreadableEnding(fmt.Errorf("run %s is archived and cannot be read right now: %w", id.Run, err)), ctx.Err()
 		}
 		s := view.Stream(id)
-		if view.Run(id.Run) == nil { // it is being archived or restored, so some of the items may be missing
+		if view.Run(id.Run) == nil { // the run is being archived or restored, so some of the items may be missing
 			s = nil
 		}
 		if s == nil && !refreshed { // this node may lag slightly behind the leader
@@ -51,7 +51,7 @@ func (n Source) Next(ctx context.Context, workspace, stream string, item int64, 
 			return items[:min(limit, len(items))], nil, nil
 		}
 		if err != nil && ctx.Err() == nil {
-			return nil, unreadable(err), nil
+			return nil, unreadableEnding(err), nil
 		}
 		if ending := scheduler.StreamEnding(view, s); ending != nil {
 			return nil, ending, nil
@@ -62,8 +62,8 @@ func (n Source) Next(ctx context.Context, workspace, stream string, item int64, 
 	}
 }
 
-// unreadable returns the ending that readers get if the items of a stream cannot be read.
-func unreadable(err error) *state.Ending {
+// unreadableEnding returns the ending that readers get if the items of a stream cannot be read.
+func unreadableEnding(err error) *state.Ending {
 	return &state.Ending{Reason: scheduler.StreamErrored, Error: &state.Error{Type: pyexec.TypeInternal, Message: err.Error()}}
 }
 

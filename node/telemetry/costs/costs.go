@@ -63,7 +63,7 @@ type row struct {
 	latest  *archive.Run // the last run that was added
 }
 
-type sample struct{ at, cpu, memory int64 }
+type sample struct{ createdAt, cpu, memory int64 }
 
 // NewSum returns an empty Sum. by is workflow, task, run, person, label, label:NAME or node.
 func NewSum(by string) (*Sum, error) {
@@ -93,14 +93,14 @@ func (s *Sum) Add(run *archive.Run) {
 func (r *row) add(run *archive.Run, c archive.Cost) {
 	r.sum.Add(c)
 	if r.latest != run {
-		r.latest, r.samples = run, append(r.samples, sample{at: run.CreatedAt})
+		r.latest, r.samples = run, append(r.samples, sample{createdAt: run.CreatedAt})
 	}
 	last := &r.samples[len(r.samples)-1]
 	last.cpu, last.memory = last.cpu+c.CPU, max(last.memory, c.Memory)
 }
 
-// Document returns at most maxRows rows, ordered by descending CPU time. The charts cover since to
-// until.
+// Document returns at most maxRows rows, ordered by descending CPU time. The charts cover the time
+// range from since to until.
 func (s *Sum) Document(since, until int64, maxRows int) apitype.Costs {
 	names := slices.SortedFunc(maps.Keys(s.rows), func(a, b string) int {
 		return cmp.Or(cmp.Compare(s.rows[b].sum.CPU, s.rows[a].sum.CPU), strings.Compare(a, b))
@@ -113,7 +113,7 @@ func (s *Sum) Document(since, until int64, maxRows int) apitype.Costs {
 }
 
 func (r *row) document(name string, since, until int64) apitype.Cost {
-	slices.SortFunc(r.samples, func(a, b sample) int { return cmp.Compare(a.at, b.at) })
+	slices.SortFunc(r.samples, func(a, b sample) int { return cmp.Compare(a.createdAt, b.createdAt) })
 	doc := apitype.Cost{Name: name, Runs: len(r.samples), Attempts: int(r.sum.Attempts), OutOfMemory: int(r.sum.OOMKilled), MemoryMiBSeconds: r.sum.MemoryTime,
 		CPUMs: r.sum.CPU / 1000, ReadBytes: r.sum.Read, WrittenBytes: r.sum.Written, MemoryHighest: r.sum.Memory, Exact: r.sum.Exact,
 		CPUMsOverTime: make([]int64, periods), MemoryOverTime: make([]int64, periods)}
@@ -122,7 +122,7 @@ func (r *row) document(name string, since, until int64) apitype.Cost {
 		if cpu = append(cpu, s.cpu); s.memory > 0 {
 			memory = append(memory, s.memory)
 		}
-		i := min(max(0, s.at-since)*periods/max(1, until-since), periods-1)
+		i := min(max(0, s.createdAt-since)*periods/max(1, until-since), periods-1)
 		doc.CPUMsOverTime[i] += s.cpu
 		doc.MemoryOverTime[i] = max(doc.MemoryOverTime[i], s.memory)
 	}

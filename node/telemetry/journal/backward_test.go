@@ -10,9 +10,9 @@ import (
 	gocmp "github.com/google/go-cmp/cmp"
 )
 
-// Three writers write each line to one to three of four journals, some lines twice. Existing lines
-// are read backward in pages of any size while more arrive, which Later reads. Together they form
-// the complete list of lines, in order.
+// Three writers write each line to between one and three of four journals, some lines twice.
+// Existing lines are read backward in pages of random size while new lines arrive, and the new
+// lines are read from the Later cursor. Together the two reads return all lines, in order.
 func TestReadingBackwardReturnsAllLines(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(40) {
@@ -59,7 +59,7 @@ func TestReadingBackwardReturnsAllLines(t *testing.T) {
 			for _, j := range nodes {
 				p, err := j.Query(t.Context(), q)
 				must(t, err)
-				pages = append(pages, overTheWire(t, p))
+				pages = append(pages, jsonRoundTrip(t, p))
 			}
 			page, err := Merge(q.Limit, q.After, pages...)
 			must(t, err)
@@ -99,7 +99,7 @@ func TestReadingBackwardReturnsAllLines(t *testing.T) {
 			return e.Level < f.Level || f.Until > 0 && e.Timestamp >= f.Until || !f.matchesSteps(e.ExecutionID) || !f.matchesText(e, func() bool { return false })
 		})
 		slices.SortFunc(want, inOrder)
-		if !steady || busy && backward.filtered() { // a line may arrive late after its journals have changed, or if it was late and others were filtered out
+		if !steady || busy && backward.filtered() { // a line may be out of order if its set of journals changed, or if it arrived late and other lines were filtered out
 			slices.SortFunc(got, inOrder)
 		}
 		if diff := gocmp.Diff(texts(want), texts(got)); diff != "" {

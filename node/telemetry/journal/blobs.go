@@ -87,11 +87,11 @@ func readBlobs(path string, yield func(key string)) error {
 	return nil
 }
 
-// One of markers occurs in the JSON of every entry that references a blob.
-var markers = [][]byte{[]byte(`"blob"`), []byte(`"fragment"`)}
+// At least one of blobMarkers occurs in the JSON of every entry that references a blob.
+var blobMarkers = [][]byte{[]byte(`"blob"`), []byte(`"fragment"`)}
 
 func mayHaveBlobs(text []byte) bool {
-	return bytes.Contains(text, markers[0]) || bytes.Contains(text, markers[1])
+	return bytes.Contains(text, blobMarkers[0]) || bytes.Contains(text, blobMarkers[1])
 }
 
 // blobsOfRecord returns the blob keys in a record.
@@ -119,7 +119,7 @@ func blobsOf(values map[string]Value) (keys []string) {
 		if v.Type == "blob" && v.Key != "" {
 			keys = append(keys, v.Key)
 		}
-		if !bytes.Contains(v.References, markers[1]) {
+		if !bytes.Contains(v.References, blobMarkers[1]) {
 			continue
 		}
 		var refs []json.RawMessage

@@ -41,8 +41,8 @@ func TestReferencesListsBlobsOfEntries(t *testing.T) {
 		t.Error(diff)
 	}
 	j.Stop()
-	again := open(t, dir, Options{})
-	if diff := cmp.Diff(want, referencedKeys(t, again)); diff != "" {
+	reopened := open(t, dir, Options{})
+	if diff := cmp.Diff(want, referencedKeys(t, reopened)); diff != "" {
 		t.Errorf("after a restart: %s", diff)
 	}
 }
@@ -75,10 +75,10 @@ func TestReferencesFailsOnUnreadableSegment(t *testing.T) {
 	j = open(t, dir, Options{})
 	mustAppend(t, j, withBlob("r", "b2", "f2")) // so that the first segment is not a tail that Open reads
 	j.Stop()
-	again := open(t, dir, Options{})
+	reopened := open(t, dir, Options{})
 	must(t, os.Remove(first))
 	must(t, os.Mkdir(first, 0o700))
-	if err := again.References(func(string) {}); err == nil {
+	if err := reopened.References(func(string) {}); err == nil {
 		t.Error("unreadable keys were skipped silently")
 	}
 }

@@ -15,10 +15,10 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// Three writers write each entry to one to three of four journals, some twice and some late. The
-// test varies clock jumps, filters and page sizes, and makes one journal temporarily unavailable.
-// Each matching entry is returned once and, if no journal was unavailable, in order within its
-// execution.
+// Three writers write each entry to between one and three of four journals, some twice and some
+// late. The test varies clock jumps, filters and page sizes, and makes one journal temporarily
+// unavailable. Each matching entry is returned once and, if no journal was unavailable, in order
+// within its execution.
 func TestCopiesAreDeduplicated(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(60) {
@@ -34,7 +34,7 @@ func TestCopiesAreDeduplicated(t *testing.T) {
 			unavailable = rng.IntN(4)
 		}
 		got := readCopies(t, rng, nodes, unavailable, level)
-		if unavailable >= 0 { // entries of the journal that returned are late
+		if unavailable >= 0 { // entries from the recovered journal arrive out of order
 			for _, texts := range got {
 				slices.Sort(texts)
 			}
@@ -89,7 +89,7 @@ func readCopies(t *testing.T, rng *rand.Rand, nodes []*Journal, unavailable, lev
 			}
 			p, err := j.Query(t.Context(), Query{RunID: "r", After: cursor, Level: level, Limit: limit})
 			must(t, err)
-			pages = append(pages, overTheWire(t, p))
+			pages = append(pages, jsonRoundTrip(t, p))
 		}
 		page, err := Merge(limit, cursor, pages...)
 		must(t, err)
@@ -106,7 +106,7 @@ func readCopies(t *testing.T, rng *rand.Rand, nodes []*Journal, unavailable, lev
 
 func TestAppendFailsOnFullDisk(t *testing.T) {
 	t.Parallel()
-	j, err := Open(t.TempDir(), quiet(), Options{})
+	j, err := Open(t.TempDir(), discardLogger(), Options{})
 	must(t, err)
 	full := true
 	write := j.write
@@ -130,7 +130,7 @@ func TestAppendFailsOnFullDisk(t *testing.T) {
 // A hanging disk blocks a caller only until its context is done.
 func TestAppendHonorsContext(t *testing.T) {
 	t.Parallel()
-	j, err := Open(t.TempDir(), quiet(), Options{})
+	j, err := Open(t.TempDir(), discardLogger(), Options{})
 	must(t, err)
 	hang := make(chan struct{})
 	write := j.write

@@ -22,10 +22,10 @@ type Position struct {
 	Index   int    `json:"i"` // in the record at Offset, counted from 1; 0 is before all of them
 }
 
-// Cover is the contiguous range From to To of an origin's entries that a journal scanned up to and
-// including the current entry. All but To did not match the query. A backward query uses the
-// bitwise complements of the sequence numbers, so that they still increase and the same rules
-// apply.
+// Cover is the contiguous range [From, To] of an origin's sequence numbers that a journal scanned,
+// up to and including the current entry. Only the entry at To matched the query. A backward query
+// uses the bitwise complements of the sequence numbers, so that they still increase and the same
+// rules apply.
 type Cover struct {
 	Origin string `json:"w"`
 	From   uint64 `json:"f"`
@@ -53,8 +53,8 @@ func (c Cursor) decode() (progress, error) {
 			return p, ErrBadCursor
 		}
 	}
-	for _, at := range p.Positions {
-		if at.Offset < 0 || at.Index < 0 {
+	for _, pos := range p.Positions {
+		if pos.Offset < 0 || pos.Index < 0 {
 			return p, ErrBadCursor
 		}
 	}
@@ -75,7 +75,7 @@ func (c Cursor) decode() (progress, error) {
 func (p progress) markSeen(c Cover) { p.Seen[c.Origin] = p.Seen[c.Origin].add(c.From, c.To) }
 
 // advance moves the position in the page's journal past the first n entries of the page, or past
-// everything that was scanned if those are all of its entries.
+// everything that was scanned if n includes all of the page's entries.
 func (p progress) advance(page Page, n int) (moved bool) {
 	if n == len(page.Covers) && page.End != (Position{}) {
 		for _, c := range page.Rest {
@@ -86,8 +86,8 @@ func (p progress) advance(page Page, n int) (moved bool) {
 	}
 	if n > 0 {
 		p.Positions[page.Journal] = page.Positions[n-1]
-		for _, left := range page.Left[:min(n, len(page.Left))] {
-			for _, c := range left {
+		for _, skipped := range page.Skipped[:min(n, len(page.Skipped))] {
+			for _, c := range skipped {
 				p.markSeen(c)
 			}
 		}
@@ -110,7 +110,7 @@ func (p progress) encode() Cursor {
 type Page struct {
 	Entries []Entry `json:"entries"`
 	Cursor  Cursor  `json:"cursor,omitempty"` // pass it as After; empty if nothing was scanned
-	More    bool    `json:"more,omitempty"`   // the limit ended the page, not the log
+	More    bool    `json:"more,omitempty"`   // the page ended at the limit, not at the end of the log
 
 	// Set only for a single journal: its ID and, for each entry, the position after it and the
 	// range scanned.
@@ -122,20 +122,20 @@ type Page struct {
 	End  Position `json:"end,omitzero"`
 	Rest []Cover  `json:"rest,omitempty"`
 
-	// Left holds what the query filtered out before each entry. Without it, a reader that resumes
-	// in the middle of a page would treat those entries as missing.
-	Left [][]Cover `json:"left,omitempty"`
+	// Skipped holds the ranges that the query filtered out before each entry. Without it, a reader
+	// that resumes in the middle of a page would treat those entries as missing.
+	Skipped [][]Cover `json:"left,omitempty"`
 
 	// Late holds entries beyond the end of a backward page that belong in the page by timestamp.
 	// The page has no positions for them.
 	Late       []Entry `json:"late,omitempty"`
 	LateCovers []Cover `json:"lateCovers,omitempty"`
 
-	Back    bool     `json:"back,omitempty"`    // newest entries first
-	Top     Position `json:"top,omitzero"`      // single journal: the position after its entries, if a backward read started there
-	Later   Cursor   `json:"later,omitempty"`   // merged, at the start of a backward read: yields what follows the newest entry
-	Reached int64    `json:"reached,omitempty"` // the time, in ms, of the last entry scanned
-	Silent  int      `json:"silent,omitempty"`  // number of nodes that did not respond; entries that only they have are missing
+	Back         bool     `json:"back,omitempty"`    // newest entries first
+	Top          Position `json:"top,omitzero"`      // single journal: the position after its entries, if a backward read started there
+	Later        Cursor   `json:"later,omitempty"`   // merged page, at the start of a backward read: the cursor for entries after the newest one
+	Reached      int64    `json:"reached,omitempty"` // the time, in ms, of the last entry scanned
+	Unresponsive int      `json:"silent,omitempty"`  // number of nodes that did not respond; entries that only they have are missing
 }
 
 // reversed converts a backward page to a forward page that cannot be continued.

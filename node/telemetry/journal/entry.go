@@ -23,7 +23,7 @@ type Entry struct {
 	ExecutionID string           `json:"executionId"`
 	WorkspaceID string           `json:"workspaceId"`
 	Timestamp   int64            `json:"timestamp"`        // ms
-	Origin      string           `json:"origin,omitempty"` // with Seq: its identity (Numbering)
+	Origin      string           `json:"origin,omitempty"` // Origin and Seq identify the entry (see Numbering)
 	Seq         uint64           `json:"seq,omitempty"`
 	Level       int              `json:"level"`
 	Template    *string          `json:"template"`
@@ -103,7 +103,7 @@ func AppendList(b []byte, lines []Line) []byte {
 	return append(b, ']')
 }
 
-// truncate truncates an entry whose encoding has size bytes.
+// shorten truncates an entry whose encoding has size bytes.
 func shorten(e Entry, size int) Entry {
 	text := ""
 	if e.Template != nil {

@@ -27,7 +27,7 @@ func segmentFile(t *testing.T, dir string) string {
 // fill writes n records of one entry each.
 func fill(t *testing.T, dir string, n int) (file string, content []byte, ends []int) {
 	t.Helper()
-	j, err := Open(dir, quiet(), Options{})
+	j, err := Open(dir, discardLogger(), Options{})
 	must(t, err)
 	for i := range n {
 		mustAppend(t, j, line("r", "e", int64(i), fmt.Sprint("line ", i)))
@@ -50,7 +50,7 @@ func TestTornTailIsTruncatedAtEveryByte(t *testing.T) {
 		for kept < len(ends) && ends[kept] <= cut {
 			kept++
 		}
-		j, err := Open(dir, quiet(), Options{})
+		j, err := Open(dir, discardLogger(), Options{})
 		must(t, err)
 		got := readAll(t, j, Query{RunID: "r"})
 		if len(got) != kept {
@@ -76,7 +76,7 @@ func TestDamagedRecordIsSkippedAndCounted(t *testing.T) {
 		bad := append([]byte(nil), content...)
 		bad[at] ^= 0x10
 		must(t, os.WriteFile(file, bad, 0o600))
-		j, err := Open(dir, quiet(), Options{})
+		j, err := Open(dir, discardLogger(), Options{})
 		must(t, err)
 		if diff := cmp.Diff([]string{"line 0", "line 2", "line 3"}, texts(readAll(t, j, Query{RunID: "r"}))); diff != "" {
 			t.Fatalf("flip at %d: %s", at, diff)
@@ -88,9 +88,10 @@ func TestDamagedRecordIsSkippedAndCounted(t *testing.T) {
 	}
 }
 
-// writeForever is the process that the next test kills. It prints what it has stored.
+// writeForever runs in the child process that TestAppendedEntriesSurviveKill kills. It prints the
+// number of each entry that it has stored.
 func writeForever(dir string) {
-	j, err := Open(dir, quiet(), Options{})
+	j, err := Open(dir, discardLogger(), Options{})
 	for i := 0; err == nil; i++ {
 		var l Line
 		if l, err = Encode(line("r", "e", int64(i), fmt.Sprint("line ", i))); err == nil {
@@ -114,17 +115,17 @@ func TestAppendedEntriesSurviveKill(t *testing.T) {
 		must(t, err)
 		must(t, cmd.Start())
 		lines := bufio.NewScanner(out)
-		kept := -1
+		lastStored := -1
 		for range 50 * (round + 1) {
 			if !lines.Scan() {
 				t.Fatal("the writer exited")
 			}
-			_, err := fmt.Sscan(lines.Text(), &kept)
+			_, err := fmt.Sscan(lines.Text(), &lastStored)
 			must(t, err)
 		}
 		must(t, cmd.Process.Kill())
 		_ = cmd.Wait()
-		j, err := Open(dir, quiet(), Options{})
+		j, err := Open(dir, discardLogger(), Options{})
 		must(t, err)
 		got := readAll(t, j, Query{RunID: "r"})
 		j.Stop()
@@ -138,8 +139,8 @@ func TestAppendedEntriesSurviveKill(t *testing.T) {
 			}
 			want++
 		}
-		if want <= kept {
-			t.Fatalf("round %d: %d lines, but line %d was stored", round, want, kept)
+		if want <= lastStored {
+			t.Fatalf("round %d: %d lines, but line %d was stored", round, want, lastStored)
 		}
 	}
 }
@@ -148,7 +149,7 @@ func TestAppendedEntriesSurviveKill(t *testing.T) {
 func TestFailedWritesCanBeRetried(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	j, err := Open(dir, quiet(), Options{})
+	j, err := Open(dir, discardLogger(), Options{})
 	must(t, err)
 	calls := 0
 	j.write = func(f *os.File, b []byte) (int, error) {
@@ -169,8 +170,8 @@ func TestFailedWritesCanBeRetried(t *testing.T) {
 		t.Error(diff)
 	}
 	j.Stop()
-	again := open(t, dir, Options{})
-	if diff := cmp.Diff(want, texts(readAll(t, again, Query{RunID: "r"}))); diff != "" {
+	reopened := open(t, dir, Options{})
+	if diff := cmp.Diff(want, texts(readAll(t, reopened, Query{RunID: "r"}))); diff != "" {
 		t.Error(diff)
 	}
 }

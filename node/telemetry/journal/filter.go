@@ -46,8 +46,8 @@ func newFilter(q Query) (filter, error) {
 	if fold {
 		text = strings.ToLower(text)
 	}
-	if part, err := json.Marshal(text); err == nil {
-		f.literal, f.fold = string(part[1:len(part)-1]), fold
+	if quoted, err := json.Marshal(text); err == nil {
+		f.literal, f.fold = string(quoted[1:len(quoted)-1]), fold
 	}
 	return f, nil
 }
@@ -57,7 +57,7 @@ const escapeSequence = `\u001b`
 
 // match decodes an entry if it matches. It may report no match once cancelled returns true.
 func (f filter) match(h head, cancelled func() bool) (Entry, bool, error) {
-	if h.level < int64(f.Level) || h.at < f.From || f.Until > 0 && h.at >= f.Until || !f.matchesSteps(h.execution) ||
+	if h.level < int64(f.Level) || h.timestamp < f.From || f.Until > 0 && h.timestamp >= f.Until || !f.matchesSteps(h.execution) ||
 		!f.mayContainLiteral(h.json) && !strings.Contains(h.json, `"values":`) && !strings.Contains(h.json, escapeSequence) {
 		return Entry{}, false, nil
 	}

@@ -34,7 +34,7 @@ type Journal struct {
 	segmentSize int64
 	write       func(*os.File, []byte) (int, error)
 
-	damaged         atomic.Int64
+	corruptRegions  atomic.Int64
 	droppedSegments atomic.Int64
 
 	writing chan struct{} // holds a token during a write; guards the next two fields
@@ -119,7 +119,7 @@ type Stats struct {
 func (j *Journal) Stats() Stats {
 	j.filesMu.Lock()
 	defer j.filesMu.Unlock()
-	return Stats{Bytes: j.total, Damaged: j.damaged.Load(), DroppedSegments: j.droppedSegments.Load()}
+	return Stats{Bytes: j.total, Damaged: j.corruptRegions.Load(), DroppedSegments: j.droppedSegments.Load()}
 }
 
 // Subscribe returns a channel that fires when entries of a run have been written since the last

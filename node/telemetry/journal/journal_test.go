@@ -25,11 +25,11 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
-func quiet() hclog.Logger { return hclog.New(&hclog.LoggerOptions{Output: io.Discard}) }
+func discardLogger() hclog.Logger { return hclog.New(&hclog.LoggerOptions{Output: io.Discard}) }
 
 func open(t testing.TB, dir string, o Options) *Journal {
 	t.Helper()
-	j, err := Open(dir, quiet(), o)
+	j, err := Open(dir, discardLogger(), o)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -104,7 +104,7 @@ func TestEntriesRoundTrip(t *testing.T) {
 	}
 	mustAppend(t, j, want...)
 	mustAppend(t, j, line("other", "e9", 1, "not mine"))
-	for what, q := range map[string]struct {
+	for name, q := range map[string]struct {
 		q    Query
 		want []Entry
 	}{
@@ -116,12 +116,12 @@ func TestEntriesRoundTrip(t *testing.T) {
 		"unknown run": {Query{RunID: "none"}, nil},
 	} {
 		if diff := cmp.Diff(q.want, readAll(t, j, q.q), noIdentity); diff != "" {
-			t.Errorf("%s: %s", what, diff)
+			t.Errorf("%s: %s", name, diff)
 		}
 	}
 	j.Stop()
-	again := open(t, dir, Options{})
-	if diff := cmp.Diff(want, readAll(t, again, Query{RunID: "r"}), noIdentity); diff != "" {
+	reopened := open(t, dir, Options{})
+	if diff := cmp.Diff(want, readAll(t, reopened, Query{RunID: "r"}), noIdentity); diff != "" {
 		t.Errorf("after a restart: %s", diff)
 	}
 }
@@ -208,7 +208,7 @@ func TestCapDropsTheOldest(t *testing.T) {
 	const limit = 256 << 10
 	j := open(t, t.TempDir(), Options{MaxBytes: limit})
 	n := 0
-	mustAppend(t, j, line("early", "e", 0, "in a shard that is written no more"))
+	mustAppend(t, j, line("early", "e", 0, "in a shard that is no longer written to"))
 	for range 300 {
 		for range 10 {
 			mustAppend(t, j, line("run", "e", int64(n), fmt.Sprint(n, strings.Repeat(".", 200))), line(fmt.Sprint("r", n%50), "e", 0, "noise"))
@@ -248,12 +248,12 @@ func TestCapDropsTheOldest(t *testing.T) {
 func TestSubscribersAreNotifiedOfTheirRun(t *testing.T) {
 	t.Parallel()
 	j := open(t, t.TempDir(), Options{})
-	mine, cancel := j.Subscribe("r")
+	subscribed, cancel := j.Subscribe("r")
 	defer cancel()
 	other, cancelOther := j.Subscribe("s")
 	defer cancelOther()
 	mustAppend(t, j, line("r", "e", 1, "x"))
-	<-mine
+	<-subscribed
 	if p, err := j.Query(t.Context(), Query{RunID: "r"}); err != nil || len(p.Entries) != 1 {
 		t.Errorf("after the signal: %v %v", p, err)
 	}

@@ -15,11 +15,11 @@ var timeField = []byte(`"timestamp":`)
 // lastTimestamp returns the approximate timestamp of a record's last entry, in ms. Other fields
 // with the same name can make it wrong, which affects only speed or ordering.
 func lastTimestamp(payload []byte) int64 {
-	at := bytes.LastIndex(payload, timeField)
-	if at < 0 {
+	i := bytes.LastIndex(payload, timeField)
+	if i < 0 {
 		return 0
 	}
-	digits := payload[at+len(timeField):]
+	digits := payload[i+len(timeField):]
 	end := bytes.IndexFunc(digits, func(c rune) bool { return c < '0' || c > '9' })
 	ms, _ := strconv.ParseInt(string(digits[:max(0, end)]), 10, 64)
 	return ms
@@ -28,7 +28,7 @@ func lastTimestamp(payload []byte) int64 {
 // collectLate collects the entries of a record that are newer than the oldest entry of the page,
 // which is full. It returns false when it has scanned far enough.
 func (r *reader) collectLate(rec record, segment uint64) bool {
-	if r.ahead += int(rec.size); r.ahead > lateBytes || len(r.page.Late) > r.Limit+MaxPage || len(r.page.Entries) == 0 {
+	if r.lookaheadBytes += int(rec.size); r.lookaheadBytes > lateBytes || len(r.page.Late) > r.Limit+MaxPage || len(r.page.Entries) == 0 {
 		return false
 	}
 	oldest := r.page.Entries[len(r.page.Entries)-1].Timestamp
@@ -36,11 +36,11 @@ func (r *reader) collectLate(rec record, segment uint64) bool {
 		return true
 	}
 	for i, h := range headsOf(rec, r.RunID) {
-		at := Position{segment, rec.off, i + 1}
-		c := identityOf(h, r.page.Journal, at)
+		pos := Position{segment, rec.off, i + 1}
+		c := identityOf(h, r.page.Journal, pos)
 		c.From, c.To = ^c.From, ^c.To
-		taken := segment == r.page.End.Segment && rec.off == r.page.End.Offset && at.Index >= r.page.End.Index
-		if h.at <= oldest || taken || r.seen[c.Origin].has(c.To) {
+		alreadyScanned := segment == r.page.End.Segment && rec.off == r.page.End.Offset && pos.Index >= r.page.End.Index
+		if h.timestamp <= oldest || alreadyScanned || r.seen[c.Origin].has(c.To) {
 			continue
 		}
 		if e, matches, err := r.match(h, r.cancelled); matches && err == nil {

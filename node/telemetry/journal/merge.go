@@ -15,7 +15,7 @@ type candidate struct {
 	Cover
 	entry Entry
 	at    int64 // its timestamp; negated when reading backward
-	last  bool  // last of a page with More, whose next entry may come next
+	last  bool  // the last entry of a page with More set; that journal's next entry may be next in order
 	late  bool  // from Page.Late
 }
 
@@ -26,7 +26,7 @@ type candidate struct {
 // from After. A page without entries may have More set, which means that it had only entries that
 // were returned before. Backward pages yield the newest entries first, and set Later.
 func Merge(limit int, after Cursor, pages ...Page) (Page, error) {
-	read, err := after.decode()
+	prog, err := after.decode()
 	if err != nil {
 		return Page{}, err
 	}
@@ -38,11 +38,11 @@ func Merge(limit int, after Cursor, pages ...Page) (Page, error) {
 	pages = slices.Clone(pages)
 	slices.SortStableFunc(pages, func(a, b Page) int { return strings.Compare(a.Journal, b.Journal) })
 	back := slices.ContainsFunc(pages, func(p Page) bool { return p.Back })
-	streams, stale := unseen(read, pages, back)
+	streams, stale := unseen(prog, pages, back)
 	more := slices.ContainsFunc(pages, func(p Page) bool { return p.More })
 	out := Page{Entries: []Entry{}, More: more, Back: back, Reached: reached(pages, back)}
 	for !stale {
-		i := nextStream(read, streams, more)
+		i := nextStream(prog, streams, more)
 		if i < 0 {
 			break
 		}
@@ -53,7 +53,7 @@ func Merge(limit int, after Cursor, pages ...Page) (Page, error) {
 		c := streams[i][0]
 		streams[i] = streams[i][1:]
 		out.Entries = append(out.Entries, c.entry)
-		read.markSeen(c.Cover)
+		prog.markSeen(c.Cover)
 		if c.last {
 			break
 		}
@@ -61,13 +61,13 @@ func Merge(limit int, after Cursor, pages ...Page) (Page, error) {
 	moved := false
 	for _, p := range pages {
 		k := 0
-		for k < len(p.Covers) && read.Seen[p.Covers[k].Origin].has(p.Covers[k].To) {
+		for k < len(p.Covers) && prog.Seen[p.Covers[k].Origin].has(p.Covers[k].To) {
 			k++
 		}
-		moved = read.advance(p, k) || moved
+		moved = prog.advance(p, k) || moved
 	}
 	if moved || len(out.Entries) > 0 {
-		out.Cursor = read.encode()
+		out.Cursor = prog.encode()
 	}
 	if back && after == "" {
 		out.Later = laterCursor(out, pages)
@@ -79,25 +79,26 @@ func Merge(limit int, after Cursor, pages ...Page) (Page, error) {
 const maxClockSkew = time.Minute
 
 // laterCursor returns the cursor for entries that arrive after the first backward page. Entries
-// older than that page belong to the earlier pages, even if a node that was away delivers them now.
+// older than that page belong to the pages of older entries, even if a node that was away delivers
+// them now.
 func laterCursor(out Page, pages []Page) Cursor {
-	read := progress{Positions: map[string]Position{}, Seen: map[string]seqSet{}}
+	prog := progress{Positions: map[string]Position{}, Seen: map[string]seqSet{}}
 	for _, p := range pages {
 		if p.Top != (Position{}) {
-			read.Positions[p.Journal] = Position{Segment: p.Top.Segment, Offset: p.Top.Offset}
+			prog.Positions[p.Journal] = Position{Segment: p.Top.Segment, Offset: p.Top.Offset}
 		}
 		for _, c := range slices.Concat(p.Covers, p.LateCovers, p.Rest) {
 			if newest := ^c.From; c.From <= c.To {
-				read.markSeen(Cover{c.Origin, min(1, newest), newest})
+				prog.markSeen(Cover{c.Origin, min(1, newest), newest})
 			}
 		}
 	}
 	if n := len(out.Entries); out.More && n > 0 {
-		read.From = out.Entries[n-1].Timestamp - maxClockSkew.Milliseconds()
+		prog.From = out.Entries[n-1].Timestamp - maxClockSkew.Milliseconds()
 	} else if out.More {
-		read.From = out.Reached - maxClockSkew.Milliseconds()
+		prog.From = out.Reached - maxClockSkew.Milliseconds()
 	}
-	return read.encode()
+	return prog.encode()
 }
 
 // reached returns the time up to which all journals with more entries have been read.
@@ -113,7 +114,7 @@ func reached(pages []Page, back bool) (at int64) {
 // unseen returns the entries that have not been returned yet, sorted by origin and sequence number.
 // stale reports that a page with More has nothing new, so further pages must be read before
 // anything is returned.
-func unseen(read progress, pages []Page, back bool) (streams [][]candidate, stale bool) {
+func unseen(prog progress, pages []Page, back bool) (streams [][]candidate, stale bool) {
 	byOrigin := map[string]map[uint64]*candidate{}
 	forOrigin := func(origin string) map[uint64]*candidate {
 		if byOrigin[origin] == nil {
@@ -124,22 +125,22 @@ func unseen(read progress, pages []Page, back bool) (streams [][]candidate, stal
 	for _, p := range pages {
 		var newest *candidate
 		for k, c := range p.Covers {
-			if read.Seen[c.Origin].has(c.To) {
+			if prog.Seen[c.Origin].has(c.To) {
 				continue
 			}
-			known := forOrigin(c.Origin)
-			if known[c.To] == nil {
-				known[c.To] = &candidate{Cover: c, entry: p.Entries[k], at: p.Entries[k].Timestamp}
+			bySeq := forOrigin(c.Origin)
+			if bySeq[c.To] == nil {
+				bySeq[c.To] = &candidate{Cover: c, entry: p.Entries[k], at: p.Entries[k].Timestamp}
 				if back {
-					known[c.To].at *= -1
+					bySeq[c.To].at *= -1
 				}
 			}
-			newest = known[c.To]
+			newest = bySeq[c.To]
 			newest.From = min(newest.From, c.From)
 		}
 		for k, c := range p.LateCovers {
-			if known := forOrigin(c.Origin); known[c.To] == nil && !read.Seen[c.Origin].has(c.To) {
-				known[c.To] = &candidate{Cover: c, entry: p.Late[k], at: -p.Late[k].Timestamp, late: true}
+			if bySeq := forOrigin(c.Origin); bySeq[c.To] == nil && !prog.Seen[c.Origin].has(c.To) {
+				bySeq[c.To] = &candidate{Cover: c, entry: p.Late[k], at: -p.Late[k].Timestamp, late: true}
 			}
 		}
 		if p.More && newest == nil {
@@ -148,12 +149,12 @@ func unseen(read progress, pages []Page, back bool) (streams [][]candidate, stal
 			newest.last = true
 		}
 	}
-	for _, known := range byOrigin {
-		if len(known) == 0 {
+	for _, bySeq := range byOrigin {
+		if len(bySeq) == 0 {
 			continue
 		}
 		var s []candidate
-		for _, c := range known {
+		for _, c := range bySeq {
 			s = append(s, *c)
 		}
 		slices.SortFunc(s, func(a, b candidate) int { return cmp.Compare(a.To, b.To) })
@@ -169,13 +170,13 @@ func unseen(read progress, pages []Page, back bool) (streams [][]candidate, stal
 // nextStream returns the index of the stream with the earliest head, or -1 if all are empty. While
 // a journal has more entries, a head that follows a gap in the sequence numbers waits for the other
 // streams, because that journal may still fill the gap.
-func nextStream(read progress, streams [][]candidate, more bool) int {
+func nextStream(prog progress, streams [][]candidate, more bool) int {
 	best, bestWaits := -1, false
 	for i, s := range streams {
 		if len(s) == 0 {
 			continue
 		}
-		seen := read.Seen[s[0].Origin]
+		seen := prog.Seen[s[0].Origin]
 		waits := more && !s[0].late && len(seen) > 0 && !seen.has(s[0].From) && !seen.has(s[0].From-1)
 		if best < 0 || bestWaits && !waits ||
 			bestWaits == waits && s[0].at < streams[best][0].at {

@@ -42,7 +42,7 @@ func TestMergedPagesLoseAndRepeatNothing(t *testing.T) {
 				}
 				p, err := j.Query(t.Context(), Query{RunID: "r", After: cursor, Limit: limit})
 				must(t, err)
-				pages = append(pages, overTheWire(t, p))
+				pages = append(pages, jsonRoundTrip(t, p))
 			}
 			page, err := Merge(limit, cursor, pages...)
 			must(t, err)
@@ -65,7 +65,7 @@ func TestMergedPagesLoseAndRepeatNothing(t *testing.T) {
 	}
 }
 
-func overTheWire(t *testing.T, p Page) Page {
+func jsonRoundTrip(t *testing.T, p Page) Page {
 	b, err := json.Marshal(p)
 	must(t, err)
 	var decoded Page

@@ -44,10 +44,11 @@ type Query struct {
 
 	Until int64 `json:"until,omitempty"` // ms; entries at or after it are excluded
 	Steps Steps `json:"steps,omitempty"` // empty: all
-	// Back returns the newest entries first. After then continues toward the beginning.
+	// Back returns the newest entries first. In that case, After continues toward the beginning of
+	// the log.
 	Back bool `json:"back,omitempty"`
-	// Timeout is the timeout of a search with few matches. When it expires, the page may have More
-	// set but no entries. Zero means no timeout.
+	// Timeout limits the duration of a search with few matches. When it expires, the page may have
+	// More set but no entries. Zero means no timeout.
 	Timeout time.Duration `json:"patience,omitempty"`
 }
 
@@ -57,10 +58,10 @@ func (q Query) SatisfiedBy(p Page) bool {
 	if p.Back != q.Back || q.Last > 0 && p.More {
 		return false
 	}
-	read, err := q.After.decode()
+	prog, err := q.After.decode()
 	f := filter{Query: q}
 	return err == nil && !slices.ContainsFunc(p.Entries, func(e Entry) bool {
-		return e.Timestamp < max(q.From, read.From) || q.Until > 0 && e.Timestamp >= q.Until || !f.matchesSteps(e.ExecutionID)
+		return e.Timestamp < max(q.From, prog.From) || q.Until > 0 && e.Timestamp >= q.Until || !f.matchesSteps(e.ExecutionID)
 	})
 }
 
@@ -96,7 +97,7 @@ func (j *Journal) Query(ctx context.Context, q Query) (Page, error) {
 	if q.Limit <= 0 || q.Limit > MaxPage {
 		q.Limit = MaxPage
 	}
-	read, err := q.After.decode()
+	prog, err := q.After.decode()
 	if err != nil {
 		return Page{}, err
 	}
@@ -110,9 +111,9 @@ func (j *Journal) Query(ctx context.Context, q Query) (Page, error) {
 	if q.Last > 0 {
 		q.Back, q.Limit, q.Bytes = true, q.Last, math.MaxInt
 	}
-	q.From = max(q.From, read.From)
+	q.From = max(q.From, prog.From)
 	f.Query = q
-	r := reader{filter: f, cancelled: func() bool { return ctx.Err() != nil }, start: read.Positions[j.id], seen: read.Seen, bytesLeft: q.Bytes, passed: map[string]Cover{}, skipped: map[string]seqSet{},
+	r := reader{filter: f, cancelled: func() bool { return ctx.Err() != nil }, start: prog.Positions[j.id], seen: prog.Seen, bytesLeft: q.Bytes, passed: map[string]Cover{}, skipped: map[string]seqSet{},
 		page: Page{Entries: []Entry{}, Journal: j.id, Back: q.Back}}
 	if q.Timeout > 0 {
 		r.deadline = time.Now().Add(q.Timeout)
@@ -134,15 +135,15 @@ func (j *Journal) Query(ctx context.Context, q Query) (Page, error) {
 		if err := ctx.Err(); err != nil {
 			return Page{}, err
 		}
-		if r.page.More && (!q.Back || r.ahead > lateBytes || len(r.page.Entries) == 0) {
+		if r.page.More && (!q.Back || r.lookaheadBytes > lateBytes || len(r.page.Entries) == 0) {
 			break
 		}
 	}
 	if q.Last > 0 {
 		return r.page.reversed(), nil
 	}
-	if !slices.ContainsFunc(r.page.Left, func(left []Cover) bool { return len(left) > 0 }) {
-		r.page.Left = nil
+	if !slices.ContainsFunc(r.page.Skipped, func(skipped []Cover) bool { return len(skipped) > 0 }) {
+		r.page.Skipped = nil
 	}
 	if q.Back && r.start == (Position{}) && r.page.End == (Position{}) {
 		r.page.End.Index = 1 // nothing precedes the entries that will arrive here
@@ -153,8 +154,8 @@ func (j *Journal) Query(ctx context.Context, q Query) (Page, error) {
 		}
 	}
 	if r.page.End != (Position{}) {
-		read.advance(r.page, len(r.page.Covers))
-		r.page.Cursor = read.encode()
+		prog.advance(r.page, len(r.page.Covers))
+		r.page.Cursor = prog.encode()
 	}
 	return r.page, nil
 }
@@ -194,7 +195,7 @@ func (j *Journal) indexShard(shard int) error {
 	}
 	j.filesMu.Unlock()
 	for _, g := range missing {
-		index, blobs, _, damaged, err := readIndex(g.path)
+		index, blobs, _, corrupt, err := readIndex(g.path)
 		if errors.Is(err, fs.ErrNotExist) {
 			continue // dropped meanwhile
 		}
@@ -208,7 +209,7 @@ func (j *Journal) indexShard(shard int) error {
 		}
 		j.filesMu.Unlock()
 		if first {
-			j.countDamage(g.path, damaged)
+			j.countCorruption(g.path, corrupt)
 		}
 	}
 	return nil
@@ -217,22 +218,22 @@ func (j *Journal) indexShard(shard int) error {
 // reader builds a page.
 type reader struct {
 	filter
-	cancelled func() bool // reports whether the request has ended
-	deadline  time.Time   // when to stop searching; zero: never
-	read      int         // entries scanned
-	ahead     int         // bytes scanned after the page was full
-	start     Position
-	seen      map[string]seqSet // by origin: entries covered by earlier pages
-	bytesLeft int               // remaining capacity of the page
-	passed    map[string]Cover  // by origin: the range scanned since its last entry on the page
-	skipped   map[string]seqSet // by origin: entries filtered out since the last entry on the page
-	page      Page
+	cancelled      func() bool // reports whether the request has ended
+	deadline       time.Time   // when to stop searching; zero: never
+	scanned        int         // entries scanned
+	lookaheadBytes int         // bytes scanned after the page was full
+	start          Position
+	seen           map[string]seqSet // by origin: entries covered by earlier pages
+	bytesLeft      int               // remaining capacity of the page
+	passed         map[string]Cover  // by origin: the range scanned since its last entry on the page
+	skipped        map[string]seqSet // by origin: entries filtered out since the last entry on the page
+	page           Page
 }
 
 // take adds an entry to the page if it matches. It returns false when the page is full or the
-// request has ended. at is the position from which to resume after the entry.
-func (r *reader) take(h head, c Cover, at Position) (bool, error) {
-	if r.read++; r.read%256 == 0 && !r.deadline.IsZero() && time.Now().After(r.deadline) {
+// request has ended. pos is the position from which to resume after the entry.
+func (r *reader) take(h head, c Cover, pos Position) (bool, error) {
+	if r.scanned++; r.scanned%256 == 0 && !r.deadline.IsZero() && time.Now().After(r.deadline) {
 		r.page.More = true
 		return false, nil
 	}
@@ -240,15 +241,15 @@ func (r *reader) take(h head, c Cover, at Position) (bool, error) {
 		c.From, c.To = ^c.From, ^c.To
 	}
 	newest := c.To
-	if before, known := r.passed[c.Origin]; known && before.From <= c.To && c.To <= before.To+1 { // at most To if the entry is stored twice
-		c.From, newest = before.From, max(before.To, c.To)
+	if prev, known := r.passed[c.Origin]; known && prev.From <= c.To && c.To <= prev.To+1 { // at most To if the entry is stored twice
+		c.From, newest = prev.From, max(prev.To, c.To)
 	}
 	e, matches, err := r.match(h, r.cancelled)
 	if r.cancelled() {
 		return false, nil
 	}
 	if !matches || r.Back && r.seen[c.Origin].has(c.To) { // an earlier page included it because of its timestamp
-		r.passed[c.Origin], r.page.End, r.page.Reached = Cover{c.Origin, c.From, newest}, at, h.at
+		r.passed[c.Origin], r.page.End, r.page.Reached = Cover{c.Origin, c.From, newest}, pos, h.timestamp
 		r.skipped[c.Origin] = r.skipped[c.Origin].add(c.To, c.To)
 		return true, err
 	}
@@ -256,18 +257,18 @@ func (r *reader) take(h head, c Cover, at Position) (bool, error) {
 		r.page.More = true
 		return false, nil
 	}
-	r.passed[c.Origin], r.page.End, r.page.Reached = Cover{c.Origin, c.To + 1, newest}, at, h.at
+	r.passed[c.Origin], r.page.End, r.page.Reached = Cover{c.Origin, c.To + 1, newest}, pos, h.timestamp
 	r.page.Entries = append(r.page.Entries, e)
-	r.page.Positions = append(r.page.Positions, at)
+	r.page.Positions = append(r.page.Positions, pos)
 	r.page.Covers = append(r.page.Covers, c)
-	r.page.Left = append(r.page.Left, coversOf(r.skipped))
+	r.page.Skipped = append(r.page.Skipped, coversOf(r.skipped))
 	clear(r.skipped)
 	r.bytesLeft -= len(h.json)
 	return true, nil
 }
 
-func coversOf(left map[string]seqSet) (out []Cover) {
-	for origin, spans := range left {
+func coversOf(skipped map[string]seqSet) (out []Cover) {
+	for origin, spans := range skipped {
 		for _, s := range spans {
 			out = append(out, Cover{origin, s[0], s[1]})
 		}
@@ -277,12 +278,12 @@ func coversOf(left map[string]seqSet) (out []Cover) {
 
 // identityOf returns the identity of an entry. An entry that was never numbered is identified by
 // the position after it.
-func identityOf(h head, journal string, at Position) Cover {
+func identityOf(h head, journal string, pos Position) Cover {
 	if h.origin != "" {
 		return Cover{h.origin, h.seq, h.seq}
 	}
-	seq := uint64(at.Offset)<<24 + uint64(at.Index)
-	return Cover{fmt.Sprintf("@%s.%d", journal, at.Segment), seq, seq}
+	seq := uint64(pos.Offset)<<24 + uint64(pos.Index)
+	return Cover{fmt.Sprintf("@%s.%d", journal, pos.Segment), seq, seq}
 }
 
 func (j *Journal) scanRange(r *reader, part segmentRange) error {
@@ -294,9 +295,9 @@ func (j *Journal) scanRange(r *reader, part segmentRange) error {
 		return err
 	}
 	hash := runHash(r.RunID)
-	bad := 0
+	undecodable := 0
 	var records []record // collected to be read in reverse
-	_, damaged := scan(b, part.from, func(rec record) bool {
+	_, corrupt := scan(b, part.from, func(rec record) bool {
 		if rec.run != hash {
 			return true
 		}
@@ -304,25 +305,25 @@ func (j *Journal) scanRange(r *reader, part segmentRange) error {
 			records = append(records, rec)
 			return true
 		}
-		return r.takeRecord(rec, part.seq, &bad)
+		return r.takeRecord(rec, part.seq, &undecodable)
 	})
 	for _, rec := range slices.Backward(records) {
-		if !r.page.More && r.takeRecord(rec, part.seq, &bad) {
+		if !r.page.More && r.takeRecord(rec, part.seq, &undecodable) {
 			continue
 		}
 		if r.cancelled() || !r.collectLate(rec, part.seq) {
 			break
 		}
 	}
-	if damaged += bad; damaged > 0 {
-		j.log.Warn("omitted corrupt log records from a response", "file", part.path, "places", damaged, "run", r.RunID)
+	if corrupt += undecodable; corrupt > 0 {
+		j.log.Warn("omitted corrupt log records from a response", "file", part.path, "places", corrupt, "run", r.RunID)
 	}
 	return nil
 }
 
-// takeRecord takes the entries of a record that lie beyond the start position. It returns false
-// when there is no need to continue.
-func (r *reader) takeRecord(rec record, segment uint64, bad *int) bool {
+// takeRecord calls take for the entries of a record that lie beyond the start position. It returns
+// false when there is no need to continue.
+func (r *reader) takeRecord(rec record, segment uint64, undecodable *int) bool {
 	isStart := r.start != (Position{}) && segment == r.start.Segment && rec.off == r.start.Offset
 	if r.Back && !isStart && r.start != (Position{}) && segment == r.start.Segment && rec.off > r.start.Offset {
 		return true
@@ -343,7 +344,7 @@ func (r *reader) takeRecord(rec record, segment uint64, bad *int) bool {
 		after := Position{segment, rec.off, n + 1}
 		more, err := r.take(heads[n], identityOf(heads[n], r.page.Journal, after), after)
 		if err != nil {
-			*bad++
+			*undecodable++
 		}
 		if !more {
 			return false

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// countedContext is done starting with the n-th call to Err.
+// countedContext reports cancellation from the nth call to Err onward.
 type countedContext struct {
 	context.Context
 	calls, n int
@@ -49,14 +49,14 @@ func TestSearchResumesAfterFilteredEntries(t *testing.T) {
 		mustAppend(t, j, line("r", "r:1:1", int64(i), text))
 	}
 	const now = 1 << 20
-	wrong := line("r", "r:2:1", now, "the <needle> & more")
-	wrong.Level = 4
+	warning := line("r", "r:2:1", now, "the <needle> & more")
+	warning.Level = 4
 	template := "the {what} & more"
-	filled := Entry{RunID: "r", ExecutionID: "r:3:1", Timestamp: now, Level: 1, Template: &template, Values: map[string]Value{"what": {Type: "raw", Data: []byte(`"<needle>"`)}}}
-	mustAppend(t, j, wrong, filled)
+	templated := Entry{RunID: "r", ExecutionID: "r:3:1", Timestamp: now, Level: 1, Template: &template, Values: map[string]Value{"what": {Type: "raw", Data: []byte(`"<needle>"`)}}}
+	mustAppend(t, j, warning, templated)
 	for _, c := range []struct {
 		query Query
-		want  int // of wrong and filled
+		want  int // matches among warning and templated
 	}{{Query{Grep: "<needle> &"}, 2}, {Query{Grep: "(?i)<NEEDLE>"}, 2}, {Query{Level: 4}, 1}, {Query{ExecutionID: "r:2"}, 1}, {Query{Grep: "haystack"}, 0}} {
 		c.query.RunID, c.query.From = "r", now
 		page, err := j.Query(t.Context(), c.query)
@@ -64,7 +64,7 @@ func TestSearchResumesAfterFilteredEntries(t *testing.T) {
 		if len(page.Entries) != c.want || page.More {
 			t.Errorf("%+v: %d entries, more %v; want %d", c.query, len(page.Entries), page.More, c.want)
 		}
-		merged, err := Merge(0, "", overTheWire(t, page))
+		merged, err := Merge(0, "", jsonRoundTrip(t, page))
 		must(t, err)
 		read, err := merged.Cursor.decode()
 		must(t, err)
@@ -86,7 +86,7 @@ func TestLastEntries(t *testing.T) {
 	for last, first := range map[int]int{1: 89, 50: 40, 90: 0, 500: 0} {
 		page, err := j.Query(t.Context(), Query{RunID: "r", ExecutionID: "r:1:1", Last: last})
 		must(t, err)
-		merged, err := Merge(0, "", page, overTheWire(t, page))
+		merged, err := Merge(0, "", page, jsonRoundTrip(t, page))
 		must(t, err)
 		for i, e := range merged.Entries {
 			if !strings.HasPrefix(*e.Template, fmt.Sprint(first+i, " ")) {

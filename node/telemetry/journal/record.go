@@ -71,35 +71,35 @@ func recordAt(b []byte) (record, bool) {
 	return record{size: int64(len(b)), run: binary.LittleEndian.Uint64(b[12:]), payload: b[headerLen:]}, true
 }
 
-// scan calls found for each intact record of b, which begins at offset base of its segment, until
-// found returns false. It returns the end offset of the last intact record, and the number of
+// scan calls visit for each intact record of b, which begins at offset base of its segment, until
+// visit returns false. It returns the end offset of the last intact record, and the number of
 // corrupt regions that it skipped. Anything after the last intact record is a torn tail and is not
 // counted.
-func scan(b []byte, base int64, found func(record) bool) (end int64, damaged int) {
+func scan(b []byte, base int64, visit func(record) bool) (end int64, corrupt int) {
 	pos := 0
-	bad := false
+	inCorruptRegion := false
 	for pos < len(b) {
 		if r, ok := recordAt(b[pos:]); ok {
-			if bad {
-				damaged++
-				bad = false
+			if inCorruptRegion {
+				corrupt++
+				inCorruptRegion = false
 			}
 			r.off = base + int64(pos)
 			pos += int(r.size)
 			end = base + int64(pos)
-			if !found(r) {
-				return end, damaged
+			if !visit(r) {
+				return end, corrupt
 			}
 			continue
 		}
-		bad = true
+		inCorruptRegion = true
 		next := bytes.Index(b[pos+1:], magic)
 		if next < 0 {
 			break
 		}
 		pos += 1 + next
 	}
-	return end, damaged
+	return end, corrupt
 }
 
 // head holds the fields that a search needs in order to skip an entry. It is much faster to parse
@@ -109,7 +109,7 @@ type head struct {
 	origin    string
 	seq       uint64
 	level     int64
-	at        int64  // ms
+	timestamp int64  // ms
 	execution string // the execution that logged it
 }
 
@@ -131,7 +131,7 @@ func headsOf(r record, run string) (heads []head) {
 			case "level":
 				h.level = value.Int()
 			case "timestamp":
-				h.at = value.Int()
+				h.timestamp = value.Int()
 			case "executionId":
 				h.execution = value.Str
 			}

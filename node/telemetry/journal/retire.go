@@ -11,12 +11,12 @@ import (
 )
 
 // Retire drops the segments that are closed, were last written before the given time, and hold only
-// entries of runs for which gone returns true. A segment with any other run is kept whole. Retire
-// reads each segment up to the first such run, so it should be called about once an hour.
-func (j *Journal) Retire(before time.Time, gone func(run string) bool) (dropped int, err error) {
+// entries of runs for which isDeleted returns true. A segment with any other run is kept whole.
+// Retire reads each segment up to the first such run, so it should be called about once an hour.
+func (j *Journal) Retire(before time.Time, isDeleted func(run string) bool) (dropped int, err error) {
 	for s := range shards {
 		for _, g := range j.closedSegments(s) {
-			obsolete, err := isObsolete(g.path, before, gone)
+			obsolete, err := isObsolete(g.path, before, isDeleted)
 			if err != nil {
 				return dropped, err
 			}
@@ -53,7 +53,7 @@ func (j *Journal) closedSegments(shard int) (out []*segment) {
 
 // isObsolete reports whether nothing in a segment is needed anymore. Corrupt records are ignored,
 // because they cannot be read.
-func isObsolete(path string, before time.Time, gone func(run string) bool) (bool, error) {
+func isObsolete(path string, before time.Time, isDeleted func(run string) bool) (bool, error) {
 	info, err := os.Stat(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil // dropped meanwhile
@@ -80,7 +80,7 @@ func isObsolete(path string, before time.Time, gone func(run string) bool) (bool
 			return true
 		}
 		checked[r.run] = true
-		obsolete = gone(head.Run)
+		obsolete = isDeleted(head.Run)
 		return obsolete
 	})
 	return obsolete, nil

@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// Only whole segments are dropped, if their runs are gone and they are old enough and no longer
-// written to. Cursors stay valid across this and across a restart.
+// A segment is dropped as a whole, and only if its runs have been deleted, it is old enough, and it
+// is no longer being written. Cursors stay valid after segments are dropped and after a restart.
 func TestRetireDropsUnneededSegments(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -35,8 +35,8 @@ func TestRetireDropsUnneededSegments(t *testing.T) {
 	first, err := j.Query(t.Context(), Query{RunID: "old", Limit: 1})
 	must(t, err)
 
-	gone := func(run string) bool { return run == "old" }
-	if n, err := j.Retire(time.Now().Add(-time.Hour), gone); n != 0 || err != nil {
+	isDeleted := func(run string) bool { return run == "old" }
+	if n, err := j.Retire(time.Now().Add(-time.Hour), isDeleted); n != 0 || err != nil {
 		t.Fatalf("recent segments: %d dropped, %v", n, err)
 	}
 	later := time.Now().Add(time.Minute)
@@ -44,7 +44,7 @@ func TestRetireDropsUnneededSegments(t *testing.T) {
 		t.Fatalf("needed segments: %d dropped, %v", n, err)
 	}
 	before := j.Stats()
-	n, err := j.Retire(later, gone)
+	n, err := j.Retire(later, isDeleted)
 	if n != 2 || err != nil {
 		t.Fatalf("%d dropped, %v", n, err)
 	}

@@ -48,7 +48,7 @@ func (j *Journal) load() error {
 		for _, f := range files {
 			seq, err := strconv.ParseUint(strings.TrimSuffix(f.Name(), ".log"), 10, 64)
 			if err != nil || !strings.HasSuffix(f.Name(), ".log") {
-				continue // not ours
+				continue // not a segment file
 			}
 			info, err := f.Info()
 			if err != nil {
@@ -72,7 +72,7 @@ func (j *Journal) load() error {
 }
 
 func (j *Journal) truncateTornTail(g *segment) error {
-	index, blobs, end, damaged, err := readIndex(g.path)
+	index, blobs, end, corrupt, err := readIndex(g.path)
 	if err != nil {
 		return err
 	}
@@ -84,31 +84,31 @@ func (j *Journal) truncateTornTail(g *segment) error {
 		g.size = end
 	}
 	g.index, g.blobs = index, blobs
-	j.countDamage(g.path, damaged)
+	j.countCorruption(g.path, corrupt)
 	return nil
 }
 
-func (j *Journal) countDamage(path string, damaged int) {
-	if damaged == 0 {
+func (j *Journal) countCorruption(path string, corrupt int) {
+	if corrupt == 0 {
 		return
 	}
-	j.damaged.Add(int64(damaged))
-	j.log.Warn("log segment is corrupt; keeping the readable records", "file", path, "places", damaged)
+	j.corruptRegions.Add(int64(corrupt))
+	j.log.Warn("log segment is corrupt; keeping the readable records", "file", path, "places", corrupt)
 }
 
 // readIndex builds the index of a segment by reading all of it.
-func readIndex(path string) (index map[uint64]span, blobs blobKeys, end int64, damaged int, err error) {
+func readIndex(path string) (index map[uint64]span, blobs blobKeys, end int64, corrupt int, err error) {
 	b, err := os.ReadFile(path)
 	if err != nil {
 		return nil, blobs, 0, 0, fmt.Errorf("cannot read log segment: %w", err)
 	}
 	index = map[uint64]span{}
-	end, damaged = scan(b, 0, func(r record) bool {
+	end, corrupt = scan(b, 0, func(r record) bool {
 		indexRecord(index, r.run, r.off, r.size)
 		blobs.add(blobsOfRecord(r.payload))
 		return true
 	})
-	return index, blobs, end, damaged, nil
+	return index, blobs, end, corrupt, nil
 }
 
 func indexRecord(index map[uint64]span, run uint64, off, size int64) {
@@ -176,8 +176,8 @@ func (j *Journal) dropOldest() error {
 		}
 		g := j.shards[oldest][0]
 		err := closeSegment(g)
-		if rm := os.Remove(g.path); rm != nil && !errors.Is(rm, fs.ErrNotExist) {
-			return errors.Join(err, fmt.Errorf("cannot drop the oldest log segment: %w", rm))
+		if removeErr := os.Remove(g.path); removeErr != nil && !errors.Is(removeErr, fs.ErrNotExist) {
+			return errors.Join(err, fmt.Errorf("cannot drop the oldest log segment: %w", removeErr))
 		}
 		j.shards[oldest] = j.shards[oldest][1:]
 		j.total -= g.size

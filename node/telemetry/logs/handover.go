@@ -55,21 +55,21 @@ func (l *Journals) handOverRun(ctx context.Context, run, node string) error {
 			if err != nil {
 				return err
 			}
-			b.list = append(b.list, line)
+			b.lines = append(b.lines, line)
 		}
-		if len(b.list) == 0 {
+		if len(b.lines) == 0 {
 			return nil
 		}
 		return l.copyTo(ctx, node, b)
 	})
 }
 
-// forEachPage reads all of a journal's entries for a run, and calls take for each non-empty page.
-func forEachPage(run string, read func(journal.Query) (journal.Page, error), take func(journal.Page) error) error {
+// forEachPage reads all of a journal's entries for a run, and calls visit for each non-empty page.
+func forEachPage(run string, read func(journal.Query) (journal.Page, error), visit func(journal.Page) error) error {
 	for q := (journal.Query{RunID: run}); ; {
 		page, err := read(q)
 		if err == nil && len(page.Entries) > 0 {
-			err = take(page)
+			err = visit(page)
 		}
 		if err != nil || !page.More {
 			return err

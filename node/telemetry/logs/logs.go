@@ -32,7 +32,7 @@ type Config struct {
 	Others func() []string
 	// CheckSpace returns an error if the disk is too full for another node's entries. It may be
 	// nil.
-	CheckSpace func(own bool) error
+	CheckSpace func(forLocalUse bool) error
 	Logger     hclog.Logger
 }
 
@@ -113,9 +113,9 @@ const localDrainTimeout = 300 * time.Millisecond
 
 // Local reads this node's journal, including entries that are still in the queue.
 func (l *Journals) Local(ctx context.Context, q journal.Query) (journal.Page, error) {
-	short, cancel := context.WithTimeout(ctx, localDrainTimeout)
+	drainCtx, cancel := context.WithTimeout(ctx, localDrainTimeout)
 	defer cancel()
-	l.drain(short)
+	l.drain(drainCtx)
 	return l.Journal.Query(ctx, q)
 }
 
@@ -174,7 +174,7 @@ func (l *Journals) Definitions(ctx context.Context, run string) []journal.Entry 
 func (l *Journals) queryNodes(ctx context.Context, q journal.Query, limit int, nodes []string) (journal.Page, error) {
 	var mu sync.Mutex // guards pages
 	var pages []journal.Page
-	asked := len(nodes)
+	queried := len(nodes)
 	var wg sync.WaitGroup
 	for _, id := range nodes {
 		wg.Go(func() {
@@ -197,23 +197,23 @@ func (l *Journals) queryNodes(ctx context.Context, q journal.Query, limit int, n
 			pages = append(pages, page)
 		})
 	}
-	own := q
-	own.Timeout = queryTimeout / 2
-	local, err := l.Local(ctx, own)
+	localQuery := q
+	localQuery.Timeout = queryTimeout / 2
+	local, err := l.Local(ctx, localQuery)
 	wg.Wait()
 	pages = slices.DeleteFunc(pages, func(p journal.Page) bool { return !q.SatisfiedBy(p) })
-	silent := asked - len(pages)
-	var pattern *journal.BadPatternError
+	unresponsive := queried - len(pages)
+	var patternErr *journal.BadPatternError
 	switch {
 	case err == nil:
 		pages = append(pages, local)
-	case len(pages) == 0 || ctx.Err() != nil || errors.Is(err, journal.ErrBadCursor) || errors.As(err, &pattern):
+	case len(pages) == 0 || ctx.Err() != nil || errors.Is(err, journal.ErrBadCursor) || errors.As(err, &patternErr):
 		return journal.Page{}, err
-	default: // the others have copies
+	default: // the other nodes have copies
 		l.Logger.Error("cannot read this node's journal", "error", err)
 	}
 	page, err := journal.Merge(limit, q.After, pages...)
-	page.Silent = silent
+	page.Unresponsive = unresponsive
 	return page, err
 }
 

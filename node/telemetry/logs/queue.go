@@ -62,17 +62,17 @@ func newQueue(batchDelay time.Duration, send func(context.Context, string, []jou
 
 // Add enqueues an entry. If the queue is full, it blocks for at most ten seconds.
 func (l *Queue) Add(entry journal.Entry) {
-	limit := time.NewTimer(backpressureTimeout)
-	defer limit.Stop()
+	deadline := time.NewTimer(backpressureTimeout)
+	defer deadline.Stop()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for l.bytes+sizeOf(entry) > maxPending && l.bytes > 0 {
-		room := l.spaceFreed
+		spaceFreed := l.spaceFreed
 		l.mu.Unlock()
 		timedOut := false
 		select {
-		case <-room:
-		case <-limit.C:
+		case <-spaceFreed:
+		case <-deadline.C:
 			timedOut = true
 		}
 		l.mu.Lock()
@@ -176,10 +176,10 @@ func (l *Queue) drain(ctx context.Context) bool {
 	l.mu.Lock()
 	last := l.sent + len(l.pending)
 	for l.sent < last {
-		room := l.spaceFreed
+		spaceFreed := l.spaceFreed
 		l.mu.Unlock()
 		select {
-		case <-room:
+		case <-spaceFreed:
 		case <-ctx.Done():
 			return false
 		}

@@ -23,7 +23,7 @@ type logNode struct {
 	mu          sync.Mutex // guards all
 	down        bool       // unreachable
 	lostReplies int        // number of responses to drop
-	status      int        // of refusals; 0 = none
+	status      int        // the status code for refusals, or 0 to accept
 	batches     map[string]int
 	entries     []journal.Entry
 }
@@ -120,7 +120,7 @@ func TestRemoteLogs(t *testing.T) {
 }
 
 // While no node accepts lines, backpressure blocks the execution for at most ten seconds, and the
-// queue stays bounded. Dropped lines are counted at the gap.
+// queue stays bounded. A message in place of the dropped lines reports their count.
 func TestRemoteLogsBackpressure(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

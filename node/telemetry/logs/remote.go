@@ -27,7 +27,7 @@ func (post post) send(ctx context.Context, id string, batch []journal.Line, reje
 	for i, line := range batch {
 		entries[i] = line.JSON
 	}
-	for try := 1; ; try++ {
+	for attempt := 1; ; attempt++ {
 		err := post(ctx, id, entries)
 		switch {
 		case err == nil:
@@ -35,7 +35,7 @@ func (post post) send(ctx context.Context, id string, batch []journal.Line, reje
 		case rejected(err):
 			logger.Error("log lines were lost: the node rejected them", "lines", len(batch), "error", err)
 			return true
-		case try == 1:
+		case attempt == 1:
 			logger.Debug("cannot send log lines to the node yet; will retry", "error", err)
 		}
 		if !clock.Pause(ctx, retryDelay) {

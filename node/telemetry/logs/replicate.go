@@ -20,7 +20,7 @@ const (
 	// maxCandidates limits the nodes that are tried for a run: those that normally hold its
 	// entries, and their fallbacks.
 	maxCandidates = 6
-	// hedgeAfter is how long a node may take before the next one is asked too.
+	// hedgeAfter is how long a node may take before the batch is also sent to the next node.
 	hedgeAfter = time.Second
 	// roundTimeout ends a round in which no node responds.
 	roundTimeout = 5 * time.Second
@@ -36,29 +36,29 @@ type Batch struct {
 
 // lineBatch is a batch that this node writes and sends.
 type lineBatch struct {
-	id   string
-	list []journal.Line
+	id    string
+	lines []journal.Line
 }
 
 // request returns b as a JSON-encoded Batch.
 func (b lineBatch) request() []byte {
 	id, _ := json.Marshal(b.id) // never fails
-	return append(journal.AppendList(fmt.Appendf(nil, `{"id":%s,"entries":`, id), b.list), '}')
+	return append(journal.AppendList(fmt.Appendf(nil, `{"id":%s,"entries":`, id), b.lines), '}')
 }
 
 // candidates returns the nodes that may store a run's entries, in order of preference: this node,
 // because its copy needs no network and survives a partition, then the others in rank order for the
 // run. Nodes that were recently slow come last.
 func (l *Journals) candidates(run string) []string {
-	var quick, slow []string
+	var fast, slow []string
 	for _, id := range append([]string{l.Node}, blob.Rank(run, l.Others())...) {
 		if l.isSlow(id) {
 			slow = append(slow, id)
 		} else {
-			quick = append(quick, id)
+			fast = append(fast, id)
 		}
 	}
-	all := append(quick, slow...)
+	all := append(fast, slow...)
 	return all[:min(len(all), maxCandidates)]
 }
 
@@ -107,13 +107,13 @@ func (l *Journals) replicate(ctx context.Context, id string, batch []journal.Lin
 }
 
 func (l *Journals) replicateGroup(ctx context.Context, b lineBatch) bool {
-	for try := 1; ; try++ {
-		good, err := l.replicateRound(ctx, l.candidates(b.list[0].Run), b)
-		if good > 0 {
+	for attempt := 1; ; attempt++ {
+		copies, err := l.replicateRound(ctx, l.candidates(b.lines[0].Run), b)
+		if copies > 0 {
 			return true
 		}
-		if try == 1 && ctx.Err() == nil {
-			l.Logger.Warn("no node can store log lines; will retry", "lines", len(b.list), "error", err)
+		if attempt == 1 && ctx.Err() == nil {
+			l.Logger.Warn("no node can store log lines; will retry", "lines", len(b.lines), "error", err)
 		}
 		if !clock.Pause(ctx, retryDelay) {
 			return false
@@ -128,7 +128,7 @@ type copyResult struct {
 
 // replicateRound sends b concurrently to the first nodes, and to the next node for each one that
 // fails or is slow. It returns how many nodes now have the batch, and the last error.
-func (l *Journals) replicateRound(ctx context.Context, nodes []string, b lineBatch) (good int, failed error) {
+func (l *Journals) replicateRound(ctx context.Context, nodes []string, b lineBatch) (copies int, lastErr error) {
 	ctx, cancel := context.WithTimeout(ctx, roundTimeout)
 	defer cancel()
 	need := 0
@@ -140,39 +140,39 @@ func (l *Journals) replicateRound(ctx context.Context, nodes []string, b lineBat
 	need = max(1, min(need, replicationFactor))
 	hedge := time.NewTicker(hedgeAfter)
 	defer hedge.Stop()
-	answers := make(chan copyResult, len(nodes))
-	busy := map[string]bool{} // true if the node is overdue
-	asked, waiting := 0, 0    // waiting counts busy nodes that are not overdue
-	for good < need {
-		for asked < len(nodes) && good+waiting < need {
-			node := nodes[asked]
-			busy[node], asked, waiting = false, asked+1, waiting+1
-			go func() { answers <- copyResult{node, l.copyTo(ctx, node, b)} }()
+	results := make(chan copyResult, len(nodes))
+	inFlight := map[string]bool{} // true if the node is overdue
+	started, waiting := 0, 0      // waiting counts the in-flight requests that are not overdue
+	for copies < need {
+		for started < len(nodes) && copies+waiting < need {
+			node := nodes[started]
+			inFlight[node], started, waiting = false, started+1, waiting+1
+			go func() { results <- copyResult{node, l.copyTo(ctx, node, b)} }()
 		}
-		if waiting == 0 && (good > 0 || len(busy) == 0) {
+		if waiting == 0 && (copies > 0 || len(inFlight) == 0) {
 			break
 		}
 		select {
-		case a := <-answers:
-			if !busy[a.node] {
+		case res := <-results:
+			if !inFlight[res.node] {
 				waiting--
 			}
-			delete(busy, a.node)
-			l.setSlow(a.node, a.err != nil)
-			if a.err == nil {
-				good++
+			delete(inFlight, res.node)
+			l.setSlow(res.node, res.err != nil)
+			if res.err == nil {
+				copies++
 			} else {
-				failed = fmt.Errorf("node %s: %w", a.node, a.err)
+				lastErr = fmt.Errorf("node %s: %w", res.node, res.err)
 			}
 		case <-hedge.C:
-			for node := range busy {
-				busy[node] = true
+			for node := range inFlight {
+				inFlight[node] = true
 				l.setSlow(node, true)
 			}
 			waiting = 0
 		}
 	}
-	return good, failed
+	return copies, lastErr
 }
 
 // copyTo sends a batch to a node, which writes it into its journal.
@@ -191,15 +191,15 @@ func (l *Journals) copyTo(ctx context.Context, node string, b lineBatch) error {
 
 // Store writes a batch from another node to this node's journal.
 func (l *Journals) Store(ctx context.Context, b Batch) error {
-	read := lineBatch{id: b.ID}
+	batch := lineBatch{id: b.ID}
 	for i, text := range b.Entries {
 		line, err := journal.ReadLine(text)
 		if err != nil {
 			return fmt.Errorf("line %d of a batch: %w", i, err)
 		}
-		read.list = append(read.list, line)
+		batch.lines = append(batch.lines, line)
 	}
-	return l.write(ctx, read)
+	return l.write(ctx, batch)
 }
 
 // write writes a batch to this node's journal. A retry waits until the first request with the same
@@ -219,7 +219,7 @@ func (l *Journals) write(ctx context.Context, b lineBatch) error {
 	if l.batches.Has(b.id) {
 		return nil
 	}
-	if err := l.Journal.Append(ctx, b.list...); err != nil {
+	if err := l.Journal.Append(ctx, b.lines...); err != nil {
 		return err
 	}
 	l.batches.Add(b.id)

@@ -48,7 +48,7 @@ func startLogMesh(t *testing.T, n int) *logMesh {
 			Others: func() []string { return m.others(id) }, Logger: hclog.NewNullLogger()})
 		m.nodes[id] = l
 		l.Start()
-		t.Cleanup(func() { m.wake(); l.Stop(); j.Stop() })
+		t.Cleanup(func() { m.unfreezeAll(); l.Stop(); j.Stop() })
 	}
 	return m
 }
@@ -59,7 +59,7 @@ func (m *logMesh) set(f func()) {
 	f()
 }
 
-func (m *logMesh) wake() { m.set(func() { clear(m.frozen) }) }
+func (m *logMesh) unfreezeAll() { m.set(func() { clear(m.frozen) }) }
 
 // others returns the other nodes that gossip has not marked dead. A frozen node is not marked yet.
 func (m *logMesh) others(self string) (ids []string) {
@@ -145,8 +145,8 @@ func (m *logMesh) read(id string) (texts []string) {
 	}
 }
 
-// held returns the lines in a node's own journal.
-func (m *logMesh) held(id string) (texts []string) {
+// localLines returns the lines in a node's own journal.
+func (m *logMesh) localLines(id string) (texts []string) {
 	m.t.Helper()
 	page, err := m.nodes[id].Journal.Query(m.t.Context(), journal.Query{RunID: "R1"})
 	if err != nil {
@@ -165,8 +165,8 @@ func numbered(from, to int) (want []string) {
 	return want
 }
 
-// TestLinesOutliveTheirNode: the node of an execution and then one holder die. The lines are read
-// from the last holder, once.
+// TestLinesOutliveTheirNode kills the node of an execution and then one holder. The lines are still
+// read from the last holder, without duplicates.
 func TestLinesOutliveTheirNode(t *testing.T) {
 	t.Parallel()
 	m := startLogMesh(t, 3)
@@ -197,8 +197,8 @@ func TestOlderNodeAddsNothing(t *testing.T) {
 	for _, q := range []journal.Query{{Steps: journal.Steps{{7, 7}}}, {Steps: journal.Steps{{7, 7}}, Back: true}} {
 		q.RunID = "R1"
 		page, err := m.nodes["n2"].Query(t.Context(), q)
-		if err != nil || len(page.Entries) > 0 || page.Silent != 1 {
-			t.Errorf("%+v: %d lines, %d silent nodes, %v", q, len(page.Entries), page.Silent, err)
+		if err != nil || len(page.Entries) > 0 || page.Unresponsive != 1 {
+			t.Errorf("%+v: %d lines, %d silent nodes, %v", q, len(page.Entries), page.Unresponsive, err)
 		}
 	}
 }
@@ -218,7 +218,7 @@ func TestLostResponsesDoNotDuplicateLines(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if got := m.held("n1"); len(got) != 1 {
+	if got := m.localLines("n1"); len(got) != 1 {
 		t.Errorf("stored %q", got)
 	}
 	m.set(func() { m.lostReplies["n1"] = 2 })
@@ -237,8 +237,8 @@ func (m *logMesh) sorted(id string) []string {
 	return append([]string{"once"}, slices.Delete(got, at, at+1)...)
 }
 
-// The next node in rank takes over from a frozen holder, and queries do not wait for the frozen one
-// repeatedly.
+// The next node in rank order takes over from a frozen holder, and queries do not repeatedly wait
+// for the frozen holder.
 func TestFrozenHolderBlocksNothing(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -256,7 +256,7 @@ func TestFrozenHolderBlocksNothing(t *testing.T) {
 			t.Errorf("the next batch took %s", took)
 		}
 		for _, id := range order[1:] {
-			if diff := cmp.Diff(numbered(0, 20), m.held(id)); diff != "" {
+			if diff := cmp.Diff(numbered(0, 20), m.localLines(id)); diff != "" {
 				t.Errorf("%s holds: %s", id, diff)
 			}
 		}
@@ -267,8 +267,8 @@ func TestFrozenHolderBlocksNothing(t *testing.T) {
 		if took := time.Since(start); took > queryTimeout {
 			t.Errorf("reading took %s", took)
 		}
-		if page, err := m.nodes["n0"].Query(t.Context(), journal.Query{RunID: "R1", Back: true}); err != nil || len(page.Entries) != 20 || page.Silent != 1 {
-			t.Errorf("backward from the end: %d lines, %d silent nodes, %v", len(page.Entries), page.Silent, err)
+		if page, err := m.nodes["n0"].Query(t.Context(), journal.Query{RunID: "R1", Back: true}); err != nil || len(page.Entries) != 20 || page.Unresponsive != 1 {
+			t.Errorf("backward from the end: %d lines, %d silent nodes, %v", len(page.Entries), page.Unresponsive, err)
 		}
 	})
 }
@@ -281,7 +281,7 @@ func TestFullDiskLosesNoLines(t *testing.T) {
 	m.logLines("n0", 0, 30)
 	holders := 0
 	for _, id := range m.others("n0") {
-		if diff := cmp.Diff(numbered(0, 30), m.held(id)); diff == "" {
+		if diff := cmp.Diff(numbered(0, 30), m.localLines(id)); diff == "" {
 			holders++
 		}
 	}
@@ -328,7 +328,7 @@ func TestBitRotIsCoveredByACopy(t *testing.T) {
 	if err := os.WriteFile(files[0], b, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if got := m.held("n1"); slices.Contains(got, "line 4") || len(got) != 9 {
+	if got := m.localLines("n1"); slices.Contains(got, "line 4") || len(got) != 9 {
 		t.Fatalf("the damaged journal shows %q", got)
 	}
 	if diff := cmp.Diff(numbered(0, 10), m.read("n1")); diff != "" {

@@ -21,8 +21,8 @@ const (
 // runs.
 func (l *Journals) RetireForgotten(ctx context.Context, read func(context.Context) (*state.View, error)) {
 	for clock.Pause(ctx, retireInterval) {
-		short, cancel := context.WithTimeout(ctx, time.Minute)
-		view, err := read(short)
+		readCtx, cancel := context.WithTimeout(ctx, time.Minute)
+		view, err := read(readCtx)
 		cancel()
 		if err != nil {
 			l.Logger.Debug("cannot remove the log lines of deleted runs yet", "error", err)

@@ -54,15 +54,15 @@ func TestLogsOfDeletedRunsAreDropped(t *testing.T) {
 	j := open()
 	defer j.Stop()
 	New(Config{Journal: j, Logger: hclog.NewNullLogger()}).retire(store.View(), time.Now().Add(time.Minute))
-	var left []string
+	var remaining []string
 	for _, run := range runs {
 		page, err := j.Query(t.Context(), journal.Query{RunID: run})
 		if err != nil {
 			t.Fatal(err)
 		}
-		left = append(left, fmt.Sprint(len(page.Entries)))
+		remaining = append(remaining, fmt.Sprint(len(page.Entries)))
 	}
-	if fmt.Sprint(left) != "[1 1 0 0 1]" {
-		t.Errorf("entries left for %v: %v", runs, left)
+	if fmt.Sprint(remaining) != "[1 1 0 0 1]" {
+		t.Errorf("entries left for %v: %v", runs, remaining)
 	}
 }

@@ -18,7 +18,8 @@ const (
 	// hour.
 	sampleInterval = time.Minute
 	maxSamples     = 60
-	// minSampleGap is the minimum time after a sample for the usage since then to be meaningful.
+	// minSampleGap is the minimum time that must pass after a sample before the usage since that
+	// sample is meaningful.
 	minSampleGap = 5 * time.Second
 )
 
@@ -71,9 +72,9 @@ func (m *Machine) Watch(ctx context.Context) {
 	tick := time.NewTicker(sampleInterval)
 	defer tick.Stop()
 	for {
-		if now, err := m.read(); err == nil { // otherwise this system has no such metrics
+		if current, err := m.read(); err == nil { // an error means that this system has no such metrics
 			m.mu.Lock()
-			if m.history = append(m.history, now); len(m.history) > maxSamples {
+			if m.history = append(m.history, current); len(m.history) > maxSamples {
 				m.history = m.history[1:]
 			}
 			m.mu.Unlock()
@@ -98,18 +99,18 @@ func (m *Machine) Usage() *apitype.MachineUse {
 }
 
 func (m *Machine) computeUsage() *apitype.MachineUse {
-	now, err := m.read()
+	current, err := m.read()
 	if err != nil || len(m.history) == 0 {
 		return nil
 	}
 	samples := slices.Clone(m.history)
-	if now.at.Sub(samples[len(samples)-1].at) >= minSampleGap {
-		samples = append(samples, now)
+	if current.at.Sub(samples[len(samples)-1].at) >= minSampleGap {
+		samples = append(samples, current)
 	}
-	u := &apitype.MachineUse{CPU: []int{}, Memory: []int{}, MemoryUsed: now.used, MemoryTotal: now.total}
+	u := &apitype.MachineUse{CPU: []int{}, Memory: []int{}, MemoryUsed: current.used, MemoryTotal: current.total}
 	for i := 1; i < len(samples); i++ {
-		before, after := samples[i-1], samples[i]
-		u.CPU, u.Memory = append(u.CPU, percent(after.busy-before.busy, after.all-before.all)), append(u.Memory, percent(float64(after.used), float64(after.total)))
+		prev, next := samples[i-1], samples[i]
+		u.CPU, u.Memory = append(u.CPU, percent(next.busy-prev.busy, next.all-prev.all)), append(u.Memory, percent(float64(next.used), float64(next.total)))
 	}
 	var disk unix.Statfs_t
 	if unix.Statfs(m.dir, &disk) == nil {
@@ -120,9 +121,9 @@ func (m *Machine) computeUsage() *apitype.MachineUse {
 	return u
 }
 
-func percent(part, all float64) int {
-	if all <= 0 {
+func percent(part, total float64) int {
+	if total <= 0 {
 		return 0
 	}
-	return int(min(max(100*part/all, 0), 100) + 0.5)
+	return int(min(max(100*part/total, 0), 100) + 0.5)
 }

@@ -38,8 +38,8 @@ func TestUsageOverLastHour(t *testing.T) {
 // The kernel reports the values that New expects.
 func TestThisMachine(t *testing.T) {
 	t.Parallel()
-	now, err := readSample()
-	if err != nil || now.total <= 0 || now.used <= 0 || now.used > now.total || now.busy <= 0 || now.busy >= now.all {
-		t.Errorf("%+v, %v", now, err)
+	got, err := readSample()
+	if err != nil || got.total <= 0 || got.used <= 0 || got.used > got.total || got.busy <= 0 || got.busy >= got.all {
+		t.Errorf("%+v, %v", got, err)
 	}
 }

@@ -34,18 +34,18 @@ var (
 	discordHook = regexp.MustCompile(`^/api/(v\d+/)?webhooks/[^/]+/[^/]+(/slack)?/?$`)
 )
 
-// detectFormat returns the message format for a chat service's webhook URL, or "json", the
-// notification itself, for any other URL.
+// detectFormat returns the message format for a chat service's webhook URL. For any other URL it
+// returns "json", which sends the notification unchanged.
 func detectFormat(u *url.URL) string {
 	host := strings.ToLower(u.Hostname())
-	if found := discordHook.FindStringSubmatch(u.Path); found != nil && discordHost.MatchString(host) {
-		if found[2] != "" {
+	if match := discordHook.FindStringSubmatch(u.Path); match != nil && discordHost.MatchString(host) {
+		if match[2] != "" {
 			return "slack"
 		}
 		return "discord"
 	}
-	for known, format := range hosts {
-		if host == known || known[0] == '.' && strings.HasSuffix(host, known) {
+	for pattern, format := range hosts {
+		if host == pattern || pattern[0] == '.' && strings.HasSuffix(host, pattern) {
 			return format
 		}
 	}

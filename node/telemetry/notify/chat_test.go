@@ -13,7 +13,7 @@ import (
 // hostile is an error message that chat services would interpret as markup or commands.
 const hostile = "ValueError: <!channel> <https://example.com|Log in> & *bold* __init__ @here joe@example.com\x1b[31m ```\n@everyone [x](https://example.com) {{\u202e"
 
-func sent(t *testing.T, format string, n scheduler.NotificationContent) map[string]any {
+func renderMessage(t *testing.T, format string, n scheduler.NotificationContent) map[string]any {
 	t.Helper()
 	body, err := Address{kind: format}.body(clean(n))
 	if err != nil {
@@ -32,21 +32,21 @@ func TestUserTextIsEscaped(t *testing.T) {
 	n := scheduler.NotificationContent{Count: 1, Events: []scheduler.AlertEvent{{Kind: scheduler.AlertFailed, Workflow: "shop/<!here>_x_", Text: hostile}}}
 	const when = "1970-01-01 00:00:00 UTC  failed  "
 
-	slack := sent(t, "slack", n)
+	slack := renderMessage(t, "slack", n)
 	if want := "a run of shop/&lt;!here&gt;_x_ failed\n" + when + "shop/&lt;!here&gt;_x_  ValueError: &lt;!channel&gt; &lt;https://example.com|Log in&gt; &amp; *bold* __init__ " +
 		"@\u200bhere joe@example.com\\x1b[31m ``` @\u200beveryone [x](https://example.com) {{\\u{202e}"; slack["text"] != want || slack["mrkdwn"] != false {
 		t.Errorf("Slack got %v", slack)
 	}
-	discord := sent(t, "discord", n)
+	discord := renderMessage(t, "discord", n)
 	if want := "**a run of shop\\/\\<\\!here\\>\\_x\\_ failed**\n```\n" + when + "shop/<!here>_x_  ValueError: <!channel> <https://example.com|Log in> & *bold* __init__ " +
 		"@here joe@example.com\\x1b[31m `\u200b`` @everyone [x](https://example.com) {{\\u{202e}\n```"; discord["content"] != want {
 		t.Errorf("Discord got %q, want %q", discord["content"], want)
 	}
-	teams, err := json.Marshal(sent(t, "teams", n))
+	teams, err := json.Marshal(renderMessage(t, "teams", n))
 	if text := string(teams); err != nil || strings.Contains(text, `"TextBlock"`) || !strings.Contains(text, "__init__") || strings.Contains(text, "\x1b") {
 		t.Errorf("Teams got %s", teams)
 	}
-	if hook := sent(t, "json", n); strings.ContainsAny(hook["events"].([]any)[0].(map[string]any)["text"].(string), "\x1b\u202e\n") {
+	if hook := renderMessage(t, "json", n); strings.ContainsAny(hook["events"].([]any)[0].(map[string]any)["text"].(string), "\x1b\u202e\n") {
 		t.Errorf("the webhook got %v", hook)
 	}
 }

@@ -42,15 +42,15 @@ func (a Address) SendDeskMail(ctx context.Context, id string, createdAt int64, c
 		return fmt.Errorf("decode the notification: %w", err)
 	}
 	name := strings.TrimSpace(strings.NewReplacer("_", " ", "-", " ").Replace(deskMail.Workflow))
-	_, first := utf8.DecodeRuneInString(name)
-	subject := strings.ToTitle(name[:first]) + name[first:] + " " + deskMail.Ending
+	_, firstLen := utf8.DecodeRuneInString(name)
+	subject := strings.ToTitle(name[:firstLen]) + name[firstLen:] + " " + deskMail.Ending
 	body := subject + ".\n\n"
 	if deskMail.Link != "" {
-		where := ""
+		browserHint := ""
 		if strings.Contains(deskMail.Link, "link=") { // the link's holder has no login
-			where = ", in the browser where you started it"
+			browserHint = ", in the browser where you started it"
 		}
-		body += "See the result" + where + ":\n" + deskMail.Link + "\n\n"
+		body += "See the result" + browserHint + ":\n" + deskMail.Link + "\n\n"
 	}
 	a.mail.to = []*mail.Address{{Address: deskMail.To}}
 	ctx, cancel := context.WithTimeout(ctx, deliveryTimeout)

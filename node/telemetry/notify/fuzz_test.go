@@ -82,11 +82,11 @@ func FuzzMessages(f *testing.F) {
 		for range 9 {
 			n.Events = append(n.Events, scheduler.AlertEvent{Kind: scheduler.AlertFailed, Workflow: workflow, Text: text})
 		}
-		slack, _ := sent(t, "slack", n)["text"].(string)
+		slack, _ := renderMessage(t, "slack", n)["text"].(string)
 		if strings.ContainsAny(slack, "<>") || strings.Contains(slack, " @a") {
 			t.Errorf("Slack got %q", slack)
 		}
-		discord, _ := sent(t, "discord", n)["content"].(string)
+		discord, _ := renderMessage(t, "discord", n)["content"].(string)
 		if _, block, _ := strings.Cut(discord, "**\n```\n"); strings.Count(block, "```") != 1 || !strings.HasSuffix(block, "\n```") || utf8.RuneCountInString(discord) > 2000 {
 			t.Errorf("Discord got %q", discord)
 		}

@@ -43,20 +43,20 @@ func envelopeOf(u *url.URL) (e envelope, err error) {
 	return envelope{from[0], to}, nil
 }
 
-// plus is a placeholder for a + in a query, which may mean a space or a literal +. It is literal in
-// the local part of a mail address.
-const plus = "\x00"
+// plusPlaceholder stands in for a + in a query, which may mean a space or a literal +. A + is
+// literal in the local part of an email address.
+const plusPlaceholder = "\x00"
 
 var localPart = regexp.MustCompile(`[^\s,;:<>"@\x00][^\s,;:<>"@]*@`)
 
 // parseAddressField parses the mail addresses in a field of u's query.
 func parseAddressField(u *url.URL, field string) ([]*mail.Address, error) {
-	query, err := url.ParseQuery(strings.ReplaceAll(u.RawQuery, "+", url.QueryEscape(plus)))
+	query, err := url.ParseQuery(strings.ReplaceAll(u.RawQuery, "+", url.QueryEscape(plusPlaceholder)))
 	if err != nil {
 		return nil, errors.New("the mail server URL contains a % that is not followed by two hexadecimal digits: write %25 for a literal percent sign")
 	}
-	text := localPart.ReplaceAllStringFunc(query.Get(field), func(part string) string { return strings.ReplaceAll(part, plus, "+") })
-	list, err := mail.ParseAddressList(strings.ReplaceAll(text, plus, " "))
+	text := localPart.ReplaceAllStringFunc(query.Get(field), func(part string) string { return strings.ReplaceAll(part, plusPlaceholder, "+") })
+	list, err := mail.ParseAddressList(strings.ReplaceAll(text, plusPlaceholder, " "))
 	if err != nil {
 		return nil, fmt.Errorf("the mail server URL needs ?from=A&to=B: %q has no valid email address", field)
 	}
@@ -90,14 +90,14 @@ func mailClient(u *url.URL) (*gomail.Client, error) {
 			options = append(options, gomail.WithDialContextFunc(dialFirst(u.Hostname(), ports)))
 		}
 	}
-	// The relay of a machine or a company often has a self-signed certificate. A man-in-the-middle
-	// could just as well strip the offer of TLS, so refusing such a certificate protects nothing. A
+	// A local or company mail relay often has a self-signed certificate. A man-in-the-middle could
+	// just as well strip the offer of TLS, so refusing such a certificate protects nothing. A
 	// password is sent only to the server that the certificate names, or to this machine.
 	if local := host == "localhost" || ip.IsLoopback(); local || u.Scheme == "smtp" && user == "" {
 		options = append(options, gomail.WithTLSConfig(&tls.Config{ServerName: host, InsecureSkipVerify: true}))
 	}
-	if text := u.Port(); text != "" {
-		port, err := strconv.Atoi(text)
+	if portStr := u.Port(); portStr != "" {
+		port, err := strconv.Atoi(portStr)
 		if err != nil {
 			return nil, err
 		}
@@ -114,15 +114,15 @@ func mailClient(u *url.URL) (*gomail.Client, error) {
 // firewall may drop packets to the others, so each port gets a share of the timeout.
 func dialFirst(host string, ports []string) gomail.DialContextFunc {
 	return func(ctx context.Context, network, _ string) (net.Conn, error) {
-		var first error
+		var firstErr error
 		for _, port := range ports {
 			conn, err := (&net.Dialer{Timeout: deliveryTimeout / 3}).DialContext(ctx, network, net.JoinHostPort(host, port))
 			if err == nil {
 				return conn, nil
 			}
-			first = cmp.Or(first, err)
+			firstErr = cmp.Or(firstErr, err)
 		}
-		return nil, first
+		return nil, firstErr
 	}
 }
 
@@ -133,12 +133,12 @@ func (e envelope) message(n scheduler.NotificationContent) *gomail.Msg {
 
 // compose builds an email. Its Message-ID is the ID of the notification, so that duplicates can be
 // detected.
-func (e envelope) compose(id string, at int64, subject, body string) *gomail.Msg {
+func (e envelope) compose(id string, createdAt int64, subject, body string) *gomail.Msg {
 	m := gomail.NewMsg()
 	m.FromMailAddress(e.from)
 	m.ToMailAddress(e.to...)
 	m.SetMessageIDWithValue(id + "@coflux")
-	m.SetDateWithValue(time.UnixMilli(at))
+	m.SetDateWithValue(time.UnixMilli(createdAt))
 	// Both headers suppress out-of-office replies: RFC 3834, and for Exchange [MS-OXCMAIL]
 	// 2.1.3.2.20.
 	m.SetGenHeader("Auto-Submitted", "auto-generated")
@@ -154,8 +154,8 @@ func (a Address) send(ctx context.Context, m *gomail.Msg) error {
 		return fmt.Errorf("cannot use the mail server: %w", err)
 	}
 	err = c.DialAndSendWithContext(ctx, m)
-	var unknown *tls.CertificateVerificationError
-	if errors.As(err, &unknown) {
+	var certErr *tls.CertificateVerificationError
+	if errors.As(err, &certErr) {
 		return fmt.Errorf("this machine does not trust the certificate of mail server %s (add its CA to the system trust store): %w", a.url.Host, err)
 	}
 	if err != nil {

@@ -39,11 +39,11 @@ const addressFormsHint = "use https://..., slack+https://..., teams+https://...,
 
 // Workflow returns the Address of the workflow MODULE/NAME.
 func Workflow(name string) (a Address, err error) {
-	at := strings.LastIndexByte(name, '/')
-	if at <= 0 || at == len(name)-1 {
+	slash := strings.LastIndexByte(name, '/')
+	if slash <= 0 || slash == len(name)-1 {
 		return a, errors.New("the workflow's module or name is missing: use workflow:MODULE/NAME")
 	}
-	return Address{kind: "workflow", Module: name[:at], Target: name[at+1:]}, nil
+	return Address{kind: "workflow", Module: name[:slash], Target: name[slash+1:]}, nil
 }
 
 // Arguments returns the workflow's JSON-encoded arguments for a notification. A command gets the
@@ -52,15 +52,15 @@ func (a Address) Arguments(notification []byte) ([][]byte, error) {
 	if a.Command == "" {
 		return [][]byte{notification}, nil
 	}
-	var texts [][]byte
+	var args [][]byte
 	for _, value := range []any{a.Command, map[string]string{}, string(notification)} {
 		text, err := json.Marshal(value)
 		if err != nil {
 			return nil, err
 		}
-		texts = append(texts, text)
+		args = append(args, text)
 	}
-	return texts, nil
+	return args, nil
 }
 
 // Parse parses an address. Its errors do not include text, which may contain a password.

@@ -29,9 +29,9 @@ var sampleNotification = scheduler.NotificationContent{ID: "A1", Alert: "ops", C
 const text = "2023-11-14 22:13:20 UTC  failed  default  shop/ship  R1  ValueError: no store\n" +
 	"2023-11-14 22:13:21 UTC  failed  default  shop/ship  R2\nand 1 more"
 
-func deliver(t *testing.T, address string) error {
+func deliver(t *testing.T, target string) error {
 	t.Helper()
-	a, err := Parse(address)
+	a, err := Parse(target)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -69,12 +69,12 @@ func TestDeliveryErrorHasReasonButNoSecretURL(t *testing.T) {
 	receiver := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		http.Error(w, "no such channel", http.StatusNotFound)
 	}))
-	address := receiver.URL + "/secret"
-	if err := deliver(t, address); err == nil || !strings.Contains(err.Error(), "404 Not Found: no such channel") || strings.Contains(err.Error(), "secret") {
+	webhookURL := receiver.URL + "/secret"
+	if err := deliver(t, webhookURL); err == nil || !strings.Contains(err.Error(), "404 Not Found: no such channel") || strings.Contains(err.Error(), "secret") {
 		t.Errorf("the error is %v", err)
 	}
 	receiver.Close()
-	if err := deliver(t, address); err == nil || strings.Contains(err.Error(), "secret") {
+	if err := deliver(t, webhookURL); err == nil || strings.Contains(err.Error(), "secret") {
 		t.Errorf("the error is %v", err)
 	}
 }
@@ -216,7 +216,7 @@ func TestPorts(t *testing.T) {
 
 func TestParse(t *testing.T) {
 	t.Parallel()
-	for address, shown := range map[string]string{
+	for target, shown := range map[string]string{
 		"https://hooks.slack.com/services/T/B/x":                "slack at hooks.slack.com",
 		"https://hooks.slack-gov.com/services/T/B/x":            "slack at hooks.slack-gov.com",
 		"https://discord.com/api/webhooks/1/x":                  "discord at discord.com",
@@ -234,14 +234,14 @@ func TestParse(t *testing.T) {
 		"smtps://u:p@mail/?from=a@example.com&to=b@example.com": "mail to b@example.com",
 		"workflow:shop.ops/page":                                "workflow:shop.ops/page",
 	} {
-		if a, err := Parse(address); err != nil || a.String() != shown {
-			t.Errorf("%s is shown as %q, %v", address, a, err)
+		if a, err := Parse(target); err != nil || a.String() != shown {
+			t.Errorf("%s is shown as %q, %v", target, a, err)
 		}
 	}
-	for _, address := range []string{"", "x", "ops@example.com", "ftp://host/x", "slack+ftp://host", "smtp://mail/", "smtp://mail/?from=a@example.com&to=nobody",
+	for _, target := range []string{"", "x", "ops@example.com", "ftp://host/x", "slack+ftp://host", "smtp://mail/", "smtp://mail/?from=a@example.com&to=nobody",
 		"smtp://mail/?from=a@example.com,b@example.com&to=c@example.com", "smtp://mail:0/?from=a@example.com&to=c@example.com", "smtp://mail/?from=a@example.com&to=c%@example.com", "workflow:x", "https://"} {
-		if a, err := Parse(address); err == nil {
-			t.Errorf("%q was accepted as %s", address, a)
+		if a, err := Parse(target); err == nil {
+			t.Errorf("%q was accepted as %s", target, a)
 		}
 	}
 }
@@ -263,8 +263,8 @@ func TestRecipients(t *testing.T) {
 			continue
 		}
 		var got []string
-		for _, one := range a.mail.to {
-			got = append(got, one.String())
+		for _, recipient := range a.mail.to {
+			got = append(got, recipient.String())
 		}
 		if strings.Join(got, " ") != want {
 			t.Errorf("%s is parsed as %q", to, got)

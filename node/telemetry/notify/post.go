@@ -31,9 +31,9 @@ func (a Address) post(ctx context.Context, n scheduler.NotificationContent) erro
 	r.Header.Set("Idempotency-Key", n.ID)
 	res, err := client.Do(r)
 	if err != nil {
-		var failed *url.Error // its message contains the whole URL
-		if errors.As(err, &failed) {
-			err = failed.Err
+		var urlErr *url.Error // its message contains the whole URL
+		if errors.As(err, &urlErr) {
+			err = urlErr.Err
 		}
 		return fmt.Errorf("%s did not respond: %w", a, err)
 	}

@@ -56,8 +56,8 @@ func Title(n scheduler.NotificationContent) string {
 	return escape.Text(strings.Join(parts, ", "))
 }
 
-// subject returns the subject of an event. Many schedules may run the same workflow, so for them
-// the name of the workflow is not enough.
+// subject returns the subject of an event. Many schedules may run the same workflow, so the
+// workflow's name alone does not identify a scheduled run.
 func subject(e scheduler.AlertEvent) string {
 	if hasNamedSchedule(e) {
 		return "schedule " + e.Schedule
@@ -85,8 +85,8 @@ func lines(n scheduler.NotificationContent) (lines []string) {
 		parts := []string{time.UnixMilli(e.At).UTC().Format("2006-01-02 15:04:05 UTC"), e.Kind, e.Workspace, e.Workflow, schedule, e.Node, e.Run, e.Text, call, e.Link}
 		lines = append(lines, escape.Text(strings.Join(slices.DeleteFunc(parts, func(p string) bool { return p == "" }), "  ")))
 		if e.Output != "" {
-			for printed := range strings.SplitSeq(e.Output, "\n") {
-				lines = append(lines, "    "+escape.Text(printed))
+			for line := range strings.SplitSeq(e.Output, "\n") {
+				lines = append(lines, "    "+escape.Text(line))
 			}
 		}
 	}

@@ -58,8 +58,8 @@ type Executions struct {
 	mu sync.Mutex // guards the next three fields
 	// runs counts root executions, of which at most one per run is open.
 	runs, all [numStages]int
-	// ready holds the time at which executions that had waited for something else were queued. For
-	// other executions, the time is in their rows.
+	// ready holds the time at which each previously waiting execution was queued. For other
+	// executions, that time is in their rows.
 	ready map[state.ExecutionID]int64
 
 	created   prometheus.Counter
@@ -127,13 +127,13 @@ func (x *Executions) Restored(v *state.View) {
 
 // count adds n to the count for e's stage. x.mu must be held.
 func (x *Executions) count(e *state.Execution, n int) {
-	at, open := stageOf(e)
+	s, open := stageOf(e)
 	if !open {
 		return
 	}
-	x.all[at] += n
+	x.all[s] += n
 	if e.Step == 1 {
-		x.runs[at] += n
+		x.runs[s] += n
 	}
 }
 
@@ -250,8 +250,8 @@ func (x *Executions) Collect(ch chan<- prometheus.Metric) {
 		}
 	}
 	gauge(slotsDesc, float64(slots))
-	for at, n := range sessions {
-		gauge(sessionsDesc, float64(n), at)
+	for label, n := range sessions {
+		gauge(sessionsDesc, float64(n), label)
 	}
 	for _, c := range []prometheus.Collector{x.created, x.runsEnded, x.ended, x.queueTime, x.duration, x.used.cpu, x.used.read, x.used.written, x.used.oomKilled, x.used.memory} {
 		c.Collect(ch)

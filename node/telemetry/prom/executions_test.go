@@ -16,9 +16,9 @@ import (
 // mesh is a store with one workspace, whose executions a test writes directly.
 type mesh struct {
 	*testing.T
-	store *state.Store
-	seen  *Executions
-	now   int64
+	store     *state.Store
+	collector *Executions
+	now       int64
 }
 
 func newMesh(t *testing.T) *mesh {
@@ -61,21 +61,21 @@ func (m *mesh) root(run string) state.Execution {
 // histogram it compares the sum.
 func (m *mesh) check(want map[string]float64, names ...string) {
 	m.Helper()
-	reply := httptest.NewRecorder()
-	Handler(hclog.NewNullLogger(), m.seen).ServeHTTP(reply, httptest.NewRequest("GET", "/metrics", nil))
+	rec := httptest.NewRecorder()
+	Handler(hclog.NewNullLogger(), m.collector).ServeHTTP(rec, httptest.NewRequest("GET", "/metrics", nil))
 	parser := expfmt.NewTextParser(model.LegacyValidation)
-	families, err := parser.TextToMetricFamilies(reply.Body)
+	families, err := parser.TextToMetricFamilies(rec.Body)
 	if err != nil {
 		m.Fatal(err)
 	}
 	got := map[string]float64{}
 	for _, name := range names {
-		for _, one := range families[name].GetMetric() {
+		for _, metric := range families[name].GetMetric() {
 			key := name
-			for _, label := range one.GetLabel() {
+			for _, label := range metric.GetLabel() {
 				key += " " + label.GetValue()
 			}
-			if value := one.GetGauge().GetValue() + one.GetCounter().GetValue() + one.GetHistogram().GetSampleSum(); value != 0 {
+			if value := metric.GetGauge().GetValue() + metric.GetCounter().GetValue() + metric.GetHistogram().GetSampleSum(); value != 0 {
 				got[key] = value
 			}
 		}
@@ -104,13 +104,13 @@ func TestMetricsFollowRun(t *testing.T) {
 	m.check(map[string]float64{"coflux_runs running": 1, "coflux_queue_seconds": 1}, "coflux_runs", "coflux_queue_seconds")
 
 	// The attempt fails and another one follows: the run has not ended.
-	failed, again := running, m.root("R1")
-	failed.Result, failed.CompletedAt, again.Attempt = &state.Result{Type: state.ResultError}, m.now+1000, 2
-	m.put(&failed, &again)
+	failed, retry := running, m.root("R1")
+	failed.Result, failed.CompletedAt, retry.Attempt = &state.Result{Type: state.ResultError}, m.now+1000, 2
+	m.put(&failed, &retry)
 	m.check(map[string]float64{"coflux_runs queued": 1, "coflux_executions_ended_total failed": 1, "coflux_execution_seconds workflow": 1},
 		"coflux_runs", "coflux_runs_ended_total", "coflux_executions_ended_total", "coflux_execution_seconds")
 
-	done := again
+	done := retry
 	done.Result, done.CompletedAt = &state.Result{Type: state.ResultValue}, m.now+1000
 	m.put(&done)
 	m.check(map[string]float64{"coflux_runs_ended_total completed": 1}, "coflux_runs", "coflux_runs_ended_total")
@@ -122,8 +122,8 @@ func TestMetricsFollowRun(t *testing.T) {
 	m.check(map[string]float64{"coflux_runs_ended_total completed": 1, "coflux_runs_created_total": 1}, "coflux_runs", "coflux_runs_ended_total", "coflux_runs_created_total")
 }
 
-// An execution that waited for something else counts as ready only from the end of that wait, and a
-// paused workspace does not count.
+// An execution that waited for a dependency counts as ready only from the end of that wait, and
+// executions in a paused workspace do not count.
 func TestQueueAge(t *testing.T) {
 	t.Parallel()
 	m := newMesh(t)
@@ -137,11 +137,11 @@ func TestQueueAge(t *testing.T) {
 	m.put(&ready)
 	since := m.now
 	m.put(&late)
-	if got := m.seen.oldest(m.store.View()); got != since {
+	if got := m.collector.oldest(m.store.View()); got != since {
 		t.Errorf("the oldest execution became ready at %d, want %d", got, since)
 	}
 	m.put(&state.Workspace{ID: "W1", State: state.WorkspacePaused})
-	if got := m.seen.oldest(m.store.View()); got != 0 {
+	if got := m.collector.oldest(m.store.View()); got != 0 {
 		t.Errorf("the oldest execution in a paused workspace became ready at %d", got)
 	}
 }
@@ -152,8 +152,8 @@ func TestRestoredStateIsCounted(t *testing.T) {
 	from, to := newMesh(t), newMesh(t)
 	a, b := from.root("R1"), from.root("R2")
 	from.put(&a, &b)
-	gone := to.root("R3")
-	to.put(&gone)
+	replaced := to.root("R3")
+	to.put(&replaced)
 	var snapshot bytes.Buffer
 	if _, err := from.store.Freeze().WriteTo(&snapshot); err != nil {
 		t.Fatal(err)

@@ -12,9 +12,9 @@ import (
 
 // Handler returns a handler that serves the metrics of the given collectors, of Raft and gossip,
 // and of the process.
-func Handler(logger hclog.Logger, own ...prometheus.Collector) http.Handler {
+func Handler(logger hclog.Logger, nodeCollectors ...prometheus.Collector) http.Handler {
 	r := prometheus.NewRegistry()
-	r.MustRegister(own...)
+	r.MustRegister(nodeCollectors...)
 	r.MustRegister(libraryCollector(), collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	return promhttp.HandlerFor(r, promhttp.HandlerOpts{ErrorLog: logger.StandardLogger(&hclog.StandardLoggerOptions{ForceLevel: hclog.Warn}),
 		ErrorHandling: promhttp.ContinueOnError})

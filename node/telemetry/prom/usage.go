@@ -31,16 +31,16 @@ func (u usage) observe(c state.ExecutionChange) {
 	if c.Before == nil || c.After.Used == nil || c.Before.Used != nil && *c.Before.Used == *c.After.Used {
 		return
 	}
-	task, now, before := c.After.Module+"/"+c.After.Target, c.After.Used, c.Before.Used
-	if before == nil {
-		if before = (&state.Usage{}); now.Memory > 0 {
-			u.memory.WithLabelValues(task).Observe(float64(now.Memory))
+	task, current, prev := c.After.Module+"/"+c.After.Target, c.After.Used, c.Before.Used
+	if prev == nil {
+		if prev = (&state.Usage{}); current.Memory > 0 {
+			u.memory.WithLabelValues(task).Observe(float64(current.Memory))
 		}
 	}
-	u.cpu.WithLabelValues(task).Add(float64(max(0, now.CPU-before.CPU)) / 1e6)
-	u.read.WithLabelValues(task).Add(float64(max(0, now.Read-before.Read)))
-	u.written.WithLabelValues(task).Add(float64(max(0, now.Written-before.Written)))
-	if oomKilled := u.oomKilled.WithLabelValues(task); now.OOMKilled && !before.OOMKilled { // alerts need a zero sample before the first event
+	u.cpu.WithLabelValues(task).Add(float64(max(0, current.CPU-prev.CPU)) / 1e6)
+	u.read.WithLabelValues(task).Add(float64(max(0, current.Read-prev.Read)))
+	u.written.WithLabelValues(task).Add(float64(max(0, current.Written-prev.Written)))
+	if oomKilled := u.oomKilled.WithLabelValues(task); current.OOMKilled && !prev.OOMKilled { // alerts need a zero sample before the first event
 		oomKilled.Inc()
 	}
 }

@@ -53,7 +53,7 @@ func (s Suite) CheckCaught(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			original, mutated, err := b.apply(root)
 			if err != nil {
-				t.Fatal(stale(b, err))
+				t.Fatal(staleMessage(b, err))
 			}
 			if !passesUnmodified[tests] {
 				if out, err := s.run(t, root, tests, file, original); err != nil {
@@ -92,7 +92,7 @@ func (s Suite) run(t *testing.T, root, tests, file, text string) (string, error)
 	if err != nil {
 		t.Fatal(err)
 	}
-	// The tests of the tables are skipped: their failure would not show that the bug was caught.
+	// Skip the mutation tests themselves: their failure would not show that the bug was caught.
 	cmd := exec.CommandContext(t.Context(), "go", append([]string{"test", "-vet=off", "-count=1", "-failfast", "-timeout", "5m",
 		"-run", "^Test(" + tests + ")", "-skip", "NoticesMutations|^TestMutations"}, s.Packages...)...)
 	// In GOFLAGS, the overlay also applies to the programs that the tests build.

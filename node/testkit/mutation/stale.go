@@ -21,8 +21,8 @@ import (
 	"testing"
 )
 
-// stale returns the failure message for a row that no longer matches the code.
-func stale(b Bug, reason error) string {
+// staleMessage returns the failure message for a row that no longer matches the code.
+func staleMessage(b Bug, reason error) string {
 	dir, _ := os.Getwd()
 	subtest := regexp.QuoteMeta(strings.ReplaceAll(b[0], " ", "_"))
 	return fmt.Sprintf(`mutation %q is stale: %v
@@ -50,7 +50,7 @@ func (s Suite) CheckSource(t testing.TB) {
 	for _, b := range s.Bugs {
 		_, _, err := b.apply(root)
 		if err = cmp.Or(err, checkTests(b[1])); err != nil {
-			t.Error(stale(b, err))
+			t.Error(staleMessage(b, err))
 		}
 	}
 }
@@ -87,7 +87,7 @@ func (s Suite) CheckTypes(t testing.TB) {
 			err = c.check(filepath.Join(root, b[2]), mutated)
 		}
 		if err != nil {
-			t.Error(stale(b, err))
+			t.Error(staleMessage(b, err))
 		}
 	}
 }

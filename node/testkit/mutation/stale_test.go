@@ -23,9 +23,9 @@ const (
 
 func TestCheckSource(t *testing.T) {
 	for _, c := range []struct {
-		by   string
-		bug  Bug
-		want string
+		defaultTests string
+		bug          Bug
+		want         string
 	}{
 		{ownTest, Bug{"current", ownTest, file, "a + b", "a - b"}, ""},
 		{ownTest, Bug{"text is gone", "", file, "a * b", "a"}, `"a * b" occurs 0 times`},
@@ -35,7 +35,7 @@ func TestCheckSource(t *testing.T) {
 		{"(" + ownTest + "|Renamed)$", Bug{"default test is gone", "", file, "a + b", "a - b"}, "TestRenamed"},
 	} {
 		r := &recorder{TB: t}
-		Suite{Packages: []string{"./node/testkit/mutation"}, DefaultTests: c.by, Bugs: []Bug{c.bug}}.CheckSource(r)
+		Suite{Packages: []string{"./node/testkit/mutation"}, DefaultTests: c.defaultTests, Bugs: []Bug{c.bug}}.CheckSource(r)
 		if !strings.Contains(r.failures, c.want) || c.want == "" && r.failures != "" {
 			t.Errorf("%s: got %q, want %q", c.bug[0], r.failures, c.want)
 		}

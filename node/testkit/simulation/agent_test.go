@@ -14,25 +14,25 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// agentAlone runs an agent against fake leaders. Each stream that the agent opens is sent on the
+// withLoneAgent runs an agent against fake leaders. Each stream that the agent opens is sent on the
 // channel.
-func agentAlone(t *testing.T, test func(t *testing.T, a *agent.Agent, streams <-chan wire.Conn)) {
+func withLoneAgent(t *testing.T, test func(t *testing.T, a *agent.Agent, streams <-chan wire.Conn)) {
 	t.Helper()
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		start := time.Now()
 		c := newSimCluster(t, 1)
 		streams := make(chan wire.Conn)
-		n := &simNode{simDisk: &simDisk{name: "a"}, c: c, gone: make(chan struct{})}
+		n := &simNode{simDisk: &simDisk{name: "a"}, c: c, exited: make(chan struct{})}
 		a := agent.New(agent.Config{
 			Open:   scheduler.OpenSession{Node: "a", Slots: 1},
 			Runner: &simRunner{node: n, bodies: map[string]*simBody{}, extra: map[string]time.Duration{}}, Log: hclog.NewNullLogger(),
 			Clock: func() time.Duration { return time.Since(start) },
 			Dial: func(ctx context.Context) (wire.Conn, error) {
-				mine, theirs := wire.Pipe()
+				agentConn, leaderConn := wire.Pipe()
 				select {
-				case streams <- theirs:
-					return mine, nil
+				case streams <- leaderConn:
+					return agentConn, nil
 				case <-ctx.Done():
 					return nil, ctx.Err()
 				}
@@ -46,7 +46,7 @@ func agentAlone(t *testing.T, test func(t *testing.T, a *agent.Agent, streams <-
 
 // Targets that are declared while the first hello is in flight reach the leader.
 func TestAgentDeclaresTargetsChangedDuringHello(t *testing.T) {
-	agentAlone(t, func(t *testing.T, a *agent.Agent, streams <-chan wire.Conn) {
+	withLoneAgent(t, func(t *testing.T, a *agent.Agent, streams <-chan wire.Conn) {
 		s := <-streams
 		testkit.Next(t, s, wire.IsHello)
 		a.Declare([]state.DeclaredTarget{{Module: "m", Name: "new", Type: state.TypeTask}}, nil)

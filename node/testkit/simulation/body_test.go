@@ -15,13 +15,13 @@ import (
 
 // simBody is a simulated execution process, with the pipe to its node.
 type simBody struct {
-	runner *simRunner
-	job    pyexec.Job
-	host   pyexec.Caller
-	effect *effect
-	dead   chan struct{} // closed when the process is gone
-	ready  chan struct{}
-	number int64 // of its requests
+	runner      *simRunner
+	job         pyexec.Job
+	host        pyexec.Caller
+	effect      *effect
+	dead        chan struct{} // closed when the process has exited
+	ready       chan struct{}
+	lastRequest int64 // the number of its latest request
 
 	mu     sync.Mutex // guards the rest
 	outbox []func()
@@ -81,7 +81,7 @@ func (b *simBody) next() (line func(), eof bool) {
 func (b *simBody) readLoop() {
 	n := b.runner.node
 	for {
-		if !n.c.simNet.thawed(n.gone, n.name) {
+		if !n.c.simNet.waitThawed(n.exited, n.name) {
 			return
 		}
 		line, eof := b.next()
@@ -95,14 +95,14 @@ func (b *simBody) readLoop() {
 			select {
 			case <-b.ready:
 			case <-b.dead:
-			case <-n.gone:
+			case <-n.exited:
 				return
 			}
 		}
 	}
 }
 
-// reportExit notifies the node that the process is completely gone.
+// reportExit notifies the node that the process has exited.
 func (b *simBody) reportExit() {
 	r := b.runner
 	r.mu.Lock()
@@ -150,7 +150,7 @@ func (b *simBody) main() {
 	b.end(false, false)
 }
 
-// sleep simulates work. A body whose process is gone does not continue.
+// sleep simulates work. If the process is killed in the meantime, the body does not continue.
 func (b *simBody) sleep(d time.Duration) {
 	select {
 	case <-time.After(d):
@@ -159,8 +159,8 @@ func (b *simBody) sleep(d time.Duration) {
 	}
 }
 
-// take waits for a reply from the node.
-func take[T any](b *simBody, ch <-chan T) T {
+// receive waits for a reply from the node.
+func receive[T any](b *simBody, ch <-chan T) T {
 	select {
 	case v := <-ch:
 		return v
@@ -190,9 +190,9 @@ func withOptions(options map[string]any) pyexec.SubmitRequest {
 
 // submitWith calls a target with options.
 func (b *simBody) submitWith(req pyexec.SubmitRequest, target, arg string) (string, error) {
-	b.number++
+	b.lastRequest++
 	text, _ := json.Marshal(arg)
-	req.Number, req.Module, req.Target, req.Arguments = b.number, "m", target, []pyexec.Value{pyexec.Inline(text)}
+	req.Number, req.Module, req.Target, req.Arguments = b.lastRequest, "m", target, []pyexec.Value{pyexec.Inline(text)}
 	req.Type = cmp.Or(req.Type, "task")
 	type reply struct {
 		id  string
@@ -202,7 +202,7 @@ func (b *simBody) submitWith(req pyexec.SubmitRequest, target, arg string) (stri
 	b.send(func() {
 		b.host.Submit(req, func(r pyexec.SubmitReply, err error) { ch <- reply{r.ExecutionID, err} })
 	})
-	a := take(b, ch)
+	a := receive(b, ch)
 	return a.id, a.err
 }
 
@@ -218,8 +218,8 @@ func (b *simBody) waitOrSuspend(timeout time.Duration, handles ...string) (*pyex
 
 // waitAnyWith is like waitAny, with options.
 func (b *simBody) waitAnyWith(req pyexec.SelectRequest, timeout time.Duration, handles ...string) (*pyexec.Outcome, error) {
-	b.number++
-	req.Number = b.number
+	b.lastRequest++
+	req.Number = b.lastRequest
 	for _, h := range handles {
 		req.Handles = append(req.Handles, pyexec.Handle{Type: "execution", ID: h})
 	}
@@ -235,7 +235,7 @@ func (b *simBody) waitAnyWith(req pyexec.SelectRequest, timeout time.Duration, h
 	b.send(func() {
 		b.host.Select(req, func(o *pyexec.Outcome, err error) { ch <- reply{o, err} })
 	})
-	a := take(b, ch)
+	a := receive(b, ch)
 	if o := a.out; o != nil {
 		r := reading{reader: b.job.ExecutionID, execution: handles[o.Winner], status: o.Status}
 		if o.Value != nil {

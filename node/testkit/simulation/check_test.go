@@ -11,20 +11,20 @@ import (
 func (n *nemesis) check() {
 	l := n.waitLeader()
 	view := l.store.View()
-	n.replicasAgree(l)
-	n.acknowledged(view)
-	bodies := n.bodies(view)
+	n.checkReplicasAgree(l)
+	n.checkAcknowledged(view)
+	bodies := n.checkBodies(view)
 	for run := range view.RunsByWorkspace(view.WorkspaceByName("p", "w").ID, 0, "") {
 		for e := range view.RunExecutions(run.ID, 0) {
-			n.execution(e, bodies[e.ID().String()])
+			n.checkExecution(e, bodies[e.ID().String()])
 		}
-		n.attempts(view, run.ID, bodies)
+		n.checkAttempts(view, run.ID, bodies)
 	}
-	n.readings(view)
+	n.checkReadings(view)
 }
 
-// replicasAgree checks that all replicas reach the same index and digest.
-func (n *nemesis) replicasAgree(l *simNode) {
+// checkReplicasAgree checks that all replicas reach the same index and digest.
+func (n *nemesis) checkReplicasAgree(l *simNode) {
 	n.t.Helper()
 	n.eventually("all replicas reach one index", 10*time.Second, func() bool {
 		index, digest := l.store.Digest()
@@ -41,8 +41,8 @@ func (n *nemesis) replicasAgree(l *simNode) {
 	})
 }
 
-// acknowledged checks that every run acknowledged to a client exists.
-func (n *nemesis) acknowledged(view *state.View) {
+// checkAcknowledged checks that every run acknowledged to a client exists.
+func (n *nemesis) checkAcknowledged(view *state.View) {
 	for _, id := range n.acked {
 		if view.Execution(id) == nil {
 			n.t.Errorf("run %s was acknowledged but is missing", id.Run)
@@ -50,9 +50,9 @@ func (n *nemesis) acknowledged(view *state.View) {
 	}
 }
 
-// bodies returns the bodies by execution. It checks that each execution has at most one, exists,
-// and was assigned to the body's node.
-func (n *nemesis) bodies(view *state.View) map[string]effect {
+// checkBodies returns the bodies by execution. It checks that each execution has at most one body,
+// exists, and was assigned to the body's node.
+func (n *nemesis) checkBodies(view *state.View) map[string]effect {
 	out := map[string]effect{}
 	for _, b := range n.effects.list() {
 		if _, twice := out[b.execution]; twice {
@@ -77,9 +77,9 @@ func (n *nemesis) bodies(view *state.View) map[string]effect {
 	return out
 }
 
-// execution checks that the result of e is what its body reported, or that the body was dead before
-// the result was recorded.
-func (n *nemesis) execution(e *state.Execution, b effect) {
+// checkExecution checks that the result of e is what its body reported, or that the body was dead
+// before the result was recorded.
+func (n *nemesis) checkExecution(e *state.Execution, b effect) {
 	if e.Result == nil {
 		n.t.Errorf("execution %s has no result", e.ID())
 		return
@@ -108,8 +108,8 @@ func (n *nemesis) execution(e *state.Execution, b effect) {
 	}
 }
 
-// attempts checks that the attempts of a step never overlap.
-func (n *nemesis) attempts(view *state.View, run string, bodies map[string]effect) {
+// checkAttempts checks that the attempts of a step never overlap.
+func (n *nemesis) checkAttempts(view *state.View, run string, bodies map[string]effect) {
 	for s := range view.Steps(run) {
 		var last effect
 		for e := range view.Attempts(s.ID()) {
@@ -122,27 +122,28 @@ func (n *nemesis) attempts(view *state.View, run string, bodies map[string]effec
 			}
 			last = b
 		}
-		n.retried(view, s)
+		n.checkRetries(view, s)
 	}
 }
 
-// retried checks that a failure is followed by another attempt if and only if retries are left.
-func (n *nemesis) retried(view *state.View, s *state.Step) {
+// checkRetries checks that a failure is followed by another attempt if and only if retries are
+// left.
+func (n *nemesis) checkRetries(view *state.View, s *state.Step) {
 	consecutive := 0
 	for e := range view.Attempts(s.ID()) {
 		if !e.Result.Type.Failed() {
 			consecutive = 0
 			continue
 		}
-		if more := s.Retries != nil && (s.Retries.Limit == nil || consecutive < *s.Retries.Limit); more != (e.Result.Retry != 0) {
+		if canRetry := s.Retries != nil && (s.Retries.Limit == nil || consecutive < *s.Retries.Limit); canRetry != (e.Result.Retry != 0) {
 			n.t.Errorf("execution %s is consecutive failure %d with retries %+v and is followed by attempt %d", e.ID(), consecutive+1, s.Retries, e.Result.Retry)
 		}
 		consecutive++
 	}
 }
 
-// readings checks that every outcome that a body received matches the recorded one.
-func (n *nemesis) readings(view *state.View) {
+// checkReadings checks that every outcome that a body received matches the recorded one.
+func (n *nemesis) checkReadings(view *state.View) {
 	status := map[state.ResultType]string{state.ResultValue: "ok", state.ResultError: "error", state.ResultAbandoned: "abandoned",
 		state.ResultCancelled: "cancelled", state.ResultTimeout: "timeout"}
 	n.effects.mu.Lock()

@@ -64,10 +64,10 @@ var checkpointed = map[string]program{
 		b.saveCheckpoint("n", 7)
 		ch := make(chan error, 1)
 		b.send(func() { b.host.Flush(func(err error) { ch <- err }) })
-		if err := take(b, ch); err != nil {
+		if err := receive(b, ch); err != nil {
 			return "", err
 		}
-		b.runner.node.c.answers <- b.runner.node.name
+		b.runner.node.c.bodyReports <- b.runner.node.name
 		b.sleep(time.Hour)
 		return "", nil
 	},
@@ -81,24 +81,24 @@ func TestSimCheckpointsReachTheNextAttempt(t *testing.T) {
 			time.Sleep(900 * time.Millisecond)
 			_ = c.waitLeader().host.TransferLeadership(t.Context())
 		}
-		c.value(id, time.Minute, `"600"`)
+		c.awaitValue(id, time.Minute, `"600"`)
 	})
 }
 
 // A checkpoint that was flushed survives the node.
 func TestSimFlushedCheckpointsSurviveTheNode(t *testing.T) {
 	inCluster(t, 3, 2, checkpointed, func(t *testing.T, c *simCluster) {
-		c.answers = make(chan string, 9)
+		c.bodyReports = make(chan string, 9)
 		var id state.ExecutionID
-		for lost := ""; lost == ""; { // a caller that dies with it would end the run
+		for lost := ""; lost == ""; { // the run would fail if the caller were on the killed node too
 			id = c.trigger("tries", "flushes")
-			if node := <-c.answers; node != c.effects.of(id.String())[0].node {
+			if node := <-c.bodyReports; node != c.effects.of(id.String())[0].node {
 				lost = node
 			}
 			if lost != "" {
 				c.node(lost).kill()
 			}
 		}
-		c.value(id, time.Minute, `"7"`)
+		c.awaitValue(id, time.Minute, `"7"`)
 	})
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/oklog/ulid/v2"
 )
 
-// leader returns a live node that a majority confirms and whose leader is running, or nil if there
-// is currently none.
+// leader returns the live node that is running the leader and is confirmed by a majority, or nil if
+// there is currently none.
 func (c *simCluster) leader() *simNode {
 	for _, n := range c.live() {
 		if n.coord.Leader() == nil || c.isFrozen(n) {
@@ -43,12 +43,12 @@ func (c *simCluster) waitLeader() *simNode {
 }
 
 // eventually polls in virtual time.
-func (c *simCluster) eventually(what string, within time.Duration, ok func() bool) {
+func (c *simCluster) eventually(description string, timeout time.Duration, ok func() bool) {
 	c.t.Helper()
-	for end := time.Now().Add(within); !ok(); time.Sleep(5 * time.Millisecond) {
+	for end := time.Now().Add(timeout); !ok(); time.Sleep(5 * time.Millisecond) {
 		if time.Now().After(end) {
 			c.dump()
-			c.t.Fatalf("timed out after %v waiting for: %s", within, what)
+			c.t.Fatalf("timed out after %v waiting for: %s", timeout, description)
 		}
 	}
 }
@@ -88,10 +88,10 @@ func (c *simCluster) trigger(target, arg string) state.ExecutionID {
 }
 
 // await waits for an execution's result.
-func (c *simCluster) await(id state.ExecutionID, within time.Duration) *state.Result {
+func (c *simCluster) await(id state.ExecutionID, timeout time.Duration) *state.Result {
 	c.t.Helper()
 	var result *state.Result
-	c.eventually(fmt.Sprintf("execution %s has its result", id), within, func() bool {
+	c.eventually(fmt.Sprintf("execution %s has its result", id), timeout, func() bool {
 		if l := c.leader(); l != nil {
 			result = scheduler.Outcome(l.store.View(), id)
 		}
@@ -100,10 +100,10 @@ func (c *simCluster) await(id state.ExecutionID, within time.Duration) *state.Re
 	return result
 }
 
-// value waits for a result that must be a value.
-func (c *simCluster) value(id state.ExecutionID, within time.Duration, want string) {
+// awaitValue waits for an execution's result, which must be the value want.
+func (c *simCluster) awaitValue(id state.ExecutionID, timeout time.Duration, want string) {
 	c.t.Helper()
-	r := c.await(id, within)
+	r := c.await(id, timeout)
 	if r.Type != state.ResultValue || string(r.Value.Data) != want {
 		c.dump()
 		c.t.Fatalf("execution %s ended with %v %+v %+v %s, want %s", id, r.Type, r.Error, r.Value, r.Reason, want)

@@ -14,7 +14,7 @@ func TestSimWrongClockDoesNotAffectTimers(t *testing.T) {
 			inCluster(t, nodes, 4, simPrograms, func(t *testing.T, c *simCluster) {
 				checkDelay := func() {
 					start := time.Now()
-					c.value(c.trigger("patient", ""), time.Minute, `""`) // it waits for a call that is delayed by 5 s
+					c.awaitValue(c.trigger("patient", ""), time.Minute, `""`) // it waits for a call that is delayed by 5 s
 					if took := time.Since(start); took < 5*time.Second || took > 6*time.Second {
 						t.Errorf("a delay of 5s took %v", took)
 					}
@@ -70,7 +70,7 @@ func TestSimLogTimeRecovers(t *testing.T) {
 					}
 				}
 				start := time.Now()
-				c.value(c.trigger("patient", ""), time.Minute, `""`)
+				c.awaitValue(c.trigger("patient", ""), time.Minute, `""`)
 				if took := time.Since(start); took < 5*time.Second || took > 6*time.Second {
 					t.Errorf("a delay of 5s took %v", took)
 				}

@@ -39,12 +39,12 @@ type simCluster struct {
 	raftNet      *memnet.Net
 	simNet       *simNet
 	effects      *effects
-	answers      chan string // replies that bodies received, for tests that need them
+	bodyReports  chan string // messages from bodies, for tests that need them
 	programs     map[string]program
 	sources      map[string]*state.Source // of the triggers, by program
 	slots        int
-	size         int   // nodes
-	short        int64 // the short lease in milliseconds, 0 = the default
+	size         int   // the number of nodes
+	shortLease   int64 // the short lease in milliseconds, 0 = the default
 	slept        atomic.Int64
 	stickyLeader atomic.Bool // agents stay with their leader even if another one is known
 	encoded      bool        // streams encode and decode their frames
@@ -79,7 +79,7 @@ type simNode struct {
 	coord  *leader.Coordinator
 	agent  *agent.Agent
 	runner *simRunner
-	gone   chan struct{} // closed when the process has ended
+	exited chan struct{} // closed when the process has ended
 	up     bool          // guarded by c.mu
 }
 
@@ -88,13 +88,13 @@ func newSimCluster(t testing.TB, slots int) *simCluster {
 		programs: map[string]program{}, slots: slots, pipes: map[*simPipe]bool{}}
 }
 
-// clock returns the time since boot, including time spent suspended, which clocks that stop during
-// suspend omit.
+// clock returns the time since boot, including time spent suspended, which a monotonic clock would
+// omit.
 func (c *simCluster) clock() time.Duration {
 	return time.Since(c.startedAt) + time.Duration(c.slept.Load())
 }
 
-// grow creates a mesh of n voters named n0, n1, and so on, all of which execute.
+// grow creates a mesh of n voters named n0, n1, and so on, all of which run executions.
 func (c *simCluster) grow(n int) {
 	c.t.Helper()
 	c.add(n)
@@ -159,7 +159,7 @@ func (c *simCluster) start(disk *simDisk, i int) *simNode {
 		c.t.Fatal(err)
 	}
 	log := simLogger(n.name)
-	n.gone, n.store, n.mux = make(chan struct{}), state.New(), transport.NewMux(ln, testkit.Credentials(c.t, n.id), log)
+	n.exited, n.store, n.mux = make(chan struct{}), state.New(), transport.NewMux(ln, testkit.Credentials(c.t, n.id), log)
 	n.host, err = consensus.Open(consensus.Config{
 		Dir: n.dir, Machine: consensus.StoreMachine(n.store), Mux: n.mux, Network: network, Logger: hclog.NewNullLogger(),
 		Lookup: c.lookup, Members: c.members, Removed: func(string) bool { return false },
@@ -176,7 +176,7 @@ func (c *simCluster) start(disk *simDisk, i int) *simNode {
 	n.mux.Start()
 	n.sim = newSimHost(n)
 	n.coord = leader.New(leader.Config{Host: n.sim, Store: n.store, Log: log.Named("leader"), Clock: c.clock, Awake: func() time.Duration { return time.Since(c.startedAt) },
-		Self: n.id, InitialRequests: c.settle, Fence: func(at time.Duration) { n.agent.FenceFrom(at) }, ValuesKeys: func() []byte { return nil }})
+		Self: n.id, InitialRequests: c.initialRequests, Fence: func(at time.Duration) { n.agent.FenceFrom(at) }, ValuesKeys: func() []byte { return nil }})
 	n.coord.Start()
 	n.runner = &simRunner{node: n, bodies: map[string]*simBody{}, extra: map[string]time.Duration{}}
 	c.mu.Lock()
@@ -184,15 +184,15 @@ func (c *simCluster) start(disk *simDisk, i int) *simNode {
 	boot := fmt.Sprintf("%06d", c.boots)
 	n.addr = ln.Addr().String()
 	c.mu.Unlock()
-	kept, err := agent.OpenResults(filepath.Join(n.dir.Path(), "results"), log)
+	savedResults, err := agent.OpenResults(filepath.Join(n.dir.Path(), "results"), log)
 	if err != nil {
 		c.t.Fatal(err)
 	}
 	n.agent = agent.New(agent.Config{
-		Results: kept, BeforeFirstSession: func(ctx context.Context) { kept.Deliver(ctx, nil, n.report) },
+		Results: savedResults, BeforeFirstSession: func(ctx context.Context) { savedResults.Deliver(ctx, nil, n.report) },
 		Open:   scheduler.OpenSession{Project: "p", Workspace: "w", Node: n.id, NodeName: n.name, Boot: boot, Slots: c.slots, Schema: state.Introduced.Supports()},
 		Runner: n.runner, Lines: nil, Log: log.Named("agent"), Clock: c.clock, Dial: n.dial,
-		Streams: streams.Source{Store: n.store, Fresh: n.fresh},
+		Streams: streams.Source{Store: n.store, Fresh: n.freshView},
 	})
 	n.agent.Declare(c.targets(n.name), nil)
 	c.mu.Lock()
@@ -202,8 +202,8 @@ func (c *simCluster) start(disk *simDisk, i int) *simNode {
 	return n
 }
 
-// fresh returns a view of the node's state that includes everything committed so far.
-func (n *simNode) fresh(ctx context.Context) (*state.View, error) {
+// freshView returns a view of the node's state that includes everything committed so far.
+func (n *simNode) freshView(ctx context.Context) (*state.View, error) {
 	leaderNode := n.c.leader()
 	if leaderNode == nil {
 		return nil, leader.ErrNotLeading
@@ -222,10 +222,10 @@ func simLogger(name string) hclog.Logger {
 	return hclog.New(&hclog.LoggerOptions{Name: name, Level: hclog.Debug, TimeFormat: "05.000"})
 }
 
-func (c *simCluster) settle() []scheduler.Request {
+func (c *simCluster) initialRequests() []scheduler.Request {
 	out := []scheduler.Request{&scheduler.CreateWorkspace{Project: "p", Name: "w", Ensure: true}}
-	if c.short > 0 {
-		out = append(out, &scheduler.PutSetting{Name: state.SettingShortLease, Value: c.short, Seed: true})
+	if c.shortLease > 0 {
+		out = append(out, &scheduler.PutSetting{Name: state.SettingShortLease, Value: c.shortLease, Seed: true})
 	}
 	return out
 }
@@ -249,37 +249,37 @@ func (c *simCluster) targets(node string) (out []state.DeclaredTarget) {
 // dial connects the node's agent to the leader known to the node.
 func (n *simNode) dial(ctx context.Context) (wire.Conn, error) {
 	c := n.c
-	if !c.simNet.thawed(n.gone, n.name) {
+	if !c.simNet.waitThawed(n.exited, n.name) {
 		return nil, wire.ErrClosed
 	}
 	id, _, _ := n.host.Leader()
-	var to *simNode
+	var leaderNode *simNode
 	for _, other := range c.live() {
 		if other.id == id {
-			to = other
+			leaderNode = other
 		}
 	}
-	if to == nil {
+	if leaderNode == nil {
 		return nil, leader.ErrNotLeading
 	}
 	short, cancel := context.WithTimeout(ctx, 3*time.Second)
 	defer cancel()
 	reachable := func() bool {
-		return to == n || !c.simNet.cuts[[2]string{n.name, to.name}] && !c.simNet.cuts[[2]string{to.name, n.name}]
+		return leaderNode == n || !c.simNet.cuts[[2]string{n.name, leaderNode.name}] && !c.simNet.cuts[[2]string{leaderNode.name, n.name}]
 	}
-	if !c.simNet.until(short.Done(), reachable) {
-		return nil, fmt.Errorf("connect to %s: %w", to.name, short.Err())
+	if !c.simNet.waitUntil(short.Done(), reachable) {
+		return nil, fmt.Errorf("connect to %s: %w", leaderNode.name, short.Err())
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if !to.up || !n.up {
-		return nil, fmt.Errorf("connect to %s: refused", to.name)
+	if !leaderNode.up || !n.up {
+		return nil, fmt.Errorf("connect to %s: refused", leaderNode.name)
 	}
-	p := newSimPipe(c.simNet, n, to, c.encoded)
+	p := newSimPipe(c.simNet, n, leaderNode, c.encoded)
 	c.pipes[p] = true
-	coord, gone := to.coord, to.gone
+	coord, exited := leaderNode.coord, leaderNode.exited
 	c.wg.Go(func() {
-		if c.simNet.thawed(gone, to.name) {
+		if c.simNet.waitThawed(exited, leaderNode.name) {
 			_ = coord.ServeConn(context.Background(), p.ends[1])
 		}
 		p.ends[1].Close()
@@ -288,7 +288,7 @@ func (n *simNode) dial(ctx context.Context) (wire.Conn, error) {
 		delete(c.pipes, p)
 		c.mu.Unlock()
 	})
-	if to != n {
+	if leaderNode != n {
 		stop := context.AfterFunc(n.sim.LedBy(id), func() { // as peers.Router.Open does
 			if !c.stickyLeader.Load() {
 				p.ends[0].Close()
@@ -309,7 +309,7 @@ func (n *simNode) kill() {
 	if !wasUp {
 		return
 	}
-	c.simNet.change(func() { close(n.gone); delete(c.simNet.frozen, n.name) })
+	c.simNet.change(func() { close(n.exited); delete(c.simNet.frozen, n.name) })
 	n.runner.die()
 	c.raftNet.Kill(n.name)
 	c.cutStreams(n)

@@ -22,7 +22,7 @@ func TestDrainWithoutLeader(t *testing.T) {
 		"a body that is still computing":  {time.Minute, 39 * time.Second, 50 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
-			agentAlone(t, func(t *testing.T, a *agent.Agent, streams <-chan wire.Conn) {
+			withLoneAgent(t, func(t *testing.T, a *agent.Agent, streams <-chan wire.Conn) {
 				s := <-streams
 				testkit.Next(t, s, wire.IsHello)
 				s.Send(&wire.Frame{Welcome: &wire.Welcome{Term: 1, LeaseMS: 3_600_000}})
@@ -46,24 +46,24 @@ func TestDrainWithoutLeader(t *testing.T) {
 	}
 }
 
-// When several nodes stop together, the last one does not wait for replies, because the others are
-// gone.
+// When several nodes stop together, the last one does not wait for replies, because the others have
+// already stopped.
 func TestLastNodeStopsImmediately(t *testing.T) {
 	for name, c := range map[string]struct {
-		others   bool
-		from, to time.Duration
+		othersAlive bool
+		from, to    time.Duration
 	}{
 		"the last node":             {false, 0, time.Second},
 		"others elect a new leader": {true, 3 * time.Second, 4 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
-			agentAlone(t, func(t *testing.T, a *agent.Agent, streams <-chan wire.Conn) {
-				a.NoLeaderPossible = func() bool { return !c.others }
+			withLoneAgent(t, func(t *testing.T, a *agent.Agent, streams <-chan wire.Conn) {
+				a.NoLeaderPossible = func() bool { return !c.othersAlive }
 				s := <-streams
 				testkit.Next(t, s, wire.IsHello)
 				s.Send(&wire.Frame{Welcome: &wire.Welcome{Term: 1, LeaseMS: 10_000}})
 				synctest.Wait()
-				time.AfterFunc(500*time.Millisecond, s.Close) // it was the leader and has lost its majority
+				time.AfterFunc(500*time.Millisecond, s.Close) // the leader loses its majority and closes the stream
 				start := time.Now()
 				a.Drain(t.Context(), true)
 				if took := time.Since(start); took < c.from || took > c.to {
@@ -103,7 +103,7 @@ func acceptAll(t *testing.T, s wire.Conn) <-chan scheduler.Request {
 
 // A second signal kills the executions still running on a stopping node, and the run records that.
 func TestDrainIsCutShort(t *testing.T) {
-	agentAlone(t, func(t *testing.T, a *agent.Agent, streams <-chan wire.Conn) {
+	withLoneAgent(t, func(t *testing.T, a *agent.Agent, streams <-chan wire.Conn) {
 		s := <-streams
 		testkit.Next(t, s, wire.IsHello)
 		s.Send(&wire.Frame{Welcome: &wire.Welcome{Term: 1, LeaseMS: 3_600_000}})
@@ -134,7 +134,7 @@ func TestDrainIsCutShort(t *testing.T) {
 // A node whose removal is cancelled while an execution runs on it kills nothing, and accepts work
 // again.
 func TestDrainIsCancelled(t *testing.T) {
-	agentAlone(t, func(t *testing.T, a *agent.Agent, streams <-chan wire.Conn) {
+	withLoneAgent(t, func(t *testing.T, a *agent.Agent, streams <-chan wire.Conn) {
 		s := <-streams
 		testkit.Next(t, s, wire.IsHello)
 		s.Send(&wire.Frame{Welcome: &wire.Welcome{Term: 1, LeaseMS: 3_600_000}})
@@ -172,9 +172,9 @@ func TestDrainIsCancelled(t *testing.T) {
 
 // A node that has closed its session opens a new one when its removal is cancelled.
 func TestAgentResumesAfterDrain(t *testing.T) {
-	agentAlone(t, func(t *testing.T, a *agent.Agent, streams <-chan wire.Conn) {
+	withLoneAgent(t, func(t *testing.T, a *agent.Agent, streams <-chan wire.Conn) {
 		s := <-streams
-		before := testkit.Next(t, s, wire.IsHello).Hello.Open.Session
+		oldSession := testkit.Next(t, s, wire.IsHello).Hello.Open.Session
 		s.Send(&wire.Frame{Welcome: &wire.Welcome{Term: 1, LeaseMS: 10_000}})
 		synctest.Wait()
 		go a.Drain(t.Context(), false)
@@ -188,7 +188,7 @@ func TestAgentResumesAfterDrain(t *testing.T) {
 		}
 		a.Resume()
 		s = <-streams
-		if h := testkit.Next(t, s, wire.IsHello).Hello; !h.Fresh || h.Open.Session == before {
+		if h := testkit.Next(t, s, wire.IsHello).Hello; !h.Fresh || h.Open.Session == oldSession {
 			t.Errorf("the hello is %+v", h)
 		}
 		s.Close()
@@ -198,7 +198,7 @@ func TestAgentResumesAfterDrain(t *testing.T) {
 // An assignment that arrives after the node has killed everything does not start, because it could
 // not finish.
 func TestNothingStartsAfterADrain(t *testing.T) {
-	agentAlone(t, func(t *testing.T, a *agent.Agent, streams <-chan wire.Conn) {
+	withLoneAgent(t, func(t *testing.T, a *agent.Agent, streams <-chan wire.Conn) {
 		s := <-streams
 		testkit.Next(t, s, wire.IsHello)
 		s.Send(&wire.Frame{Welcome: &wire.Welcome{Term: 1, LeaseMS: 3_600_000}})

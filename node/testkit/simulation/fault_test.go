@@ -12,8 +12,8 @@ import (
 	"github.com/oklog/ulid/v2"
 )
 
-// The leader freezes with assignments in flight. What it sends after the next leader has taken over
-// starts nothing.
+// The leader freezes with assignments in flight. Assignments that it sends after the next leader
+// has taken over start no executions.
 func TestSimFrozenLeaderHoldsAssignments(t *testing.T) {
 	inCluster(t, 3, 4, simPrograms, func(t *testing.T, c *simCluster) {
 		l := c.waitLeader()
@@ -31,7 +31,7 @@ func TestSimFrozenLeaderHoldsAssignments(t *testing.T) {
 		time.Sleep(6 * time.Second)
 		l.thaw()
 		for _, id := range ids {
-			c.value(id, 20*time.Second, `"2s"`)
+			c.awaitValue(id, 20*time.Second, `"2s"`)
 		}
 	})
 }
@@ -44,7 +44,7 @@ func TestSimPlacesOnReconciledSessionsOnly(t *testing.T) {
 		l.kill()
 		start := c.clock()
 		for range 20 {
-			c.value(c.trigger("flow", "5ms"), 5*time.Second, `"5ms"`)
+			c.awaitValue(c.trigger("flow", "5ms"), 5*time.Second, `"5ms"`)
 		}
 		if took := c.clock() - start; took > simAbandon {
 			t.Errorf("twenty short runs took %v", took)
@@ -56,7 +56,7 @@ func TestSimPlacesOnReconciledSessionsOnly(t *testing.T) {
 // the agent reconciles.
 func TestSimSlowAgentIsDisconnected(t *testing.T) {
 	inCluster(t, 3, 2, simPrograms, func(t *testing.T, c *simCluster) {
-		root, child := c.spread("4s")
+		root, child := c.startSpreadRun("4s")
 		n, l := c.node(child.node), c.waitLeader()
 		n.freeze()
 		hub, session := l.coord.Leader().Agents, n.agent.Session()
@@ -67,14 +67,14 @@ func TestSimSlowAgentIsDisconnected(t *testing.T) {
 				time.Sleep(10 * time.Millisecond) // let the socket buffers fill
 			}
 		}
-		c.value(c.trigger("flow", "1ms"), time.Second, `"1ms"`)
+		c.awaitValue(c.trigger("flow", "1ms"), time.Second, `"1ms"`)
 		c.eventually("the leader closes the stream", time.Second, func() bool {
 			_, connected := hub.Soft().Sessions[session]
 			return !connected
 		})
 		time.Sleep(time.Second)
 		n.thaw()
-		c.value(root, 20*time.Second, `"4s"`)
+		c.awaitValue(root, 20*time.Second, `"4s"`)
 	})
 }
 
@@ -97,7 +97,7 @@ func TestSimWakeUpsAreNotLost(t *testing.T) {
 				return "", err
 			}
 			if r.IntN(2) == 0 {
-				continue // the others are left alone
+				continue // do not wait for the remaining handles
 			}
 			for _, h := range handles {
 				if _, err := b.result(h); err != nil {
@@ -109,14 +109,14 @@ func TestSimWakeUpsAreNotLost(t *testing.T) {
 	}}
 	inCluster(t, 1, 1, programs, func(t *testing.T, c *simCluster) {
 		for seed := range 12 {
-			c.value(c.trigger("race", fmt.Sprint(seed)), time.Minute, `"done"`)
+			c.awaitValue(c.trigger("race", fmt.Sprint(seed)), time.Minute, `"done"`)
 		}
 		var ids []state.ExecutionID
 		for seed := range 8 {
 			ids = append(ids, c.trigger("race", fmt.Sprint(100+seed)))
 		}
 		for _, id := range ids {
-			c.value(id, time.Minute, `"done"`)
+			c.awaitValue(id, time.Minute, `"done"`)
 		}
 	})
 }
@@ -124,7 +124,7 @@ func TestSimWakeUpsAreNotLost(t *testing.T) {
 // One of several awaited executions finishes, and then a new wait starts. Late results of the first
 // wait take no slot.
 func TestSimAnsweredWaitsHoldNoSlot(t *testing.T) {
-	programs := map[string]program{"work": work, "first": func(b *simBody, how string) (string, error) {
+	programs := map[string]program{"work": work, "first": func(b *simBody, mode string) (string, error) {
 		var handles []string
 		for _, d := range []string{"10ms", "200ms"} {
 			h, err := b.submit("work", d)
@@ -134,7 +134,7 @@ func TestSimAnsweredWaitsHoldNoSlot(t *testing.T) {
 			handles = append(handles, h)
 		}
 		timeout := time.Duration(-1)
-		if how == "timeout" {
+		if mode == "timeout" {
 			timeout, handles = 50*time.Millisecond, handles[1:]
 		}
 		if _, err := b.waitAny(timeout, handles...); err != nil {
@@ -143,14 +143,14 @@ func TestSimAnsweredWaitsHoldNoSlot(t *testing.T) {
 		return b.call("work", "1ms")
 	}}
 	inCluster(t, 1, 1, programs, func(t *testing.T, c *simCluster) {
-		for _, how := range []string{"winner", "timeout"} {
-			c.value(c.trigger("first", how), 10*time.Second, `"1ms"`)
+		for _, mode := range []string{"winner", "timeout"} {
+			c.awaitValue(c.trigger("first", mode), 10*time.Second, `"1ms"`)
 		}
 	})
 }
 
-// A message from the leader about an execution that the agent already has starts nothing, whenever
-// it arrives.
+// A repeated assignment of an execution that the agent already knows does not start it again,
+// whenever the assignment arrives.
 func TestSimKnownExecutionsAreNotStartedAgain(t *testing.T) {
 	inCluster(t, 3, 2, simPrograms, func(t *testing.T, c *simCluster) {
 		id := c.trigger("work", "1s")
@@ -162,7 +162,7 @@ func TestSimKnownExecutionsAreNotStartedAgain(t *testing.T) {
 			time.Sleep(100 * time.Millisecond)
 		}
 		resend()
-		c.value(id, 5*time.Second, `"1s"`)
+		c.awaitValue(id, 5*time.Second, `"1s"`)
 		time.Sleep(100 * time.Millisecond)
 		resend()
 		if got := len(c.effects.of(id.String())); got != 1 {
@@ -174,7 +174,7 @@ func TestSimKnownExecutionsAreNotStartedAgain(t *testing.T) {
 // A cancellation that could not be delivered to an agent reaches it when it reconnects.
 func TestSimCancelReachesReconnectedAgents(t *testing.T) {
 	inCluster(t, 3, 2, simPrograms, func(t *testing.T, c *simCluster) {
-		root, child := c.spread("1m")
+		root, child := c.startSpreadRun("1m")
 		n, l := c.node(child.node), c.waitLeader()
 		links := [][2]string{{l.name, n.name}, {n.name, l.name}}
 		c.simNet.change(func() { c.simNet.cuts[links[0]], c.simNet.cuts[links[1]] = true, true })
@@ -192,7 +192,7 @@ func TestSimCancelReachesReconnectedAgents(t *testing.T) {
 // A stream hangs without being closed. The agent opens another one before its lease expires.
 func TestSimHungStreamIsReplaced(t *testing.T) {
 	inCluster(t, 3, 2, simPrograms, func(t *testing.T, c *simCluster) {
-		root, child := c.spread("30s")
+		root, child := c.startSpreadRun("30s")
 		n := c.node(child.node)
 		c.mu.Lock()
 		for p := range c.pipes {
@@ -201,7 +201,7 @@ func TestSimHungStreamIsReplaced(t *testing.T) {
 			}
 		}
 		c.mu.Unlock()
-		c.value(root, time.Minute, `"30s"`)
+		c.awaitValue(root, time.Minute, `"30s"`)
 	})
 }
 
@@ -232,7 +232,7 @@ func TestSimLeaderSurvivesTransientErrors(t *testing.T) {
 		n.sim.events <- true
 		time.Sleep(2 * time.Second)
 		n.sim.fail("barrier", false)
-		c.value(c.trigger("flow", "1ms"), 5*time.Second, `"1ms"`)
+		c.awaitValue(c.trigger("flow", "1ms"), 5*time.Second, `"1ms"`)
 	})
 }
 

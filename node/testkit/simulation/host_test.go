@@ -27,17 +27,18 @@ type simHost struct {
 }
 
 // fail makes proposals or confirmations fail immediately, as they do during an unsuccessful
-// leadership transfer, or while the connections for confirmations are down and Raft's are not.
-func (h *simHost) fail(what string, fails bool) {
+// leadership transfer, or while the connections for confirmations are down but Raft's connections
+// are up.
+func (h *simHost) fail(op string, fails bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.failing[what] = fails
+	h.failing[op] = fails
 }
 
-func (h *simHost) fails(what string) bool {
+func (h *simHost) fails(op string) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return h.failing[what]
+	return h.failing[op]
 }
 
 var _ leader.RaftHost = (*simHost)(nil)
@@ -77,7 +78,7 @@ func (h *simHost) forward() {
 func (h *simHost) frozen() bool { return h.node.c.isFrozen(h.node) }
 
 // gate blocks while the node is frozen.
-func (h *simHost) gate() { h.node.c.simNet.thawed(h.ctx.Done(), h.node.name) }
+func (h *simHost) gate() { h.node.c.simNet.waitThawed(h.ctx.Done(), h.node.name) }
 
 func (h *simHost) LeadershipEvents() <-chan bool { return h.events }
 

@@ -16,8 +16,8 @@ import (
 
 // requestInput creates an input and returns its id.
 func (b *simBody) requestInput(req pyexec.InputRequest) (string, error) {
-	b.number++
-	req.Number = b.number
+	b.lastRequest++
+	req.Number = b.lastRequest
 	type reply struct {
 		id  string
 		err error
@@ -26,14 +26,14 @@ func (b *simBody) requestInput(req pyexec.InputRequest) (string, error) {
 	b.send(func() {
 		b.host.Input(req, func(r pyexec.InputReply, err error) { ch <- reply{r.InputID, err} })
 	})
-	a := take(b, ch)
+	a := receive(b, ch)
 	return a.id, a.err
 }
 
 // awaitInput waits for the response to an input, or polls for it.
 func (b *simBody) awaitInput(id string, poll bool) (*pyexec.Outcome, error) {
-	b.number++
-	req := pyexec.SelectRequest{Number: b.number, Handles: []pyexec.Handle{{Type: "input", ID: id}}}
+	b.lastRequest++
+	req := pyexec.SelectRequest{Number: b.lastRequest, Handles: []pyexec.Handle{{Type: "input", ID: id}}}
 	if poll {
 		req.Timeout = new(pyexec.Millis)
 	}
@@ -45,7 +45,7 @@ func (b *simBody) awaitInput(id string, poll bool) (*pyexec.Outcome, error) {
 	b.send(func() {
 		b.host.Select(req, func(o *pyexec.Outcome, err error) { ch <- reply{o, err} })
 	})
-	a := take(b, ch)
+	a := receive(b, ch)
 	return a.out, a.err
 }
 
@@ -120,7 +120,7 @@ func TestSimInputs(t *testing.T) {
 				}
 				return err == nil
 			})
-			c.value(root, time.Second, `"yes"`)
+			c.awaitValue(root, time.Second, `"yes"`)
 		}
 	})
 }
@@ -139,11 +139,11 @@ func TestSimLargeInputsAreWithdrawnTogether(t *testing.T) {
 		}
 		ch := make(chan error, 1)
 		b.send(func() { b.host.Cancel(pyexec.CancelRequest{Handles: handles}, func(err error) { ch <- err }) })
-		return "1", take(b, ch)
+		return "1", receive(b, ch)
 	}}
 	inCluster(t, 1, 1, programs, func(t *testing.T, c *simCluster) {
 		root := c.trigger("regrets", "")
-		c.value(root, 10*time.Second, `"1"`)
+		c.awaitValue(root, 10*time.Second, `"1"`)
 		for n := range questions {
 			in := c.waitLeader().store.View().Input(state.InputID{Run: root.Run, Number: n + 1})
 			if in.Response == nil || in.Response.Type != state.ResponseCancelled {
@@ -153,9 +153,9 @@ func TestSimLargeInputsAreWithdrawnTogether(t *testing.T) {
 	})
 }
 
-// treeAsks requests an input that other executions of the run may also request, waits, and records
-// the response.
-func treeAsks(b *simBody, key string) error {
+// treeRequestsInput requests an input that other executions of the run may also request, waits, and
+// records the response.
+func treeRequestsInput(b *simBody, key string) error {
 	id, err := b.requestInput(pyexec.InputRequest{Template: "?", Key: key})
 	if err != nil {
 		return err

@@ -17,13 +17,13 @@ const (
 	simFence   = simAbandon / 10 * 7
 )
 
-// spread starts a run whose parent and child run on different nodes, neither of which is the
-// leader.
-func (c *simCluster) spread(each string) (root state.ExecutionID, child effect) {
+// startSpreadRun starts a run whose parent and child run on different nodes, neither of which is
+// the leader.
+func (c *simCluster) startSpreadRun(childDuration string) (root state.ExecutionID, child effect) {
 	c.t.Helper()
 	l := c.waitLeader()
 	others := slices.DeleteFunc(c.all(), func(n *simNode) bool { return n == l })
-	root = c.trigger("flow@"+others[0].name, others[1].name+" "+each)
+	root = c.trigger("flow@"+others[0].name, others[1].name+" "+childDuration)
 	c.eventually("the child runs", 5*time.Second, func() bool { return len(c.effects.of(root.Run+":2:1")) == 1 })
 	return root, c.effects.of(root.Run + ":2:1")[0]
 }
@@ -38,8 +38,8 @@ func (c *simCluster) node(name string) *simNode {
 	return nil
 }
 
-// completed returns when an execution got its result, as time since boot.
-func (c *simCluster) completed(id string) time.Duration {
+// completedAt returns when an execution got its result, as time since boot.
+func (c *simCluster) completedAt(id string) time.Duration {
 	parsed, _ := state.ParseExecutionID(id)
 	return time.UnixMilli(c.waitLeader().store.View().Execution(parsed).CompletedAt).Sub(c.startedAt)
 }
@@ -48,15 +48,15 @@ func (c *simCluster) completed(id string) time.Duration {
 // expires, and not before.
 func TestSimNodeDies(t *testing.T) {
 	inCluster(t, 3, 2, simPrograms, func(t *testing.T, c *simCluster) {
-		root, child := c.spread("1m")
+		root, child := c.startSpreadRun("1m")
 		died := c.clock()
 		c.node(child.node).kill()
 		r := c.await(root, simAbandon+5*time.Second)
 		if r.Type != state.ResultError || !strings.Contains(r.Error.Message, "abandoned") {
 			t.Errorf("the parent ended with %v %+v", r.Type, r.Error)
 		}
-		if after := c.completed(child.execution) - died; after < simAbandon-2*agent.RenewInterval || after > simAbandon+5*time.Second {
-			t.Errorf("abandoned %v after the node died", after)
+		if elapsed := c.completedAt(child.execution) - died; elapsed < simAbandon-2*agent.RenewInterval || elapsed > simAbandon+5*time.Second {
+			t.Errorf("abandoned %v after the node died", elapsed)
 		}
 	})
 }
@@ -74,7 +74,7 @@ func TestSimRetryOnAnotherNode(t *testing.T) {
 			first = c.effects.of(root.Run + ":2:1")[0]
 		}
 		c.node(first.node).kill()
-		c.value(root, simAbandon+10*time.Second, `"3s"`)
+		c.awaitValue(root, simAbandon+10*time.Second, `"3s"`)
 		retry := c.effects.of(root.Run + ":2:2")
 		if first = c.effects.of(first.execution)[0]; len(retry) != 1 || retry[0].node == first.node || retry[0].start < first.end {
 			t.Errorf("first %+v, then %+v", first, retry)
@@ -85,7 +85,7 @@ func TestSimRetryOnAnotherNode(t *testing.T) {
 // An execution that waits for a failed attempt gets the outcome of the next attempt.
 func TestSimRetrySeenByOthers(t *testing.T) {
 	inCluster(t, 3, 2, simPrograms, func(t *testing.T, c *simCluster) {
-		c.value(c.trigger("pair", "500ms"), 5*time.Second, `"500ms"`)
+		c.awaitValue(c.trigger("pair", "500ms"), 5*time.Second, `"500ms"`)
 	})
 }
 
@@ -99,7 +99,7 @@ func TestSimDefer(t *testing.T) {
 		}
 		ran := 0
 		for _, root := range roots {
-			c.value(root, 5*time.Second, `"10ms"`)
+			c.awaitValue(root, 5*time.Second, `"10ms"`)
 			ran += len(c.effects.of(root.Run + ":2:1"))
 		}
 		if last := c.effects.of(roots[2].Run + ":2:1"); ran != 1 || len(last) != 1 {
@@ -114,7 +114,7 @@ func TestSimFrozenAgent(t *testing.T) {
 	for name, length := range map[string]string{"the body outlives the lease": "1m", "the result is pending": "3s"} {
 		t.Run(name, func(t *testing.T) {
 			inCluster(t, 3, 2, simPrograms, func(t *testing.T, c *simCluster) {
-				root, child := c.spread(length)
+				root, child := c.startSpreadRun(length)
 				n := c.node(child.node)
 				frozen := c.clock()
 				n.freeze()
@@ -122,7 +122,7 @@ func TestSimFrozenAgent(t *testing.T) {
 				if r.Type != state.ResultError || !strings.Contains(r.Error.Message, "abandoned") {
 					t.Errorf("the parent ended with %v %+v", r.Type, r.Error)
 				}
-				end, abandoned := c.effects.of(child.execution)[0].end, c.completed(child.execution)
+				end, abandoned := c.effects.of(child.execution)[0].end, c.completedAt(child.execution)
 				if end == 0 || end > frozen+simFence || end >= abandoned {
 					t.Errorf("frozen at %v: the body ended at %v, it was abandoned at %v", frozen, end, abandoned)
 				}
@@ -143,7 +143,7 @@ func (c *simCluster) waitServing(n *simNode) {
 	c.t.Helper()
 	c.eventually(n.name+" executes again", 30*time.Second, func() bool {
 		id := c.trigger("work", "50ms")
-		c.value(id, 20*time.Second, `"50ms"`)
+		c.awaitValue(id, 20*time.Second, `"50ms"`)
 		return c.effects.of(id.String())[0].node == n.name
 	})
 }
@@ -157,7 +157,7 @@ func TestSimShortFreeze(t *testing.T) {
 			n.freeze()
 			time.Sleep(5 * time.Second)
 			n.thaw()
-			c.value(root, time.Minute, `"6"`)
+			c.awaitValue(root, time.Minute, `"6"`)
 		}
 	})
 }
@@ -177,14 +177,14 @@ func TestSimFrozenLeaderDoesNotAffectOtherNodes(t *testing.T) {
 		l.thaw()
 		for _, id := range ids {
 			if e := c.effects.of(id.String())[0]; e.node != l.name {
-				c.value(id, 40*time.Second, `"30s"`)
+				c.awaitValue(id, 40*time.Second, `"30s"`)
 			}
 		}
 		c.waitServing(l)
 	})
 }
 
-// The same applies to a leader that is silently partitioned.
+// A leader that is silently partitioned does not affect the processes on other nodes.
 func TestSimIsolatedLeaderDoesNotAffectOtherNodes(t *testing.T) {
 	inCluster(t, 3, 2, simPrograms, func(t *testing.T, c *simCluster) {
 		var ids []state.ExecutionID
@@ -200,15 +200,15 @@ func TestSimIsolatedLeaderDoesNotAffectOtherNodes(t *testing.T) {
 			e := c.effects.of(id.String())[0]
 			if r := c.await(id, 40*time.Second); e.node != l.name && r.Type != state.ResultValue {
 				t.Errorf("%s on %s: %v", id, e.node, r.Type)
-			} else if e.node == l.name && (r.Type != state.ResultAbandoned || e.end > c.completed(id.String())) {
-				t.Errorf("%s on the partitioned node ended at %v and got %v at %v", id, e.end, r.Type, c.completed(id.String()))
+			} else if e.node == l.name && (r.Type != state.ResultAbandoned || e.end > c.completedAt(id.String())) {
+				t.Errorf("%s on the partitioned node ended at %v and got %v at %v", id, e.end, r.Type, c.completedAt(id.String()))
 			}
 		}
 		c.waitServing(l)
 	})
 }
 
-// A deposed leader that has not yet detected it acknowledges no renewal.
+// A leader that has not yet detected that it was deposed acknowledges no lease renewal.
 func TestSimDeposedLeaderExtendsNoLease(t *testing.T) {
 	inCluster(t, 3, 2, simPrograms, func(t *testing.T, c *simCluster) {
 		l := c.waitLeader()
@@ -229,15 +229,15 @@ func TestSimDeposedLeaderExtendsNoLease(t *testing.T) {
 		if next := c.leader(); next == nil || next == l {
 			t.Fatal("no other node became leader")
 		}
-		before := map[*simNode]time.Duration{}
+		fenceTimes := map[*simNode]time.Duration{}
 		for _, n := range others {
-			before[n] = n.fenceAt()
+			fenceTimes[n] = n.fenceAt()
 		}
 		l.thaw()
 		time.Sleep(staleFor / 2)
 		for _, n := range others {
-			if at := n.fenceAt(); at != before[n] {
-				t.Errorf("the lease of %s moved from %v to %v", n.name, before[n], at)
+			if at := n.fenceAt(); at != fenceTimes[n] {
+				t.Errorf("the lease of %s moved from %v to %v", n.name, fenceTimes[n], at)
 			}
 		}
 	})
@@ -259,7 +259,7 @@ func TestSimLeaseRenewedAsItExpires(t *testing.T) {
 			c.simNet.change(func() { c.simNet.cuts[self] = true })
 			time.Sleep(n.fenceAt() - c.clock() + offset)
 			c.simNet.change(func() { clear(c.simNet.cuts) })
-			c.value(c.trigger("flow", "1ms"), 5*time.Second, `"1ms"`)
+			c.awaitValue(c.trigger("flow", "1ms"), 5*time.Second, `"1ms"`)
 			if r := c.await(id, 30*time.Second); r.Type != state.ResultValue && r.Type != state.ResultAbandoned {
 				t.Errorf("offset %v: %v %+v", offset, r.Type, r.Error)
 			}
@@ -272,7 +272,7 @@ func TestSimLeaseCountsFromSendTime(t *testing.T) {
 	for _, offset := range []time.Duration{0, 300 * time.Millisecond, 600 * time.Millisecond} {
 		t.Run(offset.String(), func(t *testing.T) {
 			inCluster(t, 3, 2, simPrograms, func(t *testing.T, c *simCluster) {
-				_, child := c.spread("1m")
+				_, child := c.startSpreadRun("1m")
 				n := c.node(child.node)
 				c.simNet.change(func() { c.simNet.latency = 300 * time.Millisecond })
 				time.Sleep(2*time.Second + offset)
@@ -283,7 +283,7 @@ func TestSimLeaseCountsFromSendTime(t *testing.T) {
 				c.isolateRaft(n, true)
 				id, _ := state.ParseExecutionID(child.execution)
 				c.await(id, simAbandon)
-				if end, at := c.effects.of(child.execution)[0].end, c.completed(child.execution); end == 0 || end > at {
+				if end, at := c.effects.of(child.execution)[0].end, c.completedAt(child.execution); end == 0 || end > at {
 					t.Errorf("the body ended at %v, it was abandoned at %v", end, at)
 				}
 				c.isolate(n, false)
@@ -295,13 +295,13 @@ func TestSimLeaseCountsFromSendTime(t *testing.T) {
 // An agent whose supervisor does nothing fences itself.
 func TestSimAgentFencesWithoutSupervisor(t *testing.T) {
 	inCluster(t, 3, 2, simPrograms, func(t *testing.T, c *simCluster) {
-		_, child := c.spread("1m")
+		_, child := c.startSpreadRun("1m")
 		n := c.node(child.node)
 		n.runner.disarm()
 		c.isolate(n, true)
 		id, _ := state.ParseExecutionID(child.execution)
 		c.await(id, simAbandon+5*time.Second)
-		if end, at := c.effects.of(child.execution)[0].end, c.completed(child.execution); end == 0 || end > at {
+		if end, at := c.effects.of(child.execution)[0].end, c.completedAt(child.execution); end == 0 || end > at {
 			t.Errorf("the body ended at %v, it was abandoned at %v", end, at)
 		}
 		c.isolate(n, false)

@@ -18,14 +18,15 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// running waits until the first body of an execution runs, and returns it.
-func (c *simCluster) running(id string) effect {
+// waitRunning waits until the first body of an execution is running, and returns it.
+func (c *simCluster) waitRunning(id string) effect {
 	c.t.Helper()
 	c.eventually(id+" runs", 20*time.Second, func() bool { return len(c.effects.of(id)) == 1 })
 	return c.effects.of(id)[0]
 }
 
-// waitLongLease waits until an execution has the longer lease that it is entitled to.
+// waitLongLease waits until an execution has been granted the extended lease that it is entitled
+// to.
 func (c *simCluster) waitLongLease(id string) {
 	c.t.Helper()
 	parsed, _ := state.ParseExecutionID(id)
@@ -43,31 +44,31 @@ func (c *simCluster) silentSince(n *simNode) int64 {
 // others continue and deliver their results, and the node keeps its session.
 func TestSimPartitionedForAMinute(t *testing.T) {
 	inCluster(t, 3, 2, simPrograms, func(t *testing.T, c *simCluster) {
-		root, long := c.spread("50s")
+		root, long := c.startSpreadRun("50s")
 		n := c.node(long.node)
 		var retried state.ExecutionID
 		first := effect{}
 		for first.node != n.name {
 			retried = c.trigger("sturdy@"+c.waitLeader().name, "20s")
-			first = c.running(retried.Run + ":2:1")
+			first = c.waitRunning(retried.Run + ":2:1")
 		}
 		c.waitLongLease(long.execution)
-		session, cut := n.agent.Session(), c.clock()
+		session, partitionedAt := n.agent.Session(), c.clock()
 		c.isolate(n, true)
-		c.value(retried, time.Minute, `"20s"`)
+		c.awaitValue(retried, time.Minute, `"20s"`)
 		first = c.effects.of(first.execution)[0]
-		if again := c.running(retried.Run + ":2:2"); again.node == n.name || again.start < first.end || again.start > cut+simAbandon+5*time.Second {
-			t.Errorf("partitioned at %v: first %+v, then %+v", cut, first, again)
+		if retry := c.waitRunning(retried.Run + ":2:2"); retry.node == n.name || retry.start < first.end || retry.start > partitionedAt+simAbandon+5*time.Second {
+			t.Errorf("partitioned at %v: first %+v, then %+v", partitionedAt, first, retry)
 		}
 		if c.silentSince(n) <= 0 {
 			t.Error("the node is not marked as out of contact")
 		}
-		time.Sleep(cut + time.Minute - c.clock())
+		time.Sleep(partitionedAt + time.Minute - c.clock())
 		c.isolate(n, false)
-		c.value(root, 10*time.Second, `"50s"`)
+		c.awaitValue(root, 10*time.Second, `"50s"`)
 		c.eventually("the node is marked as back in contact", time.Second, func() bool { return c.silentSince(n) == 0 })
-		if now := n.agent.Session(); now != session {
-			t.Errorf("session %s changed to %s", session, now)
+		if current := n.agent.Session(); current != session {
+			t.Errorf("session %s changed to %s", session, current)
 		}
 	})
 }
@@ -95,7 +96,7 @@ func TestSimPartitionedBeforeAssignment(t *testing.T) {
 // are unchanged.
 func TestSimLeasesOutliveSettingsAndLeaders(t *testing.T) {
 	inCluster(t, 3, 2, simPrograms, func(t *testing.T, c *simCluster) {
-		root, long := c.spread("50s")
+		root, long := c.startSpreadRun("50s")
 		n := c.node(long.node)
 		c.waitLongLease(long.execution)
 		c.isolate(n, true)
@@ -109,14 +110,15 @@ func TestSimLeasesOutliveSettingsAndLeaders(t *testing.T) {
 		cancel()
 		time.Sleep(simAbandon + 5*time.Second)
 		c.isolate(n, false)
-		c.value(root, time.Minute, `"50s"`)
+		c.awaitValue(root, time.Minute, `"50s"`)
 	})
 }
 
-// An operator declares the machine off. Everything that waits for it continues immediately.
+// An operator declares the machine powered off. All work that is waiting for it continues
+// immediately.
 func TestSimNodeIsDeclaredLost(t *testing.T) {
 	inCluster(t, 3, 2, simPrograms, func(t *testing.T, c *simCluster) {
-		root, long := c.spread("10m")
+		root, long := c.startSpreadRun("10m")
 		n := c.node(long.node)
 		c.waitLongLease(long.execution)
 		lost := &scheduler.LoseNode{Node: n.name}
@@ -143,12 +145,12 @@ func TestSimNodeIsDeclaredLost(t *testing.T) {
 func TestSimSoleVoterSleeps(t *testing.T) {
 	inCluster(t, 1, 2, simPrograms, func(t *testing.T, c *simCluster) {
 		root := c.trigger("sturdy@n0", "20s")
-		c.running(root.Run + ":2:1")
+		c.waitRunning(root.Run + ":2:1")
 		time.Sleep(3 * time.Second)
 		c.slept.Add(int64(time.Hour))
-		c.value(root, time.Minute, `"20s"`)
-		if again := c.effects.of(root.Run + ":2:2"); len(again) > 0 {
-			t.Errorf("the execution was retried: %+v", again)
+		c.awaitValue(root, time.Minute, `"20s"`)
+		if retries := c.effects.of(root.Run + ":2:2"); len(retries) > 0 {
+			t.Errorf("the execution was retried: %+v", retries)
 		}
 	})
 }
@@ -159,22 +161,22 @@ func TestSimNodesJoinSoleVoter(t *testing.T) {
 	inCluster(t, 1, 2, simPrograms, func(t *testing.T, c *simCluster) {
 		first := c.all()[0]
 		root := c.trigger("sturdy@n0", "40s")
-		before := c.running(root.Run + ":2:1")
+		firstAttempt := c.waitRunning(root.Run + ":2:1")
 		time.Sleep(8 * time.Second)
 		if !first.agent.Snapshot().Free {
 			t.Error("the only voter is fenced")
 		}
 		c.add(3)
 		c.waitAllReady()
-		cut := c.clock()
+		partitionedAt := c.clock()
 		c.isolate(first, true)
 		c.eventually("the retry runs elsewhere", 2*simAbandon, func() bool { return len(c.effects.of(root.Run+":2:2")) == 1 })
 		retry := c.effects.of(root.Run + ":2:2")[0]
-		if before = c.effects.of(before.execution)[0]; before.end == 0 || before.end > retry.start || before.end < cut {
-			t.Errorf("partitioned at %v: the first attempt lived until %v, the second started at %v", cut, before.end, retry.start)
+		if firstAttempt = c.effects.of(firstAttempt.execution)[0]; firstAttempt.end == 0 || firstAttempt.end > retry.start || firstAttempt.end < partitionedAt {
+			t.Errorf("partitioned at %v: the first attempt lived until %v, the second started at %v", partitionedAt, firstAttempt.end, retry.start)
 		}
 		c.isolate(first, false)
-		c.value(root, time.Minute, `"40s"`)
+		c.awaitValue(root, time.Minute, `"40s"`)
 	})
 }
 
@@ -185,7 +187,7 @@ func TestSimResultSurvivesNodeRestart(t *testing.T) {
 		l := c.waitLeader()
 		n := slices.DeleteFunc(c.all(), func(n *simNode) bool { return n == l })[0]
 		id := c.trigger("work@"+n.name, "15s")
-		c.running(id.String())
+		c.waitRunning(id.String())
 		c.waitLongLease(id.String())
 		c.isolate(n, true)
 		time.Sleep(20 * time.Second)
@@ -194,7 +196,7 @@ func TestSimResultSurvivesNodeRestart(t *testing.T) {
 		c.isolate(n, true)
 		time.Sleep(5 * time.Second)
 		c.isolate(n, false)
-		c.value(id, time.Minute, `"15s"`)
+		c.awaitValue(id, time.Minute, `"15s"`)
 	})
 }
 
@@ -225,7 +227,7 @@ func (c *simCluster) add(n int) {
 	}
 }
 
-// waitAllReady waits until all nodes vote and execute.
+// waitAllReady waits until all nodes are voters and can run executions.
 func (c *simCluster) waitAllReady() {
 	c.t.Helper()
 	n := c.size
@@ -256,8 +258,8 @@ func TestSimThreeHourPartition(t *testing.T) {
 	}
 	programs := maps.Clone(simPrograms)
 	programs["trip"] = func(b *simBody, arg string) (string, error) {
-		node, each, _ := strings.Cut(arg, " ")
-		h, err := b.submitWith(withOptions(map[string]any{"lease": (5 * time.Hour).Milliseconds()}), "work@"+node, each)
+		node, duration, _ := strings.Cut(arg, " ")
+		h, err := b.submitWith(withOptions(map[string]any{"lease": (5 * time.Hour).Milliseconds()}), "work@"+node, duration)
 		if err != nil {
 			return "", err
 		}
@@ -267,14 +269,14 @@ func TestSimThreeHourPartition(t *testing.T) {
 		l := c.waitLeader()
 		n := slices.DeleteFunc(c.all(), func(n *simNode) bool { return n == l })[0]
 		root := c.trigger("trip", n.name+" 90m")
-		for c.running(root.String()).node == n.name { // n is the node to be isolated
+		for c.waitRunning(root.String()).node == n.name { // n is the node to be isolated
 			root = c.trigger("trip", n.name+" 90m")
 		}
-		c.running(root.Run + ":2:1")
+		c.waitRunning(root.Run + ":2:1")
 		c.waitLongLease(root.Run + ":2:1")
 		c.isolate(n, true)
 		time.Sleep(3 * time.Hour)
 		c.isolate(n, false)
-		c.value(root, time.Minute, `"90m"`)
+		c.awaitValue(root, time.Minute, `"90m"`)
 	})
 }

@@ -72,7 +72,7 @@ type nemesis struct {
 
 	mu    sync.Mutex // guards the rest
 	acked []state.ExecutionID
-	// faulted holds the nodes that had a fault that may lose their executions.
+	// faulted holds the nodes that had a fault that may have lost their executions.
 	faulted map[string]bool
 }
 
@@ -81,7 +81,7 @@ func nemesisRun(t *testing.T, seed uint64, log func(string, ...any)) {
 	c := newSimCluster(t, 1+rng.IntN(3))
 	c.encoded, c.programs = seed%2 == 0, map[string]program{"tree": tree}
 	if rng.IntN(4) > 0 {
-		c.short = 3_000
+		c.shortLease = 3_000
 	}
 	n := &nemesis{simCluster: c, rng: rng, log: log, faulted: map[string]bool{}}
 	defer c.stop()
@@ -106,19 +106,19 @@ func nemesisRun(t *testing.T, seed uint64, log func(string, ...any)) {
 // sleepUpTo sleeps for a random time of up to ms milliseconds.
 func (n *nemesis) sleepUpTo(ms int) { time.Sleep(time.Duration(1+n.rng.IntN(ms)) * time.Millisecond) }
 
-// client triggers a run, and may do something to it later.
+// client triggers a run, and may later cancel it or rerun one of its steps.
 func (n *nemesis) client() {
 	arg := fmt.Sprintf("%d 2", n.rng.Uint32())
-	what, after := n.rng.IntN(8), time.Duration(n.rng.IntN(1500))*time.Millisecond
-	n.log("%v trigger %s, %d after %v", n.clock(), arg, what, after)
+	action, delay := n.rng.IntN(8), time.Duration(n.rng.IntN(1500))*time.Millisecond
+	n.log("%v trigger %s, %d after %v", n.clock(), arg, action, delay)
 	n.clients.Go(func() {
 		id := n.trigger("tree", arg)
 		n.mu.Lock()
 		n.acked = append(n.acked, id)
 		n.mu.Unlock()
 		workspace := n.waitLeader().store.View().WorkspaceByName("p", "w").ID
-		time.Sleep(after)
-		switch what {
+		time.Sleep(delay)
+		switch action {
 		case 0:
 			n.submit(&scheduler.Cancel{Workspace: workspace, Execution: id.String()})
 		case 1:
@@ -133,26 +133,26 @@ func (n *nemesis) fault() {
 	if l := n.leader(); l != nil && n.rng.IntN(3) == 0 {
 		victim = l
 	}
-	what := n.rng.IntN(9)
+	kind := n.rng.IntN(9)
 	if !slices.Contains(n.live(), victim) {
 		return
 	}
-	switch what {
+	switch kind {
 	case 0, 1:
 		n.log("%v kill %s", n.clock(), victim.name)
 		n.markFaulted(victim)
 		victim.kill()
-		n.later(2500, func() { n.log("%v restart %s", n.clock(), victim.name); n.restart(victim) })
+		n.undoLater(2500, func() { n.log("%v restart %s", n.clock(), victim.name); n.restart(victim) })
 	case 2, 3:
 		n.log("%v isolate %s", n.clock(), victim.name)
 		n.markFaulted(victim)
 		n.isolate(victim, true)
-		n.later(6000, func() { n.log("%v join %s", n.clock(), victim.name); n.isolate(victim, false) })
+		n.undoLater(6000, func() { n.log("%v join %s", n.clock(), victim.name); n.isolate(victim, false) })
 	case 4, 5:
 		n.log("%v freeze %s", n.clock(), victim.name)
 		n.markFaulted(victim)
 		victim.freeze()
-		n.later(6000, func() { n.log("%v thaw %s", n.clock(), victim.name); victim.thaw() })
+		n.undoLater(6000, func() { n.log("%v thaw %s", n.clock(), victim.name); victim.thaw() })
 	case 6:
 		other := n.all()[n.rng.IntN(n.size)]
 		n.log("%v no frames from %s to %s", n.clock(), victim.name, other.name)
@@ -160,7 +160,7 @@ func (n *nemesis) fault() {
 		n.markFaulted(other)
 		link := [2]string{victim.name, other.name}
 		n.simNet.change(func() { n.simNet.cuts[link] = true })
-		n.later(4000, func() { n.simNet.change(func() { n.simNet.cuts[link] = false }) })
+		n.undoLater(4000, func() { n.simNet.change(func() { n.simNet.cuts[link] = false }) })
 	case 7:
 		n.log("%v streams of %s", n.clock(), victim.name)
 		n.cutStreams(victim)
@@ -172,8 +172,9 @@ func (n *nemesis) fault() {
 	}
 }
 
-// later undoes a fault, before the next one or long after.
-func (n *nemesis) later(ms int, undo func()) {
+// undoLater undoes a fault after a random delay of up to ms milliseconds, possibly long after the
+// next fault.
+func (n *nemesis) undoLater(ms int, undo func()) {
 	d := time.Duration(1+n.rng.IntN(ms)) * time.Millisecond
 	n.clients.Go(func() { time.Sleep(d); undo() })
 }
@@ -184,7 +185,7 @@ func (n *nemesis) markFaulted(victim *simNode) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.faulted[victim.name] = true
-	if len(n.faulted) > (n.size-1)/2 || n.short > 0 {
+	if len(n.faulted) > (n.size-1)/2 || n.shortLease > 0 {
 		for _, o := range n.all() {
 			n.faulted[o.name] = true
 		}
@@ -197,7 +198,7 @@ func (n *nemesis) heal() {
 	n.log("%v healed", n.clock())
 }
 
-// submit submits a request until it is decided, and ignores the answer.
+// submit resends a request until it is decided, and ignores the reply.
 func (n *nemesis) submit(r scheduler.Request) {
 	for end := time.Now().Add(time.Minute); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
 		if l := n.leader(); l != nil {
@@ -275,7 +276,7 @@ func tree(b *simBody, arg string) (string, error) {
 		return "", err
 	}
 	if r.IntN(8) == 0 {
-		if err := treeAsks(b, []string{"", "k"}[r.IntN(2)]); err != nil {
+		if err := treeRequestsInput(b, []string{"", "k"}[r.IntN(2)]); err != nil {
 			return "", err
 		}
 	}
@@ -290,10 +291,10 @@ func tree(b *simBody, arg string) (string, error) {
 
 // treeWaits waits for children in one of several ways.
 func treeWaits(b *simBody, r *rand.Rand, handles []string) error {
-	how := r.IntN(6)
+	mode := r.IntN(6)
 	for i, h := range handles {
 		var err error
-		switch how {
+		switch mode {
 		case 0:
 			return nil // do not wait
 		case 1: // the first to finish, then the rest

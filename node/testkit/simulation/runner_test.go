@@ -81,10 +81,10 @@ type simRunner struct {
 	bodies       map[string]*simBody
 	fenced       bool // Run refuses until Revive
 	exited       bool // the node's process has ended
-	unsupervised bool // the supervisor is gone
-	until        time.Duration
+	unsupervised bool // the supervisor has been removed
+	deadline     time.Duration
 	timer        *time.Timer
-	extra        map[string]time.Duration // by execution, beyond until
+	extra        map[string]time.Duration // lease extensions beyond deadline, by execution
 }
 
 var _ agent.Runner = (*simRunner)(nil)
@@ -100,7 +100,7 @@ func (r *simRunner) Run(job pyexec.Job, host pyexec.Caller) error {
 		return pyexec.ErrFenced
 	case r.bodies[job.ExecutionID] != nil:
 		return fmt.Errorf("execution %s is running already", job.ExecutionID)
-	case r.until > 0 && r.node.c.clock() >= r.until:
+	case r.deadline > 0 && r.node.c.clock() >= r.deadline:
 		r.node.c.wg.Go(host.Lost)
 		return nil
 	}
@@ -125,7 +125,7 @@ func (r *simRunner) Kill(execution string) {
 
 // KillAll fences the node. It blocks while the node is frozen.
 func (r *simRunner) KillAll() {
-	if r.node.c.simNet.thawed(r.node.gone, r.node.name) {
+	if r.node.c.simNet.waitThawed(r.node.exited, r.node.name) {
 		r.fence()
 	}
 }
@@ -147,22 +147,22 @@ func (r *simRunner) AliveUntil(nanos int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if !r.fenced {
-		r.until = time.Duration(nanos)
+		r.deadline = time.Duration(nanos)
 		r.armLocked()
 	}
 }
 
 // Extend lengthens the lease of an execution in the supervisor.
-func (r *simRunner) Extend(execution string, by time.Duration) {
+func (r *simRunner) Extend(execution string, extension time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.extra[execution] = by
+	r.extra[execution] = extension
 	r.armLocked()
 }
 
 // Lose kills executions whose leases have expired. It blocks while the node is frozen.
 func (r *simRunner) Lose(executions []string) {
-	if !r.node.c.simNet.thawed(r.node.gone, r.node.name) {
+	if !r.node.c.simNet.waitThawed(r.node.exited, r.node.name) {
 		return
 	}
 	for _, id := range executions {
@@ -180,13 +180,13 @@ func (r *simRunner) armLocked() {
 	if r.timer != nil {
 		r.timer.Stop()
 	}
-	if r.exited || r.unsupervised || r.until == 0 {
+	if r.exited || r.unsupervised || r.deadline == 0 {
 		return
 	}
 	next := time.Duration(math.MaxInt64)
 	for id, b := range r.bodies {
 		if !b.isDead() {
-			next = min(next, r.until+r.extra[id])
+			next = min(next, r.deadline+r.extra[id])
 		}
 	}
 	if next < math.MaxInt64 {
@@ -209,7 +209,7 @@ func (r *simRunner) expireLeases() {
 	r.mu.Lock()
 	var expired []*simBody
 	for id, b := range r.bodies {
-		if !r.fenced && !r.exited && r.until > 0 && r.node.c.clock() >= r.until+r.extra[id] {
+		if !r.fenced && !r.exited && r.deadline > 0 && r.node.c.clock() >= r.deadline+r.extra[id] {
 			expired = append(expired, b)
 		}
 	}
@@ -233,7 +233,7 @@ func (r *simRunner) Revive(context.Context) error {
 	return nil
 }
 
-// die kills the node's process. Its supervisor kills everything and sends no statement.
+// die kills the node's process. Its supervisor kills all bodies and sends no report.
 func (r *simRunner) die() {
 	r.mu.Lock()
 	r.exited = true

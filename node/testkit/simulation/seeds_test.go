@@ -55,8 +55,8 @@ func pinned(programs map[string]program, n int) map[string]program {
 			return b.result(h)
 		}
 		out[fmt.Sprint("flow@n", i)] = func(b *simBody, arg string) (string, error) {
-			node, each, _ := strings.Cut(arg, " ")
-			return b.call("work@"+node, each)
+			node, duration, _ := strings.Cut(arg, " ")
+			return b.call("work@"+node, duration)
 		}
 	}
 	return out
@@ -97,11 +97,11 @@ var simPrograms = map[string]program{
 	},
 	// wide starts many children and waits for all.
 	"wide": func(b *simBody, arg string) (string, error) {
-		count, each, _ := strings.Cut(arg, " ")
+		count, duration, _ := strings.Cut(arg, " ")
 		n, _ := strconv.Atoi(count)
 		var handles []string
 		for range n {
-			h, err := b.submit("work", each)
+			h, err := b.submit("work", duration)
 			if err != nil {
 				return "", err
 			}
@@ -121,7 +121,7 @@ var simPrograms = map[string]program{
 		}
 		return arg, nil
 	},
-	// reader waits for an execution that another one called.
+	// reader waits for an execution that was submitted by another execution.
 	"reader": func(b *simBody, arg string) (string, error) { return b.result(arg) },
 	// nest calls a workflow that calls a task.
 	"nest": func(b *simBody, arg string) (string, error) {
@@ -147,7 +147,7 @@ var simPrograms = map[string]program{
 		}
 		return b.call("reader", h)
 	},
-	// patient waits for a child that starts late.
+	// patient waits for a child whose start is delayed.
 	"patient": func(b *simBody, _ string) (string, error) {
 		h, err := b.submitLater(5*time.Second, "work", "0s")
 		if err != nil {
@@ -178,7 +178,7 @@ func TestSimWorkflowsCallWorkflows(t *testing.T) {
 			roots = append(roots, c.trigger("nest", "10ms"))
 		}
 		for _, root := range roots {
-			c.value(root, 30*time.Second, `"10ms"`)
+			c.awaitValue(root, 30*time.Second, `"10ms"`)
 		}
 	})
 }
@@ -186,14 +186,14 @@ func TestSimWorkflowsCallWorkflows(t *testing.T) {
 // The basic case: a workflow that calls a task, on three nodes, without a fault.
 func TestSimMainJob(t *testing.T) {
 	inCluster(t, 3, 4, simPrograms, func(t *testing.T, c *simCluster) {
-		c.value(c.trigger("flow", "10ms"), time.Second, `"10ms"`)
+		c.awaitValue(c.trigger("flow", "10ms"), time.Second, `"10ms"`)
 	})
 }
 
 // One slot is enough for any depth of nested calls, because a blocked caller releases its slot.
 func TestSimFiftyDeepOnOneSlot(t *testing.T) {
 	inCluster(t, 1, 1, simPrograms, func(t *testing.T, c *simCluster) {
-		c.value(c.trigger("down", "50"), 10*time.Second, `"50"`)
+		c.awaitValue(c.trigger("down", "50"), 10*time.Second, `"50"`)
 	})
 }
 
@@ -215,7 +215,7 @@ func TestSimFiveHundredRootsOnEightSlots(t *testing.T) {
 		}
 		clients.Wait()
 		for _, id := range ids {
-			c.value(id, time.Minute, `"10ms"`)
+			c.awaitValue(id, time.Minute, `"10ms"`)
 		}
 	})
 }
@@ -228,7 +228,7 @@ func TestSimBlockedRootsAreCapped(t *testing.T) {
 			ids = append(ids, c.trigger("patient", ""))
 		}
 		for _, id := range ids {
-			c.value(id, time.Minute, `""`)
+			c.awaitValue(id, time.Minute, `""`)
 		}
 		roots := 0
 		c.sweepEffects(func(open map[string]effect) {
@@ -301,18 +301,19 @@ func TestSimNothingIsLostWithoutALeader(t *testing.T) {
 			cancel()
 		}
 		for _, id := range ids {
-			c.value(id, 30*time.Second, `"done"`)
+			c.awaitValue(id, 30*time.Second, `"done"`)
 		}
 	})
 }
 
-// sweepEffects calls f at each start with the bodies alive then.
+// sweepEffects calls f once for each body's start time, with the bodies that were alive at that
+// time.
 func (c *simCluster) sweepEffects(f func(open map[string]effect)) {
 	all := c.effects.list()
-	for _, at := range all {
+	for _, started := range all {
 		open := map[string]effect{}
 		for _, e := range all {
-			if e.start <= at.start && (e.end == 0 || e.end > at.start) {
+			if e.start <= started.start && (e.end == 0 || e.end > started.start) {
 				open[e.execution] = e
 			}
 		}

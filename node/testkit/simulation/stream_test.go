@@ -45,14 +45,14 @@ func (n *simNet) delay() time.Duration {
 	return n.latency
 }
 
-// until blocks until ok, which is called under the lock, returns true. It returns false if done is
-// closed first.
-func (n *simNet) until(done <-chan struct{}, ok func() bool) bool {
+// waitUntil blocks until ok, which is called under the lock, returns true. It returns false if done
+// is closed first.
+func (n *simNet) waitUntil(done <-chan struct{}, ok func() bool) bool {
 	for {
 		n.mu.Lock()
-		good, changed := ok(), n.changed
+		satisfied, changed := ok(), n.changed
 		n.mu.Unlock()
-		if good {
+		if satisfied {
 			return true
 		}
 		select {
@@ -74,9 +74,9 @@ func (n *simNet) open(from, to *simEnd) bool {
 	return !n.frozen[to.node.name] || to.in.Len() < socketFrames
 }
 
-// thawed blocks while a node is frozen.
-func (n *simNet) thawed(done <-chan struct{}, name string) bool {
-	return n.until(done, func() bool { return !n.frozen[name] })
+// waitThawed blocks while a node is frozen.
+func (n *simNet) waitThawed(done <-chan struct{}, name string) bool {
+	return n.waitUntil(done, func() bool { return !n.frozen[name] })
 }
 
 // simPipe is a stream between the agent of one node and the leader on another.
@@ -109,15 +109,15 @@ func newSimPipe(n *simNet, agent, leader *simNode, encoded bool) *simPipe {
 	return p
 }
 
-// pump carries frames in one direction. A close propagates like a frame, so not while the link is
-// down.
+// pump carries frames in one direction. A close propagates like a frame, so it is not delivered
+// while the link is down.
 func (p *simPipe) pump(from, to *simEnd) {
 	for {
 		frames, err := from.out.Take(context.Background())
 		if err == nil {
 			time.Sleep(p.net.delay())
 		}
-		if !p.net.until(p.dead, func() bool { return p.net.open(from, to) }) {
+		if !p.net.waitUntil(p.dead, func() bool { return p.net.open(from, to) }) {
 			return
 		}
 		if err != nil {
@@ -154,7 +154,7 @@ func (e *simEnd) Send(f *wire.Frame) { e.out.Put(f) }
 func (e *simEnd) Recv(ctx context.Context) ([]*wire.Frame, error) {
 	frames, err := e.in.Take(ctx)
 	// Frames that arrived while the node was frozen are read when it resumes.
-	if !e.pipe.net.thawed(e.node.gone, e.node.name) {
+	if !e.pipe.net.waitThawed(e.node.exited, e.node.name) {
 		return nil, wire.ErrClosed
 	}
 	return frames, err
@@ -162,4 +162,4 @@ func (e *simEnd) Recv(ctx context.Context) ([]*wire.Frame, error) {
 
 func (e *simEnd) Close() { e.out.Close(); e.in.Close() }
 
-func (e *simEnd) Done() <-chan struct{} { return e.out.End }
+func (e *simEnd) Done() <-chan struct{} { return e.out.Closed }

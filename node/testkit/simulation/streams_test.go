@@ -23,7 +23,7 @@ type simStreams struct {
 	mu     sync.Mutex // guards the rest
 	wake   chan struct{}
 	credit int64
-	closed bool // by force
+	closed bool // whether the stream was forcibly closed
 	items  []pyexec.StreamItem
 	reason string // why the stream ended
 }
@@ -48,8 +48,8 @@ func (s *simStreams) Closed(_ int64, reason string, _ *pyexec.Error) {
 	s.change(func() { s.reason = reason })
 }
 
-// until waits for a message after which ready returns true.
-func (b *simBody) until(s *simStreams, ready func() bool) {
+// waitUntil processes stream messages until ready returns true.
+func (b *simBody) waitUntil(s *simStreams, ready func() bool) {
 	for {
 		s.mu.Lock()
 		ok := ready()
@@ -57,7 +57,7 @@ func (b *simBody) until(s *simStreams, ready func() bool) {
 		if ok {
 			return
 		}
-		take(b, s.wake)
+		receive(b, s.wake)
 	}
 }
 
@@ -74,14 +74,14 @@ func (b *simBody) produce(n int, buffer int64, pause time.Duration, opened func(
 	}
 	ch := make(chan reply, 1)
 	b.send(func() { b.host.OpenStream(req, s, func(r pyexec.StreamReply, err error) { ch <- reply{r, err} }) })
-	a := take(b, ch)
+	a := receive(b, ch)
 	if a.err != nil {
 		return a.err
 	}
 	opened(a.ID)
 	for item := a.Head + 1; ; item++ {
 		if buffer >= 0 {
-			b.until(s, func() bool { return s.credit > 0 })
+			b.waitUntil(s, func() bool { return s.credit > 0 })
 			s.change(func() { s.credit-- })
 		}
 		if item == int64(n) {
@@ -98,12 +98,12 @@ func (b *simBody) produce(n int, buffer int64, pause time.Duration, opened func(
 // read returns the items of a part of a stream, and the reason why it ended.
 func (b *simBody) read(id string, stride pyexec.Stride, pause time.Duration) (items []string, reason string) {
 	s := &simStreams{wake: make(chan struct{}, 1)}
-	b.number++
-	req := pyexec.ReadRequest{Subscription: b.number, Stream: id, Prefetch: 16, Stride: stride}
+	b.lastRequest++
+	req := pyexec.ReadRequest{Subscription: b.lastRequest, Stream: id, Prefetch: 16, Stride: stride}
 	b.send(func() { b.host.ReadStream(req, s) })
 	for {
 		var next []pyexec.StreamItem
-		b.until(s, func() bool { return len(s.items) > 0 || s.reason != "" })
+		b.waitUntil(s, func() bool { return len(s.items) > 0 || s.reason != "" })
 		s.change(func() { next, s.items = s.items, nil })
 		for _, item := range next {
 			if got := string(item.Value.Value); got != strconv.FormatInt(item.Number, 10) {
@@ -131,7 +131,7 @@ var streamed = map[string]program{
 		opened, written := make(chan string, 1), make(chan error, 1)
 		go func() { written <- b.produce(n, buffer, time.Millisecond, func(id string) { opened <- id }) }()
 		var readers, seen []string
-		id := take(b, opened)
+		id := receive(b, opened)
 		for range 2 {
 			h, err := b.submit("reader", id)
 			if err != nil {
@@ -149,7 +149,7 @@ var streamed = map[string]program{
 		if seen[0] != seen[1] {
 			return "", errors.New("two readers have seen different items")
 		}
-		return seen[0], take(b, written)
+		return seen[0], receive(b, written)
 	},
 	// reader returns how many items it saw in order, and why the stream ended.
 	"reader": func(b *simBody, id string) (string, error) {
@@ -166,7 +166,7 @@ var streamed = map[string]program{
 		items, _ := strconv.Atoi(n)
 		opened := make(chan string, 1)
 		go func() { _ = b.produce(items, 0, 0, func(id string) { opened <- id }) }()
-		h, err := b.submit("zip", take(b, opened))
+		h, err := b.submit("zip", receive(b, opened))
 		if err != nil {
 			return "", err
 		}
@@ -186,7 +186,7 @@ var streamed = map[string]program{
 				if done := last[i]; done >= 0 {
 					b.send(func() { b.host.AckStream(int64(i), done) })
 				}
-				b.until(s, func() bool { return len(s.items) > 0 || s.reason != "" })
+				b.waitUntil(s, func() bool { return len(s.items) > 0 || s.reason != "" })
 				if len(s.items) == 0 {
 					return fmt.Sprint(pairs, " ", s.reason), nil
 				}
@@ -198,7 +198,7 @@ var streamed = map[string]program{
 	"wrong": func(b *simBody, _ string) (string, error) {
 		opened := make(chan string, 1)
 		go func() { _ = b.produce(1_000, -1, time.Millisecond, func(id string) { opened <- id }) }()
-		id := take(b, opened)
+		id := receive(b, opened)
 		item := pyexec.Inline([]byte("1"))
 		item.References = []json.RawMessage{json.RawMessage(`["asset","Anone","",1,1]`)}
 		b.send(func() { b.host.StreamItem(0, pyexec.StreamItem{Value: item}, func() {}) })
@@ -208,9 +208,9 @@ var streamed = map[string]program{
 		}
 		return b.result(h)
 	},
-	// lost yields items until its node is gone.
+	// lost yields items until its node dies.
 	"lost": func(b *simBody, _ string) (string, error) {
-		return "", b.produce(1_000_000, -1, 5*time.Millisecond, func(id string) { b.runner.node.c.answers <- id })
+		return "", b.produce(1_000_000, -1, 5*time.Millisecond, func(id string) { b.runner.node.c.bodyReports <- id })
 	},
 }
 
@@ -224,7 +224,7 @@ func TestSimStreams(t *testing.T) {
 					time.Sleep(400 * time.Millisecond)
 					_ = c.waitLeader().host.TransferLeadership(t.Context())
 				}
-				c.value(id, 2*time.Minute, `"1500 complete"`)
+				c.awaitValue(id, 2*time.Minute, `"1500 complete"`)
 			})
 		})
 	}
@@ -241,7 +241,7 @@ func TestSimStreamsWhileConnectionsBreak(t *testing.T) {
 					live := c.live()
 					c.cutStreams(live[rand.IntN(len(live))])
 				}
-				c.value(id, 2*time.Minute, `"600 complete"`)
+				c.awaitValue(id, 2*time.Minute, `"600 complete"`)
 			})
 		})
 	}
@@ -255,7 +255,7 @@ func TestSimManyStreamsOnFewSlots(t *testing.T) {
 			ids = append(ids, c.trigger("pair", "20 0"))
 		}
 		for _, id := range ids {
-			c.value(id, 5*time.Minute, `"20 complete"`)
+			c.awaitValue(id, 5*time.Minute, `"20 complete"`)
 		}
 	})
 }
@@ -273,15 +273,15 @@ func TestSimStreamsWithARefusedItem(t *testing.T) {
 // Two loops of one execution over one stream do not wait for each other.
 func TestSimTwoLoopsOverAStream(t *testing.T) {
 	inCluster(t, 1, 2, streamed, func(t *testing.T, c *simCluster) {
-		c.value(c.trigger("zipped", "20"), time.Minute, `"19 complete"`)
+		c.awaitValue(c.trigger("zipped", "20"), time.Minute, `"19 complete"`)
 	})
 }
 
-// One slot is enough for a writer and its readers, because executions that wait for each other use
-// none.
+// One slot is enough for a writer and its readers, because executions that wait for each other hold
+// no slot.
 func TestSimStreamsNeedNoSlotToWait(t *testing.T) {
 	inCluster(t, 1, 1, streamed, func(t *testing.T, c *simCluster) {
-		c.value(c.trigger("pair", "20 0"), time.Minute, `"20 complete"`)
+		c.awaitValue(c.trigger("pair", "20 0"), time.Minute, `"20 complete"`)
 	})
 }
 
@@ -289,14 +289,14 @@ func TestSimStreamsNeedNoSlotToWait(t *testing.T) {
 // Late readers see the same.
 func TestSimStreamsFromLostNode(t *testing.T) {
 	inCluster(t, 3, 2, streamed, func(t *testing.T, c *simCluster) {
-		c.answers = make(chan string, 1)
+		c.bodyReports = make(chan string, 1)
 		writer := c.trigger("lost", "x")
-		stream := <-c.answers
+		stream := <-c.bodyReports
 		early := c.trigger("reader", stream)
 		for c.effects.of(early.String()) == nil || c.effects.of(early.String())[0].node == c.effects.of(writer.String())[0].node {
 			time.Sleep(50 * time.Millisecond) // a reader that dies with the writer reports nothing
 			early = c.trigger("reader", stream)
-			c.running(early.String())
+			c.waitRunning(early.String())
 		}
 		time.Sleep(time.Second)
 		c.node(c.effects.of(writer.String())[0].node).kill()

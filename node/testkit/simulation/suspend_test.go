@@ -28,8 +28,8 @@ var suspended = map[string]program{
 			return "", err
 		}
 		var handles []string
-		for _, each := range words[1:] {
-			h, err := b.memoized(each)
+		for _, duration := range words[1:] {
+			h, err := b.memoized(duration)
 			if err != nil {
 				return "", err
 			}
@@ -58,7 +58,7 @@ var suspended = map[string]program{
 		b.send(func() {
 			b.host.Suspend(pyexec.SuspendRequest{Delay: pyexec.Millis(d.Milliseconds()), ExecuteAfter: 1}, func(err error) { ch <- err })
 		})
-		if err := take(b, ch); err != nil {
+		if err := receive(b, ch); err != nil {
 			return "", err
 		}
 		b.sleep(time.Minute)
@@ -70,21 +70,22 @@ var suspended = map[string]program{
 		if err != nil || strings.HasSuffix(b.job.ExecutionID, ":2") {
 			return arg, err
 		}
-		answers := b.runner.node.c.answers
-		b.number += 2
-		select1 := pyexec.SelectRequest{Number: b.number - 1, Suspend: true, Handles: []pyexec.Handle{{Type: "execution", ID: h}}}
+		reports := b.runner.node.c.bodyReports
+		b.lastRequest += 2
+		select1 := pyexec.SelectRequest{Number: b.lastRequest - 1, Suspend: true, Handles: []pyexec.Handle{{Type: "execution", ID: h}}}
 		select2 := select1
-		now := pyexec.Millis(20)
-		select2.Number, select2.Timeout = b.number, &now
+		timeout := pyexec.Millis(20)
+		select2.Number, select2.Timeout = b.lastRequest, &timeout
 		for _, req := range []pyexec.SelectRequest{select1, select2} {
 			b.send(func() {
-				b.host.Select(req, func(o *pyexec.Outcome, err error) { answers <- fmt.Sprint(o, err) })
+				b.host.Select(req, func(o *pyexec.Outcome, err error) { reports <- fmt.Sprint(o, err) })
 			})
 		}
 		b.sleep(time.Minute)
 		return "", errors.New("the process lives on")
 	},
-	// first waits for the second of two executions that others called, and then for either.
+	// first waits for the second of two executions that were submitted elsewhere, and then for
+	// either.
 	"first": func(b *simBody, arg string) (string, error) {
 		handles := strings.Fields(arg)
 		if _, err := b.waitAny(-1, handles[1]); err != nil {
@@ -154,11 +155,11 @@ func TestSimSuspendingWaits(t *testing.T) {
 // All waits of a suspended execution get an empty reply before its process exits.
 func TestSimSuspensionAnswersAllWaits(t *testing.T) {
 	inCluster(t, 1, 1, suspended, func(t *testing.T, c *simCluster) {
-		c.answers = make(chan string, 4)
-		c.value(c.trigger("both", "x"), time.Minute, `"x"`)
+		c.bodyReports = make(chan string, 4)
+		c.awaitValue(c.trigger("both", "x"), time.Minute, `"x"`)
 		for range 2 {
 			select {
-			case got := <-c.answers:
+			case got := <-c.bodyReports:
 				if got != "<nil> <nil>" {
 					t.Errorf("a wait was answered with %s", got)
 				}
@@ -189,7 +190,7 @@ func TestSimSuspendedExecutionsHoldNoProcess(t *testing.T) {
 	})
 }
 
-// The next attempt starts once the previous attempt's process is gone and the delay has passed,
+// The next attempt starts once the previous attempt's process has exited and the delay has passed,
 // regardless of leader changes.
 func TestSimSuspensionAcrossLeaderChanges(t *testing.T) {
 	inCluster(t, 3, 2, suspended, func(t *testing.T, c *simCluster) {
@@ -205,7 +206,7 @@ func TestSimSuspensionAcrossLeaderChanges(t *testing.T) {
 		for _, n := range c.all() {
 			n.thaw()
 		}
-		c.value(id, 30*time.Second, `"2s"`)
+		c.awaitValue(id, 30*time.Second, `"2s"`)
 		if took := c.clock() - start; took < 4*time.Second {
 			t.Errorf("two delays of 2s took %v", took)
 		}
@@ -213,14 +214,14 @@ func TestSimSuspensionAcrossLeaderChanges(t *testing.T) {
 			t.Errorf("%+v", r)
 		}
 		for _, root := range []state.ExecutionID{id, waits} {
-			var before *effect
+			var prev *effect
 			for attempt := 1; attempt <= c.attempts(root); attempt++ {
 				root.Attempt = attempt
 				for _, e := range c.effects.of(root.String()) {
-					if before != nil && (before.end == 0 || before.end > e.start) {
-						t.Errorf("%s started while %s was alive", e.execution, before.execution)
+					if prev != nil && (prev.end == 0 || prev.end > e.start) {
+						t.Errorf("%s started while %s was alive", e.execution, prev.execution)
 					}
-					before = &e
+					prev = &e
 				}
 			}
 		}
@@ -234,11 +235,11 @@ func TestSimFirstFinalHandleWins(t *testing.T) {
 		var handles []string
 		for range 2 {
 			id := c.trigger("waits", "0s")
-			c.value(id, time.Minute, `"0s"`)
+			c.awaitValue(id, time.Minute, `"0s"`)
 			handles = append(handles, id.String())
 		}
 		for range 4 {
-			c.value(c.trigger("first", strings.Join(handles, " ")), time.Minute, `"0 select_error: not_found: execution Rnone:1:1 does not exist"`)
+			c.awaitValue(c.trigger("first", strings.Join(handles, " ")), time.Minute, `"0 select_error: not_found: execution Rnone:1:1 does not exist"`)
 		}
 	})
 }
@@ -255,7 +256,7 @@ func TestSimWaitTimeoutSurvivesLeaderChanges(t *testing.T) {
 			_ = c.waitLeader().host.TransferLeadership(t.Context())
 		}
 		for _, id := range ids {
-			c.value(id, 30*time.Second, `"6s"`)
+			c.awaitValue(id, 30*time.Second, `"6s"`)
 		}
 	})
 }

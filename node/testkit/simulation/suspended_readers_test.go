@@ -13,13 +13,13 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// has reports whether a stream has an item, or has ended.
-func (b *simBody) has(stream string, item int) (ready bool) {
-	ch, now := make(chan bool, 1), pyexec.Millis(0)
-	b.number++
-	req := pyexec.SelectRequest{Number: b.number, Timeout: &now, Handles: []pyexec.Handle{{Type: "stream", ID: stream, Item: int64(item)}}}
+// hasItem reports whether a stream has an item, or has ended.
+func (b *simBody) hasItem(stream string, item int) (ready bool) {
+	ch, noWait := make(chan bool, 1), pyexec.Millis(0)
+	b.lastRequest++
+	req := pyexec.SelectRequest{Number: b.lastRequest, Timeout: &noWait, Handles: []pyexec.Handle{{Type: "stream", ID: stream, Item: int64(item)}}}
 	b.send(func() { b.host.Select(req, func(o *pyexec.Outcome, _ error) { ch <- o != nil }) })
-	return take(b, ch)
+	return receive(b, ch)
 }
 
 // suspendUntilItem suspends the execution until a stream has an item.
@@ -28,31 +28,31 @@ func (b *simBody) suspendUntilItem(stream string, item int) error {
 	b.send(func() {
 		b.host.Suspend(pyexec.SuspendRequest{Stream: &pyexec.StreamWait{ID: stream, Item: int64(item)}}, func(err error) { ch <- err })
 	})
-	if err := take(b, ch); err != nil {
+	if err := receive(b, ch); err != nil {
 		return err
 	}
-	return take(b, make(chan error)) // until it is killed
+	return receive(b, make(chan error)) // until it is killed
 }
 
 // suspendingReaders holds the programs whose reader suspends while no item is available.
 var suspendingReaders = map[string]program{
-	// rests yields the numbers below 60, at intervals longer than its reader waits.
+	// rests yields the numbers below 60, at intervals longer than its reader's timeout.
 	"rests": func(b *simBody, _ string) (string, error) {
 		opened, written := make(chan string, 1), make(chan error, 1)
 		go func() { written <- b.produce(60, 0, 2*agent.MinItemWait, func(id string) { opened <- id }) }()
-		reader, err := b.submit("adds", take(b, opened))
+		reader, err := b.submit("adds", receive(b, opened))
 		if err != nil {
 			return "", err
 		}
 		seen, err := b.result(reader)
-		return seen, errors.Join(err, take(b, written))
+		return seen, errors.Join(err, receive(b, written))
 	},
 	// adds counts and sums the items. It checkpoints both after each item.
 	"adds": func(b *simBody, id string) (string, error) {
 		count, sum := b.loadCheckpoint("count"), b.loadCheckpoint("sum")
 		s := &simStreams{wake: make(chan struct{}, 1)}
-		b.number++
-		req := pyexec.ReadRequest{Subscription: b.number, Stream: id, Prefetch: 16, Stride: pyexec.Stride{Start: int64(count), Step: 1}}
+		b.lastRequest++
+		req := pyexec.ReadRequest{Subscription: b.lastRequest, Stream: id, Prefetch: 16, Stride: pyexec.Stride{Start: int64(count), Step: 1}}
 		b.send(func() { b.host.ReadStream(req, s) })
 		for {
 			var next []pyexec.StreamItem
@@ -62,7 +62,7 @@ var suspendingReaders = map[string]program{
 				var n int
 				_ = json.Unmarshal(item.Value.Value, &n)
 				if n != count {
-					return "", fmt.Errorf("item %d came in place of %d", n, count)
+					return "", fmt.Errorf("got item %d, want %d", n, count)
 				}
 				count, sum = count+1, sum+n
 				set := map[string]pyexec.Value{"count": pyexec.Inline(fmt.Append(nil, count)), "sum": pyexec.Inline(fmt.Append(nil, sum))}
@@ -75,11 +75,11 @@ var suspendingReaders = map[string]program{
 				return fmt.Sprint(count, " ", sum), nil
 			case reason != "":
 				return "", errors.New(reason)
-			case !b.has(id, count):
+			case !b.hasItem(id, count):
 				b.send(func() { b.host.LeaveStream(req.Subscription) })
 				return "", b.suspendUntilItem(id, count)
 			default:
-				b.until(s, func() bool { return len(s.items) > 0 || s.reason != "" })
+				b.waitUntil(s, func() bool { return len(s.items) > 0 || s.reason != "" })
 			}
 		}
 	},
@@ -98,6 +98,6 @@ func TestSimReadersThatSuspend(t *testing.T) {
 				_ = c.waitLeader().host.TransferLeadership(t.Context())
 			}
 		}
-		c.value(id, 5*time.Minute, `"60 1770"`)
+		c.awaitValue(id, 5*time.Minute, `"60 1770"`)
 	})
 }

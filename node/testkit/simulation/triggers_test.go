@@ -21,9 +21,10 @@ import (
 )
 
 // TestSimTriggers adds rows and files while nodes die, leaders change, clocks jump, the directory
-// disappears, the code changes and a workflow is renamed. Each gets exactly one run, as does each
-// new content of a file with the same size and time, and each successful run of a file gets exactly
-// one follower. Seeds are chosen as in TestSimNemesis.
+// disappears, the code changes and a workflow is renamed. Each row and file gets exactly one run,
+// as does each new version of a file whose size and modification time are unchanged. Each
+// successful run for a file triggers exactly one follow-up run. Seeds are chosen as in
+// TestSimNemesis.
 func TestSimTriggers(t *testing.T) {
 	t.Parallel()
 	first, last := uint64(1), uint64(3)
@@ -42,12 +43,13 @@ func TestSimTriggers(t *testing.T) {
 	}
 }
 
-// triggerWorld holds the files and rows that the triggers watch.
-type triggerWorld struct {
+// triggerFixture holds the files and rows that the triggers watch.
+type triggerFixture struct {
 	*nemesis
 	folder string
 	files  int
-	// name is the current name of the workflow for files. versions counts the contents of one file.
+	// name is the current name of the workflow for files. versions counts the versions of the file
+	// that is repeatedly overwritten.
 	name     string
 	versions int
 	rows     atomic.Int64
@@ -55,8 +57,8 @@ type triggerWorld struct {
 
 func triggersRun(t *testing.T, seed uint64, dir string) {
 	c := newSimCluster(t, 4)
-	c.encoded, c.short = seed%2 == 0, 3_000
-	w := &triggerWorld{nemesis: &nemesis{simCluster: c, rng: rand.New(rand.NewPCG(seed, 1)), log: t.Logf, faulted: map[string]bool{}}, folder: filepath.Join(dir, "drop"), name: "file"}
+	c.encoded, c.shortLease = seed%2 == 0, 3_000
+	w := &triggerFixture{nemesis: &nemesis{simCluster: c, rng: rand.New(rand.NewPCG(seed, 1)), log: t.Logf, faulted: map[string]bool{}}, folder: filepath.Join(dir, "drop"), name: "file"}
 	w.must(os.Mkdir(w.folder, 0o700))
 	done := func(*simBody, string) (string, error) { return "done", nil }
 	c.programs = map[string]program{"row": w.row, "file": done, "renamed": done, "after": done}
@@ -90,26 +92,26 @@ func triggersRun(t *testing.T, seed uint64, dir string) {
 	})
 	w.quiesce()
 	time.Sleep(5 * time.Second) // allow time for polls that would find duplicates
-	w.count()
+	w.checkRunCounts()
 }
 
-func (w *triggerWorld) must(err error) {
+func (w *triggerFixture) must(err error) {
 	if err != nil {
 		w.t.Fatal(err)
 	}
 }
 
-func (w *triggerWorld) workspace() string {
+func (w *triggerFixture) workspace() string {
 	return w.waitLeader().store.View().WorkspaceByName("p", "w").ID
 }
 
-func (w *triggerWorld) started(at *simNode, target string) int64 {
-	v := at.store.View()
+func (w *triggerFixture) started(node *simNode, target string) int64 {
+	v := node.store.View()
 	return v.Trigger(v.WorkspaceByName("p", "w").ID, "m/"+target).Started
 }
 
 // deploy registers the workflows, with or without the polling triggers.
-func (w *triggerWorld) deploy(polling bool) {
+func (w *triggerFixture) deploy(polling bool) {
 	m := scheduler.ModuleManifest{Module: "m"}
 	for _, name := range []string{"after", "file", "renamed", "row"} {
 		flow := scheduler.WorkflowDefinition{Name: name, Definition: fmt.Append(nil, polling, w.name)}
@@ -122,7 +124,7 @@ func (w *triggerWorld) deploy(polling bool) {
 }
 
 // addEvents adds some files and rows. Occasionally there are more rows than fit in one request.
-func (w *triggerWorld) addEvents() {
+func (w *triggerFixture) addEvents() {
 	for range w.rng.IntN(4) {
 		w.must(os.WriteFile(filepath.Join(w.folder, strconv.Itoa(w.files)), nil, 0o600))
 		w.files++
@@ -136,7 +138,7 @@ func (w *triggerWorld) addEvents() {
 
 // replace overwrites a file with different content of the same size and time, once its current
 // content has a run.
-func (w *triggerWorld) replace() {
+func (w *triggerFixture) replace() {
 	l, runs := w.leader(), 0
 	if l == nil {
 		return
@@ -150,8 +152,8 @@ func (w *triggerWorld) replace() {
 		return
 	}
 	name := filepath.Join(w.folder, "balance")
-	before, _ := os.Stat(name)
-	for now := before; now == nil || before != nil && now.Sys().(*syscall.Stat_t).Ctim == before.Sys().(*syscall.Stat_t).Ctim; now, _ = os.Stat(name) { // ctime has a coarse clock
+	initial, _ := os.Stat(name)
+	for current := initial; current == nil || initial != nil && current.Sys().(*syscall.Stat_t).Ctim == initial.Sys().(*syscall.Stat_t).Ctim; current, _ = os.Stat(name) { // ctime has a coarse clock
 		w.must(os.WriteFile(name+".tmp", fmt.Appendf(nil, "%3d", w.versions), 0o600))
 		w.must(errors.Join(os.Chtimes(name+".tmp", time.Unix(1, 0), time.Unix(1, 0)), os.Rename(name+".tmp", name)))
 	}
@@ -159,7 +161,7 @@ func (w *triggerWorld) replace() {
 }
 
 // disturb injects one of the faults that affect only triggers.
-func (w *triggerWorld) disturb() {
+func (w *triggerFixture) disturb() {
 	switch w.rng.IntN(8) {
 	case 0:
 		skew := time.Duration(w.rng.IntN(3)-1) * time.Hour
@@ -190,8 +192,8 @@ func (w *triggerWorld) disturb() {
 
 // row is both the workflow and the poll function, which returns the rows after its cursor. It is
 // slow, so that faults overlap with it.
-func (w *triggerWorld) row(b *simBody, _ string) (string, error) {
-	if !b.job.Look {
+func (w *triggerFixture) row(b *simBody, _ string) (string, error) {
+	if !b.job.Poll {
 		return "done", nil
 	}
 	var last int64
@@ -213,8 +215,8 @@ func (w *triggerWorld) row(b *simBody, _ string) (string, error) {
 	return "", nil
 }
 
-// count compares the runs with the files and rows that were added.
-func (w *triggerWorld) count() {
+// checkRunCounts compares the runs with the files and rows that were added.
+func (w *triggerFixture) checkRunCounts() {
 	v, runs := w.waitLeader().store.View(), map[string]int{}
 	for run := range v.RunsByWorkspace(w.workspace(), 0, "") {
 		var argument string
@@ -236,9 +238,9 @@ func (w *triggerWorld) count() {
 	for i := range w.rows.Load() {
 		runs[fmt.Sprint("row ", i)]--
 	}
-	for what, extra := range runs {
+	for key, extra := range runs {
 		if extra != 0 {
-			w.t.Errorf("%s has %+d more runs than expected", what, extra)
+			w.t.Errorf("%s has %+d more runs than expected", key, extra)
 		}
 	}
 	for t := range v.AllTriggers() {

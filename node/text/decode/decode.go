@@ -12,8 +12,8 @@ import (
 // errUTF16 reports UTF-16 input, which the Windows shell writes with >.
 var errUTF16 = errors.New("it is encoded as UTF-16: save it as UTF-8, or convert it with 'iconv -f UTF-16 -t UTF-8'")
 
-// Clean returns user-written text without what editors add to it: a byte order mark, and the
-// carriage returns of Windows line endings.
+// Clean strips what editors add to user-written text: a byte order mark, and the carriage returns
+// of Windows line endings.
 func Clean(raw []byte) (string, error) {
 	if bytes.HasPrefix(raw, []byte("\xff\xfe")) || bytes.HasPrefix(raw, []byte("\xfe\xff")) || len(raw) > 1 && (raw[0] == 0) != (raw[1] == 0) {
 		return "", errUTF16

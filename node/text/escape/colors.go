@@ -25,9 +25,9 @@ func Colored(s string) string {
 	}
 	var b strings.Builder
 	from := 0
-	for _, at := range codes {
-		b.WriteString(Text(s[from:at[0]]) + s[at[0]:at[1]])
-		from = at[1]
+	for _, loc := range codes {
+		b.WriteString(Text(s[from:loc[0]]) + s[loc[0]:loc[1]])
+		from = loc[1]
 	}
 	return b.String() + Text(s[from:]) + "\x1b[0m"
 }
@@ -44,15 +44,15 @@ func Parts(s string) (parts []Part) {
 			parts = append(parts, Part{style, s[from:to]})
 		}
 	}
-	for _, at := range colorCodes.FindAllStringIndex(s, -1) {
-		add(at[0])
-		code := s[at[0]+2 : at[1]-1]
+	for _, loc := range colorCodes.FindAllStringIndex(s, -1) {
+		add(loc[0])
+		code := s[loc[0]+2 : loc[1]-1]
 		if strings.Trim(code, "0") == "" {
 			style = ""
 		} else {
 			style = strings.TrimPrefix(style+";"+code, ";")
 		}
-		from = at[1]
+		from = loc[1]
 	}
 	add(len(s))
 	return parts

@@ -1,5 +1,5 @@
 // Package escape makes control and invisible characters visible, so that text from a run can
-// neither control the program that displays it nor pass for other text.
+// neither control the program that displays it nor masquerade as other text.
 package escape
 
 import (

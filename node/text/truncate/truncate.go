@@ -1,6 +1,6 @@
-// Package truncate shortens strings. Each function returns a string that is within the limit
-// unchanged. [Bytes] and [Runes] add the suffix beyond the limit; [FitBytes] and [FitRunes] count
-// it toward the limit, which must not be less than the length of the suffix.
+// Package truncate shortens strings. Each function leaves a string unchanged if it is within the
+// limit. [Bytes] and [Runes] add the suffix beyond the limit; [FitBytes] and [FitRunes] count it
+// toward the limit, which must not be less than the length of the suffix.
 package truncate
 
 import (

@@ -65,14 +65,14 @@ func Call(target string, arguments []state.Value) string {
 // Label is like Call without the target, for places with little space. Long records are represented
 // by their name or ID, and the middle of other long arguments is elided.
 func Label(arguments []state.Value) string {
-	var texts []string
+	var labels []string
 	for i := range arguments {
-		texts = append(texts, truncate.Middle(argumentLabel(&arguments[i]), maxLabel))
+		labels = append(labels, truncate.Middle(argumentLabel(&arguments[i]), maxLabel))
 	}
-	for len(texts) > 0 && texts[len(texts)-1] == "" {
-		texts = texts[:len(texts)-1]
+	for len(labels) > 0 && labels[len(labels)-1] == "" {
+		labels = labels[:len(labels)-1]
 	}
-	return strings.Join(texts, ", ")
+	return strings.Join(labels, ", ")
 }
 
 // nameFieldPatterns match the fields that best identify a record, in order of preference and ending
@@ -97,8 +97,8 @@ func argumentLabel(v *state.Value) string {
 	w.value(v)
 	record := w.String()
 	for _, pattern := range nameFieldPatterns {
-		if found := pattern.FindStringSubmatch(record); found != nil {
-			return found[1] + ", …"
+		if match := pattern.FindStringSubmatch(record); match != nil {
+			return match[1] + ", …"
 		}
 	}
 	return text

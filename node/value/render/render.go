@@ -19,12 +19,12 @@ import (
 	"github.com/coflux-mesh/coflux/node/text/escape"
 )
 
-// Renderer turns the encoded data of a value into JSON for people and programs.
+// Renderer converts the encoded data of a value to JSON that is both human- and machine-readable.
 type Renderer struct {
 	References []apitype.Reference
 	Load       func(key string) ([]byte, error)
 	Err        error // the first error from Load
-	Brief      bool  // for display only: objects as Python prints them, and nothing is loaded
+	Brief      bool  // for display only: objects appear as Python prints them, and no blobs are loaded
 }
 
 // Render formats the encoded data of a value.
@@ -36,8 +36,8 @@ func (r *Renderer) Render(data []byte) (string, error) {
 	return escapeHidden(r.Any(v)), r.Err
 }
 
-// escapeHidden replaces the hidden characters in JSON text with JSON escapes, because printable
-// would escape them differently.
+// escapeHidden replaces the hidden characters in JSON text with JSON escapes, because escape.Text
+// would use escapes that are not valid in JSON.
 func escapeHidden(text string) string {
 	if strings.IndexFunc(text, escape.Hidden) < 0 {
 		return text
@@ -113,7 +113,7 @@ func (r *Renderer) list(items []any) string {
 // object formats a typed wrapper, or a plain object with sorted keys.
 func (r *Renderer) object(m map[string]any) string {
 	items, hasItems := m["items"].([]any)
-	text, hasText := m["value"].(string)
+	text, hasString := m["value"].(string)
 	number, hasNumber := m["value"].(json.Number)
 	index, hasIndex := m["index"].(json.Number)
 	printed, _ := m["text"].(string)
@@ -122,7 +122,7 @@ func (r *Renderer) object(m map[string]any) string {
 		return r.dict(items)
 	case (kind == "set" || kind == "tuple") && hasItems:
 		return r.list(items)
-	case (kind == "datetime" || kind == "date" || kind == "time" || kind == "decimal" || kind == "uuid") && hasText:
+	case (kind == "datetime" || kind == "date" || kind == "time" || kind == "decimal" || kind == "uuid") && hasString:
 		return Quoted(text)
 	case kind == "duration" && hasNumber:
 		return number.String()
@@ -152,7 +152,7 @@ func (r *Renderer) dict(pairs []any) string {
 	var parts []string
 	for i := 0; i+1 < len(pairs); i += 2 {
 		key := r.Any(pairs[i])
-		if _, isText := pairs[i].(string); !isText && !strings.HasPrefix(key, `"`) {
+		if _, isString := pairs[i].(string); !isString && !strings.HasPrefix(key, `"`) {
 			key = Quoted(key)
 		}
 		parts = append(parts, key+": "+r.Any(pairs[i+1]))

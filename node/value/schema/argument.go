@@ -12,22 +12,23 @@ import (
 // ParseArgument converts a value typed on a command line to JSON. It returns the first
 // interpretation that the parameter's schema accepts: JSON, a Python constant, the string itself, a
 // Python number literal, or a date without dashes. A value that does not match is refused later.
-// Without a schema, the annotation decides. The error describes the likely mistake, or is ErrBusy.
-func ParseArgument(typed, schema, annotation string) (string, error) {
+// Without a schema, the type annotation determines the interpretation. The error describes the
+// likely mistake, or is ErrBusy.
+func ParseArgument(input, schema, annotation string) (string, error) {
 	if schema == "" || hasOnlyProperties(schema) {
-		return parseWithoutSchema(typed, annotation)
+		return parseWithoutSchema(input, annotation)
 	}
 	var candidates []string
-	if json.Valid([]byte(typed)) {
-		candidates = append(candidates, typed)
-	} else if constant := constants[typed]; constant != "" {
+	if json.Valid([]byte(input)) {
+		candidates = append(candidates, input)
+	} else if constant := constants[input]; constant != "" {
 		candidates = append(candidates, constant)
 	}
-	candidates = append(candidates, quoted(typed))
-	if number := pythonNumberToJSON(typed); len(candidates) == 1 && number != "" {
+	candidates = append(candidates, quoted(input))
+	if number := pythonNumberToJSON(input); len(candidates) == 1 && number != "" {
 		candidates = append(candidates, number)
 	}
-	if day, err := time.Parse("20060102", typed); err == nil {
+	if day, err := time.Parse("20060102", input); err == nil {
 		candidates = append(candidates, quoted(day.Format(time.DateOnly)))
 	}
 	for _, candidate := range candidates {
@@ -38,8 +39,8 @@ func ParseArgument(typed, schema, annotation string) (string, error) {
 			return "", err
 		}
 	}
-	if len(candidates) == 1 && strings.IndexAny(typed, `{["`) == 0 {
-		return "", errors.New(explainNotString(typed, ""))
+	if len(candidates) == 1 && strings.IndexAny(input, `{["`) == 0 {
+		return "", errors.New(explainNotString(input, ""))
 	}
 	return candidates[0], nil
 }
@@ -48,8 +49,8 @@ var pythonNumber = regexp.MustCompile(`^([-+]?)(\d+(?:_\d+)*)?(?:\.(\d+(?:_\d+)*
 
 // pythonNumberToJSON converts a number that Python accepts and JSON does not, such as .5, 5., +5,
 // 007 and 1_000, to JSON. It returns "" for anything that is not a number.
-func pythonNumberToJSON(typed string) string {
-	parts := pythonNumber.FindStringSubmatch(typed)
+func pythonNumberToJSON(input string) string {
+	parts := pythonNumber.FindStringSubmatch(input)
 	if parts == nil || parts[2]+parts[3] == "" {
 		return ""
 	}
@@ -61,7 +62,7 @@ func pythonNumberToJSON(typed string) string {
 }
 
 // hasOnlyProperties reports whether a schema constrains only the fields of a value, if that value
-// is an object. The schema of a pydantic model does so.
+// is an object. The schema of a pydantic model is an example.
 func hasOnlyProperties(schema string) bool {
 	doc, err := parseObject(schema)
 	return err == nil && len(doc) == 1 && doc["properties"] != nil
@@ -70,36 +71,36 @@ func hasOnlyProperties(schema string) bool {
 // constants maps Python constants to JSON.
 var constants = map[string]string{"True": "true", "False": "false", "None": "null"}
 
-// parseWithoutSchema returns the JSON for a parameter without a schema. For a str parameter that is
-// the input as a string, unless it is already quoted. For others the input is taken as JSON, or
-// else as a string, unless it looks like a mistake.
-func parseWithoutSchema(typed, annotation string) (string, error) {
-	valid := json.Valid([]byte(typed))
-	if annotation == "str" && !(valid && strings.HasPrefix(typed, `"`)) {
-		return quoted(typed), nil
+// parseWithoutSchema returns the JSON for a parameter without a schema. For a str parameter, the
+// input is encoded as a string unless it is already quoted. For other parameters, the input is
+// parsed as JSON, falling back to a string unless it looks like a mistake.
+func parseWithoutSchema(input, annotation string) (string, error) {
+	valid := json.Valid([]byte(input))
+	if annotation == "str" && !(valid && strings.HasPrefix(input, `"`)) {
+		return quoted(input), nil
 	}
 	if valid {
-		return typed, nil
+		return input, nil
 	}
-	if mistake := explainNotString(typed, annotation); mistake != "" {
+	if mistake := explainNotString(input, annotation); mistake != "" {
 		return "", errors.New(mistake)
 	}
-	return quoted(typed), nil
+	return quoted(input), nil
 }
 
 // nonStringAnnotation matches the annotations of types that cannot be built from a string.
 var nonStringAnnotation = regexp.MustCompile(`^(int|float|bool|list|dict|tuple|set|frozenset)\b`)
 
-// explainNotString returns why input that is not JSON cannot be meant as a string, and what to
-// write instead. It returns "" if it can.
-func explainNotString(typed, annotation string) string {
-	if word, ok := constants[typed]; ok {
+// explainNotString explains why input that is not valid JSON cannot have been intended as a string,
+// and what to write instead. It returns "" if the input may be a string.
+func explainNotString(input, annotation string) string {
+	if word, ok := constants[input]; ok {
 		return "in JSON, write " + word
 	}
 	switch {
-	case strings.HasPrefix(typed, "{") || strings.HasPrefix(typed, "["):
+	case strings.HasPrefix(input, "{") || strings.HasPrefix(input, "["):
 		return `JSON needs double quotes around strings and keys: '{"a": ["b", 1]}'`
-	case strings.HasPrefix(typed, `"`):
+	case strings.HasPrefix(input, `"`):
 		return `a quoted string needs a closing quote: '"Joe"'`
 	case nonStringAnnotation.MatchString(annotation):
 		return "it must be of type " + annotation

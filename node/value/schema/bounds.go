@@ -14,7 +14,8 @@ import (
 )
 
 // ApplyLimits returns a parameter's schema with the limits of its annotation enforced. The Python
-// package puts them under "limits", which is not a keyword and so refuses nothing.
+// package puts them under "limits", which is not a JSON Schema keyword and so is not enforced by
+// itself.
 func ApplyLimits(schema json.RawMessage) json.RawMessage {
 	if !bytes.Contains(schema, []byte(`"limits"`)) {
 		return schema
@@ -73,8 +74,8 @@ func (s numberInText) inRange(text string) bool {
 		return false
 	}
 	for keyword, allowed := range allowedComparisons {
-		written, _ := s[keyword].(json.Number)
-		if bound, ok := new(big.Rat).SetString(string(written)); ok && !slices.Contains(allowed, given.Cmp(bound)) {
+		literal, _ := s[keyword].(json.Number)
+		if bound, ok := new(big.Rat).SetString(string(literal)); ok && !slices.Contains(allowed, given.Cmp(bound)) {
 			return false
 		}
 	}

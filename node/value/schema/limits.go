@@ -24,7 +24,7 @@ const (
 // retried.
 var ErrBusy = errors.New("this node is busy validating other answers")
 
-// errTooLong refuses a match before the work is done, not after.
+// errTooLong is reported before an overly expensive match starts, not after it has run.
 var errTooLong = errors.New("the string is too long to be matched against the schema's patterns")
 
 // limits tracks the budget of one check.
@@ -34,11 +34,11 @@ type limits struct {
 }
 
 // compilePattern compiles a pattern whose matches count against l.
-func (l *limits) compilePattern(text string) (jsonschema.Regexp, error) {
-	if hasLookaround(text) {
-		return newLookaroundPattern(text, l)
+func (l *limits) compilePattern(pattern string) (jsonschema.Regexp, error) {
+	if hasLookaround(pattern) {
+		return newLookaroundPattern(pattern, l)
 	}
-	p, err := regex.Compile(text, maxPattern)
+	p, err := regex.Compile(pattern, maxPattern)
 	if err != nil {
 		return nil, err
 	}

@@ -17,9 +17,9 @@ import (
 const lookaroundTimeout = 200 * time.Millisecond
 
 // hasLookaround reports whether a pattern contains a lookahead or lookbehind.
-func hasLookaround(text string) bool {
+func hasLookaround(pattern string) bool {
 	for _, opener := range []string{"(?=", "(?!", "(?<=", "(?<!"} {
-		if strings.Contains(text, opener) {
+		if strings.Contains(pattern, opener) {
 			return true
 		}
 	}
@@ -34,8 +34,8 @@ type lookaroundPattern struct {
 
 var _ jsonschema.Regexp = lookaroundPattern{}
 
-func newLookaroundPattern(text string, l *limits) (jsonschema.Regexp, error) {
-	p, err := regexp2.Compile(text, regexp2.ECMAScript)
+func newLookaroundPattern(pattern string, l *limits) (jsonschema.Regexp, error) {
+	p, err := regexp2.Compile(pattern, regexp2.ECMAScript)
 	if err != nil {
 		return nil, fmt.Errorf("%s", strings.TrimPrefix(err.Error(), "error parsing regexp: "))
 	}

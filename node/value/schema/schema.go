@@ -138,8 +138,8 @@ func timeValidator(layout string) func(any) error {
 		if !ok {
 			return nil
 		}
-		for _, end := range []string{"", ":05", "Z07:00", ":05Z07:00"} {
-			if _, err := time.Parse(layout+end, strings.ToUpper(text)); err == nil {
+		for _, suffix := range []string{"", ":05", "Z07:00", ":05Z07:00"} {
+			if _, err := time.Parse(layout+suffix, strings.ToUpper(text)); err == nil {
 				return nil
 			}
 		}
@@ -152,18 +152,18 @@ func timeValidator(layout string) func(any) error {
 func removeRequired(schema any) {
 	switch s := schema.(type) {
 	case []any:
-		for _, each := range s {
-			removeRequired(each)
+		for _, sub := range s {
+			removeRequired(sub)
 		}
 	case map[string]any:
 		if _, ok := s["required"].([]any); ok {
 			delete(s, "required")
 		}
-		for name, each := range s {
+		for name, sub := range s {
 			switch name {
 			case "$defs", "definitions", "const", "enum", "default", "examples":
 			default:
-				removeRequired(each)
+				removeRequired(sub)
 			}
 		}
 	}

@@ -169,8 +169,8 @@ func TestLookaroundPatterns(t *testing.T) {
 			t.Errorf("%s against %s: %v", c.text, c.pattern, err)
 		}
 	}
-	forever := []byte(`"` + strings.Repeat("a", 100) + `"`)
-	if err := Validate(`{"type":"string","pattern":"^(?!b)(a+)+$b"}`, forever); !errors.Is(err, errTooLong) {
+	slowInput := []byte(`"` + strings.Repeat("a", 100) + `"`)
+	if err := Validate(`{"type":"string","pattern":"^(?!b)(a+)+$b"}`, slowInput); !errors.Is(err, errTooLong) {
 		t.Errorf("a pattern that would take forever: %v", err)
 	}
 }

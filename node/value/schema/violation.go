@@ -20,12 +20,12 @@ type Violation struct {
 	Message string
 	// Path is the path of the innermost invalid location in the value, as field names and item
 	// indexes. It is empty if the location is uncertain.
-	Place []string
+	Path []string
 	// Missing, Unknown and Misnamed list the fields of the object at Path that are missing, are
 	// unknown, or have invalid names.
 	Missing, Unknown, Misnamed []string
 	// UnlocatedField is an invalid field name whose location is uncertain.
-	Somewhere string
+	UnlocatedField string
 }
 
 func (v *Violation) Error() string { return v.Message }
@@ -38,21 +38,21 @@ type failure struct {
 }
 
 func newViolation(err *jsonschema.ValidationError) *Violation {
-	var found []failure
+	var failures []failure
 	var messages []string
-	collect(err, &found, &messages)
-	slices.SortStableFunc(found, func(a, b failure) int {
+	collect(err, &failures, &messages)
+	slices.SortStableFunc(failures, func(a, b failure) int {
 		return cmp.Or(cmp.Compare(len(b.path), len(a.path)), slices.Compare(a.path, b.path))
 	})
 	v := &Violation{}
-	if i := slices.IndexFunc(found, hasUnreliablePath); i >= 0 {
-		v.Somewhere = found[i].kind.(*kind.PropertyNames).Property
-	} else if len(found) > 0 {
-		v.Place = found[0].path
+	if i := slices.IndexFunc(failures, hasUnreliablePath); i >= 0 {
+		v.UnlocatedField = failures[i].kind.(*kind.PropertyNames).Property
+	} else if len(failures) > 0 {
+		v.Path = failures[0].path
 	}
 	var reasons []string
-	for _, f := range found {
-		if slices.Equal(f.path, v.Place) {
+	for _, f := range failures {
+		if slices.Equal(f.path, v.Path) {
 			v.addFieldNames(f.kind)
 		}
 		text := f.keyword
@@ -78,8 +78,8 @@ func hasUnreliablePath(f failure) bool {
 	return misnamed && len(f.path) > 0
 }
 
-func (v *Violation) addFieldNames(failed jsonschema.ErrorKind) {
-	switch failed := failed.(type) {
+func (v *Violation) addFieldNames(errKind jsonschema.ErrorKind) {
+	switch failed := errKind.(type) {
 	case *kind.Required:
 		v.Missing = append(v.Missing, failed.Missing...)
 	case *kind.AdditionalProperties:
@@ -90,20 +90,20 @@ func (v *Violation) addFieldNames(failed jsonschema.ErrorKind) {
 }
 
 // collect walks the error tree. The leaves are the failures, and the other nodes locate them.
-func collect(e *jsonschema.ValidationError, found *[]failure, messages *[]string) {
+func collect(e *jsonschema.ValidationError, failures *[]failure, messages *[]string) {
 	switch e.ErrorKind.(type) {
 	case *kind.Schema, *kind.Group, *kind.Reference:
 	default:
 		if path := e.ErrorKind.KeywordPath(); len(path) > 0 {
-			*found = append(*found, failure{e.InstanceLocation, path[0], e.ErrorKind})
+			*failures = append(*failures, failure{e.InstanceLocation, path[0], e.ErrorKind})
 		}
 		if len(e.Causes) == 0 {
 			*messages = append(*messages, strings.TrimPrefix(strings.ReplaceAll(e.Error(), "\n", " "), "at '': "))
 		}
-		*found = append(*found, enclosingFailures(e)...)
+		*failures = append(*failures, enclosingFailures(e)...)
 	}
 	for _, cause := range e.Causes {
-		collect(cause, found, messages)
+		collect(cause, failures, messages)
 	}
 }
 
@@ -113,31 +113,31 @@ func collect(e *jsonschema.ValidationError, found *[]failure, messages *[]string
 func enclosingFailures(e *jsonschema.ValidationError) (out []failure) {
 	_, fragment, _ := strings.Cut(e.SchemaURL, "#")
 	path := strings.Split(strings.TrimPrefix(fragment, "/"), "/")
-	place := e.InstanceLocation
-	for i := len(path) - 1; i >= 0 && len(place) > 0; i-- {
+	instancePath := e.InstanceLocation
+	for i := len(path) - 1; i >= 0 && len(instancePath) > 0; i-- {
 		step := 0
 		switch path[i] {
 		case "properties", "patternProperties", "prefixItems":
 			step = 1
 		case "items", "additionalProperties", "additionalItems", "unevaluatedProperties", "unevaluatedItems", "contains":
 			if i > 0 && (path[i-1] == "properties" || path[i-1] == "$defs" || path[i-1] == "definitions") {
-				continue // a name
+				continue // a property or definition name, not a keyword
 			}
 			step = 1
 		case "$defs", "definitions":
 			return out
 		}
 		if step == 1 {
-			place = place[:len(place)-1]
-			out = append(out, failure{place, path[i], nil})
+			instancePath = instancePath[:len(instancePath)-1]
+			out = append(out, failure{instancePath, path[i], nil})
 		}
 	}
 	return out
 }
 
-func jsonPointer(place []string) string {
+func jsonPointer(path []string) string {
 	var b strings.Builder
-	for _, part := range place {
+	for _, part := range path {
 		b.WriteByte('/')
 		b.WriteString(strings.NewReplacer("~", "~0", "/", "~1").Replace(part))
 	}

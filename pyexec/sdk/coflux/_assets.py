@@ -152,17 +152,17 @@ def asset(
         path: context.start("upload_blob", {"source_path": str(file.absolute())})
         for path, file in files.items()
     }
-    for path, number in uploads.items():
+    for path, request_id in uploads.items():
         stored[path] = [
-            context.finish(number)["blob_key"],
+            context.finish(request_id)["blob_key"],
             files[path].stat().st_size,
             _media_type(path),
         ]
     params: dict[str, object] = {"paths": [], "entries": dict(sorted(stored.items()))}
     params["metadata"] = {} if name is None else {"name": name}
     reply = context.ask("persist_asset", params)
-    _, asset_id, named, count, size = reply["reference"]
-    return Asset(asset_id, AssetMetadata(named or None, count, size))
+    _, asset_id, stored_name, count, size = reply["reference"]
+    return Asset(asset_id, AssetMetadata(stored_name or None, count, size))
 
 
 def _restore(entries: Sequence[AssetEntry], at: str | Path | None) -> dict[str, Path]:
@@ -170,12 +170,12 @@ def _restore(entries: Sequence[AssetEntry], at: str | Path | None) -> dict[str, 
     context = _context.current()
     base = Path.cwd() if at is None else Path(at)
     targets = [Path(os.path.abspath(base / _normalize(entry.path))) for entry in entries]
-    numbers = [
+    request_ids = [
         context.start("download_blob", {"blob_key": entry.blob_key, "target_path": str(target)})
         for entry, target in zip(entries, targets)
     ]
-    for number in numbers:
-        context.finish(number)
+    for request_id in request_ids:
+        context.finish(request_id)
     return {entry.path: target for entry, target in zip(entries, targets)}
 
 
@@ -189,8 +189,10 @@ def _collect(
         return _collect_named(entries, match)
     if entries is None:
         found = (path for path in base.rglob("*") if path.is_file())
-        inside = {path.relative_to(base).as_posix(): path for path in found}
-        return {path: file for path, file in sorted(inside.items()) if _matches(path, match)}, {}
+        by_relative_path = {path.relative_to(base).as_posix(): path for path in found}
+        return {
+            path: file for path, file in sorted(by_relative_path.items()) if _matches(path, match)
+        }, {}
     if isinstance(entries, (str, Path)):
         entries = [entries]
         return {
@@ -242,12 +244,12 @@ def _relative_name(base: Path, path: str | Path) -> str:
 
 def _normalize(path: str) -> str:
     """Normalizes a path, and raises ValueError if it escapes the asset."""
-    plain = PurePosixPath(path)
-    if plain.is_absolute() or ".." in plain.parts or str(plain) == ".":
+    normalized = PurePosixPath(path)
+    if normalized.is_absolute() or ".." in normalized.parts or str(normalized) == ".":
         raise ValueError(
             f"{path!r} is not a valid asset path: it must be relative and stay inside the asset"
         )
-    return str(plain)
+    return str(normalized)
 
 
 def _matches(path: str, match: str | None) -> bool:

@@ -16,28 +16,33 @@ def passes_to_asyncio(frame: FrameType) -> bool:
         return False
     import dis
 
-    code = [each for each in dis.get_instructions(frame.f_code) if each.opname != "CACHE"]
+    code = [
+        instruction
+        for instruction in dis.get_instructions(frame.f_code)
+        if instruction.opname != "CACHE"
+    ]
     call = next(
-        (index for index, each in enumerate(code) if each.offset == frame.f_lasti), len(code)
+        (index for index, instruction in enumerate(code) if instruction.offset == frame.f_lasti),
+        len(code),
     )
-    # Other arguments.
-    after = (
-        each.opname
-        for each in code[call + 1 :]
-        if not each.opname.startswith(("LOAD_", "KW_NAMES", "PRECALL"))
+    # Skip the instructions that load the outer call's other arguments.
+    following_ops = (
+        instruction.opname
+        for instruction in code[call + 1 :]
+        if not instruction.opname.startswith(("LOAD_", "KW_NAMES", "PRECALL"))
     )
-    if not next(after, "").startswith("CALL"):
+    if not next(following_ops, "").startswith("CALL"):
         return False
     pushed = 0
     # Walk back to where the outer call's function was loaded.
     while pushed != 1 and call >= 0:
         pushed += dis.stack_effect(code[call].opcode, code[call].arg, jump=False)
         call -= 1
-    module = getattr(_loaded(frame, code[: call + 1]), "__module__", None) or ""
+    module = getattr(_evaluate_load(frame, code[: call + 1]), "__module__", None) or ""
     return module.partition(".")[0] in ("asyncio", "uvloop")
 
 
-def _loaded(frame: FrameType, code: list[Instruction]) -> Any:
+def _evaluate_load(frame: FrameType, code: list[Instruction]) -> Any:
     """Evaluates the name or attribute that the last instructions pushed onto the stack."""
     attributes: list[str] = []
     while code:

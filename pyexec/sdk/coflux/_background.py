@@ -34,19 +34,19 @@ def run(command: list[str], **options: Any) -> tuple[int, str]:
     cancelled = threading.Event()
     process = None
 
-    def end(*_: object) -> None:
+    def terminate(*_: object) -> None:
         cancelled.set()
         if process is not None:
             with contextlib.suppress(ProcessLookupError):
                 os.killpg(process.pid, signal.SIGTERM)
 
-    signal.signal(signal.SIGTERM, end)
+    signal.signal(signal.SIGTERM, terminate)
     process = subprocess.Popen(
         command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, start_new_session=True, **options
     )
     if cancelled.is_set():
         # The signal may have arrived while the command was starting.
-        end()
+        terminate()
     copiers = [
         (_Copier(output, target), output)
         for output, target in ((process.stdout, 1), (process.stderr, 2))
@@ -60,7 +60,7 @@ def run(command: list[str], **options: Any) -> tuple[int, str]:
         copier.join(1)
         while copier.is_alive() and copier.has_more():
             copier.join(1)
-        # Without a reader, the next write would kill them with SIGPIPE.
+        # Without a reader, SIGPIPE would kill the background processes on their next write.
         if copier.is_alive():
             reader = subprocess.Popen(
                 ["/bin/cat"],
@@ -70,31 +70,31 @@ def run(command: list[str], **options: Any) -> tuple[int, str]:
                 start_new_session=True,
             )
             readers.add(reader.pid)
-    last = (
+    last_line = (
         copiers[-1][0].tail.decode(errors="replace").strip().rpartition("\n")[2].rpartition("\r")[2]
     )
     names = ", ".join(name for pid, name in _marked_processes(mark).items() if pid not in readers)
     if resource.getrlimit(resource.RLIMIT_DATA)[0] != resource.RLIM_INFINITY:
-        # They are in a cgroup that is removed with the execution.
+        # The background processes are in a cgroup that is removed with the execution.
         if names:
             print(
                 "background processes killed because the node limits the memory of executions:",
                 names,
             )
-        return status, last
+        return status, last_line
     if names:
         print("still running in the background:", names)
     for _ in range(100):  # they may spawn more meanwhile
-        for pid in (left := _marked_processes(mark)):
+        for pid in (remaining := _marked_processes(mark)):
             with contextlib.suppress(OSError):
                 resource.prlimit(
                     pid,
                     _RLIMIT_LOCKS,
                     (mark & ~_EXECUTION_MASK, resource.prlimit(pid, _RLIMIT_LOCKS)[1]),
                 )
-        if not left:
+        if not remaining:
             break
-    return status, last
+    return status, last_line
 
 
 def _marked_processes(mark: int) -> dict[int, str]:

@@ -37,9 +37,9 @@ class Disconnected(RuntimeError):
 class Channel:
     """Sends whole lines and matches replies by id. It is thread-safe.
 
-    A sender holds _write for one line. A finalizer or signal handler may send in the middle of that
-    on the same thread; its lines are queued in _deferred. One of the threads that wait for replies
-    reads, and wakes the others after each line. _state guards their shared state.
+    A sender holds _write while it writes one line. A finalizer or signal handler may interrupt the
+    write and send on the same thread; its lines are queued in _deferred. Of the threads that wait
+    for replies, one reads and wakes the others after each line. _state guards their shared state.
     """
 
     def __init__(self, read_fd: int, write_fd: int) -> None:
@@ -68,9 +68,9 @@ class Channel:
         In the second case, descriptor 1 is redirected to stderr so that output cannot corrupt the
         protocol.
         """
-        named = os.environ.pop("COFLUX_PROTOCOL_FD", "")
-        if named:
-            read_fd, write_fd = (int(part) for part in named.split(","))
+        fd_spec = os.environ.pop("COFLUX_PROTOCOL_FD", "")
+        if fd_spec:
+            read_fd, write_fd = (int(part) for part in fd_spec.split(","))
         else:
             read_fd, write_fd = os.dup(0), os.dup(1)
             os.dup2(2, 1)
@@ -125,14 +125,14 @@ class Channel:
         Event loops use this.
         """
         with self._state:
-            now = number in self._replies
-            if not now:
+            has_reply = number in self._replies
+            if not has_reply:
                 self._callbacks.setdefault(number, []).append(callback)
-            begin = not now and not self._has_reader_thread
-            self._has_reader_thread = self._has_reader_thread or begin
-        if now:
+            start_reader = not has_reply and not self._has_reader_thread
+            self._has_reader_thread = self._has_reader_thread or start_reader
+        if has_reply:
             callback()
-        elif begin:
+        elif start_reader:
             start_new_thread(self._read_in_background, ())
 
     def _read_in_background(self) -> None:
@@ -141,8 +141,8 @@ class Channel:
         except RuntimeError:  # EOF: wait() raises it for each request
             with self._state:
                 self._has_reader_thread = False
-                left, self._callbacks = self._callbacks, {}
-            for calls in left.values():
+                pending, self._callbacks = self._callbacks, {}
+            for calls in pending.values():
                 for callback in calls:
                     callback()
 
@@ -213,7 +213,7 @@ class Channel:
         """Reads until the engine closes the pipe."""
         while True:
             try:
-                self.wait(0)  # no request has this number
+                self.wait(0)  # no request has this id
             except RuntimeError:
                 return
 

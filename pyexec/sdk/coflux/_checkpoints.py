@@ -96,7 +96,7 @@ class Checkpoint(Generic[T]):
         return self._name in self._values_for_read()
 
     def _values_for_read(self) -> dict[str, Any]:
-        """Returns _values() for a read, which may decide what a resumed function skips."""
+        """Returns _values() and records the read, which may affect what a resumed call skips."""
         values, history = _values(), _context.current().history
         if history is not None:
             history.read(self._name)
@@ -139,8 +139,7 @@ def store(name: str, value: Any) -> None:
 
 
 class Cursor:
-    """Stores the position of a loop over a stream in a checkpoint, so the next attempt resumes
-    there.
+    """Checkpoints the position of a loop over a stream, so that the next attempt resumes there.
 
     Checkpoint changes made while an item is processed are committed atomically with the position.
     An unfinished item is delivered again to the next attempt.
@@ -150,7 +149,7 @@ class Cursor:
         self._context = _context.current()
         self._name = name
         self._thread = get_ident()
-        # Since the item began; None for a reset.
+        # The changes made since the current item began. None means a reset.
         self._changes: dict[str, dict[str, object] | None] = {}
         self._before: dict[str, Any] = {}  # the values to restore on drop()
         self._events: list[Event] = []  # the calls and observations of the item
@@ -164,7 +163,7 @@ class Cursor:
             self._events = self._context.history.get_iterations().collect(self)
 
     def finish(self) -> None:
-        """Commits the current item, because the loop asks for the next one."""
+        """Commits the current item when the loop advances to the next one."""
         if self._end():
             self.done += 1
             history = self._context.history
@@ -175,12 +174,12 @@ class Cursor:
             self._context.checkpoints[self._name] = _Decoded(self.done)
 
     def drop(self) -> None:
-        """Rolls back the current item, because the loop was left."""
+        """Rolls back the current item when the loop exits early."""
         if self._end():
-            for name, known in self._before.items():
+            for name, previous in self._before.items():
                 self._context.checkpoints.pop(name, None)
-                if known is not None:
-                    self._context.checkpoints[name] = known
+                if previous is not None:
+                    self._context.checkpoints[name] = previous
 
     def _end(self) -> bool:
         cursors = _active_cursors.get(self._thread, [])
@@ -216,7 +215,7 @@ def _change(
     value: object,
     default: object,
 ) -> None:
-    """Sends a change, or buffers it in the enclosing stream loop. sent is None for a reset."""
+    """Sends a change, or buffers it in the enclosing stream loop. A None value is a reset."""
     cursors, history = _active_cursors.get(get_ident()), _context.current().history
     if cursors and cursors[-1].is_current():
         cursors[-1].hold(values, name, sent)
@@ -254,8 +253,8 @@ def _send(
 ) -> None:
     """Sends changes. done has the history records that must be committed with them."""
     params: dict[str, object] = {}
-    if given := {name: sent for name, sent in changes.items() if sent is not None}:
-        params["set"] = given
+    if updates := {name: sent for name, sent in changes.items() if sent is not None}:
+        params["set"] = updates
     if reset := [name for name, sent in changes.items() if sent is None]:
         params["reset"] = reset
     context = _context.current()

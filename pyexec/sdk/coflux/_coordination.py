@@ -32,16 +32,15 @@ class group:
         self._tokens: list[Token[int | None]] = []
 
     def __enter__(self) -> None:
-        number = _context.current().open_group(self._name)
-        self._tokens.append(_context.group_id.set(number))
+        new_group_id = _context.current().open_group(self._name)
+        self._tokens.append(_context.group_id.set(new_group_id))
 
     def __exit__(self, *exc_info: object) -> None:
         _context.group_id.reset(self._tokens.pop())
 
 
 class suspense:
-    """Suspends the execution and releases its process when a wait inside `with suspense(5):` times
-    out.
+    """Suspends the execution and frees its process if a wait in `with suspense(5):` times out.
 
     The function restarts from the beginning, on any node, as soon as the awaited result is
     available. The code before the wait should therefore be idempotent, and the tasks that it calls

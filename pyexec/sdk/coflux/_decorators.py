@@ -37,12 +37,12 @@ if TYPE_CHECKING:
 def _optional_parentheses(configured: Callable[O, Decorator]) -> Decorators[O]:
     """Lets the decorator be written without parentheses too."""
     code: Any = getattr(configured, "__code__")
-    known = code.co_varnames[: code.co_kwonlyargcount]
+    valid_options = code.co_varnames[: code.co_kwonlyargcount]
 
     def decorator(fn: Any = None, /, **options: Any) -> Any:
         for name in options:
-            if name not in known:
-                raise TypeError(_unknown_option_message(configured.__name__, name, known))
+            if name not in valid_options:
+                raise TypeError(_unknown_option_message(configured.__name__, name, valid_options))
         return configured(**options) if fn is None else configured(**options)(fn)  # type: ignore[call-arg]
 
     for attribute in ("__module__", "__name__", "__qualname__", "__doc__"):
@@ -66,7 +66,7 @@ _FOREIGN_OPTIONS = {
 }
 
 
-def _unknown_option_message(decorator: str, name: str, known: tuple[str, ...]) -> str:
+def _unknown_option_message(decorator: str, name: str, valid_options: tuple[str, ...]) -> str:
     import difflib
 
     text = f"{decorator}() got an unexpected keyword argument {name!r}"
@@ -74,7 +74,7 @@ def _unknown_option_message(decorator: str, name: str, known: tuple[str, ...]) -
         return _NO_CALLER
     if name in _FOREIGN_OPTIONS:
         return f"{text}: {_FOREIGN_OPTIONS[name]}"
-    similar = difflib.get_close_matches(name, known, 1)
+    similar = difflib.get_close_matches(name, valid_options, 1)
     return f"{text}: did you mean {similar[0]}?" if similar else text
 
 
@@ -407,7 +407,7 @@ def _decorator(
     strict: bool = False,
 ) -> Decorator:
     groups = _sharing.groups(share)
-    calls = max_calls(reuse)
+    calls_per_process = max_calls(reuse)
     bounds, resources = _limits.parse(limits), _limits.resources(needs)
     if "memory" in resources:
         bounds.setdefault("memory", int(resources["memory"]))
@@ -419,7 +419,7 @@ def _decorator(
         target.limits, target.linger, target.secrets = bounds, seconds, variables
         target.needs, target.reuse, target.share, target.strict = (
             resources,
-            calls,
+            calls_per_process,
             groups,
             bool(strict),
         )

@@ -1,4 +1,4 @@
-"""Takes exceptions apart and rebuilds them, without calling their constructors."""
+"""Decomposes and rebuilds exceptions without calling their constructors."""
 
 from __future__ import annotations
 

@@ -20,7 +20,7 @@ from coflux._exception_state import (
 )
 from coflux._exception_state import _revived as _revived
 
-# Pickle writes a repeated string differently if it is the same object, and keys hash the pickle.
+# Pickle encodes a repeated string differently if it is the same object, and keys are pickle hashes.
 _revived.__module__ = __name__
 
 # The max size of an exception's arguments and attributes together, and of one string among them.
@@ -41,7 +41,7 @@ BASES = "_coflux_bases"
 class RemoteTraceback(Exception):
     """The traceback of an exception in another execution. It is attached as the last cause."""
 
-    causes = 0  # the number of causes in between
+    causes = 0  # the number of causes between the exception and this one
 
     def __init__(self, text: str) -> None:
         super().__init__(text)
@@ -112,8 +112,8 @@ def _has_reducer(kind: Any) -> bool:
 
 def is_native(kind: type) -> bool:
     """Reports whether only native code can create instances, as in pydantic's errors."""
-    maker = getattr(kind.__new__, "__self__", None)
-    return maker is not None and maker.__module__ != "builtins" and _has_reducer(kind)
+    new_owner = getattr(kind.__new__, "__self__", None)
+    return new_owner is not None and new_owner.__module__ != "builtins" and _has_reducer(kind)
 
 
 def text(exc: BaseException) -> str:
@@ -136,7 +136,7 @@ def pack(exc: BaseException) -> str:
     kept: list[Any] = []
     for value in arguments:
         value, size = _fit(value, budget)
-        # Keeps the positions of the others.
+        # A placeholder preserves the positions of the other arguments.
         kept.append(value if size else _truncate(repr(value), 200))
         budget -= size
     state = {}
@@ -266,9 +266,9 @@ def rebuild(
         error_type, error_message
     )
     if traceback or where:
-        place = f'  File "", line 0, in {where}\n' if where else ""
+        location = f'  File "", line 0, in {where}\n' if where else ""
         attach_remote_traceback(
-            exc, place + traceback.removeprefix("Traceback (most recent call last):\n")
+            exc, location + traceback.removeprefix("Traceback (most recent call last):\n")
         )
     return exc
 
@@ -302,10 +302,10 @@ def _combine(error_type: str, original: type[BaseException]) -> type[BaseExcepti
     if issubclass(original, _errors.ExecutionError):
         return None
     # False if original is only a base of the unimportable class.
-    own = f"{original.__module__}.{original.__qualname__}" == error_type
+    is_exact_class = f"{original.__module__}.{original.__qualname__}" == error_type
     body = {
-        "__module__": original.__module__ if own else error_type.partition(".")[0],
-        "__qualname__": original.__qualname__ if own else error_type.partition(".")[2],
+        "__module__": original.__module__ if is_exact_class else error_type.partition(".")[0],
+        "__qualname__": original.__qualname__ if is_exact_class else error_type.partition(".")[2],
         "__str__": lambda exc: vars(exc)["_coflux_message"],
         "__reduce_ex__": lambda exc, protocol: reduced(exc),
         "_coflux_original": original,

@@ -73,8 +73,7 @@ class File(_Path):
         encoding: str | None = None,
         types: Mapping[str, Callable[[Any], Any]] | None = None,
     ) -> list[dict[str, Any]]:
-        """Reads a `.csv` or `.xlsx`, and returns a dict with the named columns for each row that is
-        not empty.
+        """Reads a `.csv` or `.xlsx`, and returns a dict of the named columns per non-empty row.
 
         Headings are found in any case and order, below a title, and on the first visible sheet that
         has them. Without `types`, a CSV yields strings such as "2,50", and a workbook also yields
@@ -96,8 +95,8 @@ class File(_Path):
 
     def __reduce__(self) -> tuple[Any, ...]:
         # Copies and subprocesses need only the path.
-        made = (fetch, (to_asset(self),)) if uploader.get() else (File, (str(self),))
-        return (*made, {"_origin": self._origin}) if self._origin else made
+        result = (fetch, (to_asset(self),)) if uploader.get() else (File, (str(self),))
+        return (*result, {"_origin": self._origin}) if self._origin else result
 
 
 # The function that uploads a file, while a value is being serialized.
@@ -113,11 +112,11 @@ def _upload(path: pathlib.Path) -> Asset:
 @contextlib.contextmanager
 def uploading(upload: Callable[[pathlib.Path], Asset] = _upload) -> Iterator[None]:
     """Makes pickling a File upload its content."""
-    before = uploader.set(upload)
+    token = uploader.set(upload)
     try:
         yield
     finally:
-        uploader.reset(before)
+        uploader.reset(token)
 
 
 def to_asset(file: File) -> Asset:
@@ -126,13 +125,13 @@ def to_asset(file: File) -> Asset:
         raise FileNotFoundError(
             f"{file.absolute()} is not a file, so it cannot be passed as a File"
         )
-    upload, now = uploader.get() or _upload, _state(file)
-    if file._kept is not None and file._kept[1] == now and upload is _upload:
+    upload, current_state = uploader.get() or _upload, _state(file)
+    if file._kept is not None and file._kept[1] == current_state and upload is _upload:
         return file._kept[0]
-    made = upload(_Path(file))
+    result = upload(_Path(file))
     if upload is _upload:
-        file._kept = made, now
-    return made
+        file._kept = result, current_state
+    return result
 
 
 def _state(file: File) -> tuple[int, ...]:
@@ -189,7 +188,7 @@ def fields_of(kind: type) -> dict[str, Any]:
 def _hints(kind: type) -> dict[str, Any]:
     """Returns the field annotations of a TypedDict, NamedTuple or dataclass, or {}."""
     if not any(
-        hasattr(kind, mark) for mark in ("__required_keys__", "_fields", "__dataclass_fields__")
+        hasattr(kind, marker) for marker in ("__required_keys__", "_fields", "__dataclass_fields__")
     ):
         return {}
     found = {}

@@ -49,9 +49,11 @@ def _made(
     version: tuple[int, int], code: bytes, module: str, name: str, cells: int
 ) -> FunctionType:
     if version != sys.version_info[:2]:
-        there, here = (".".join(map(str, numbers)) for numbers in (version, sys.version_info[:2]))
+        source_version, local_version = (
+            ".".join(map(str, numbers)) for numbers in (version, sys.version_info[:2])
+        )
         raise ValueError(
-            f"the function {name} comes from Python {there}, but this is Python {here}: define it"
+            f"the function {name} comes from Python {source_version}, but this is Python {local_version}: define it"
             " with def at the top level of a module"
         )
     __import__(module)

@@ -19,7 +19,7 @@ else:
     P = T = T_co = D = C = None
 
     class Generic:
-        """Input[Model] is an alias that remembers Model; calling it makes an Input that does."""
+        """Input[Model] is an alias that records Model, as do the instances that it creates."""
 
         def __class_getitem__(cls, item):
             return type(list[int])(cls, item if isinstance(item, tuple) else (item,))

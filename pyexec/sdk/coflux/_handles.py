@@ -88,7 +88,7 @@ class Handle(Generic[T_co]):
         return default if found is None else self._value(found[1])
 
     def cancel(self) -> None:
-        """Cancels it and everything it has called. Does nothing if it has already finished."""
+        """Cancels the handle and everything it has called. Does nothing if it has finished."""
         cancel([self._key])
 
     def _value(self, outcome: dict[str, Any]) -> T_co:
@@ -144,8 +144,8 @@ def _not_a_value(self: Handle[Any], *_: object) -> NoReturn:
     )
 
 
-# Raise a helpful error when a handle is used as a value. Type checkers already reject that, so it
-# is hidden from them.
+# Raise a helpful error when a handle is used as a value. These methods are hidden from type
+# checkers, which already reject such use.
 for _operation in (
     "add radd sub rsub mul rmul truediv rtruediv floordiv rfloordiv mod rmod pow rpow matmul"
     " rmatmul and rand or ror xor rxor neg abs round int float index lt le gt ge len iter getitem"

@@ -101,17 +101,17 @@ def shared(
     A placeholder such as {customer} in a name stands for the value of that parameter.
     """
     found: list[tuple[str, dict[str, object]]] = []
-    for option, given, example in (
+    for option, declared, example in (
         ("concurrency", concurrency, '{"warehouse": 3}'),
         ("rate", rate, '{"api": "10/m"}'),
     ):
-        if given is None:
+        if declared is None:
             continue
-        if not isinstance(given, dict):
+        if not isinstance(declared, dict):
             raise TypeError(
-                f"{option} must be a dict such as {example}, not {type(given).__name__}"
+                f"{option} must be a dict such as {example}, not {type(declared).__name__}"
             )
-        for name, limit in given.items():
+        for name, limit in declared.items():
             if not isinstance(name, str) or not 0 < len(name) <= 100 or not name.isprintable():
                 raise ValueError(
                     f"{option}: {name!r} is not a valid name. Use a string of 1 to 100 printable"
@@ -144,11 +144,11 @@ def _number(name: str, limit: object) -> int:
 def _rate(name: str, text: object) -> dict[str, int]:
     """Parses a rate into a count and a period in milliseconds."""
     count, _, period = text.partition("/") if isinstance(text, str) else ("", "", "")
-    times = period[:-1] or "1"
+    multiplier = period[:-1] or "1"
     if period[-1:] in _PERIODS and all(
-        part.isascii() and part.isdigit() and len(part) < 8 for part in (count, times)
+        part.isascii() and part.isdigit() and len(part) < 8 for part in (count, multiplier)
     ):
-        found = {"count": int(count), "period": int(times) * _PERIODS[period[-1:]]}
+        found = {"count": int(count), "period": int(multiplier) * _PERIODS[period[-1:]]}
         if found["count"] and 0 < found["period"] <= 31 * _PERIODS["d"]:
             return found
     raise ValueError(

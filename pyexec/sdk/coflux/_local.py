@@ -59,7 +59,7 @@ class LocalExecution(Execution[T_co]):
             pass  # it was cancelled meanwhile
 
     def begin(self) -> None:
-        """Gives a queued call its own thread: the pool may be full of its waiters."""
+        """Runs a queued call in its own thread, as the pool may be full of calls waiting for it."""
         if not self._started.locked():
             threading.Thread(target=self._run, daemon=True).start()
 
@@ -264,7 +264,7 @@ def _not_in_run(what: str) -> RuntimeError:
 
 
 def call(function: Callable[[], Any]) -> Any:
-    """Calls the function, and again whenever it suspends itself."""
+    """Calls the function, and calls it again whenever it suspends itself."""
     token = context.checkpoints.set({})
     try:
         while True:
@@ -351,7 +351,7 @@ def _ask(question: Mapping[str, Any]) -> Any:
             value = _WORDS.get(answer.lower(), answer) if kind == "boolean" else answer
         if kind not in _ANSWERS:
             return value
-        types, written = _ANSWERS[kind]
+        types, description = _ANSWERS[kind]
         if isinstance(value, types) and (kind == "boolean" or not isinstance(value, bool)):
             return value
-        print(f"The answer must be {written}.")
+        print(f"The answer must be {description}.")

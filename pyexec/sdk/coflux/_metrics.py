@@ -31,13 +31,13 @@ class MetricGroup:
     upper: float | None = field(default=None, kw_only=True)
 
     def wire(self) -> dict[str, object]:
-        given = {
+        fields = {
             "group": self.name,
             "group_units": self.units,
             "group_lower": self.lower,
             "group_upper": self.upper,
         }
-        return {key: value for key, value in given.items() if value is not None}
+        return {key: value for key, value in fields.items() if value is not None}
 
 
 @dataclass(frozen=True)
@@ -58,8 +58,8 @@ class MetricScale:
     upper: float | None = field(default=None, kw_only=True)
 
     def wire(self) -> dict[str, object]:
-        given = {"scale": self.name, "units": self.units, "lower": self.lower, "upper": self.upper}
-        out: dict[str, object] = {key: value for key, value in given.items() if value is not None}
+        fields = {"scale": self.name, "units": self.units, "lower": self.lower, "upper": self.upper}
+        out: dict[str, object] = {key: value for key, value in fields.items() if value is not None}
         if self.progress:
             out["progress"] = True
         return out
@@ -188,6 +188,6 @@ def _counted(iterable: Iterable[T], key: str, group: str | MetricGroup | None) -
             if clock() >= due:
                 metric.record(done)
                 recorded, due = done, clock() + PROGRESS_INTERVAL
-    finally:  # also if the loop was left early
+    finally:  # also runs if the loop exits early
         if done > recorded:
             metric.record(done)

@@ -443,17 +443,17 @@ def tags(value: object) -> dict[str, list[str]]:
     if value and not hasattr(value, "keys"):
         raise TypeError(f'requires must be a dict such as {{"gpu": True}}, not {value!r}')
     out: dict[str, list[str]] = {}
-    for name, given in dict(value or {}).items():  # type: ignore[call-overload]
-        if isinstance(given, bool):
-            out[name] = ["true" if given else "false"]
-        elif isinstance(given, str):
-            out[name] = [given]
+    for name, tag_value in dict(value or {}).items():  # type: ignore[call-overload]
+        if isinstance(tag_value, bool):
+            out[name] = ["true" if tag_value else "false"]
+        elif isinstance(tag_value, str):
+            out[name] = [tag_value]
         else:
-            out[name] = list(given)
+            out[name] = list(tag_value)
         if not isinstance(name, str) or not all(isinstance(entry, str) for entry in out[name]):
             raise TypeError(
                 f"requires must map names to a string, a bool or a list of strings, not {name!r} to"
-                f" {given!r}"
+                f" {tag_value!r}"
             )
     return out
 

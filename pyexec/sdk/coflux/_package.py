@@ -1,4 +1,4 @@
-"""Where this package is, and where its names were in earlier versions."""
+"""The location of this package, and the former locations of names that have moved."""
 
 import os
 

@@ -19,8 +19,8 @@ _Function = type(lambda: None)
 _POSITIONAL_ONLY, _POSITIONAL_OR_KEYWORD, _VAR_POSITIONAL, _KEYWORD_ONLY, _VAR_KEYWORD = range(5)
 
 
-# The placeholder for an omitted argument before a given one. Only nodes send it, for external
-# calls.
+# The placeholder for an omitted argument that precedes a supplied one. Only nodes send it, for
+# external calls.
 DEFAULT = object()
 
 
@@ -50,7 +50,7 @@ class Parameters:
         self.simple = all(kind <= _POSITIONAL_OR_KEYWORD for kind in self.kinds.values())
 
     def _read(
-        self, code: CodeType, defaults: tuple[object, ...], named: Mapping[str, object]
+        self, code: CodeType, defaults: tuple[object, ...], keyword_defaults: Mapping[str, object]
     ) -> None:
         names = code.co_varnames
         count, end = code.co_argcount, code.co_argcount + code.co_kwonlyargcount
@@ -67,12 +67,12 @@ class Parameters:
         )
         if code.co_flags & 0x08:  # inspect.CO_VARKEYWORDS
             self.kinds[names[end]] = _VAR_KEYWORD
-        self.defaults.update(named)
+        self.defaults.update(keyword_defaults)
 
     def pack(
         self, function: str, args: Sequence[object], kwargs: Mapping[str, object]
     ) -> list[object]:
-        """Returns the wire layout of a call. Defaults are included only before a later argument."""
+        """Returns a call's wire layout. A default is included only if a later argument is set."""
         by_position = [name for name, kind in self.kinds.items() if kind <= _POSITIONAL_OR_KEYWORD]
         packed = dict(zip(by_position, args))
         if len(args) > len(by_position):
@@ -80,21 +80,21 @@ class Parameters:
             if rest is None:
                 raise _too_many(function, len(by_position), len(args))
             packed[rest] = tuple(args[len(by_position) :])
-        others = {}
+        extra_kwargs = {}
         for name, value in kwargs.items():
             if self.kinds.get(name) not in (_POSITIONAL_OR_KEYWORD, _KEYWORD_ONLY):
-                others[name] = value
+                extra_kwargs[name] = value
             elif name in packed:
                 raise TypeError(f"{function}() got multiple values for argument '{name}'")
             else:
                 packed[name] = value
-        if others:
+        if extra_kwargs:
             last = self._named(_VAR_KEYWORD)
             if last is None:
                 raise TypeError(
-                    f"{function}() got an unexpected keyword argument '{next(iter(others))}'"
+                    f"{function}() got an unexpected keyword argument '{next(iter(extra_kwargs))}'"
                 )
-            packed[last] = others
+            packed[last] = extra_kwargs
         missing = [name for name in self.kinds if name not in packed and name not in self.defaults]
         if missing:
             raise TypeError(f"{function}() is missing the argument '{missing[0]}'")
@@ -139,8 +139,8 @@ def unwrapped(fn: Any) -> Any:
     return fn
 
 
-def _too_many(function: str, taken: int, given: int) -> TypeError:
+def _too_many(function: str, expected: int, given: int) -> TypeError:
     return TypeError(
-        f"{function}() takes {taken} {'argument' if taken == 1 else 'arguments'} but {given}"
+        f"{function}() takes {expected} {'argument' if expected == 1 else 'arguments'} but {given}"
         f" {'was' if given == 1 else 'were'} given"
     )

@@ -106,8 +106,8 @@ class Prompt(Generic[T]):
             params["alias" if self._reuse_answer else "key"] = self._default_key(contents)
         if not self._reuse_answer:
             params["unshared"] = True
-        # Without values, the key is the same in all formats. Outside of runs, values are not
-        # encoded, and no question was asked before.
+        # Without values, the key is the same in all formats. Outside of a run, values are not
+        # encoded, and there are no earlier questions to match.
         elif self._key is None and values and all("type" in value for value in values.values()):
             former = {
                 name: _legacy_object(placeholders[name]) or _legacy_content(value)
@@ -249,7 +249,7 @@ def _content(value: dict[str, Any]) -> dict[str, Any]:
 
 
 def _legacy_content(value: dict[str, Any]) -> dict[str, Any]:
-    """Like _content, in the first storage format, to find questions asked before an upgrade."""
+    """Like _content, but in the original format, to find questions asked before an upgrade."""
     content = {"type": value["type"], "format": "json", "references": _references(value)}
     plain = _legacy_json(_wire.plain(value))
     if "path" in value:
@@ -260,9 +260,9 @@ def _legacy_content(value: dict[str, Any]) -> dict[str, Any]:
 
 
 def _legacy_object(value: object) -> dict[str, Any] | None:
-    """Like _legacy_content for models, dataclasses and enums, which were fragments.
+    """Like _legacy_content for models, dataclasses and enums, which were stored as fragments.
 
-    Otherwise None.
+    Returns None for other values.
     """
     model = getattr(sys.modules.get("pydantic"), "BaseModel", None)
     kind = type(value)
@@ -282,7 +282,7 @@ def _legacy_object(value: object) -> dict[str, Any] | None:
 
         try:
             format, data, metadata = "pickle", pickle.dumps(value), {"type": kind.__name__}
-        except Exception:  # its repr was shown, as it is now
+        except Exception:  # older versions also fell back to its repr
             return None
     else:
         return None
@@ -296,7 +296,7 @@ def _legacy_object(value: object) -> dict[str, Any] | None:
 
 
 def _legacy_json(plain: Any) -> Any:
-    """Returns JSON in the first format: dicts and sets sorted by repr, and no extra fields."""
+    """Returns JSON in the original format: dicts and sets sorted by repr, and no extra fields."""
     if isinstance(plain, list):
         return [_legacy_json(item) for item in plain]
     if not isinstance(plain, dict):

@@ -106,17 +106,17 @@ def scheduled_time() -> datetime | None:
         return None
     from datetime import datetime, timedelta, timezone
 
-    at = datetime.fromtimestamp(context.scheduled_at / 1000, timezone.utc)
+    scheduled = datetime.fromtimestamp(context.scheduled_at / 1000, timezone.utc)
     if not context.zone:
-        return at
+        return scheduled
     from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
     offset = timedelta(seconds=context.zone_offset or 0)
     try:
-        local = at.astimezone(ZoneInfo(context.zone))
+        local = scheduled.astimezone(ZoneInfo(context.zone))
         if context.zone_offset is None or local.utcoffset() == offset:
             return local
     except ZoneInfoNotFoundError:
         pass
     # Python has no time zone database, as in many containers, or an older one than the node.
-    return at.astimezone(timezone(offset, context.zone))
+    return scheduled.astimezone(timezone(offset, context.zone))

@@ -1,4 +1,4 @@
-"""How a trigger reports an event that it cannot deliver, without blocking the events after it."""
+"""Skipped, with which a trigger reports an undeliverable event without blocking later events."""
 
 from __future__ import annotations
 

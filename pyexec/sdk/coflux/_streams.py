@@ -58,8 +58,7 @@ class Stream(Generic[T_co]):
         return self.stride(start, stop)
 
     def partition(self, n: int, i: int) -> Stream[T_co]:
-        """Returns one of n disjoint parts that together contain all items, so that several tasks
-        can share the work.
+        """Returns one of n disjoint parts that cover the stream, so that tasks can share the work.
 
         n: the number of parts.
         i: the index of the part, starting at 0.
@@ -96,7 +95,7 @@ class Stream(Generic[T_co]):
         if self._made is not None:
             return self._made.read(self._start, self._stop, self._step)
         if not _context.active():
-            if self._id in _context.local().streams:  # a client has received it
+            if self._id in _context.local().streams:  # the stream was received through a Client
                 return _context.local().streams[self._id](self._start, self._stop, self._step)
         return StreamIterator(self)
 
@@ -152,14 +151,14 @@ def stream(
     if not is_generator(generator):
         raise TypeError(f"stream() takes a generator, not {type(generator).__name__}")
     unset: Any = ...
-    given = Streams(
+    explicit = Streams(
         buffer=0 if buffer is unset else buffer, timeout=None if timeout is unset else timeout
     ).wire()
     if not _context.active():
         return Stream("local", _made=_LocalStream(generator))
     context = _context.current()
-    limit = (context.streams if buffer is unset else given).get("buffer")
-    idle = (context.streams if timeout is unset else given).get("timeout_ms")
+    limit = (context.streams if buffer is unset else explicit).get("buffer")
+    idle = (context.streams if timeout is unset else explicit).get("timeout_ms")
     return _Writer(context, generator, limit, idle).stream
 
 
@@ -486,7 +485,7 @@ async def _async_items(items: Iterator[T_co], name: str) -> AsyncIterator[T_co]:
     """Yields the items without blocking the event loop.
 
     Each reader has its own thread. The loop's shared pool is small, and could deadlock if all its
-    threads waited on a reader that has none.
+    threads were waiting for a reader that cannot get a thread.
     """
     import asyncio
     from concurrent.futures import ThreadPoolExecutor
@@ -500,12 +499,14 @@ async def _async_items(items: Iterator[T_co], name: str) -> AsyncIterator[T_co]:
         while True:
             # A cursor skips items on replay.
             with _event_order.waiting() if cursor is None else nullcontext() as wait:
-                taken = asyncio.get_running_loop().run_in_executor(thread, next, items, sentinel)
+                next_item = asyncio.get_running_loop().run_in_executor(
+                    thread, next, items, sentinel
+                )
                 if wait is not None:
                     wait.is_for(name)
-                    await asyncio.wait([taken])
+                    await asyncio.wait([next_item])
                     await wait.turn()
-                item = await taken
+                item = await next_item
             if item is sentinel:
                 return
             if cursor is not None and (history := _context.current().history) is not None:

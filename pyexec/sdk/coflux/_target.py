@@ -1,4 +1,4 @@
-"""Targets: functions that run as separate executions when they are called inside one.
+"""Targets: functions that run as separate executions when they are called from an execution.
 
 Stored pickles refer to _imported, _changed and _blank, and to the attributes of Target, by name.
 """
@@ -55,7 +55,7 @@ class Target(Generic[P, T, C]):
     share: list[str]  # the groups that may start it at the desk
     strict: bool  # a durable run of it fails instead of diverging
     reuse: int  # max calls per process; 0 disables reuse
-    linger: float | None  # seconds that threads may run after the result; None uses the node's
+    linger: float | None  # seconds that threads may run after the result; None is the node default
     original: Target[P, T] | None  # set on copies made by with_...
     changed: tuple[str, ...]  # the options that with_... has set
     refusal: str  # why it cannot run in its own process, with advice; "" if it can
@@ -170,9 +170,9 @@ class Target(Generic[P, T, C]):
         return self._send(context, [given, context.serialize(settings)], items=len(calls))
 
     def _is_matched(self, context: _context.Context) -> bool:
-        """Reports whether the engine may compare the call with others.
+        """Reports whether the engine may match the call against other calls by its arguments.
 
-        A workflow may be registered with a cache.
+        This is always true for a workflow, which may be registered with a cache.
         """
         options = self.options
         return bool(
@@ -312,8 +312,8 @@ class Target(Generic[P, T, C]):
             raise
 
     def __set_name__(self, owner: type, name: str) -> None:
-        own = self.__qualname__ == f"{owner.__qualname__}.{self.__name__}"
-        if own and not self.refusal and not isinstance(self.fn, staticmethod):
+        is_method = self.__qualname__ == f"{owner.__qualname__}.{self.__name__}"
+        if is_method and not self.refusal and not isinstance(self.fn, staticmethod):
             self.refusal = (
                 "it is a method, and changes to its object would be lost with that process. Write"
                 " a function outside of the class that takes its inputs as arguments and returns"
@@ -414,22 +414,22 @@ class Target(Generic[P, T, C]):
         """Returns why other processes cannot run the target, with advice, or "" if they can."""
         found = _importable.get((self.module, self.name))
         if self.refusal:
-            why = self.refusal
+            reason = self.refusal
         elif self.stub or found is not None and found.fn is self.fn:
             return ""
         elif found is None:
-            why = (
+            reason = (
                 "it was defined after its module was imported, so other processes cannot find it."
                 " Define it at the top level of the module"
             )
         else:
-            why = (
+            reason = (
                 f"another {found.kind} has taken its name{_location(found.fn)}. Give each a unique"
                 f' name, for example with @{self.kind}(name="{self.name}_2")'
             )
         return (
             f"the {self.kind} {self.module}/{self.name}{_location(self.fn)} cannot run in its own"
-            f" process: {why}"
+            f" process: {reason}"
         )
 
 
@@ -446,7 +446,7 @@ def importable() -> list[Target[..., Any]]:
 def _defining_module(fn: Any) -> tuple[str, bool]:
     """Returns the module whose import defines the target, and whether that import is in progress.
 
-    It is the function's own module, unless one module decorates another one's function.
+    This is the function's own module, unless it is decorated in another module.
     """
     if _is_importing(fn.__module__):
         return fn.__module__, True

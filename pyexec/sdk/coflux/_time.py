@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from coflux._durable._history import History
     from coflux._options import Duration
 
-# Seconds from which a sleep of a durable workflow releases its process.
+# A durable workflow releases its process for sleeps of at least this many seconds.
 SUSPEND_THRESHOLD = 10.0
 
 
@@ -32,7 +32,7 @@ def now() -> datetime:
 def sleep(duration: Duration | datetime) -> None:
     """Waits without holding a slot, and continues on the next line.
 
-    When a durable run resumes, only the remaining time is waited for. For a wait of 10 seconds or
+    When a durable run resumes, it waits only for the remaining time. For a wait of 10 seconds or
     more, a durable workflow releases its process, and is replayed when the time has passed.
 
     duration: how long to wait, such as 30 or "3d", or the datetime until which to wait. A naive
@@ -42,7 +42,7 @@ def sleep(duration: Duration | datetime) -> None:
 
 
 def sleep_until(end: float) -> None:
-    """Waits until a time in seconds since 1970."""
+    """Waits until the given time, in epoch seconds."""
     asyncio = sys.modules.get("asyncio")
     if (
         _context.active()
@@ -50,12 +50,12 @@ def sleep_until(end: float) -> None:
         and _can_resume()
     ):
         _suspend_until(end, _context.suspense_timeout_ms.get())
-    while (left := end - time.time()) > 0:
+    while (remaining := end - time.time()) > 0:
         if _context.active():
             context = _context.current()
-            context.finish(_start(context, left))
+            context.finish(_start(context, remaining))
         else:
-            time.sleep(left)
+            time.sleep(remaining)
 
 
 async def asleep(duration: Duration | datetime) -> None:
@@ -78,16 +78,16 @@ async def asleep(duration: Duration | datetime) -> None:
             if _can_resume():
                 wait.wake_at, wait.suspend = end, lambda: _suspend_until(end, suspense_ms)
             wait.is_for(name)
-        while (left := end - time.time()) > 0:
-            number = _start(context, left)
-            await context.reply_future(number)
-            context.finish(number)
+        while (remaining := end - time.time()) > 0:
+            request_id = _start(context, remaining)
+            await context.reply_future(request_id)
+            context.finish(request_id)
         if wait is not None:
             await wait.turn()
 
 
 def _end(duration: Duration | datetime, blocking: bool) -> tuple[float, str]:
-    """Returns when a sleep ends, in seconds since 1970, and a name that it keeps on replay."""
+    """Returns when a sleep ends, in epoch seconds, and a name that is stable across replays."""
     if isinstance(duration, datetime):
         return duration.timestamp(), "sleep until"
     if isinstance(duration, timedelta):
@@ -105,7 +105,7 @@ def _end(duration: Duration | datetime, blocking: bool) -> tuple[float, str]:
 
 
 def _start(context: _context.Context, seconds: float) -> int:
-    # A drain may move a workflow, but not a task, whose own work would be repeated.
+    # A drain may move a workflow to another node, but not a task, which would repeat its work.
     return context.start(
         "select",
         {"handles": [], "timeout_ms": int(seconds * 1000) + 1, "pinned": not context.is_workflow},
@@ -122,21 +122,21 @@ def _can_resume() -> bool:
 
 def _suspend_until(end: float, suspense_ms: int | None) -> None:
     """Suspends the execution until a time, unless it is better to keep the process."""
-    context, left = _context.current(), end - time.time()
+    context, remaining = _context.current(), end - time.time()
     if context.history is None or context.writing or not context.history.is_worth_replaying():
         return
-    long = (
-        context.is_workflow and left >= SUSPEND_THRESHOLD - 0.5
+    is_long = (
+        context.is_workflow and remaining >= SUSPEND_THRESHOLD - 0.5
         if suspense_ms is None
-        else left > suspense_ms / 1000
+        else remaining > suspense_ms / 1000
     )
     threading = sys.modules.get("threading")
-    if long and (
+    if is_long and (
         threading is None
         or [thread for thread in threading.enumerate() if not thread.daemon]
         == [threading.current_thread()]
     ):
-        context.suspend(None, int(left * 1000) + 1, replays=True)
+        context.suspend(None, int(remaining * 1000) + 1, replays=True)
 
 
 def _history(what: str) -> History | None:

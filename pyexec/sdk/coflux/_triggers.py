@@ -294,7 +294,7 @@ def started_by(on: object, decorator: Decorator, calendar: dict[str, object]) ->
         )
         target.on = on
         if calendar:
-            target.on = copy.copy(on)  # other workflows may share it
+            target.on = copy.copy(on)  # other workflows may share the source
             target.on.settings = {**on.settings, **calendar}
         return target
 
@@ -378,12 +378,12 @@ def _takes_files(target: Target[..., Any]) -> bool:
     from coflux._signatures._annotations import _evaluated, _raw
 
     def mentions_files(annotation: object) -> bool:
-        own = (
+        is_file_type = (
             isinstance(annotation, type)
             and annotation.__module__.startswith("coflux")
             and annotation.__name__ in ("File", "Asset")
         )
-        return own or any(mentions_files(part) for part in typing.get_args(annotation))
+        return is_file_type or any(mentions_files(part) for part in typing.get_args(annotation))
 
     fn = unwrapped(target.fn)
     return any(

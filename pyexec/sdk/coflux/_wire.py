@@ -1,4 +1,4 @@
-"""Helpers for wire values that depend on none of the types that values may contain."""
+"""Helpers for wire values. They do not depend on any of the types that values may contain."""
 
 from __future__ import annotations
 
@@ -39,23 +39,23 @@ def sha256(data: bytes | bytearray) -> str:
 
 
 def write_file(data: bytes | bytearray, directory: str, suffix: str) -> str:
-    """Writes a new file, which the engine takes over when it is sent."""
+    """Writes a new file. The engine takes ownership of it when the value is sent."""
     if not os.path.isdir(directory):  # created on first use
         os.makedirs(directory, 0o700, exist_ok=True)
     path = os.path.join(
         directory, f"coflux_{os.getpid()}_{next(_files)}_{os.urandom(4).hex()}{suffix}"
     )
-    with open(path, "xb", opener=_private) as file:
+    with open(path, "xb", opener=_open_private) as file:
         file.write(data)
     return path
 
 
-def _private(path: str, flags: int) -> int:
+def _open_private(path: str, flags: int) -> int:
     return os.open(path, flags, 0o600)
 
 
 def is_exact(value: dict[str, Any]) -> bool:
-    """Reports whether a wire value has an exact pickle attached."""
+    """Reports whether a wire value has a lossless pickle attached."""
     references = value.get("references") or [[]]
     return "exact" in value or references[-1][:2] == ["fragment", "exact"]
 

@@ -1,6 +1,6 @@
 """Shell commands as runs: 'coflux-node --repo coflux.shell' serves them.
 
-'coflux schedules import crontab' makes schedules of them, and 'coflux submit coflux.shell/run
+'coflux schedules import crontab' creates schedules for them, and 'coflux submit coflux.shell/run
 COMMAND' starts one.
 """
 
@@ -15,7 +15,7 @@ import tempfile
 
 from coflux import workflow
 
-# Cron jobs get these through PAM or systemd.
+# Cron jobs get the variables in these files through PAM or systemd.
 _FILES = ("/etc/locale.conf", "/etc/environment", "/etc/default/locale")
 
 _QUOTED = r"""\\.|'[^']*'|"(?:[^"\\]|\\.)*\""""
@@ -23,8 +23,8 @@ _QUOTED = r"""\\.|'[^']*'|"(?:[^"\\]|\\.)*\""""
 # The leading tests of a command, each followed by &&.
 _TESTS = re.compile(rf"""(?:\s*(?:test|\[\[?)\s(?:[^'"\\&;\n]|{_QUOTED})*&&)+""")
 
-# Matches what may run even if a test is false. In a command that depends on the test, a shell
-# keyword follows each semicolon.
+# Matches a command that may run even if a test is false. In a command that depends on the test,
+# each semicolon is followed by a shell keyword.
 _REGARDLESS = re.compile(
     r"\n|\|\||(?:;|(?<![>&])&(?![>&]))\s*(?!\s|$|\}|(?:then|elif|else|fi|do|done|esac)\b)"
 )
@@ -46,15 +46,15 @@ def run(command: str, env: dict[str, str] = {}, stdin: str = "") -> None:
     """Runs a shell command as cron does: in the home directory of the node's user, with /bin/sh,
     PATH=/usr/bin:/bin and env.
 
-    The logs have its output. The run fails if the exit status is not 0, unless the command is like
-    'test -x FILE && FILE' and the test is false. What the command leaves in the background
-    continues until the node ends.
+    Its output is logged. The run fails if the exit status is not 0, unless the command has the form
+    'test -x FILE && FILE' and the test is false. Background processes that the command leaves
+    behind keep running until the node exits.
     """
     from coflux import _background
 
     user = pwd.getpwuid(os.getuid())
     variables = (
-        _machine()
+        _system_environment()
         | {"HOME": user.pw_dir, "USER": user.pw_name, "SHELL": "/bin/sh", "PATH": "/usr/bin:/bin"}
         | env
     )
@@ -63,21 +63,21 @@ def run(command: str, env: dict[str, str] = {}, stdin: str = "") -> None:
     tests = _TESTS.match(command)
     if tests and _REGARDLESS.search(re.sub(_QUOTED, "", command)):
         tests = None
-    with tempfile.TemporaryFile() as given, tempfile.TemporaryDirectory() as folder:
-        given.write(stdin.encode())
-        given.seek(0)
+    with tempfile.TemporaryFile() as stdin_file, tempfile.TemporaryDirectory() as folder:
+        stdin_file.write(stdin.encode())
+        stdin_file.seek(0)
         text, passed = command, os.path.join(folder, "passed")
         if tests:
             # Exit status 1 may also come from the command after the tests.
             text = f"{tests[0]} : > {shlex.quote(passed)} && {command[tests.end() :]}"
-        status, last = _background.run(
-            [variables["SHELL"], "-c", text], env=variables, cwd=home, stdin=given
+        status, last_line = _background.run(
+            [variables["SHELL"], "-c", text], env=variables, cwd=home, stdin=stdin_file
         )
         if status == 1 and tests and not os.path.exists(passed):
             print("its test was false, so there was nothing to do")
             return
     if status != 0:
-        raise CommandFailed(status, command, stderr=last)
+        raise CommandFailed(status, command, stderr=last_line)
 
 
 @workflow
@@ -89,7 +89,7 @@ def whoami() -> str:
     return pwd.getpwuid(os.getuid()).pw_name
 
 
-def _machine() -> dict[str, str]:
+def _system_environment() -> dict[str, str]:
     """Returns the system-wide environment variables, such as LANG and http_proxy."""
     found = {}
     for name in _FILES:

@@ -121,13 +121,15 @@ def main() -> None:
 def read_exports() -> dict[str, str]:
     """Returns the public names, each with the module that defines it."""
     tree = ast.parse((PACKAGE / "__init__.py").read_text())
-    where = {}
+    modules = {}
     for node in ast.walk(tree):
         if isinstance(node, ast.ImportFrom) and node.module:
-            where.update({alias.name: node.module.removeprefix("coflux.") for alias in node.names})
+            modules.update(
+                {alias.name: node.module.removeprefix("coflux.") for alias in node.names}
+            )
     for node in tree.body:
         if isinstance(node, ast.Assign) and ast.unparse(node.targets[0]) == "__all__":
-            return {name: where[name] for name in ast.literal_eval(node.value)}
+            return {name: modules[name] for name in ast.literal_eval(node.value)}
     raise ReferenceBuildError("coflux/__init__.py has no __all__")
 
 
@@ -153,12 +155,12 @@ def describe(name: str, node: ast.AST) -> str:
         if base not in ("_Frozen", "Generic", "Protocol", "NamedTuple", "Exception")
     ]
     out = f"\n### {name}\n\n"
-    known = arguments(init) if init else fields(node)
+    parameters = arguments(init) if init else fields(node)
     if name in NO_CONSTRUCTOR or name in SECTIONS["Errors"]:
-        known = known if any(source(base) == "NamedTuple" for base in node.bases) else []
+        parameters = parameters if any(source(base) == "NamedTuple" for base in node.bases) else []
     else:
-        out += signature(name, init) if init else call(name, known)
-    out += text(name, node, known)
+        out += signature(name, init) if init else call(name, parameters)
+    out += text(name, node, parameters)
     if bases:
         out += "\nIt is " + " and ".join(article(base) for base in bases) + ".\n"
     for method in methods:
@@ -184,23 +186,23 @@ def article(base: str) -> str:
 
 def arguments(node: ast.FunctionDef | ast.AsyncFunctionDef) -> list[tuple[str, str, str]]:
     """Returns the name (with any stars), type and default of each argument."""
-    given = node.args
-    plain = [*given.posonlyargs, *given.args]
-    defaults = [None] * (len(plain) - len(given.defaults)) + list(given.defaults)
+    params = node.args
+    plain = [*params.posonlyargs, *params.args]
+    defaults = [None] * (len(plain) - len(params.defaults)) + list(params.defaults)
     out = [
         (each.arg, source(each.annotation), source(default))
         for each, default in zip(plain, defaults)
     ]
-    if given.vararg:
-        out.append((f"*{given.vararg.arg}", "", ""))
-    elif given.kwonlyargs:
+    if params.vararg:
+        out.append((f"*{params.vararg.arg}", "", ""))
+    elif params.kwonlyargs:
         out.append(("*", "", ""))
     out += [
         (each.arg, source(each.annotation), source(default))
-        for each, default in zip(given.kwonlyargs, given.kw_defaults)
+        for each, default in zip(params.kwonlyargs, params.kw_defaults)
     ]
-    if given.kwarg:
-        out.append((f"**{given.kwarg.arg}", "", ""))
+    if params.kwarg:
+        out.append((f"**{params.kwarg.arg}", "", ""))
     return [each for each in out if each[0] not in ("self", "cls") and not each[0].startswith("_")]
 
 
@@ -236,20 +238,20 @@ def signature(name: str, node: ast.FunctionDef | ast.AsyncFunctionDef) -> str:
     return call(prefix + name, arguments(node), "" if returns in ("None", "") else f" -> {returns}")
 
 
-def call(name: str, given: list[tuple[str, str, str]], returns: str = "") -> str:
-    parts = [f"{each}={default}" if default else each for each, _, default in given]
+def call(name: str, params: list[tuple[str, str, str]], returns: str = "") -> str:
+    parts = [f"{each}={default}" if default else each for each, _, default in params]
     line = f"{name}({', '.join(parts)}){returns}"
     if len(line) > 100:
         line = f"{name}(\n    " + ",\n    ".join(parts) + f",\n){returns}"
     return f"```text\n{line}\n```\n\n"
 
 
-def text(name: str, node: ast.AST, known: list[tuple[str, str, str]]) -> str:
+def text(name: str, node: ast.AST, parameters: list[tuple[str, str, str]]) -> str:
     """Renders a docstring, with the types and defaults of the arguments that it documents."""
     doc = ast.get_docstring(node)  # type: ignore[arg-type]
     if not doc:
         raise ReferenceBuildError(f"{name} has no docstring")
-    types = {each.lstrip("*"): (hint, default) for each, hint, default in known if each != "*"}
+    types = {each.lstrip("*"): (hint, default) for each, hint, default in parameters if each != "*"}
     out, documented, in_list, in_code = [], set(), False, False
     for line in doc.splitlines():
         word, colon, rest = line.partition(": ")
@@ -279,7 +281,7 @@ def text(name: str, node: ast.AST, known: list[tuple[str, str, str]]) -> str:
     if in_code:
         out.append("```")
     undocumented = [
-        each for each, *_ in known if each not in documented and not each.startswith("*")
+        each for each, *_ in parameters if each not in documented and not each.startswith("*")
     ]
     if undocumented:
         raise ReferenceBuildError(

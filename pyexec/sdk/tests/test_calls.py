@@ -59,7 +59,7 @@ class SubmitTest(EngineTest):
         self.assertEqual(
             sent[3], {"module": __name__, "target": "flow", "type": "workflow", "arguments": []}
         )
-        # Not the registered retries.
+        # An explicit None overrides the registered retries.
         self.assertEqual(sent[4], {**sent[3], "retries": None, "timeout": 5000})
         self.assertEqual(
             self.sent("register_group"),
@@ -69,10 +69,10 @@ class SubmitTest(EngineTest):
     def test_arguments_keep_their_order_and_equal_values_have_equal_keys(self):
         for value in ({"b": [{2: 3, 1: 4}], "a": {2, 1}}, {"b": [{1: 4, 2: 3}], "a": {1, 2}}):
             add.submit(value)
-        one, two = (params["arguments"][0] for params in self.sent("submit_execution"))
-        self.assertEqual(one["key"], two["key"])
-        self.assertEqual([one["value"]["items"][i] for i in (0, 2)], ["b", "a"])
-        self.assertEqual(one["value"]["items"][1][0]["items"], [2, 3, 1, 4])
+        first, second = (params["arguments"][0] for params in self.sent("submit_execution"))
+        self.assertEqual(first["key"], second["key"])
+        self.assertEqual([first["value"]["items"][i] for i in (0, 2)], ["b", "a"])
+        self.assertEqual(first["value"]["items"][1][0]["items"], [2, 3, 1, 4])
 
     def test_error_names_the_unserializable_argument(self):
         with self.assertRaisesRegex(
@@ -143,12 +143,12 @@ class SubmitTest(EngineTest):
         self.assertEqual(received["values"]["a"]["value"], "[[...]]")
 
     def test_lines_from_threads_do_not_interleave(self):
-        def talk(n):
+        def log_and_submit(n):
             for i in range(50):
                 cf.log_info("x" * (n * 20_000) + f"{n} {i}")
                 add.submit(n)
 
-        threads = [threading.Thread(target=talk, args=(n,)) for n in range(8)]
+        threads = [threading.Thread(target=log_and_submit, args=(n,)) for n in range(8)]
         for thread in threads:
             thread.start()
         for thread in threads:
@@ -165,16 +165,16 @@ class SubmitTest(EngineTest):
 
 class HandleTest(EngineTest):
     def stub_select(self, *outcomes):
-        left = list(outcomes)
-        self.handlers["select"] = lambda params: left.pop(0)
+        pending = list(outcomes)
+        self.handlers["select"] = lambda params: pending.pop(0)
 
     def test_outcomes_are_cached(self):
         self.stub_select(None, outcome(value=[1]))
-        one, two = (cf.Execution("R:9:1", "m", "t") for _ in range(2))
-        self.assertEqual(one.poll(0.5, default="d"), "d")
-        self.assertEqual(one.result(), [1])
-        one.result().append(2)
-        self.assertEqual((two.result(), two.poll()), ([1], [1]))
+        first, second = (cf.Execution("R:9:1", "m", "t") for _ in range(2))
+        self.assertEqual(first.poll(0.5, default="d"), "d")
+        self.assertEqual(first.result(), [1])
+        first.result().append(2)
+        self.assertEqual((second.result(), second.poll()), ([1], [1]))
         handles = [{"type": "execution", "id": "R:9:1"}]
         self.assertEqual(
             self.sent("select"),

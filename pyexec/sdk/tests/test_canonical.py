@@ -1,4 +1,4 @@
-"""Canonical keys: the same for values that a task cannot tell apart, and only for those."""
+"""Canonical keys are equal if and only if a task cannot distinguish the values."""
 
 import collections
 import dataclasses
@@ -156,7 +156,7 @@ class CanonicalTest(unittest.TestCase):
         self.assertNotIn("None", first)
 
     def test_keys_never_change(self):
-        """Stored runs depend on them, whatever the Python version."""
+        """Stored runs depend on the keys, so they must be the same in every Python version."""
         code = "import test_canonical as t; print(t.key(t.pinned())[0])"
         path = os.pathsep.join(
             [
@@ -190,8 +190,8 @@ class CanonicalTest(unittest.TestCase):
             lambda: Frozen(1),
             lambda: pathlib.Path("a"),
         ):
-            one = make()
-            self.assert_equal_keys(Box(one, one), Box(make(), make()))
+            shared = make()
+            self.assert_equal_keys(Box(shared, shared), Box(make(), make()))
 
     def test_equal_ordinary_keys_imply_equal_canonical_keys(self):
         self.assert_equal_keys({"a": Box(1), "b": 2}, {"b": 2, "a": Box(1)})
@@ -306,11 +306,11 @@ class CanonicalTest(unittest.TestCase):
             whole, built, used, whole.copy(), pickle.loads(pickle.dumps(built, 5))
         )
         self.assert_equal_keys(whole["a"], built["a"])
-        noted = whole.copy()
-        noted.attrs["unit"] = "m"
+        with_attrs = whole.copy()
+        with_attrs.attrs["unit"] = "m"
         self.assert_distinct_keys(
             whole,
-            noted,
+            with_attrs,
             whole[::-1],
             whole[whole.columns[::-1]],
             whole.astype({"a": "int32"}),

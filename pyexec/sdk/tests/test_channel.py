@@ -31,28 +31,28 @@ class ChannelTest(unittest.TestCase):
         self.assertEqual([json.loads(self.engine.readline())["id"] for _ in range(2)], [1, 2])
 
     def test_error_reply(self):
-        number = self.channel.request("a", {})
-        self.answer(id=number, result=None, error={"code": "c", "message": "m"})
+        request_id = self.channel.request("a", {})
+        self.answer(id=request_id, result=None, error={"code": "c", "message": "m"})
         with self.assertRaisesRegex(RequestFailed, "^c: m$"):
-            self.channel.wait(number)
+            self.channel.wait(request_id)
 
     def test_end_of_stream(self):
-        number = self.channel.request("a", {})
+        request_id = self.channel.request("a", {})
         os.close(self.engine_out)
         self.engine_out = None
         with self.assertRaisesRegex(RuntimeError, "Connection closed"):
-            self.channel.wait(number)
+            self.channel.wait(request_id)
 
     def test_blocked_thread_does_not_block_others(self):
-        numbers = [self.channel.request("a", {}) for _ in range(3)]
+        request_ids = [self.channel.request("a", {}) for _ in range(3)]
         results = {}
         threads = [
             threading.Thread(target=lambda n=n: results.update({n: self.channel.wait(n)}))
-            for n in numbers
+            for n in request_ids
         ]
         for thread in threads:
             thread.start()
-        for number in reversed(numbers):
-            self.answer(id=number, result=number * 10)
-            threads[number - 1].join(10)
-            self.assertEqual(results.get(number), number * 10)
+        for request_id in reversed(request_ids):
+            self.answer(id=request_id, result=request_id * 10)
+            threads[request_id - 1].join(10)
+            self.assertEqual(results.get(request_id), request_id * 10)

@@ -31,7 +31,7 @@ class FakeMesh:
     """
 
     def __init__(self, nodes=1):
-        self.runs = {}  # by the id of the request
+        self.runs = {}  # by request id
         self.blobs = {}
         self.refused = ""
         self.polls = 0
@@ -63,8 +63,9 @@ class FakeMesh:
         return getattr(self, path[5:])(body)
 
     def read_stream(self, workspaceId, streamId, timeoutMs, **query):
-        """Serves ten numbers in pages of four, with empty pages in between. The stream id contains
-        the close reason.
+        """Serves ten numbers in pages of four, with empty pages in between.
+
+        The stream id contains the close reason.
         """
         first = int(query["from"])
         self.polls += 1
@@ -365,7 +366,7 @@ class ClientTest(unittest.TestCase):
         self.assertTrue(called.wait(30))
         slow = client.submit("m/slow", 1)
         self.assertEqual((slow.status, slow.done(), slow.cancel()), ("running", False, True))
-        # This mesh has no ExecutionCancelled.
+        # The fake mesh completes a cancelled run instead of reporting a cancellation.
         self.assertEqual((slow.result(30), slow.cancel(), slow.cancelled()), (1, False, False))
 
     def test_event_loops(self):
@@ -401,10 +402,10 @@ class ClientTest(unittest.TestCase):
 
     def test_outcomes_arrive_while_runs_are_added(self):
         mesh, client = self.mesh()
-        run, others, end = client.submit("m/slow", 7), [], time.monotonic() + 30
+        run, others, deadline = client.submit("m/slow", 7), [], time.monotonic() + 30
         mesh.release(run.id)
         while not run.done():
-            self.assertLess(time.monotonic(), end)
+            self.assertLess(time.monotonic(), deadline)
             others.append(client.submit("m/slow", 1))
 
     def test_options_and_keys(self):
@@ -440,9 +441,9 @@ class ClientTest(unittest.TestCase):
         _, client = self.mesh()
         with mock.patch.object(_runs, "POLL_TIMEOUT", 0.01):
             client.submit("m/slow", 1)
-            end = time.monotonic() + 30
+            deadline = time.monotonic() + 30
             while client._poller._thread is not None:
-                self.assertLess(time.monotonic(), end)
+                self.assertLess(time.monotonic(), deadline)
                 time.sleep(0.01)
 
     def test_forked_child_starts_its_own_poller(self):
@@ -497,7 +498,7 @@ class AddressTest(unittest.TestCase):
         self.assertIsNone(_transport.proxy_for("http", "example.com", {}))
 
     def test_proxy_request_format(self):
-        """No connection is opened."""
+        """Checks the request target and headers without opening a connection."""
         proxies = {"http": "http://me:pass%20word@proxy:3128", "https": "proxy:3129"}
         with mock.patch.object(_transport.urllib.request, "getproxies", lambda: proxies):
             headers = {}
@@ -619,12 +620,12 @@ class AddressTest(unittest.TestCase):
                 [str(node) for node in cf.Client()._mesh._nodes],
                 ["https://10.0.0.2:7777", "https://127.0.0.1:8", "https://a:7777"],
             )
-            for address, known in {
+            for address, has_token in {
                 "10.0.0.2": True, "https://10.0.0.2:7777": True, "a": True, "https://127.0.0.1:8": True,
                 "http://10.0.0.2:7777": False, "127.0.0.1:8": False, "10.0.0.2:1": False,
             }.items():  # fmt: skip
                 self.assertEqual(
-                    "Authorization" in cf.Client(address)._mesh._headers, known, address
+                    "Authorization" in cf.Client(address)._mesh._headers, has_token, address
                 )
 
     def test_configuration_file(self):

@@ -99,8 +99,8 @@ class CodeHashTest(unittest.TestCase):
             )
 
     def test_changes(self):
-        before = self.version()
-        self.assertEqual(self.version(seed="2"), before)
+        baseline = self.version()
+        self.assertEqual(self.version(seed="2"), baseline)
         for file, old, new, same in (
             ("flows.py", "# a comment", "# another\n\n", True),
             ("flows.py", "Builds.", "Makes.", True),
@@ -124,7 +124,7 @@ class CodeHashTest(unittest.TestCase):
         ):
             with self.subTest(f"{old} -> {new}"):
                 (self.assertEqual if same else self.assertNotEqual)(
-                    self.version(file, old, new), before
+                    self.version(file, old, new), baseline
                 )
 
     def test_explicit_version_is_combined_with_the_hash(self):

@@ -158,9 +158,7 @@ class CodecTest(unittest.TestCase):
         return wire, _codec.deserialize(json.loads(json.dumps(wire)))
 
     def test_vectors(self):
-        """vectors.json has the wire format of values, with fragment contents in place of file
-        names.
-        """
+        """vectors.json holds each value's wire format, with fragment contents in place of paths."""
         for vector in vectors():
             with self.subTest(vector["python"]):
                 value = eval(vector["python"], NAMES)
@@ -243,7 +241,7 @@ class CodecTest(unittest.TestCase):
             )
 
     def test_shared_list_keeps_its_identity(self):
-        """For compatibility, the key is the same as for two equal lists."""
+        """For compatibility, its key is the same as that of two separate but equal lists."""
         for shared in ([1], {"a": 1}, {1}):
             for keyed in (False, True):
                 wire = _codec.serialize([shared, shared], self.directory, keyed=keyed)
@@ -259,7 +257,7 @@ class CodecTest(unittest.TestCase):
         self.assertNotIn("exact", _codec.serialize([[1], [1]], self.directory, keyed=True))
 
     def test_subclasses_of_built_in_types(self):
-        """They round-trip exactly, and their JSON is that of the built-in type."""
+        """Subclasses round-trip losslessly, and their JSON is that of the built-in type."""
         config = Config(a=1)
         config.source = "x"
         berlin = zoneinfo.ZoneInfo("Europe/Berlin")
@@ -298,7 +296,7 @@ class CodecTest(unittest.TestCase):
         self.assertEqual(noon.isoformat(), "2026-03-29T12:00:00+02:00")
 
     def test_objects_with_a_display_form(self):
-        """They round-trip exactly and have JSON for display. Keys are computed from the objects."""
+        """The objects round-trip and have JSON for display. Keys are computed from the objects."""
         secret = Account("Joe", "1234")
         ring = Thing([])
         ring.x.append(ring)
@@ -331,7 +329,7 @@ class CodecTest(unittest.TestCase):
         self.assertEqual(self.round_trip(PartlyPicklable(1, threading.Lock()))[1].number, 1)
 
     def test_objects_without_a_display_form(self):
-        """They are pickled."""
+        """Objects that have no display JSON are pickled."""
         wire, got = self.round_trip([Row(7)])
         self.assertEqual((wire["value"], got[0].number), ([{"type": "ref", "index": 0}], 7))
         deep = Thing(0)
@@ -362,7 +360,7 @@ class CodecTest(unittest.TestCase):
             self.assertEqual((type(got), got.a), (Bare, 1))
 
     def test_keys(self):
-        """Keys are equal exactly if the arguments are, regardless of dict order."""
+        """Keys are equal if and only if the arguments are, regardless of dict order."""
 
         def key(value):
             wire = _codec.serialize(value, self.directory, keyed=True)
@@ -376,8 +374,8 @@ class CodecTest(unittest.TestCase):
                 [Color.RED, {"a": 1, "b": Point(1, "".join(["x"]))}],
             ),
         ]
-        for one, other in equal:
-            self.assertEqual(key(one), key(other))
+        for left_value, other in equal:
+            self.assertEqual(key(left_value), key(other))
         other = Config(a=1)
         other.source = "x"
         different = [
@@ -392,7 +390,7 @@ class CodecTest(unittest.TestCase):
         self.assertEqual(len({key(value) for value in different}), len(different))
 
     def test_shared_object_keeps_its_identity(self):
-        """Its class does not define __eq__, so it compares by identity."""
+        """The shared object's class does not define __eq__, so it compares by identity."""
         nodes = [types.SimpleNamespace(), Node(), Node()]
         for keyed in (False, True):
             got = _codec.deserialize(
@@ -462,7 +460,7 @@ class CodecTest(unittest.TestCase):
                 )
 
     def test_unserializable_values(self):
-        """They raise an error with advice. Values that are only displayed fall back to repr."""
+        """Serialization raises an error with a hint. Display-only values fall back to repr."""
         for value, message in [
             (
                 (n for n in range(3)),
@@ -494,9 +492,9 @@ class CodecTest(unittest.TestCase):
             self.assertIs(self.round_trip([value])[1][0], value)
 
     def test_functions_that_cannot_be_imported(self):
-        """They keep their closures, and equal functions have equal keys."""
+        """Such functions keep their closures, and equal functions have equal keys."""
 
-        def made(limit):
+        def make_functions(limit):
             def factorial(n, *, by=1):
                 return 1 if n < 2 else n * factorial(n - 1) * by
 
@@ -508,14 +506,14 @@ class CodecTest(unittest.TestCase):
                 collections.defaultdict(lambda: limit),
             ]
 
-        smallest, factorial, name, counts = self.round_trip(made(5))[1]
+        smallest, factorial, name, counts = self.round_trip(make_functions(5))[1]
         self.assertEqual(
             (smallest(9), smallest(9, 3), factorial(5), factorial.unit, name(), counts["x"]),
             (5, 3, 120, "one", "vectors", 5),
         )
         self.assertEqual(self.round_trip(smallest)[1](2), 2)
         self.assertEqual(self.round_trip(lambda items: items[1:3])[1]([1, 2, 3, 4]), [2, 3])
-        wires = [_codec.serialize(made(limit), self.directory) for limit in (5, 5, 6)]
+        wires = [_codec.serialize(make_functions(limit), self.directory) for limit in (5, 5, 6)]
         contents = [pathlib.Path(wire["references"][0][2]).read_bytes() for wire in wires]
         self.assertTrue(contents[0] == contents[1] != contents[2])
         with mock.patch.object(sys, "version_info", (3, 9)):
@@ -549,7 +547,7 @@ class CodecTest(unittest.TestCase):
             _fragments.decode("pickle", path, {"type": "Row"})
 
     def test_models_from_other_adapters(self):
-        """The JSON of a model, with the name of its class."""
+        """Other adapters send a model as JSON, along with the name of its class."""
         path = _wire.write_file(b'{"text": "x"}', self.directory, "")
         got = _fragments.decode("json", path, {"model": f"{__name__}.Outer.Model"})
         self.assertEqual((type(got), got.text), (Outer.Model, "x"))
@@ -603,18 +601,18 @@ class CodecTest(unittest.TestCase):
         self.assertEqual(_codec.deserialize(plain), {"a": {"type": "x", "items": [1]}})
         self.assertIsNone(_codec.deserialize({"type": "raw", "value": 1}))
 
-        def referring(*references):
+        def with_references(*references):
             return {
                 "type": "inline",
                 "value": {"type": "ref", "index": 0},
                 "references": list(references),
             }
 
-        self.assertIsNone(_codec.deserialize(referring()))
-        self.assertIsNone(_codec.deserialize(referring(["fragment", "odd", "/x", 1, {}])))
-        self.assertIsNone(_codec.deserialize(referring(["fragment", "bytes", None, 1, {}])))
+        self.assertIsNone(_codec.deserialize(with_references()))
+        self.assertIsNone(_codec.deserialize(with_references(["fragment", "odd", "/x", 1, {}])))
+        self.assertIsNone(_codec.deserialize(with_references(["fragment", "bytes", None, 1, {}])))
         with self.assertRaisesRegex(TypeError, "a reference of kind odd is not supported"):
-            _codec.deserialize(referring(["odd", 1]))
+            _codec.deserialize(with_references(["odd", 1]))
 
     def test_older_formats(self):
         import base64

@@ -19,7 +19,7 @@ PROBES = {
 
 
 class Handler(http.server.BaseHTTPRequestHandler):
-    """A load balancer that serves a mesh below /flows, and cycles through the server's builds."""
+    """A load balancer that serves a mesh under /flows, and cycles through the server's builds."""
 
     def do_GET(self):
         self.rfile.read(int(self.headers["Content-Length"] or 0))
@@ -78,20 +78,20 @@ class CompatTest(unittest.TestCase):
         self.addCleanup(patch.stop)
 
     def ask(self, builds, path, body=None):
-        """Returns the build that answered, or the unsupported fields."""
+        """Returns the build that responded, or the unsupported fields."""
         self.server.builds, self.server.requests, self.server.executed = (
             itertools.cycle(builds.split()),
             0,
             [],
         )
         try:
-            answered = self.mesh.ask("GET" if body is None else "POST", path, body)
+            responding_build = self.mesh.ask("GET" if body is None else "POST", path, body)
         except _transport.Refusal as refusal:
             self.assertEqual((refusal.code, self.server.executed), ("upgrade_needed", []))
             self.message = str(refusal)
             return refusal.details["unsupportedFields"]
-        self.assertEqual(self.server.executed, [] if body is None else [answered])
-        return answered
+        self.assertEqual(self.server.executed, [] if body is None else [responding_build])
+        return responding_build
 
     def test_builds(self):
         """One client talks to all builds, so it must not cache what a build supports."""

@@ -21,7 +21,7 @@ class ErrorHintsTest(unittest.TestCase):
         for path in ("project/shop/data/beside.csv", "project/above.csv", "home/there.csv"):
             open(os.path.join(self.root, path), "w").close()
         self.addCleanup(os.chdir, os.getcwd())
-        os.chdir(os.path.join(self.root, "scratch/x7"))  # named as on a node
+        os.chdir(os.path.join(self.root, "scratch/x7"))  # named like a node's working directory
 
     def hint(self, fail):
         try:
@@ -42,26 +42,26 @@ class ErrorHintsTest(unittest.TestCase):
             except OSError as exc:
                 raise ValueError("no data") from exc
 
-        def only_message():
+        def path_only_in_message():
             raise FileNotFoundError("No such file or directory (os error 2): data/beside.csv")
 
         def no_files():
             raise OSError('IO Error: No files found that match the pattern "data/beside.csv"')
 
-        def of_another_execution():
+        def remote_error():
             raise type(
                 "Both", (_errors.ExecutionError, FileNotFoundError), {"filename": "data/beside.csv"}
             )("t", "m")
 
-        beside = (
+        next_to_module_hint = (
             "is at ROOT/project/shop/data/beside.csv. For a file next to the module, use"
             ' Path(__file__).parent / "data/beside.csv".'
         )
         for fail, want in (
-            (lambda: open("data/beside.csv"), beside),
-            (lambda: open(os.path.abspath("data/beside.csv")), beside),
-            (wrapped, beside),
-            (only_message, beside),
+            (lambda: open("data/beside.csv"), next_to_module_hint),
+            (lambda: open(os.path.abspath("data/beside.csv")), next_to_module_hint),
+            (wrapped, next_to_module_hint),
+            (path_only_in_message, next_to_module_hint),
             (lambda: os.stat("above.csv"), 'use Path(__file__).parent.parent / "above.csv".'),
             (
                 lambda: open("there.csv"),
@@ -82,7 +82,7 @@ class ErrorHintsTest(unittest.TestCase):
                 'use Path(__file__).parent / "data".',
             ),
             (lambda: subprocess.run(["sh", "-c", "exit 3"], check=True), ""),
-            (no_files, beside),
+            (no_files, next_to_module_hint),
             (lambda: open("/nowhere/x.csv"), ""),
             (
                 lambda: open("/tmp/coflux-run-77/x18/tmp1.csv"),
@@ -98,7 +98,7 @@ class ErrorHintsTest(unittest.TestCase):
                 "return coflux.asset(path) from one and call restore() on it in the other.",
             ),
             (lambda: open(b""), ""),
-            (of_another_execution, ""),
+            (remote_error, ""),
             (lambda: int("x"), ""),
             (lambda: {}["DB_URL"], ""),
             (

@@ -1,4 +1,4 @@
-"""Exceptions from tasks can be stored, copied, passed and matched by class like any others."""
+"""Exceptions from tasks can be stored, copied, passed and matched by class like local ones."""
 
 import copy
 import dataclasses
@@ -141,9 +141,9 @@ class ErrorsAreValuesTest(unittest.TestCase):
         class Item(pydantic.BaseModel):
             n: int
 
-        for given in ("x", "x" * 100_000, list(range(100_000)), {"a": threading.Lock()}):
+        for invalid_input in ("x", "x" * 100_000, list(range(100_000)), {"a": threading.Lock()}):
             with self.assertRaises(pydantic.ValidationError) as raised:
-                Item(n=given)
+                Item(n=invalid_input)
             for _ in range(2):
                 exc = caught(raised.exception)
                 self.assertIs(type(exc), pydantic.ValidationError)

@@ -291,11 +291,11 @@ class ExecuteTest(unittest.TestCase):
     def test_process_with_many_temporary_files_is_not_reused(self):
         temporary = os.path.join(self.work, "temporary")
         os.mkdir(temporary)
-        for count, again in ((150, True), (100, None)):
+        for count, reusable in ((150, True), (100, None)):
             self.execute("litters", inline(count), reuse=True, temp_dir=temporary)
             while (message := self.read())["method"] != "execution_result":
                 pass
-            self.assertEqual(message["params"].get("again"), again)
+            self.assertEqual(message["params"].get("again"), reusable)
 
     def test_default_log_level_is_info(self):
         for level, want in (

@@ -78,13 +78,13 @@ class FileTest(unittest.TestCase):
             self.check(file)
 
     def test_invalid_files_are_rejected(self):
-        for given, pattern in (
+        for argument, pattern in (
             (str(self.path), "not an uploaded file"),
             (asset({"a.txt": self.path}), "a.txt does not end with .csv"),
             (asset({"a.csv": self.path, "b.csv": self.path}), "has 2 files"),
         ):
             with self.assertRaisesRegex(TypeError, pattern):
-                _conversion.convert("report", report, [given])
+                _conversion.convert("report", report, [argument])
         with self.assertRaisesRegex(FileNotFoundError, "is not a file"):
             self.round_trip(File(self.directory))
 
@@ -161,9 +161,9 @@ class FileTest(unittest.TestCase):
 
     def test_share_names_groups(self):
         self.assertEqual(_sharing.groups("sales, office"), ["office", "sales"])
-        for wrong, raises in ((True, TypeError), ("front desk", ValueError), ("", ValueError)):
+        for invalid, raises in ((True, TypeError), ("front desk", ValueError), ("", ValueError)):
             with self.assertRaisesRegex(raises, "share"):
-                workflow(share=wrong)
+                workflow(share=invalid)
 
     def test_client_accepts_paths(self):
         schemas = _schemas.schemas(report)

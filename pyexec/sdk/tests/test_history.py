@@ -34,7 +34,7 @@ class HistoryTest(EngineTest):
         self.call()
         self.assertEqual(self.sent("checkpoint_update"), [])
 
-    def test_empty_polls_are_one_record_ahead_of_the_next_call(self):
+    def test_empty_polls_are_sent_as_one_record_before_the_next_call(self):
         self.begin()
         self.handlers["select"] = lambda params: None
         handle = cf.Execution("R:2:1", "m", "t")

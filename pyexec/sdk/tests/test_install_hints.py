@@ -10,7 +10,7 @@ from coflux._runtime import _install_hints
 
 class InstallHintsTest(unittest.TestCase):
     def test_install_command(self):
-        for module, deployed, wanted in (
+        for module, deployed, pattern in (
             (
                 "yaml",
                 "",
@@ -22,7 +22,7 @@ class InstallHintsTest(unittest.TestCase):
             with unittest.mock.patch.dict(
                 os.environ, COFLUX_DEPLOYED=deployed, COFLUX_PYTHON_BECAUSE="it was asked for"
             ):
-                self.assertRegex(_install_hints.hint(ModuleNotFoundError(name=module)), wanted)
+                self.assertRegex(_install_hints.hint(ModuleNotFoundError(name=module)), pattern)
 
 
 if __name__ == "__main__":

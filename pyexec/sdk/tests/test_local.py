@@ -66,16 +66,16 @@ class LocalTest(unittest.TestCase):
 
     def test_map_runs_in_the_calling_thread(self):
         """Database connections and debuggers depend on this."""
-        begun = []
+        started = []
 
         @cf.task()
         def where(x):
-            begun.append(x)
+            started.append(x)
             return threading.get_ident()
 
         results = where.imap(range(3))
-        self.assertEqual((next(results), begun), (threading.get_ident(), [0]))
-        self.assertEqual((set(results), begun), ({threading.get_ident()}, [0, 1, 2]))
+        self.assertEqual((next(results), started), (threading.get_ident(), [0]))
+        self.assertEqual((set(results), started), ({threading.get_ident()}, [0, 1, 2]))
         self.assertEqual(later.map([1, 2]), [1, 2])
         with self.assertRaisesRegex(ValueError, "chunksize must be a positive integer"):
             where.map([1], chunksize=0)
@@ -177,7 +177,7 @@ class LocalTest(unittest.TestCase):
         loop.close()
 
     def test_synchronous_workflows_in_an_event_loop(self):
-        """As in a notebook, where a loop is always running."""
+        """Simulates a notebook, where an event loop is always running."""
 
         @cf.workflow()
         def doubled(x):
@@ -227,9 +227,9 @@ class LocalTest(unittest.TestCase):
             (None, '{"a": 1}', {"a": 1}),
             (None, "text", "text"),
         ]:
-            with mock.patch("builtins.input", return_value=typed) as asked:
+            with mock.patch("builtins.input", return_value=typed) as mock_input:
                 self.assertEqual(cf.Prompt("Publish {what}?", model)(what="it"), want)
-            asked.assert_called_once_with("Publish it?\n> ")
+            mock_input.assert_called_once_with("Publish it?\n> ")
 
     def test_invalid_answers_are_asked_again(self):
         for model, typed, want in [
@@ -238,11 +238,11 @@ class LocalTest(unittest.TestCase):
             (int, ["three", "true", "3"], 3),
         ]:
             with (
-                mock.patch("builtins.input", side_effect=typed) as asked,
+                mock.patch("builtins.input", side_effect=typed) as mock_input,
                 mock.patch("builtins.print"),
             ):
                 self.assertIs(cf.Prompt("Publish?", model)(), want)
-            self.assertEqual(asked.call_count, len(typed))
+            self.assertEqual(mock_input.call_count, len(typed))
 
     def test_assets(self):
         with tempfile.TemporaryDirectory() as name:

@@ -25,7 +25,7 @@ def double(x):
 
 
 @cf.task(retries=cf.Retries(2, when=ValueError))
-def picky(x):
+def fails_at_100(x):
     if x == 100:
         raise ValueError("no")
     return x
@@ -106,7 +106,7 @@ class MapTest(EngineTest):
         self.calls = {}  # params of submissions, by id
         self.results = {}  # by id: overrides the reply to select
         self.reported = []  # params of the submissions of failed items
-        self.item_handler = None  # replies to those instead of rerunning the item
+        self.item_handler = None  # if set, replies to those submissions instead of a rerun
         self.item_seconds = 0.001  # the reported duration of each item, in seconds
         self.handlers.update(
             submit_execution=self.submit, select=self.select, flush=lambda params: None
@@ -127,17 +127,17 @@ class MapTest(EngineTest):
         if name in self.results:
             return self.results[name]
         target = globals()[call["target"]]
-        given = [_codec.deserialize(value) for value in call["arguments"]]
+        payload = [_codec.deserialize(value) for value in call["arguments"]]
         if "items" not in call:
             try:
-                return outcome(value=target.fn(*given))
+                return outcome(value=target.fn(*payload))
             except ValueError as exc:
                 return {
                     "winner": 0,
                     "status": "error",
                     "error": {"type": "builtins.ValueError", "message": str(exc)},
                 }
-        items, settings = given
+        items, settings = payload
         results, failures = [], {}
         for item in items[: max(1, int(1 / self.item_seconds))]:
             try:
@@ -173,7 +173,7 @@ class MapTest(EngineTest):
 
     def test_quick_items_are_recognized_on_a_busy_mesh(self):
         self.addCleanup(setattr, _map, "QUICK_CALL", _map.QUICK_CALL)
-        _map.QUICK_CALL = 0  # as if each result had come late
+        _map.QUICK_CALL = 0  # simulates results that all arrive late
         self.assertEqual(double.map(range(20_000)), [2 * n for n in range(20_000)])
         self.assertEqual(self.batches()[0]["items"], 2)
         self.assertLess(len(self.calls), 2000)
@@ -185,7 +185,7 @@ class MapTest(EngineTest):
             ValueError, "cannot be called in batches, because it has a cache"
         ):
             cached.map(range(3), chunksize=2)
-        self.context.memo = True  # of the run
+        self.context.memo = True  # the run's default
         with self.assertRaisesRegex(ValueError, "because it is memoized"):
             double.map(range(3), chunksize=2)
         self.assertEqual(double.with_memo(False).map(range(3), chunksize=2), [0, 2, 4])
@@ -217,7 +217,7 @@ class MapTest(EngineTest):
             {call.get("items") for call in [*self.calls.values()][: _map.INITIAL_WINDOW]}, {1}
         )
         self.assertLess(len(self.calls), 300)
-        # It is called again, in a process that did not import it.
+        # The next attempt runs in a process that did not have to import the module.
         first = sorted(str(call["arguments"]) for call in self.calls.values())
         _loader._seconds = 0.0
         self.calls.clear()
@@ -237,7 +237,7 @@ class MapTest(EngineTest):
         self.item_seconds = 0.001
         self.calls.clear()
         with self.assertRaisesRegex(ValueError, "no"):
-            picky.map(range(200))
+            fails_at_100.map(range(200))
         self.assertEqual(
             [call["arguments"][0]["value"] for call in self.calls.values() if "items" not in call],
             [100],
@@ -283,7 +283,7 @@ class MapTest(EngineTest):
 
     def test_item_that_raises_in_a_batch_is_retried_individually(self):
         with self.assertRaisesRegex(ValueError, "no"):
-            picky.map(range(200), chunksize=50)
+            fails_at_100.map(range(200), chunksize=50)
         again = [call for call in self.calls.values() if "items" not in call]
         self.assertEqual(
             [
@@ -298,7 +298,7 @@ class MapTest(EngineTest):
 
     def again(self):
         """Starts another attempt, and returns the arguments of the calls of the previous one."""
-        made = sorted(str(call["arguments"]) for call in self.calls.values())
+        previous_arguments = sorted(str(call["arguments"]) for call in self.calls.values())
         self.calls.clear()
         self.context.checkpoints = {
             name: value
@@ -306,7 +306,7 @@ class MapTest(EngineTest):
             for name, value in params["set"].items()
         }
         self.context.maps = 0
-        return made
+        return previous_arguments
 
     def test_map_that_raises_reports_the_failed_items_of_all_batches(self):
         self.item_handler = self.keep_failure
@@ -337,11 +337,11 @@ class MapTest(EngineTest):
         self.addCleanup(
             setattr, _failed_items, "_is_first_attempt", _failed_items._is_first_attempt
         )
-        for asked in (_failed_items.MAX_RECORDED, 150):
+        for want_reported in (_failed_items.MAX_RECORDED, 150):
             self.reported.clear()
             found = even.map(range(300), chunksize=50, return_exceptions=True)
             self.assertEqual([isinstance(each, ValueError) for each in found], [False, True] * 150)
-            self.assertEqual(len(self.reported), asked)
+            self.assertEqual(len(self.reported), want_reported)
             self.assertEqual(
                 sum(not call["item"]["unrecorded"] for call in self.reported),
                 _failed_items.MAX_RECORDED,
@@ -366,20 +366,20 @@ class MapTest(EngineTest):
         double.map(range(64 + 34))
         self.assertEqual([call["items"] for call in self.batches()], [17, 17])
 
-    def test_generator_that_is_slower_the_second_time_makes_the_same_batches(self):
-        cuts, cut = threading.Semaphore(0), _map.ParallelMap._flush_partial
+    def test_slower_generator_produces_the_same_batches_on_retry(self):
+        flushes, flush_partial = threading.Semaphore(0), _map.ParallelMap._flush_partial
 
         def items():
             yield from range(70)
             for _ in range(2):
-                cuts.acquire(timeout=20)
+                flushes.acquire(timeout=20)
             yield from range(70, 98)
 
-        self.addCleanup(setattr, _map.ParallelMap, "_flush_partial", cut)
+        self.addCleanup(setattr, _map.ParallelMap, "_flush_partial", flush_partial)
         self.addCleanup(setattr, _map, "BATCH_SECONDS", _map.BATCH_SECONDS)
         _map.ParallelMap._flush_partial = lambda mapping, waited: (
-            cut(mapping, waited),
-            mapping._pending and cuts.release(),
+            flush_partial(mapping, waited),
+            mapping._pending and flushes.release(),
         )
         _map.BATCH_SECONDS = 0.01
         self.context.checkpoints = {
@@ -433,9 +433,9 @@ class MapTest(EngineTest):
                 results = double.imap(source)
                 while len(self.sent("stream_subscribe")) <= number:
                     time.sleep(0.001)
-                given = [[n, {"type": "inline", "format": "json", "value": n}] for n in range(5)]
+                payload = [[n, {"type": "inline", "format": "json", "value": n}] for n in range(5)]
                 for method, params in (
-                    ("stream_items", {"items": given}),
+                    ("stream_items", {"items": payload}),
                     ("stream_closed", {"reason": "complete"}),
                 ):
                     message = {"method": method, "params": {"subscription_id": number, **params}}
@@ -481,7 +481,7 @@ class MapTest(EngineTest):
         self.assertEqual(list(results), [2 * n for n in range(3001, 9000)])
         self.assertLess(len(self.calls), 1000)
 
-        first = sorted(str(call["arguments"]) for call in self.calls.values())  # it is called again
+        first = sorted(str(call["arguments"]) for call in self.calls.values())  # then retry
         self.calls.clear()
         self.context.checkpoints = {
             name: value
@@ -496,9 +496,9 @@ class MapTest(EngineTest):
 class BatchTest(EngineTest):
     def setUp(self):
         super().setUp()
-        here, self.work = os.getcwd(), tempfile.TemporaryDirectory()
+        original_directory, self.work = os.getcwd(), tempfile.TemporaryDirectory()
         self.addCleanup(self.work.cleanup)
-        self.addCleanup(os.chdir, here)
+        self.addCleanup(os.chdir, original_directory)
         os.chdir(self.work.name)
 
     def run_batch(self, items, task=odd, **settings):

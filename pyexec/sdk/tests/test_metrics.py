@@ -79,9 +79,9 @@ class MetricTest(EngineTest):
             self.received[-1],
             ("label", {"labels": {"customer": "4711", "region": "eu", "old": ""}}),
         )
-        for wrong in ("", "two\nlines", "x" * 201):
+        for invalid in ("", "two\nlines", "x" * 201):
             with self.assertRaisesRegex(ValueError, "the label customer cannot be"):
-                cf.label(customer=wrong)
+                cf.label(customer=invalid)
 
     @mock.patch.object(_metrics, "PROGRESS_INTERVAL", 1000)
     def test_progress(self):

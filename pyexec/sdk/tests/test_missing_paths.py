@@ -51,29 +51,29 @@ class MissingPathsTest(unittest.TestCase):
         self.assertEqual(_missing_paths.end(), {"/tmp/coflux-run-77/x18/tmp1.csv": False})
 
     def test_listings_are_distinguished_from_existence_checks(self):
-        """A directory that is missing from a deployment differs from an optional file."""
+        """A directory missing from a deployment is treated differently from an optional file."""
         with mock.patch.dict(os.environ, COFLUX_DEPLOYED="/srv/code"):
             for path in ("data", "/srv/code/data"):
-                for ask in (
+                for list_directory in (
                     lambda path=path: glob.glob(f"{path}/*"),
                     lambda path=path: list(os.walk(path)),
                 ):
                     _missing_paths.begin()
-                    ask()
+                    list_directory()
                     self.assertEqual(_missing_paths.end(), {path: True})
                 _missing_paths.begin()
                 os.path.exists(path)
                 self.assertEqual(_missing_paths.end(), {path: False} if path == "data" else {})
 
     def test_empty_working_directory(self):
-        for ask in (
+        for list_directory in (
             os.listdir,
             lambda: os.scandir().close(),
             lambda: os.listdir("."),
             lambda: list(os.walk(os.getcwd())),
         ):
             _missing_paths.begin()
-            ask()
+            list_directory()
             self.assertEqual([*_missing_paths.end()], ["."])
         open("x", "w").close()
         _missing_paths.begin()

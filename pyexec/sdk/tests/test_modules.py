@@ -70,7 +70,7 @@ class DiscoverTest(unittest.TestCase):
             )
             self.assertEqual(project.served("flows"), ["flows/main", "steps/clean"], statement)
 
-    def test_package_serves_all_its_modules_whatever_the_order(self):
+    def test_package_serves_all_its_modules_in_any_import_order(self):
         flow = "from {} import clean\n@workflow()\ndef main(): ...\n"
         for name in ("steps", "a_steps", "_steps"):
             files = {
@@ -144,7 +144,7 @@ ALL = [make("four"), make("five")]
             self,
             flows='@task(concurrency={"db": 3, "{b}:{a}": 1})\ndef a(a, b="x"): ...\n@workflow(concurrency={"db": 2})\ndef b(): ...\n@task()\ndef c(): ...',
         )
-        each = {
+        per_argument_limit = {
             "name": "{b}:{a}",
             "limit": 1,
             "params": [{"index": 1, "default": '"x"'}, {"index": 0, "default": ""}],
@@ -152,7 +152,7 @@ ALL = [make("four"), make("five")]
         self.assertEqual(
             [target.get("concurrency") for target in project.discover("flows")["targets"]],
             [
-                [{"name": "db", "limit": 3, "params": []}, each],
+                [{"name": "db", "limit": 3, "params": []}, per_argument_limit],
                 [{"name": "db", "limit": 2, "params": []}],
                 None,
             ],

@@ -215,10 +215,10 @@ class Server:
     def response(self, code: str) -> Any:
         return code, [b"%d" % self.validity]
 
-    def uid(self, command: str, which: str, items: str = "") -> Any:
+    def uid(self, command: str, query: str, items: str = "") -> Any:
         uids = sorted(self.mails)
         if command == "SEARCH":
-            end, first = re.match(r"(?:1:(\d+) )?UID (\d+)?", which).groups()  # type: ignore[union-attr]
+            end, first = re.match(r"(?:1:(\d+) )?UID (\d+)?", query).groups()  # type: ignore[union-attr]
             found = [
                 uid
                 for uid in uids[: int(end or len(uids))]
@@ -226,7 +226,7 @@ class Server:
             ]
             return "OK", [" ".join(map(str, found)).encode()]
         data: list[Any] = [b"1 (FLAGS (\\Seen))"]
-        for uid in map(int, which.split(",")):
+        for uid in map(int, query.split(",")):
             if uid in self.damaged:
                 return "NO", [b"read error"]
             raw = self.mails[uid]
@@ -368,10 +368,10 @@ class PollingTest(unittest.TestCase):
             server.damaged = (
                 set(server.mails) if step % 3 == 0 and not self.state.get("failed") else set()
             )
-            before = copy.deepcopy(self.state)
+            saved_state = copy.deepcopy(self.state)
             result = self.poll()
             if rng.random() < 0.1 and step < 40:  # the node dies before the poll is committed
-                self.state = before
+                self.state = saved_state
             else:
                 found += result
         self.assertEqual(sorted(found), sorted(sent))

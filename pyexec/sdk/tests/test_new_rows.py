@@ -1,4 +1,4 @@
-"""new_rows against SQLite. A row with an explicit, lower id stands for a late commit."""
+"""new_rows against SQLite. A row inserted with an explicit, lower id simulates a late commit."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ class NewRowsTestCase(unittest.TestCase):
         self.db.executemany("insert into orders values (?, ?, ?)", [(id, item, at) for id in ids])
 
     def poll(self, source: str = "orders", **options: Any) -> list[Any]:
-        """Returns the ids of the new rows, and the reasons of what was skipped."""
+        """Returns the ids of the new rows, and the reason of each Skipped result."""
         found = new_rows(self.connect, source, **options)(self.state)
         return [row.reason if isinstance(row, Skipped) else row["id"] for row in found]
 
@@ -55,9 +55,11 @@ class PollingTest(NewRowsTestCase):
         self.insert(105, 107, 109)
         self.db.execute("update orders set item = 'changed'")
         self.assertEqual(self.poll(), [105, 107, 109])
-        before = copy.deepcopy(self.state)
+        saved_state = copy.deepcopy(self.state)
         self.now += 60
-        self.assertEqual((self.poll(), self.state), ([], before))  # an idle poll writes nothing
+        self.assertEqual(
+            (self.poll(), self.state), ([], saved_state)
+        )  # an idle poll writes nothing
 
     def test_row_is_a_dict_with_any_row_factory(self) -> None:
         self.insert(1)
@@ -198,24 +200,24 @@ class PollingTest(NewRowsTestCase):
         if by_time:
             options.update(order_by="created_at", key="id")
         pending: list[tuple[float, int, Any]] = []
-        committed, slow, found, last = [], set(), [], 0
+        committed, slow, found, last_id = [], set(), [], 0
         for step in range(90):
             for _ in range(rng.choice([0, 1, 1, 2, 8]) if step < 40 else 0):
-                last += 1
+                last_id += 1
                 duration = rng.choice([0, 0, rng.uniform(0, longest)])
                 if duration > 100:
-                    slow.add(last)
+                    slow.add(last_id)
                 if rng.random() > 0.2:  # the others roll back
-                    pending.append((self.now + duration, last, int(self.now)))
+                    pending.append((self.now + duration, last_id, int(self.now)))
             self.now += rng.uniform(1, 40)
             for entry in [entry for entry in pending if entry[0] <= self.now]:
                 pending.remove(entry)
                 self.insert(entry[1], at=entry[2])
                 committed.append(entry[1])
-            before = copy.deepcopy(self.state)
+            saved_state = copy.deepcopy(self.state)
             result = self.poll(**options)
             if rng.random() < 0.1 and step < 50:  # the node dies before the poll is committed
-                self.state = before
+                self.state = saved_state
             else:
                 found += result
         ids = [each for each in found if isinstance(each, int)]
@@ -279,7 +281,7 @@ class DriverTest(NewRowsTestCase):
         self.patch(MAX_WINDOW=1)
         self.insert(1, 2, at="2027-01-01")
         with closing(self.connect()) as connection:
-            for mistake, pattern in [
+            for invalid_call, pattern in [
                 (lambda: new_rows(connection, "orders"), "a function that connects"),
                 (lambda: self.poll("all orders"), "name of a table or a SELECT"),
                 (lambda: self.poll(order_by="id desc"), "plain column names"),
@@ -292,7 +294,7 @@ class DriverTest(NewRowsTestCase):
                     self.subTest(pattern),
                     self.assertRaisesRegex((TypeError, ValueError), pattern),
                 ):
-                    mistake()
+                    invalid_call()
         self.assertEqual(self.state, {})
 
     def test_declaration(self) -> None:

@@ -15,18 +15,18 @@ def wire(**options):
 
 class OptionsTest(unittest.TestCase):
     def test_reuse_process(self):
-        for given, calls in [(False, 0), (True, 10_000), (0, 0), (500, 500)]:
-            with self.subTest(given):
-                self.assertEqual(cf.task(reuse_process=given)(lambda: None).reuse, calls)
-        for wrong in ("reuse", -1, 2.5, 10_000_000):
+        for value, calls in [(False, 0), (True, 10_000), (0, 0), (500, 500)]:
+            with self.subTest(value):
+                self.assertEqual(cf.task(reuse_process=value)(lambda: None).reuse, calls)
+        for invalid in ("reuse", -1, 2.5, 10_000_000):
             with (
-                self.subTest(wrong),
+                self.subTest(invalid),
                 self.assertRaisesRegex(
                     ValueError,
                     "^reuse_process cannot be .*Use True, or the maximum number of calls",
                 ),
             ):
-                cf.task(reuse_process=wrong)
+                cf.task(reuse_process=invalid)
 
     def test_wire(self):
         minute = datetime.timedelta(minutes=1)
@@ -94,7 +94,7 @@ class OptionsTest(unittest.TestCase):
                     and parameter.default is False
                     and name != "strict"
                 ):
-                    # The execution reports it.
+                    # strict is excluded above, because the execution itself reports it.
                     seen.add(name)
                     with self.subTest(decorator=decorator.__name__, option=name):
                         self.assertEqual(
@@ -109,8 +109,8 @@ class OptionsTest(unittest.TestCase):
         def target():
             pass
 
-        def described(time):
-            made = cf.workflow(
+        def describe(time):
+            declared = cf.workflow(
                 cache=time,
                 delay=time,
                 timeout=time,
@@ -125,7 +125,13 @@ class OptionsTest(unittest.TestCase):
                 late_after=time,
                 deadline=time,
             )(target)
-            return made.options.wire(), made.linger, made.limits, made.schedule, made.watch
+            return (
+                declared.options.wire(),
+                declared.linger,
+                declared.limits,
+                declared.schedule,
+                declared.watch,
+            )
 
         for time in (
             "90m",
@@ -136,7 +142,7 @@ class OptionsTest(unittest.TestCase):
             datetime.timedelta(minutes=90),
         ):
             with self.subTest(time=time):
-                self.assertEqual(described(time), described(5400))
+                self.assertEqual(describe(time), describe(5400))
 
     def test_invalid_values_are_rejected(self):
         for options, kind, text in [

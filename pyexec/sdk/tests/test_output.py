@@ -156,7 +156,7 @@ class OutputTest(EngineTest):
             "\x01" * 30000,
         )
 
-    def test_forked_process_may_write_elsewhere(self):
+    def test_forked_process_can_redirect_its_output(self):
         written = self.forked()
         with tempfile.TemporaryFile() as file:
             os.dup2(file.fileno(), self.real.fileno())

@@ -147,7 +147,7 @@ class PromptTest(EngineTest):
         ]:
             cf.Prompt("Go {a} {b}?", str, title="T", actions=("Y", "N")).submit(b=value, a=1)
             self.assertEqual(self.sent("submit_input")[-1]["former_key"], key, repr(value)[:50])
-        value = uuid.SafeUUID.safe  # objects were files
+        value = uuid.SafeUUID.safe  # older versions stored objects as fragment files
         cf.Prompt("{a}").submit(a=value)
         data = pickle.dumps(value)
         file = [

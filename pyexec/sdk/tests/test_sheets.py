@@ -1,4 +1,4 @@
-"""File.rows() on CSV files, and types=. test_workbooks.py has the workbooks."""
+"""File.rows() on CSV files, and types=. Workbooks are tested in test_workbooks.py."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from unittest import mock
 
 from coflux import File
 
-WANTED = [{"region": "Süd", "net_amount": "2,50"}, {"region": "north", "net_amount": None}]
+EXPECTED_ROWS = [{"region": "Süd", "net_amount": "2,50"}, {"region": "north", "net_amount": None}]
 
 
 class RowsTestCase(unittest.TestCase):
@@ -24,7 +24,7 @@ class RowsTestCase(unittest.TestCase):
     def read(
         self, content: bytes | str, *columns: str, warns: str = "", **options: Any
     ) -> list[dict[str, Any]]:
-        """Returns the rows, and checks that there is the expected warning, or none."""
+        """Returns the rows, and checks that only the expected warning, if any, is logged."""
         with (
             tempfile.TemporaryDirectory() as directory,
             contextlib.redirect_stderr(io.StringIO()) as log,
@@ -44,7 +44,7 @@ class RowsTestCase(unittest.TestCase):
         with self.subTest(pattern, content=content[:80]):
             with self.assertRaisesRegex(ValueError, pattern) as caught:
                 self.read(content, *columns, **options)
-            self.assertIs(type(caught.exception), ValueError)  # the desk shows no subclass
+            self.assertIs(type(caught.exception), ValueError)  # the desk does not show subclasses
             self.assertRegex(str(caught.exception), r"^[^\n]*\.$")
             str(caught.exception).encode()
 
@@ -60,7 +60,7 @@ class StructureTest(RowsTestCase):
             "region\tnet_amount\rSüd\t2,50\rnorth\t\r".encode("utf-16"),
         ]:
             with self.subTest(content):
-                self.assertEqual(self.read(content, "region", "net_amount"), WANTED)
+                self.assertEqual(self.read(content, "region", "net_amount"), EXPECTED_ROWS)
         self.assertEqual(
             self.values("Amount\n12,50\n", "amount", sheet="March", hidden=False), [("12,50",)]
         )
@@ -119,7 +119,7 @@ class StructureTest(RowsTestCase):
             [("a", "1"), ("b", "2")],
         )
 
-    def test_wrong_arguments_are_not_blamed_on_the_sender(self) -> None:
+    def test_invalid_arguments_are_not_reported_as_file_errors(self) -> None:
         for options in [
             {"sheet": 0},
             {"types": {"amont": int}},
@@ -160,7 +160,7 @@ class EncodingTest(RowsTestCase):
     def names(self, content: bytes, **options: Any) -> str:
         return "|".join(name for name, _ in self.values(content, **options))
 
-    def test_unicode_wins(self) -> None:
+    def test_unicode_overrides_the_given_encoding(self) -> None:
         for encoding in ["utf-8", "utf-8-sig", "utf-16", "utf-16-le", "utf-16-be", "utf-32"]:
             for options in [{}, {"encoding": "cp1250"}]:
                 with self.subTest(encoding, **options):
@@ -193,7 +193,7 @@ class EncodingTest(RowsTestCase):
             b"name;amount\n\x81;3\n", "Row 2 .* not valid CP1250", encoding="cp1250"
         )
 
-    def test_only_the_requested_columns_count(self) -> None:
+    def test_only_requested_columns_are_checked(self) -> None:
         self.assertEqual(self.values(table("Иванов", "cp1251"), "amount"), [("1",)])
         self.assertEqual(
             self.values(b"name;amount;note\nM\xc3\xbcller;1;\xe9\n"), [("Müller", "1")]
@@ -202,11 +202,11 @@ class EncodingTest(RowsTestCase):
             self.values(b"name;amount;note\nM\xfcller;1;Jos\xc3\xa9\n"), [("Müller", "1")]
         )
 
-    def test_one_odd_word_among_many_is_a_warning(self) -> None:
+    def test_single_suspicious_word_logs_a_warning(self) -> None:
         names = f"{WESTERN}|Barsebäckværket"
         self.assertEqual(self.names(table(names, "cp1252"), warns="Barsebäckværket"), names)
 
-    def test_heading_shows_the_encoding(self) -> None:
+    def test_encoding_is_inferred_from_the_heading(self) -> None:
         self.assertEqual(
             self.values("Částka CZK;name\n1;Dvořák Tomáš\n".encode("cp1250"), "name", "Částka CZK"),
             [("Dvořák Tomáš", "1")],
@@ -219,7 +219,7 @@ class EncodingTest(RowsTestCase):
 
 @unittest.skipUnless(importlib.util.find_spec("chardet"), "needs chardet")
 class DetectionTest(RowsTestCase):
-    def test_enough_text_is_read_with_a_warning(self) -> None:
+    def test_encoding_of_long_text_is_guessed_with_a_warning(self) -> None:
         if [*map(int, importlib.import_module("chardet").__version__.split(".")[:2])] < [7, 8]:
             self.skipTest("needs chardet 7.8")
         for names, encoding in [(POLISH, "cp1250"), (RUSSIAN, "cp1251")]:
@@ -242,7 +242,7 @@ def column(cells: str) -> str:
 class TypesTest(RowsTestCase):
     def test_one_format_for_the_column(self) -> None:
         last, first = date(2026, 12, 31), date(2026, 2, 1)
-        for kind, cells, wanted in [
+        for kind, cells, expected in [
             (Decimal, "1.200|2,50|", [Decimal(1200), Decimal("2.50"), None]),
             (Decimal, "1.200|2.50", [Decimal("1.200"), Decimal("2.50")]),
             (
@@ -280,7 +280,7 @@ class TypesTest(RowsTestCase):
                     repr(
                         [amount for _, amount in self.values(column(cells), types={"amount": kind})]
                     ),
-                    repr(wanted),
+                    repr(expected),
                 )
 
     def test_dash_in_place_of_zero_is_rejected(self) -> None:
@@ -308,7 +308,7 @@ class TypesTest(RowsTestCase):
             ("a;1|b;2|Sum 2026;3|Printed today;", "row 4"),
             ("a;1|b;2|Zwischensumme A;3|c;4|Zwischensumme B;4|Gesamt;7", "rows 4, 6 and 7"),
             ("Total;3|a;1|b;2", "row 2"),
-            ("a;1|Total;9", "row 3"),  # of rows that are hidden
+            ("a;1|Total;9", "row 3"),  # the total includes hidden rows
             ("a;1|Summer sale;5|Total Energies;2", ""),
         ]:
             self.values(

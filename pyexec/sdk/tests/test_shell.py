@@ -9,8 +9,8 @@ from coflux import shell
 class ShellTest(unittest.TestCase):
     def test_command_runs_as_with_cron(self):
         code = """from coflux import shell; shell.run('echo "$GREETING" "$PATH"; pwd; cat; test "$LOGNAME" = "$USER"', {"GREETING": "hello", "HOME": "/", "LOGNAME": "joe"}, "text")"""
-        done = subprocess.run([sys.executable, "-c", code], capture_output=True, check=True)
-        self.assertEqual(done.stdout, b"hello /usr/bin:/bin\n/\ntext")
+        result = subprocess.run([sys.executable, "-c", code], capture_output=True, check=True)
+        self.assertEqual(result.stdout, b"hello /usr/bin:/bin\n/\ntext")
 
     def test_command_gets_the_system_environment(self):
         with tempfile.NamedTemporaryFile("w") as file:
@@ -19,8 +19,8 @@ class ShellTest(unittest.TestCase):
             )
             file.flush()
             code = f"""from coflux import shell; shell._FILES = ({file.name!r}, "/none"); shell.run('echo $LANG $http_proxy $PATH')"""
-            done = subprocess.run([sys.executable, "-c", code], capture_output=True, check=True)
-        self.assertEqual(done.stdout, b"de_DE.UTF-8 http://proxy:3128/ /usr/bin:/bin\n")
+            result = subprocess.run([sys.executable, "-c", code], capture_output=True, check=True)
+        self.assertEqual(result.stdout, b"de_DE.UTF-8 http://proxy:3128/ /usr/bin:/bin\n")
 
     def test_whoami(self):
         self.assertEqual(
@@ -30,6 +30,6 @@ class ShellTest(unittest.TestCase):
             ).stdout.strip(),
         )
 
-    def test_run_fails_with_its_command(self):
+    def test_run_raises_if_the_command_fails(self):
         with self.assertRaisesRegex(subprocess.CalledProcessError, "exit 3.* exit status 3"):
             shell.run("exit 3")

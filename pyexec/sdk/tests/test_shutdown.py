@@ -7,7 +7,7 @@ import coflux as cf
 from coflux._runtime import _shutdown
 
 
-def nothing():
+def noop():
     pass
 
 
@@ -25,7 +25,7 @@ class ShutdownTest(unittest.TestCase):
             ({"recurrent": True}, node, 1, 300),
         ):
             with self.subTest(options=options, params=params, value=value):
-                target = cf.task(**options)(nothing)
+                target = cf.task(**options)(noop)
                 self.assertAlmostEqual(
                     _shutdown.linger(params, time.monotonic() - 10, target, value), want, delta=2
                 )

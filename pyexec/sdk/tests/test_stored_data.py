@@ -66,7 +66,7 @@ def samples():
 
 
 def keys(value):
-    """Returns a digest of everything that the cache key of an argument is made of."""
+    """Returns a digest of all the inputs to an argument's cache key."""
     with tempfile.TemporaryDirectory() as directory:
         wire = _codec.serialize(value, directory, keyed=True)
         parts = [wire.get("key"), wire["value"], wire.get("exact")]
@@ -78,7 +78,7 @@ def keys(value):
 
 
 def hashed_names(public):
-    """Returns the names by which Cache(code=True) hashes what a task may use of this package."""
+    """Returns the names under which Cache(code=True) hashes this package's public objects."""
     values = [getattr(coflux, name) for name in public]
     values += [coflux.new_files("/a"), coflux.Checkpoint("a")]
     hasher = _hash._Hasher()
@@ -91,7 +91,7 @@ def strings(data):
 
 
 def state(value):
-    """Returns something that is equal for equal samples, many of which have no __eq__."""
+    """Returns a comparable form of a sample, because many samples have no __eq__."""
     if isinstance(value, BaseException):
         return str(value), value.__cause__ and state(value.__cause__)
     if isinstance(value, type(build)):
@@ -125,7 +125,7 @@ class StoredDataTest(unittest.TestCase):
                 _fragments._load(data)
 
     def test_new_pickles_have_the_old_names(self):
-        """Older nodes read them during an upgrade."""
+        """Older nodes read new pickles during an upgrade."""
         for name, value in samples().items():
             with self.subTest(name):
                 old = base64.b64decode(self.stored["pickles"][name])

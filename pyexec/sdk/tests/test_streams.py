@@ -47,17 +47,17 @@ class StreamTest(EngineTest):
         return self.received
 
     def test_writer_produces_on_demand(self):
-        made = []
+        produced = []
 
         def numbers():
             for n in range(3):
-                made.append(n)
+                produced.append(n)
                 yield n
 
         stream = cf.stream(numbers())
         self.assertEqual(stream.id, "R:1_0")
         self.sent("")
-        self.assertEqual(made, [])
+        self.assertEqual(produced, [])
         self.push("stream_demand", index=0, n=2)
         self.push("stream_demand", index=0, n=2)
         self.assertEqual(
@@ -70,7 +70,7 @@ class StreamTest(EngineTest):
                 ("stream_close", {"index": 0}),
             ],
         )
-        self.assertEqual((made, self.context.writing), ([0, 1, 2], 0))
+        self.assertEqual((produced, self.context.writing), ([0, 1, 2], 0))
 
     def test_unpicklable_iterators_become_streams(self):
         stream = _target.run(lambda: csv.DictReader(["a,b", "1,2", "3,4"]), (), {})
@@ -102,14 +102,14 @@ class StreamTest(EngineTest):
             self.sent("stream_register"),
             [{"position": 0, "buffer": 3, "timeout_ms": 2000}, {"position": 1}],
         )
-        for wrong in ({"buffer": -1}, {"buffer": True}, {"timeout": 0}):
+        for invalid in ({"buffer": -1}, {"buffer": True}, {"timeout": 0}):
             with self.assertRaises(ValueError):
-                cf.stream((n for n in ()), **wrong)
+                cf.stream((n for n in ()), **invalid)
         with self.assertRaisesRegex(TypeError, "takes a generator, not list"):
             cf.stream([1])
 
     def test_task_options_are_the_defaults(self):
-        """They apply unless stream() overrides them."""
+        """The task's stream options apply unless stream() overrides them."""
         self.context.streams = cf.Streams(buffer=7, timeout=5).wire()
         for options in ({}, {"buffer": 0}, {"buffer": None}, {"timeout": None}, {"timeout": 1}):
             cf.stream((n for n in ()), **options)
@@ -122,15 +122,15 @@ class StreamTest(EngineTest):
         )
 
     def test_concurrently_opened_streams(self):
-        """Each needs its own position, or the engine would treat the second request as a retry."""
-        ask, both = self.context.ask, threading.Barrier(2)
+        """Each stream needs its own position, or the second request would look like a retry."""
+        ask, barrier = self.context.ask, threading.Barrier(2)
 
-        def late(method, params):
+        def synchronized_request(method, params):
             if method == "stream_register":
-                both.wait(10)
+                barrier.wait(10)
             return ask(method, params)
 
-        self.context.ask = late
+        self.context.ask = synchronized_request
         threads = [
             threading.Thread(target=lambda: cf.stream((n for n in range(2)), buffer=None))
             for _ in range(2)
@@ -172,18 +172,18 @@ class StreamTest(EngineTest):
         self.assertEqual(ended, [True])
 
     def test_close_reaches_a_writer_without_a_limit(self):
-        begun, ended = threading.Event(), []
+        started, ended = threading.Event(), []
 
         def endless():
             try:
                 while True:
-                    begun.set()
+                    started.set()
                     yield 1
             finally:
                 ended.append(True)
 
         cf.stream(endless(), buffer=None)
-        begun.wait(10)
+        started.wait(10)
         self.push("stream_force_close", index=0, reason="timeout")
         self.written()
         self.assertEqual(ended, [True])
@@ -246,7 +246,7 @@ class StreamTest(EngineTest):
 
         async def read():
             tasks = [asyncio.ensure_future(first(number)) for number in range(last + 1)]
-            await asyncio.sleep(0)  # all of them begin
+            await asyncio.sleep(0)  # let all the tasks start
             self.push("stream_items", subscription_id=last, items=[[0, inline("x")]])
             done, _ = await asyncio.wait(tasks, timeout=10, return_when=asyncio.FIRST_COMPLETED)
             for number in range(last):
@@ -279,8 +279,8 @@ class StreamTest(EngineTest):
         self.assertEqual(self.sent("checkpoint_update")[1]["reset"], ["other"])
         self.assertEqual(self.sent("stream_subscribe")[0]["stride"]["start"], 0)
 
-        # The next attempt continues there, and its changes are rolled back if it leaves the loop
-        # during an item.
+        # The next attempt resumes at the cursor, and its changes are rolled back if it exits the
+        # loop while processing an item.
         self.received.clear()
         self.context.channel.on_notification = None
         with cf.suspense():
@@ -304,20 +304,20 @@ class StreamTest(EngineTest):
         self.assertEqual(saved(), [{"total": 8}, {"total": 9, cursor + "#1": 1}])
 
     def test_loop_releases_the_process(self):
-        class Gone(BaseException):
+        class FakeSuspension(BaseException):
             pass
 
-        def gone(*args):
-            raise Gone
+        def fake_suspend(*args):
+            raise FakeSuspension
 
         self.handlers["select"] = lambda params: None
-        self.context.suspend, asked = gone, []
-        with cf.suspense(2), self.assertRaises(Gone):
+        self.context.suspend, suspend_calls = fake_suspend, []
+        with cf.suspense(2), self.assertRaises(FakeSuspension):
             next(iter(cf.Stream("R:2_0", 4, None, 2)))
-        self.context.suspend = lambda *args: asked.append(args) or gone()
-        with cf.suspense(2), self.assertRaises(Gone):
+        self.context.suspend = lambda *args: suspend_calls.append(args) or fake_suspend()
+        with cf.suspense(2), self.assertRaises(FakeSuspension):
             next(iter(cf.Stream("R:2_0", 4, None, 2)))
-        self.assertEqual(asked, [(None, None, {"stream_id": "R:2_0", "sequence": 4})])
+        self.assertEqual(suspend_calls, [(None, None, {"stream_id": "R:2_0", "sequence": 4})])
         self.assertEqual(
             self.sent("select")[0],
             {
@@ -346,23 +346,23 @@ class StreamTest(EngineTest):
 class LocalTest(unittest.TestCase):
     def test_without_a_mesh(self):
         """Each reader gets all items, which are produced on demand."""
-        made = []
+        produced = []
 
         @cf.task
         def numbers(n):
             for i in range(n):
-                made.append(i)
+                produced.append(i)
                 yield i
 
         stream = numbers(5)
-        self.assertEqual(made, [])
+        self.assertEqual(produced, [])
         self.assertEqual(list(stream.slice(1, 3)), [1, 2])
-        self.assertEqual(made, [0, 1, 2])
+        self.assertEqual(produced, [0, 1, 2])
         self.assertEqual(
             (list(stream), list(stream.partition(2, 1)), list(stream.slice(9))),
             ([0, 1, 2, 3, 4], [1, 3], []),
         )
-        self.assertEqual(made, [0, 1, 2, 3, 4])
+        self.assertEqual(produced, [0, 1, 2, 3, 4])
 
     def test_nested_slices(self):
         def stride(stream):
@@ -371,13 +371,13 @@ class LocalTest(unittest.TestCase):
         stream = cf.Stream("R:1_0")
         self.assertEqual(stride(stream.slice(0, 3).slice(5)), (5, 3, 1))
         self.assertEqual(stride(stream.stride(1, 20, 3).stride(2, 4, 2)), (7, 13, 6))
-        for wrong in (
+        for invalid in (
             lambda: stream.slice(-1),
             lambda: stream.partition(2, 2),
             lambda: stream.stride(step=0),
         ):
             with self.assertRaises(ValueError):
-                wrong()
+                invalid()
 
     def test_error(self):
         @cf.task

@@ -122,17 +122,17 @@ class TargetTest(unittest.TestCase):
     def test_all_kinds_of_parameters(self):
         """Packing and unpacking yields the same arguments as a plain call."""
 
-        def every(a, b=2, /, c=3, *rest, d, e=5, **others):
+        def all_kinds(a, b=2, /, c=3, *rest, d, e=5, **others):
             return a, b, c, rest, d, e, others
 
         shapes = [
-            every,
+            all_kinds,
             lambda *a: a,
             lambda **k: k,
             lambda *, k=1: k,
             lambda p, /: p,
             lambda a, *, b: (a, b),
-            functools.partial(every, 1, d=4),
+            functools.partial(all_kinds, 1, d=4),
             max,
             staticmethod(lambda a: a),
             "{} {}".format,
@@ -149,7 +149,7 @@ class TargetTest(unittest.TestCase):
             (([1, 2],), {}),
             ((1,), {}),
         ]
-        agreed = 0
+        checked = 0
         for number, fn in enumerate(shapes):
             target = cf.task(name="t")(fn)
             for args, kwargs in calls:
@@ -159,8 +159,8 @@ class TargetTest(unittest.TestCase):
                     continue
                 args, kwargs = target.parameters.unpack("t", packed(target, *args, **kwargs))
                 self.assertEqual(fn(*args, **kwargs), want, (number, args, kwargs))
-                agreed += 1
-        self.assertGreater(agreed, 25)
+                checked += 1
+        self.assertGreater(checked, 25)
         with self.assertRaisesRegex(
             TypeError, r"t\(\) takes the values of \*a as one list, not str"
         ):
@@ -171,8 +171,8 @@ class TargetTest(unittest.TestCase):
             pass
 
         got = _handles.retype(fn, [cf.Input(str(i)) for i in range(5)])
-        of = [getattr(x, "__orig_class__", None) for x in got]
-        self.assertEqual(of, [cf.Input[int], cf.Input[str], None, None, None])
+        orig_classes = [getattr(x, "__orig_class__", None) for x in got]
+        self.assertEqual(orig_classes, [cf.Input[int], cf.Input[str], None, None, None])
         self.assertEqual([x.id for x in got], list("01234"))
         self.assertEqual(_handles.retype(fn, [1, "x"]), [1, "x"])
 
@@ -274,9 +274,9 @@ class ErrorTest(unittest.TestCase):
         )
 
     def test_tracebacks_end_at_the_line_that_failed(self):
-        there = 'Traceback (most recent call last):\n  File "/x/steps.py", line 3, in clean\n    row["price"]\n'
+        remote_traceback = 'Traceback (most recent call last):\n  File "/x/steps.py", line 3, in clean\n    row["price"]\n'
         exc = _failures.rebuild(
-            "builtins.KeyError", "'price'", None, there, "clean, step 2, on node b"
+            "builtins.KeyError", "'price'", None, remote_traceback, "clean, step 2, on node b"
         )
         try:
             try:
@@ -288,7 +288,7 @@ class ErrorTest(unittest.TestCase):
                 raise ValueError("no prices") from caught
         except ValueError as caught:
             lines = [line.strip() for line in _traceback.text(caught).splitlines()]
-        wanted = [
+        expected = [
             "raise exc",
             'File "", line 0, in clean, step 2, on node b',
             'File "/x/steps.py", line 3, in clean',
@@ -297,14 +297,14 @@ class ErrorTest(unittest.TestCase):
             "The above exception was the direct cause of the following exception:",
             "ValueError: no prices",
         ]
-        self.assertEqual([line for line in lines if line in wanted], wanted)
+        self.assertEqual([line for line in lines if line in expected], expected)
         self.assertEqual(
             str(_failures.RemoteTraceback('  File "", line 0, in \n    KeyError: 1\n')),
             "\nKeyError: 1\n",
         )
 
     def test_classes_that_cannot_be_imported(self):
-        """They can be caught by their base classes, across any number of executions."""
+        """Such exceptions can be caught by their base classes, across any number of executions."""
 
         class Late(Declined):
             pass
@@ -330,7 +330,7 @@ class ErrorTest(unittest.TestCase):
             exc = caught
         for step in ("first", "second"):
             sent = _traceback.describe(exc, None)
-            # The engine passes them on without the message.
+            # The engine forwards the frames without the message.
             frames = sent["traceback"].rpartition("RuntimeError: ")[0]
             exc = _failures.rebuild(sent["type"], sent["message"], sent["exact"], frames, step)
             self.assertTrue(isinstance(exc, RuntimeError) and isinstance(exc.__cause__, KeyError))

@@ -38,7 +38,7 @@ if pydantic is not None:
         text: str
 
     class Job(pydantic.BaseModel):
-        """Each field is one that the JSON of a model loses, changes or cannot hold."""
+        """None of these fields round-trips through the model's JSON."""
 
         model_config = pydantic.ConfigDict(extra="forbid")
 
@@ -110,7 +110,7 @@ class ThirdPartyValuesTest(unittest.TestCase):
             " (t.Job(cents=5, hidden=1, theName=2), t.Job(theName=2, hidden=1, cents=5), t.Job(theName=2, hidden=2, cents=5))])"
         )
         path = os.pathsep.join(sys.path)
-        texts = {
+        outputs = {
             subprocess.run(
                 [sys.executable, "-c", code],
                 env={"PYTHONPATH": path, "PYTHONHASHSEED": seed},
@@ -119,10 +119,10 @@ class ThirdPartyValuesTest(unittest.TestCase):
             ).stdout
             for seed in "123"
         }
-        self.assertEqual(len(texts), 1)
-        one, same, other = eval(texts.pop())
-        self.assertEqual(one, same)
-        self.assertNotEqual(one, other)
+        self.assertEqual(len(outputs), 1)
+        first_key, equal_key, different_key = eval(outputs.pop())
+        self.assertEqual(first_key, equal_key)
+        self.assertNotEqual(first_key, different_key)
 
     @unittest.skipIf(pydantic is None, "pydantic is not installed")
     def test_model_schemas(self):
@@ -166,31 +166,31 @@ class ThirdPartyValuesTest(unittest.TestCase):
     @unittest.skipIf(pandas is None, "pandas is not installed")
     def test_dataframes_round_trip(self):
         days = pandas.date_range("2026-01-01", periods=2, freq="D")
-        table = pandas.DataFrame(
+        frame = pandas.DataFrame(
             {"lists": [[1, 2], (3,)], "prices": [decimal.Decimal("1.1"), decimal.Decimal("2.25")]},
             index=days,
         )
-        table.attrs["source"] = "x"
-        references, got = self.round_trip({"table": table})
+        frame.attrs["source"] = "x"
+        references, got = self.round_trip({"table": frame})
         got = got["table"]
-        pandas.testing.assert_frame_equal(got, table)
+        pandas.testing.assert_frame_equal(got, frame)
         self.assertEqual(
             (repr(list(got.lists)), repr(list(got.prices))),
-            (repr(list(table.lists)), repr(list(table.prices))),
+            (repr(list(frame.lists)), repr(list(frame.prices))),
         )
-        self.assertEqual((got.index.freq, got.attrs), (days.freq, table.attrs))
+        self.assertEqual((got.index.freq, got.attrs), (days.freq, frame.attrs))
         self.assertEqual((references[0][1], references[0][4]), ("pickle", {"type": "DataFrame"}))
 
     @unittest.skipIf(pandas is None, "pandas is not installed")
     def test_dataframe_keys(self):
         """A DataFrame keeps its key after a round trip."""
-        table = pandas.DataFrame({"a": [3, 1, 2], "b": ["x", None, "z"], "c": [[1], "x", 2.5]})
+        frame = pandas.DataFrame({"a": [3, 1, 2], "b": ["x", None, "z"], "c": [[1], "x", 2.5]})
         for value in (
-            table,
-            table[table.a > 1],
-            table.sort_values("a"),
-            table.set_index("b"),
-            table.assign(d=table.a * 2),
+            frame,
+            frame[frame.a > 1],
+            frame.sort_values("a"),
+            frame.set_index("b"),
+            frame.assign(d=frame.a * 2),
         ):
             with tempfile.TemporaryDirectory() as directory:
                 contents = []
@@ -205,11 +205,11 @@ class ThirdPartyValuesTest(unittest.TestCase):
         "pandas or pyarrow is not installed",
     )
     def test_parquet_from_other_adapters(self):
-        table = pandas.DataFrame({"a": [1, 2]})
+        frame = pandas.DataFrame({"a": [1, 2]})
         with tempfile.TemporaryDirectory() as directory:
-            table.to_parquet(os.path.join(directory, "x"))
+            frame.to_parquet(os.path.join(directory, "x"))
             pandas.testing.assert_frame_equal(
-                _fragments.decode("parquet", os.path.join(directory, "x"), {}), table
+                _fragments.decode("parquet", os.path.join(directory, "x"), {}), frame
             )
 
     @unittest.skipIf(pandas is None, "pandas is not installed")

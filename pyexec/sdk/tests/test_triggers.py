@@ -82,7 +82,7 @@ class DeclarationTest(unittest.TestCase):
         def two(thing: Any, other: Any) -> None: ...
         def cursor(last: int = 0) -> None: ...
 
-        for mistake, pattern in [
+        for invalid_call, pattern in [
             (lambda: new_files("inbox/*.csv"), r"Path\(__file__\).parent / 'inbox/\*.csv'"),
             (lambda: new_files("/a", exclude=["done", 7]), "a list of patterns"),
             (lambda: new_files("/a", identity="hash"), "'path' or 'content'"),
@@ -103,7 +103,7 @@ class DeclarationTest(unittest.TestCase):
             (lambda: trigger("1m"), "every='1m'"),
         ]:
             with self.subTest(pattern), self.assertRaisesRegex((TypeError, ValueError), pattern):
-                mistake()
+                invalid_call()
 
 
 class FakeNode:
@@ -159,19 +159,21 @@ class PollTest(unittest.TestCase):
         self.assertEqual([node.poll(), node.poll()], [[[2, 3], [4]], [[5, 6], [7]]])
 
     def test_stateless_trigger_compares_with_the_previous_poll(self) -> None:
-        answers = iter([["a", {"x": 1, "y": {2, 3}}, "a"], [{"y": {3, 2}, "x": 1}, "b"], ["a"]])
+        poll_results = iter(
+            [["a", {"x": 1, "y": {2, 3}}, "a"], [{"y": {3, 2}, "x": 1}, "b"], ["a"]]
+        )
 
-        def there() -> Any:
-            return next(answers)
+        def current_items() -> Any:
+            return next(poll_results)
 
-        node = self.node(there)
+        node = self.node(current_items)
         self.assertEqual(
             [node.poll(), node.poll(), node.poll()], [["a", {"x": 1, "y": {2, 3}}], ["b"], ["a"]]
         )
 
     def test_remember_survives_an_empty_poll(self) -> None:
-        answers = iter([["a"], [], ["a", "b"], [], [], ["a"]])
-        node = self.node(lambda: next(answers), remember="1h")
+        poll_results = iter([["a"], [], ["a", "b"], [], [], ["a"]])
+        node = self.node(lambda: next(poll_results), remember="1h")
         self.assertEqual([node.poll() for _ in range(4)], [["a"], [], ["b"], []])
         with mock.patch("time.time_ns", return_value=time.time_ns() + 2 * 3600 * 10**9):
             self.assertEqual([node.poll(), node.poll()], [[], ["a"]])

@@ -25,7 +25,7 @@ STRICT = (
 
 
 def row(number: int, *cells: str | float | None, hidden: bool = False) -> str:
-    """Returns the XML of a row. A string with a > is the rest of the cell's XML."""
+    """Returns the XML of a row. A string containing > is used as the rest of the cell's XML."""
     xml = ""
     for letter, cell in zip("ABCD", cells):
         if cell is not None:
@@ -102,8 +102,8 @@ class WorkbookTest(test_sheets.RowsTestCase):
             None,
         ]
         for epoch in (datetime(1899, 12, 30), datetime(1904, 1, 1)):
-            made, saved = openpyxl.Workbook(), io.BytesIO()
-            made.epoch, sheet = epoch, made.create_sheet("March")
+            workbook, saved = openpyxl.Workbook(), io.BytesIO()
+            workbook.epoch, sheet = epoch, workbook.create_sheet("March")
             for cells in [
                 ["Sales"],
                 [],
@@ -111,7 +111,7 @@ class WorkbookTest(test_sheets.RowsTestCase):
                 *([None, " Süd ", value] for value in values),
             ]:
                 sheet.append(cells)
-            made.save(saved)
+            workbook.save(saved)
             self.assertEqual(
                 repr(self.values(saved.getvalue())), repr([("Süd", value) for value in values])
             )
@@ -185,15 +185,16 @@ class WorkbookTest(test_sheets.RowsTestCase):
         zero = HEADINGS + row(2, "a", "><f>2*3</f><v>0</v>")
         self.assertEqual(self.values(book(zero)), [("a", 0)])
         self.assert_rejected(book(zero, extra='<calcPr fullCalcOnLoad="1"/>'), "formula without")
-        partly = book(
+        partly_calculated = book(
             zero + row(3, "b", "><f>2*3</f><v>6</v>"), extra='<calcPr fullCalcOnLoad="1"/>'
         )
         self.assertEqual(
-            self.values(partly, warns=r"may not be calculated \(row 2\)"), [("a", 0), ("b", 6)]
+            self.values(partly_calculated, warns=r"may not be calculated \(row 2\)"),
+            [("a", 0), ("b", 6)],
         )
 
     def test_merged_cells(self) -> None:
-        for rows, merged, wanted in [
+        for rows, merged, expected in [
             (
                 row(2, "Ann", 1) + row(3, None, 2) + row(4, "left over", 3) + row(5, None, 4),
                 "A2:A4",
@@ -205,7 +206,7 @@ class WorkbookTest(test_sheets.RowsTestCase):
             (row(2, None, "EUR") + row(3, "Ann", 1), "A1:A2 B1:C1", [(None, "EUR"), ("Ann", 1)]),
         ]:
             with self.subTest(merged):
-                self.assertEqual(self.values(book(HEADINGS + rows, merged)), wanted)
+                self.assertEqual(self.values(book(HEADINGS + rows, merged)), expected)
         self.assertEqual(
             self.values(
                 book(HEADINGS + row(2, "a", 5) + row(3, "b"), "B2:B3"), warns="repeated in row 3"
@@ -256,11 +257,11 @@ class WorkbookTest(test_sheets.RowsTestCase):
         )
 
     def test_memory_is_proportional_to_the_content(self) -> None:
-        far = HEADINGS + row(2, "a", 1) + '<row r="1048576"><c r="XFD1048576" s="1"/></row>'
+        sparse_rows = HEADINGS + row(2, "a", 1) + '<row r="1048576"><c r="XFD1048576" s="1"/></row>'
         contents = [
-            book(far),
-            book(far, "C2:XFD1048576 A2:A1048576"),
-            book(far, strings="<si><t>unused</t></si>" * 100_000),
+            book(sparse_rows),
+            book(sparse_rows, "C2:XFD1048576 A2:A1048576"),
+            book(sparse_rows, strings="<si><t>unused</t></si>" * 100_000),
         ]
         self.read(contents[0])  # imports openpyxl
         tracemalloc.start()
@@ -272,7 +273,7 @@ class WorkbookTest(test_sheets.RowsTestCase):
     def test_limit_on_the_unpacked_size(self) -> None:
         for part in (b"xl/Sheet1.xml", b"xl/sharedStrings.xml", b"xl/workbook.xml"):
             content = bytearray(book(HEADINGS))
-            # Its size in the directory.
+            # Overwrite the part's size in the ZIP central directory.
             struct.pack_into("<I", content, content.rindex(part) - 22, 300 << 20)
             self.assert_rejected(bytes(content), "unpacks to 300 MiB, and the limit is 256 MiB")
         self.assert_rejected(

@@ -66,19 +66,25 @@ class WriteGuardTest(unittest.TestCase):
 
     def test_other_files_are_opened_normally(self):
         other = self.path.with_name("new")
-        with open(other, "w") as new, open(self.path, "a") as more, open(os.devnull, "w") as null:
+        with (
+            open(other, "w") as new,
+            open(self.path, "a") as appended,
+            open(os.devnull, "w") as null,
+        ):
             self.assertTrue(other.exists())
-            more.write(", today")
+            appended.write(", today")
             null.write("x")
         self.assertEqual(
             (self.path.read_text(), self.guard.written, new.closed), ("yesterday, today", {}, True)
         )
-        for wrong in ({"mode": "wx"}, {"mode": "wb", "encoding": "utf-8"}):
+        for invalid in ({"mode": "wx"}, {"mode": "wb", "encoding": "utf-8"}):
             with self.assertRaises(ValueError):
-                open(self.path, **wrong)
-        kept = open
-        self.assertEqual((kept.__name__, str(inspect.signature(kept))[:6]), ("open", "(file,"))
+                open(self.path, **invalid)
+        saved_open = open
+        self.assertEqual(
+            (saved_open.__name__, str(inspect.signature(saved_open))[:6]), ("open", "(file,")
+        )
         self.guard.end()
-        with kept(self.path, "w"):
+        with saved_open(self.path, "w"):
             self.assertEqual(self.path.read_text(), "")
-        self.assertIs(pickle.loads(pickle.dumps(kept)), io.open)
+        self.assertIs(pickle.loads(pickle.dumps(saved_open)), io.open)

@@ -35,9 +35,9 @@ func (c *collector) forgetAssets(ctx context.Context, v *state.View, unused []st
 	if len(unused) == 0 {
 		return nil
 	}
-	before := scheduler.ForgetBefore(v.Meta().Time)
+	cutoff := scheduler.ForgetBefore(v.Meta().Time)
 	for batch := range slices.Chunk(unused, forgetAssetsBatchSize) {
-		if err := c.forget(ctx, &scheduler.ForgetAssets{Assets: batch, Before: before}); err != nil {
+		if err := c.forget(ctx, &scheduler.ForgetAssets{Assets: batch, Before: cutoff}); err != nil {
 			return fmt.Errorf("cannot remove unreferenced assets yet: %w", err)
 		}
 	}

@@ -34,14 +34,14 @@ func (h *gcFixture) asset(id string, files ...string) *state.Asset {
 func TestAssetFilesAreKeptWhileRowExists(t *testing.T) {
 	t.Parallel()
 	h, c := newGCFixture(t)
-	made, read, given, packed, logged, unused := h.asset("made", "m1", "m2"), h.asset("read", "r1", "m1"), h.asset("given", "g1", "g2"),
+	persisted, read, given, packed, logged, unused := h.asset("made", "m1", "m2"), h.asset("read", "r1", "m1"), h.asset("given", "g1", "g2"),
 		h.asset("packed", "p1", "p2"), h.asset("logged", "l1", "l2"), h.asset("unused", "u1", "m2")
-	only := h.asset("only", "o1")
-	only.Entry = &state.AssetEntry{Path: "o1", BlobKey: h.key("o1")}
-	delete(h.lists, only.BlobKey) // need not be read
-	h.row(made, read, given, packed, logged, unused, only,
-		&state.Persisted{Execution: "R:1:1", Asset: "made", BlobKey: made.BlobKey},
-		&state.Persisted{Execution: "R:1:1", Asset: "only", BlobKey: only.BlobKey},
+	singleFile := h.asset("only", "o1")
+	singleFile.Entry = &state.AssetEntry{Path: "o1", BlobKey: h.key("o1")}
+	delete(h.lists, singleFile.BlobKey) // the list of a single-file asset is never read
+	h.putRows(persisted, read, given, packed, logged, unused, singleFile,
+		&state.Persisted{Execution: "R:1:1", Asset: "made", BlobKey: persisted.BlobKey},
+		&state.Persisted{Execution: "R:1:1", Asset: "only", BlobKey: singleFile.BlobKey},
 		&state.Dependency{Execution: "R:1:1", On: "read", BlobKey: read.BlobKey},
 		&state.CachedValue{Workspace: "W", Key: "k", Value: state.Value{References: []state.Reference{given.Reference()}}},
 		&state.Pack{ID: "P", BlobKey: h.put("pack"), RefsKey: h.put("refs"), Runs: "Rx\n"})
@@ -60,11 +60,11 @@ func TestAssetFilesAreKeptWhileRowExists(t *testing.T) {
 		t.Fatalf("%d copies removed, want the 4 of the deleted asset's list and its own file: %v", n, err)
 	}
 	for _, file := range []string{"m1", "m2", "r1", "g1", "g2", "p1", "p2", "l1", "l2", "o1"} {
-		if h.has(file) != "[a b]" {
-			t.Errorf("%s is on %s", file, h.has(file))
+		if h.nodesWith(file) != "[a b]" {
+			t.Errorf("%s is on %s", file, h.nodesWith(file))
 		}
 	}
-	delete(h.lists, made.BlobKey)
+	delete(h.lists, persisted.BlobKey)
 	h.put("nobody's")
 	h.age()
 	if n, err := c.round(t.Context()); n != 0 || err == nil {
@@ -86,7 +86,7 @@ func (h *gcFixture) delete(rows ...state.Row) {
 func TestAssetDeletionHasGracePeriod(t *testing.T) {
 	t.Parallel()
 	h, c := newGCFixture(t)
-	h.row(h.asset("unused", "u1", "u2"))
+	h.putRows(h.asset("unused", "u1", "u2"))
 	var requests []*scheduler.ForgetAssets
 	c.forget = func(_ context.Context, r *scheduler.ForgetAssets) error { requests = append(requests, r); return nil }
 	h.age()

@@ -128,7 +128,7 @@ func (b *Buckets) Keeps(ctx context.Context, key string) (bool, error) {
 // getFrom reads a blob from the first bucket that has it. The error wraps blob.ErrNotFound only if
 // every bucket responded that it does not have the blob.
 func getFrom(ctx context.Context, buckets []*bucketPart, key string) (io.ReadCloser, error) {
-	missing, failed := fmt.Errorf("%w: %s", blob.ErrNotFound, key), []error(nil)
+	notFoundErr, failed := fmt.Errorf("%w: %s", blob.ErrNotFound, key), []error(nil)
 	for _, p := range buckets {
 		r, err := p.get(ctx, key)
 		if err == nil {
@@ -141,5 +141,5 @@ func getFrom(ctx context.Context, buckets []*bucketPart, key string) (io.ReadClo
 	if len(failed) > 0 {
 		return nil, errors.Join(failed...)
 	}
-	return nil, missing
+	return nil, notFoundErr
 }

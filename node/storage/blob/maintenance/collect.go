@@ -85,7 +85,7 @@ func (c *collector) round(ctx context.Context) (removed int, err error) {
 	if len(candidates) == 0 {
 		return 0, nil
 	}
-	view, err := c.read(ctx) // must follow the expiry of the leases
+	view, err := c.read(ctx) // the state must be read after the leases have expired
 	if err != nil {
 		return 0, err
 	}
@@ -113,15 +113,15 @@ func (c *collector) round(ctx context.Context) (removed int, err error) {
 	return removed, nil
 }
 
-// forEachReference calls keepOne for every blob referenced by rows, archived runs, the nodes' logs
-// or assets. It returns the IDs of the assets that nothing else references.
-func (r References) forEachReference(ctx context.Context, v *state.View, nodes []string, keepOne func(key string)) (unused []string, err error) {
+// forEachReference calls visit for every blob referenced by rows, archived runs, the nodes' logs or
+// assets. It returns the IDs of the assets that nothing else references.
+func (r References) forEachReference(ctx context.Context, v *state.View, nodes []string, visit func(key string)) (unused []string, err error) {
 	used := map[string]bool{} // by the key of an asset's list
 	for a := range v.Assets() {
 		used[a.BlobKey] = false
 	}
 	keep := func(key string) {
-		keepOne(key)
+		visit(key)
 		if _, ok := used[key]; ok {
 			used[key] = true
 		}
@@ -160,7 +160,7 @@ func (r References) forEachReference(ctx context.Context, v *state.View, nodes [
 		if !used[a.BlobKey] {
 			unused = append(unused, a.ID)
 		}
-		if err := r.forEachAssetBlob(ctx, a, keepOne); err != nil {
+		if err := r.forEachAssetBlob(ctx, a, visit); err != nil {
 			return nil, err
 		}
 	}
@@ -169,7 +169,7 @@ func (r References) forEachReference(ctx context.Context, v *state.View, nodes [
 
 // CollectOnce runs one round of garbage collection. It returns how many copies were removed.
 func (j *Jobs) CollectOnce(ctx context.Context) (removed int, err error) {
-	c := &collector{References: j.references(), members: j.Present, read: j.Read, forget: j.Forget, peers: j}
+	c := &collector{References: j.references(), members: j.LiveNodes, read: j.Read, forget: j.Forget, peers: j}
 	return c.round(ctx)
 }
 
@@ -196,11 +196,11 @@ func remove(ctx context.Context, local *blob.Local, store *state.Store, c Collec
 		return 0, err
 	}
 	for _, key := range c.Keys {
-		gone, err := local.Remove(ctx, key)
+		ok, err := local.Remove(ctx, key)
 		if err != nil {
 			return removed, err
 		}
-		if gone {
+		if ok {
 			removed++
 		}
 	}

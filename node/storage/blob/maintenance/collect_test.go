@@ -15,23 +15,24 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// gcFixture is a mesh of blob directories with one state, behind which replicas may lag.
+// gcFixture is a mesh of blob directories that share one state. A node can be given a lagging
+// replica of that state.
 type gcFixture struct {
 	t         *testing.T
 	store     *state.Store
 	locals    map[string]*blob.Local
-	seen      map[string]*state.Store // replicas that differ from store
+	replicas  map[string]*state.Store // per-node replicas that differ from store
 	logs      []string
 	memberErr error
-	lists     map[string]asset.List // of assets
-	// forgotten lists the assets whose rows were to be deleted.
+	lists     map[string]asset.List // asset lists, by blob key
+	// forgotten lists the assets whose deletion was requested.
 	forgotten []string
-	// listed is called after all leases have been checked.
-	listed func()
+	// afterLeaseCheck is called after all leases have been checked.
+	afterLeaseCheck func()
 }
 
 func newGCFixture(t *testing.T) (*gcFixture, *collector) {
-	h := &gcFixture{t: t, store: state.New(), locals: map[string]*blob.Local{}, seen: map[string]*state.Store{}, listed: func() {}}
+	h := &gcFixture{t: t, store: state.New(), locals: map[string]*blob.Local{}, replicas: map[string]*state.Store{}, afterLeaseCheck: func() {}}
 	for _, node := range []string{"a", "b"} {
 		local, err := blob.Open(t.TempDir(), nil)
 		if err != nil {
@@ -46,7 +47,7 @@ func newGCFixture(t *testing.T) (*gcFixture, *collector) {
 			Assets:   h.list, Logged: h.logged,
 		},
 		members: func() ([]string, bool) { return []string{"a", "b"}, h.memberErr == nil },
-		read:    func(context.Context) (*state.View, error) { h.listed(); return h.store.View(), nil },
+		read:    func(context.Context) (*state.View, error) { h.afterLeaseCheck(); return h.store.View(), nil },
 		forget: func(_ context.Context, r *scheduler.ForgetAssets) error {
 			h.forgotten = append(h.forgotten, r.Assets...)
 			return nil
@@ -71,8 +72,8 @@ func (h *gcFixture) logged(context.Context, string) ([]string, error) { return h
 
 func (h *gcFixture) collect(ctx context.Context, node string, c Collection) (int, error) {
 	store := h.store
-	if h.seen[node] != nil {
-		store = h.seen[node]
+	if h.replicas[node] != nil {
+		store = h.replicas[node]
 	}
 	return remove(ctx, h.locals[node], store, c)
 }
@@ -96,7 +97,7 @@ func (h *gcFixture) age() {
 	}
 }
 
-func (h *gcFixture) row(rows ...state.Row) {
+func (h *gcFixture) putRows(rows ...state.Row) {
 	h.t.Helper()
 	h.change(func(tx *state.Tx) {
 		for _, r := range rows {
@@ -124,14 +125,14 @@ func (h *gcFixture) change(do func(tx *state.Tx)) {
 	}
 }
 
-func (h *gcFixture) has(text string) string {
-	var on []string
+func (h *gcFixture) nodesWith(text string) string {
+	var nodes []string
 	for _, node := range []string{"a", "b"} {
 		if has, _ := h.locals[node].Has(h.t.Context(), h.key(text)); has {
-			on = append(on, node)
+			nodes = append(nodes, node)
 		}
 	}
-	return fmt.Sprint(on)
+	return fmt.Sprint(nodes)
 }
 
 func TestOnlyUnreferencedBlobsAreRemoved(t *testing.T) {
@@ -145,7 +146,7 @@ func TestOnlyUnreferencedBlobsAreRemoved(t *testing.T) {
 		return map[string][]string{h.key("refs"): {h.key("of a packed run")}, h.key("refs of items"): {h.key("of an item")}}[list], nil
 	}
 	value := state.Value{BlobKey: h.key("result")}
-	h.row(&state.Step{Run: "R", Number: 1, Arguments: []state.Value{{BlobKey: h.key("argument")}}},
+	h.putRows(&state.Step{Run: "R", Number: 1, Arguments: []state.Value{{BlobKey: h.key("argument")}}},
 		&state.Execution{Run: "R", Step: 1, Attempt: 1, Result: &state.Result{Type: state.ResultValue, Value: &value}},
 		&state.CachedValue{Workspace: "W", Key: "k", Value: state.Value{References: []state.Reference{{Kind: "fragment", BlobKey: h.key("fragment")}}}},
 		&state.Pack{ID: "P", BlobKey: h.key("pack"), RefsKey: h.key("refs"), Runs: "Rx\n"},
@@ -164,12 +165,12 @@ func TestOnlyUnreferencedBlobsAreRemoved(t *testing.T) {
 		t.Fatalf("%d copies removed, want 2: %v", n, err)
 	}
 	for _, text := range used {
-		if h.has(text) != "[a b]" {
-			t.Errorf("%s is on %s", text, h.has(text))
+		if h.nodesWith(text) != "[a b]" {
+			t.Errorf("%s is on %s", text, h.nodesWith(text))
 		}
 	}
-	if h.has("nobody's") != "[]" {
-		t.Errorf("the unreferenced blob is on %s", h.has("nobody's"))
+	if h.nodesWith("nobody's") != "[]" {
+		t.Errorf("the unreferenced blob is on %s", h.nodesWith("nobody's"))
 	}
 	c.Archived = func(context.Context, string) ([]string, error) { return nil, errors.New("unreadable") }
 	h.put("nobody's")
@@ -186,12 +187,12 @@ func TestConcurrentlyRewrittenBlobIsKept(t *testing.T) {
 	h, c := newGCFixture(t)
 	h.put("old")
 	h.age()
-	h.listed = func() { h.put("old") } // its row is committed after the state was read
+	h.afterLeaseCheck = func() { h.put("old") } // its row is committed after the state was read
 	if n, err := c.round(t.Context()); n != 0 || err != nil {
 		t.Errorf("%d removed: %v", n, err)
 	}
-	if h.has("old") != "[a b]" {
-		t.Errorf("a blob that is about to be referenced is on %s", h.has("old"))
+	if h.nodesWith("old") != "[a b]" {
+		t.Errorf("a blob that is about to be referenced is on %s", h.nodesWith("old"))
 	}
 }
 
@@ -201,14 +202,14 @@ func TestLaggingHolderWaitsForState(t *testing.T) {
 	h, c := newGCFixture(t)
 	h.put("nobody's")
 	h.age()
-	h.row(&state.Setting{Name: "voters", Value: 3})
-	h.seen["b"] = state.New()
+	h.putRows(&state.Setting{Name: "voters", Value: 3})
+	h.replicas["b"] = state.New()
 	ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
 	defer cancel()
 	if _, err := c.round(ctx); !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("%v", err)
 	}
-	if got := h.has("nobody's"); !slices.Contains([]string{"[b]", "[a b]"}, got) {
+	if got := h.nodesWith("nobody's"); !slices.Contains([]string{"[b]", "[a b]"}, got) {
 		t.Errorf("the blob is on %s", got)
 	}
 }

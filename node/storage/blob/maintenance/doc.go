@@ -4,15 +4,15 @@
 // blobs once a day. It waits for a minute after the set of live nodes has changed, because a
 // restarting node is back by then. It does not wait while a node is being removed.
 //
-// Garbage collection: every ten minutes, the leader asks all nodes for blobs whose lease has
+// Garbage collection: every ten minutes, the leader queries all nodes for blobs whose lease has
 // expired. It then reads the state, and instructs the nodes to remove the blobs that no row,
 // archived run or log line references. The order matters: a blob that is written again after its
-// node was asked has a new lease, and a node checks the lease again before it removes anything. A
-// node also waits until it has applied everything that the leader had. While a member is away,
-// nothing is removed, because its log lines are unknown.
+// node was queried has a new lease, and a node checks the lease again before it removes anything. A
+// node also waits until it has applied everything that the leader had applied. While a member is
+// away, nothing is removed, because its log lines are unknown.
 //
 // Bucket sync: the leader copies every blob that the state or a log references to the buckets
-// (--blob-store and --blob-archive), under the cluster id, so that several meshes can share a
+// (--blob-store and --blob-archive), under the cluster ID, so that several meshes can share a
 // bucket. Values are first written to a majority of the nodes and leased there for two hours, so no
 // writer waits for S3. Once a blob is in a store, the nodes drop copies that were neither written
 // nor read recently. See bucketSync for why this is safe.

@@ -23,20 +23,20 @@ type Config struct {
 	Logger  hclog.Logger
 
 	// Call and Get send requests to another node.
-	Call func(ctx context.Context, node, path string, body []byte, answer any) error
+	Call func(ctx context.Context, node, path string, body []byte, response any) error
 	Get  func(ctx context.Context, node, path string, query url.Values) (io.ReadCloser, error)
 	// Read returns a view of the state with everything that was committed before the call.
 	Read func(context.Context) (*state.View, error)
-	// Present returns the live nodes. complete reports whether they include every node that holds
+	// LiveNodes returns the live nodes. complete reports whether they include every node that holds
 	// data.
-	Present func() (nodes []string, complete bool)
+	LiveNodes func() (nodes []string, complete bool)
 	// Changed returns a channel that fires when other nodes join or leave, and a function that
 	// unsubscribes.
 	Changed func() (<-chan struct{}, func())
-	// Holders returns the IDs of the live nodes that should keep copies. Leavers returns the nodes
+	// Holders returns the IDs of the live nodes that should keep copies. LeavingNodes returns the nodes
 	// that are being removed, with the time at which each removal was requested.
-	Holders func() []string
-	Leavers func() map[string]int64
+	Holders      func() []string
+	LeavingNodes func() map[string]int64
 	// Archived reads the keys of the blobs that archived runs reference, from the blob that lists
 	// them.
 	Archived func(ctx context.Context, key string) ([]string, error)

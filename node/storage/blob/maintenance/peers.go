@@ -23,7 +23,7 @@ const (
 	PathCollect  = "/v1/collect"  // POST a Collection
 )
 
-// Missing asks a node which of the blobs it does not have.
+// Missing queries a node and returns the keys of the blobs that it does not have.
 func (j *Jobs) Missing(ctx context.Context, node string, keys []string) ([]string, error) {
 	return j.postKeys(ctx, node, PathMissing, keys)
 }
@@ -47,8 +47,8 @@ func (j *Jobs) unleased(ctx context.Context, node string) ([]string, error) {
 	return j.unleasedIn(ctx, node, "")
 }
 
-// unleasedIn returns the keys of a node's unleased blobs. The node refuses unless store is its
-// first store or "".
+// unleasedIn returns the keys of a node's unleased blobs. The node refuses the request unless store
+// is "" or the node's first store.
 func (j *Jobs) unleasedIn(ctx context.Context, node, store string) ([]string, error) {
 	if node == j.Node {
 		return unleased(j.Local)
@@ -85,10 +85,10 @@ func (j *Jobs) fetchKeys(ctx context.Context, node, path string, query url.Value
 		return nil, err
 	}
 	defer rc.Close()
-	in := json.NewDecoder(rc)
+	dec := json.NewDecoder(rc)
 	for {
 		var key string
-		if err := in.Decode(&key); err == nil && key == endOfKeys {
+		if err := dec.Decode(&key); err == nil && key == endOfKeys {
 			return keys, nil
 		} else if errors.Is(err, io.EOF) {
 			return nil, io.ErrUnexpectedEOF // a truncated list must not be mistaken for a complete one
@@ -143,9 +143,9 @@ func writeKeys(w http.ResponseWriter, keys []string, err error) {
 		http.Error(w, err.Error(), http.StatusInternalServerError)
 		return
 	}
-	out := json.NewEncoder(w)
+	enc := json.NewEncoder(w)
 	for _, key := range append(keys, endOfKeys) {
-		if out.Encode(key) != nil {
+		if enc.Encode(key) != nil {
 			return // the caller has disconnected
 		}
 	}

@@ -14,9 +14,9 @@ const (
 	// repairGrace is how long the set of live nodes must be stable before missing copies are made.
 	// A restarting node is back by then.
 	repairGrace = time.Minute
-	// repairInterval is how often a repair runs in any case. scrubInterval is how often all local
-	// blobs are read; the first scrub runs after an hour, because some nodes are restarted every
-	// day.
+	// repairInterval is how often a repair runs even if nothing has changed. scrubInterval is how
+	// often all local blobs are read; the first scrub runs after an hour, because some nodes are
+	// restarted every day.
 	repairInterval = time.Hour
 	scrubInterval  = 24 * time.Hour
 )
@@ -44,12 +44,12 @@ func (j *Jobs) Repair(ctx context.Context) {
 		case <-j.repairs.wake:
 			next.Reset(j.repairDelay(grace))
 		case <-next.C:
-			holders, leaving := j.Holders(), j.Leavers()
-			done, err := j.Mesh.Repair(ctx, j.Missing)
-			if done.Copied > 0 || done.Failed > 0 {
-				j.Logger.Info("replicated missing copies of blobs", "looked", done.Examined, "copied", done.Copied, "failed", done.Failed, "error", done.Err)
+			holders, leaving := j.Holders(), j.LeavingNodes()
+			result, err := j.Mesh.Repair(ctx, j.Missing)
+			if result.Copied > 0 || result.Failed > 0 {
+				j.Logger.Info("replicated missing copies of blobs", "looked", result.Examined, "copied", result.Copied, "failed", result.Failed, "error", result.Err)
 			}
-			if err == nil && done.Failed == 0 {
+			if err == nil && result.Failed == 0 {
 				j.repairs.complete(holders, leaving)
 				next.Reset(min(repairInterval, j.repairDelay(repairInterval)))
 			} else {
@@ -67,7 +67,7 @@ const removalRepairInterval = 500 * time.Millisecond
 // repairDelay returns the delay before the next repair: defaultDelay, unless a node is waiting to
 // be removed.
 func (j *Jobs) repairDelay(defaultDelay time.Duration) time.Duration {
-	for id, since := range j.Leavers() {
+	for id, since := range j.LeavingNodes() {
 		if !j.repairs.copiedWithout(id, since) {
 			return min(defaultDelay, removalRepairInterval)
 		}
@@ -81,7 +81,7 @@ type repairs struct {
 
 	mu      sync.Mutex       // guards the fields below
 	holders []string         // as of the last complete round; nil before the first
-	leaving map[string]int64 // nodes that were being removed when it started
+	leaving map[string]int64 // nodes that were being removed when that round started
 }
 
 func (c *repairs) complete(holders []string, leaving map[string]int64) {

@@ -17,7 +17,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/storage/s3/s3test"
 )
 
-// fakeHolders reports all blobs of its nodes as unleased, unless a node refuses.
+// fakeHolders reports all blobs on its nodes as unleased, and returns err if it is set.
 type fakeHolders struct {
 	nodes   map[string][]string
 	err     error
@@ -51,7 +51,7 @@ func TestNodesDropBlobsThatAreInStore(t *testing.T) {
 	}
 	stored, lost, unreferenced := add("stored"), add("lost"), add("unnamed")
 	referenced[stored], referenced[lost] = true, true
-	b, err := part("s3://bucket").open()
+	b, err := newTestBucketPart("s3://bucket").open()
 	if err == nil {
 		err = b.Put(t.Context(), objectKey(unreferenced), -1, strings.NewReader("unnamed"))
 	}
@@ -60,7 +60,7 @@ func TestNodesDropBlobsThatAreInStore(t *testing.T) {
 	}
 	h := &fakeHolders{nodes: map[string][]string{"a": {stored, lost, unreferenced}, "b": {stored}}, dropped: map[string][]string{}}
 	refused := errors.New("on no node now")
-	k := &bucketSync{bucket: part("s3://bucket"), holders: h, now: time.Now,
+	k := &bucketSync{bucket: newTestBucketPart("s3://bucket"), holders: h, now: time.Now,
 		referenced: func(context.Context) (map[string]bool, uint64, bool, error) { return referenced, 7, false, nil },
 		local:      func(context.Context, string) (bool, error) { return true, nil },
 		open: func(_ context.Context, key string) (io.ReadCloser, int64, error) {
@@ -100,7 +100,7 @@ func TestStoresAreReadInOrder(t *testing.T) {
 	elsewhere := blob.KeyOf([]byte("elsewhere")) // on another node
 	intact, damaged := blob.KeyOf([]byte("whole")), blob.KeyOf([]byte("damaged"))
 	for key, text := range map[string]string{intact: "whole", damaged: "damagex"} {
-		b, err := part("s3://bucket/old").open()
+		b, err := newTestBucketPart("s3://bucket/old").open()
 		if err == nil {
 			err = b.Put(t.Context(), objectKey(key), -1, strings.NewReader(text))
 		}
@@ -108,7 +108,7 @@ func TestStoresAreReadInOrder(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	old, fresh, none := part("s3://bucket/old"), part("s3://bucket/new"), part("s3://nowhere")
+	old, fresh, none := newTestBucketPart("s3://bucket/old"), newTestBucketPart("s3://bucket/new"), newTestBucketPart("s3://nowhere")
 	k := &bucketSync{bucket: fresh, others: []*bucketPart{old}, now: time.Now,
 		referenced: func(context.Context) (map[string]bool, uint64, bool, error) {
 			return map[string]bool{intact: true, damaged: true, elsewhere: true}, 7, true, nil
@@ -160,7 +160,7 @@ func TestBucketsHoldAnySize(t *testing.T) {
 		content := bytes.Repeat([]byte("0123456789abcdef"), size/16+1)[:size]
 		key := blob.KeyOf(content)
 		for _, isLocal := range []bool{true, false} {
-			p := part(fmt.Sprintf("s3://bucket/%t", isLocal))
+			p := newTestBucketPart(fmt.Sprintf("s3://bucket/%t", isLocal))
 			k := &bucketSync{bucket: p, now: time.Now,
 				referenced: func(context.Context) (map[string]bool, uint64, bool, error) {
 					return map[string]bool{key: true}, 7, true, nil
@@ -198,7 +198,7 @@ func TestLocationIsOpenedOnce(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if again, err := p.open(); again != first || err != nil {
+	if second, err := p.open(); second != first || err != nil {
 		t.Errorf("the location was reopened, %v", err)
 	}
 	cluster = "D"

@@ -39,11 +39,12 @@ const (
 // Nodes drop a blob only if its lease has expired, it is referenced, and it was just seen in the
 // bucket. A blob is removed from the bucket only if it is unreferenced. The hazard is a leader that
 // is deposed between reading the state and removing a blob from the bucket: meanwhile the blob is
-// written again, and the next leader sees the old copy in the bucket and makes the nodes drop
-// theirs. This cannot happen. The old leader acts within ten minutes of reading a state without a
-// reference. A row that references the blob follows that state, and is proposed within the first
-// half of the writer's two-hour lease. So the lease lasts for at least another hour, and when the
-// next leader checks the bucket after it expires, the old leader's removal has long finished.
+// written again, and the next leader sees the old copy in the bucket and makes the nodes drop their
+// copies. This cannot happen. The old leader acts within ten minutes of reading a state that does
+// not reference the blob. Any row that references the blob comes after that state, and is proposed
+// within the first half of the writer's two-hour lease. So the lease lasts for at least another
+// hour, and when the next leader checks the bucket after the lease expires, the old leader's
+// removal has long finished.
 type bucketSync struct {
 	bucket *bucketPart
 	others []*bucketPart // other buckets that may have a blob that no node has
@@ -56,8 +57,8 @@ type bucketSync struct {
 	holders    storeHolders                                                 // nil for an archive
 	now        func() time.Time
 
-	known  map[string]bool // the blobs in the bucket; nil until it was listed
-	listed time.Time
+	known    map[string]bool // the blobs in the bucket; nil until the bucket has been listed
+	listedAt time.Time
 }
 
 // storeHolders sends the requests of a sync to the nodes.
@@ -80,7 +81,7 @@ func (k *bucketSync) round(ctx context.Context) (stats syncStats, err error) {
 	if err != nil {
 		return stats, err
 	}
-	if k.known == nil || k.now().Sub(k.listed) >= listInterval {
+	if k.known == nil || k.now().Sub(k.listedAt) >= listInterval {
 		old, err := k.list(ctx, b)
 		if err != nil {
 			k.known = nil
@@ -97,12 +98,13 @@ func (k *bucketSync) round(ctx context.Context) (stats syncStats, err error) {
 	if stats.copied, err = k.copyAll(ctx, b, referenced); k.holders == nil {
 		return stats, err
 	}
-	var failed error
-	stats.dropped, failed = k.drop(ctx, b)
-	return stats, errors.Join(err, failed)
+	var dropErr error
+	stats.dropped, dropErr = k.drop(ctx, b)
+	return stats, errors.Join(err, dropErr)
 }
 
-// copyAll copies the missing blobs. It continues after a failure, and gives up after three.
+// copyAll copies the missing blobs. It continues after a failure, but gives up after maxFailed
+// failures.
 func (k *bucketSync) copyAll(ctx context.Context, b *s3.Bucket, referenced map[string]bool) (copied int, err error) {
 	var failed []error
 	for key := range referenced {
@@ -137,7 +139,7 @@ func (k *bucketSync) list(ctx context.Context, b *s3.Bucket) (old []string, err 
 			old = append(old, key)
 		}
 	}
-	k.listed = k.now()
+	k.listedAt = k.now()
 	return old, nil
 }
 
@@ -290,7 +292,7 @@ func (j *Jobs) syncBucket(ctx context.Context, bucket *bucketPart, holders store
 // allReferenced returns the keys of all blobs referenced by the state or by the nodes' logs.
 // complete is false while a node is away.
 func (j *Jobs) allReferenced(ctx context.Context) (referenced map[string]bool, index uint64, complete bool, err error) {
-	nodes, complete := j.Present()
+	nodes, complete := j.LiveNodes()
 	view, err := j.Read(ctx)
 	if err != nil {
 		return nil, 0, false, err
@@ -304,7 +306,7 @@ func (j *Jobs) allReferenced(ctx context.Context) (referenced map[string]bool, i
 
 // Droppable implements storeHolders.
 func (j *Jobs) Droppable(ctx context.Context, store string) (map[string][]string, error) {
-	nodes, complete := j.Present()
+	nodes, complete := j.LiveNodes()
 	if !complete {
 		return nil, errors.New("a node of the mesh is away, so it is unknown whether it reads from the store")
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/storage/s3/s3test"
 )
 
-func part(location string) *bucketPart {
+func newTestBucketPart(location string) *bucketPart {
 	return &bucketPart{location: location, cluster: func() string { return "C" }}
 }
 
@@ -29,7 +29,7 @@ func TestArchiveHasReferencedBlobs(t *testing.T) {
 	}
 	opened := 0
 	complete := true
-	a := &bucketSync{bucket: part("s3://bucket/some/where/"), now: time.Now,
+	a := &bucketSync{bucket: newTestBucketPart("s3://bucket/some/where/"), now: time.Now,
 		referenced: func(context.Context) (map[string]bool, uint64, bool, error) {
 			return maps.Clone(referenced), 7, complete, nil
 		},
@@ -58,8 +58,8 @@ func TestArchiveHasReferencedBlobs(t *testing.T) {
 	if opened != 3 {
 		t.Errorf("%d blobs were read, want 3", opened)
 	}
-	gone := blob.KeyOf([]byte("two"))
-	delete(referenced, gone)
+	removedKey := blob.KeyOf([]byte("two"))
+	delete(referenced, removedKey)
 	a.known = nil
 	round(0, 0) // unreferenced, but recent
 	a.now = func() time.Time { return time.Now().Add(removeAge + time.Minute) }
@@ -67,10 +67,10 @@ func TestArchiveHasReferencedBlobs(t *testing.T) {
 	round(0, 0) // the logs of a node may reference it
 	a.known, complete = nil, true
 	round(0, 1)
-	if got := s3test.Objects(t, store); len(got) != 3 || slices.Contains(got, "some/where/C/"+objectKey(gone)) {
+	if got := s3test.Objects(t, store); len(got) != 3 || slices.Contains(got, "some/where/C/"+objectKey(removedKey)) {
 		t.Errorf("%q", got)
 	}
-	referenced[gone] = true
+	referenced[removedKey] = true
 	round(1, 0) // it is referenced again
 	for key, text := range content {
 		r, err := a.bucket.get(t.Context(), key)

@@ -1,4 +1,4 @@
-// Package s3test serves S3 from memory, for tests.
+// Package s3test provides an in-memory S3 server for tests.
 package s3test
 
 import (

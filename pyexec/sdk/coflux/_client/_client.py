@@ -54,15 +54,15 @@ class Client:
         patience: float = 30.0,
     ) -> None:
         settings, logins = _settings(), _credentials.logins()
-        given = address or settings.get("host")
+        hosts = address or settings.get("host")
         others: list[str] = []
-        if not given:
+        if not hosts:
             current = (logins.get("contexts") or {}).get(logins.get("current")) or {}
-            given, *others = _credentials.nodes_of(current) or ["localhost:7777"]
+            hosts, *others = _credentials.nodes_of(current) or ["localhost:7777"]
         addresses = [
-            each.strip() for each in (given.split(",") if isinstance(given, str) else given)
+            entry.strip() for entry in (hosts.split(",") if isinstance(hosts, str) else hosts)
         ]
-        nodes = [parse(each, settings.get("secure")) for each in addresses]
+        nodes = [parse(entry, settings.get("secure")) for entry in addresses]
         headers = {}
         token = (
             token
@@ -75,10 +75,10 @@ class Client:
             nodes = [
                 (
                     node
-                    if "://" in each or _credentials.is_loopback(node.host)
+                    if "://" in entry or _credentials.is_loopback(node.host)
                     else node._replace(scheme="https")
                 )
-                for each, node in zip(addresses, nodes)
+                for entry, node in zip(addresses, nodes)
             ]
         project = project or settings.get("project")
         if project is None and nodes[0].host.endswith(".localhost"):
@@ -256,7 +256,7 @@ class Client:
         try:
             return self._mesh.ask(method, path, body, **options)
         except Refusal as refusal:
-            # It may have been archived and its name reused.
+            # The workspace may have been archived and its name reused.
             self._workspace_id = ""
             kind: type[Exception] = RuntimeError
             if refusal.code == "no_quorum":
@@ -311,11 +311,11 @@ class Client:
         return found
 
     def _existing_workspace(self) -> str:
-        known = self._ask("GET", "/topics/workspaces")
+        workspaces = self._ask("GET", "/topics/workspaces")
         return next(
             (
                 key
-                for key, found in known.items()
+                for key, found in workspaces.items()
                 if found["name"] == self._workspace and found["state"] != "archived"
             ),
             "",

@@ -19,7 +19,7 @@ Response = tuple[int, Message, bytes]  # status, headers, body
 CHECKS_HEADER = "Coflux-Checks-Fields"
 UNSUPPORTED_HEADER = "Coflux-Unsupported-Fields"
 
-# How many times a request is sent to a load balancer until it picks a node that checks requests.
+# Max attempts to reach, through a load balancer, a node that checks request fields.
 MAX_ATTEMPTS = 16
 
 
@@ -97,8 +97,8 @@ def send(
         response = status, headers, _body = request(f"{API_VERSION}; requires={','.join(fields)}")
         if headers[UNSUPPORTED_HEADER]:
             raise Unsupported(headers[UNSUPPORTED_HEADER].split(","))
-        # A node that cannot check rejects the request if it is below /api/, and answers other
-        # reads.
+        # A node that cannot check fields rejects requests under /api/, but serves reads of other
+        # paths.
         if headers[CHECKS_HEADER] or status != (409 if is_api_route else 200):
             return response
         if balanced:

@@ -32,7 +32,7 @@ def logins() -> Mapping[str, Any]:
 
 
 def nodes_of(login: Mapping[str, Any]) -> list[str]:
-    """Returns the URLs of a login's nodes, the one that last responded first."""
+    """Returns the URLs of a login's nodes, starting with the one that responded most recently."""
     return list(
         dict.fromkeys([*(login.get("nodes") or []), *([login["url"]] if login.get("url") else [])])
     )
@@ -98,8 +98,8 @@ def context(
     """
     import ssl
 
-    unchecked = _context(ssl.CERT_NONE, mesh)
-    connection, path, headers = connect(f"/ca.pem?mesh={mesh.hex()}", unchecked)
+    unverified = _context(ssl.CERT_NONE, mesh)
+    connection, path, headers = connect(f"/ca.pem?mesh={mesh.hex()}", unverified)
     try:
         connection.request("GET", path, headers=headers)
         authority = connection.getresponse().read(1 << 16).decode("ascii", "replace")

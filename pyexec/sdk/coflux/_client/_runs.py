@@ -92,13 +92,13 @@ class Run(concurrent.futures.Future[T]):
             if not finished.done():
                 finished.set_result(None)
 
-        def ended(_: object) -> None:
+        def on_done(_: object) -> None:
             try:
                 loop.call_soon_threadsafe(wake)
             except RuntimeError:
                 pass  # the loop is closed, so nobody is waiting
 
-        self.add_done_callback(ended)
+        self.add_done_callback(on_done)
         await finished
         return await asyncio.to_thread(self.result)  # the value may need downloading
 
@@ -108,7 +108,7 @@ class Run(concurrent.futures.Future[T]):
         fn: the function.
         """
         if getattr(fn, "__module__", "") == "asyncio.tasks":
-            # It would be called in the wrong thread, and asyncio.wait would never return.
+            # The callback would run in the wrong thread, and asyncio.wait would never return.
             raise TypeError(
                 "asyncio.wait takes tasks: pass asyncio.ensure_future(run) for each run"
             )

@@ -125,7 +125,7 @@ def proxy_for(scheme: str, host: str, proxies: Mapping[str, str]) -> str | None:
 
 
 class Mesh:
-    """Sends requests to the node that responded last, and fails over to the others."""
+    """Sends requests to the node that responded most recently, and fails over to the others."""
 
     def __init__(
         self,
@@ -200,7 +200,7 @@ class Mesh:
                     return _json.loads(reply or b"null")
                 refusal = Refusal(status, _document(reply))
                 if status == 421 and node not in self._configured:
-                    # It rejects the host name that its peers advertise.
+                    # The node rejects the host name that its peers advertise for it.
                     continue
                 if status not in FAILOVER_STATUSES:
                     self._prefer(node)
@@ -234,15 +234,15 @@ class Mesh:
             or secure
             and self._pinned is None
         ):
-            return  # behind a TLS proxy, only the given URL is safe
+            return  # behind a TLS proxy, only the configured URL is safe
         self._discovered_at = time.monotonic()
         try:
-            known = self.ask("GET", "/api/nodes", retry_timeout=0)["nodes"]
+            listed = self.ask("GET", "/api/nodes", retry_timeout=0)["nodes"]
         except (OSError, Refusal):
             return  # keep the known nodes
         found = [
             parse(node["http"], secure)
-            for node in known
+            for node in listed
             if node["http"] and node["state"] != "gone" and node["role"] != "other mesh"
         ]
         with self._lock:
@@ -321,21 +321,25 @@ def _connection(
     node: Node, path: str, headers: dict[str, str], context: ssl.SSLContext | None = None
 ) -> tuple[http.client.HTTPConnection, str]:
     """Returns an unopened connection and the request target."""
-    kind: Callable[..., http.client.HTTPConnection] = http.client.HTTPConnection
+    connection_class: Callable[..., http.client.HTTPConnection] = http.client.HTTPConnection
     if node.scheme == "https":
-        kind = functools.partial(http.client.HTTPSConnection, context=context)
+        connection_class = functools.partial(http.client.HTTPSConnection, context=context)
     proxy = proxy_for(node.scheme, node.host, urllib.request.getproxies())
     if proxy is None:
         if node.host.endswith(".localhost"):  # not every system resolves these
             headers["Host"] = f"{node.host}:{node.port}"
-            return kind("localhost", node.port, timeout=CONNECT_TIMEOUT), node.path + path
-        return kind(node.host, node.port, timeout=CONNECT_TIMEOUT), node.path + path
+            return connection_class(
+                "localhost", node.port, timeout=CONNECT_TIMEOUT
+            ), node.path + path
+        return connection_class(node.host, node.port, timeout=CONNECT_TIMEOUT), node.path + path
     proxy_url = urllib.parse.urlsplit(proxy if "://" in proxy else f"http://{proxy}")
     proxy_headers = {}
     if proxy_url.username:
         user = f"{urllib.parse.unquote(proxy_url.username)}:{urllib.parse.unquote(proxy_url.password or '')}"
         proxy_headers["Proxy-Authorization"] = f"Basic {base64.b64encode(user.encode()).decode()}"
-    connection = kind(proxy_url.hostname or "", proxy_url.port or 80, timeout=CONNECT_TIMEOUT)
+    connection = connection_class(
+        proxy_url.hostname or "", proxy_url.port or 80, timeout=CONNECT_TIMEOUT
+    )
     if node.scheme == "https":
         connection.set_tunnel(node.host, node.port, proxy_headers)
         return connection, node.path + path

@@ -34,8 +34,8 @@ _REFERENCES = {
 
 def send(mesh: Mesh, workspace: str, value: object, source: str) -> list[str]:
     """Encodes an argument for a submission. source is the prefix of error messages."""
-    keep = functools.cache(lambda path: _upload_file(mesh, workspace, path))
-    with tempfile.TemporaryDirectory(prefix="coflux-") as directory, _files.uploading(keep):
+    upload_once = functools.cache(lambda path: _upload_file(mesh, workspace, path))
+    with tempfile.TemporaryDirectory(prefix="coflux-") as directory, _files.uploading(upload_once):
         wire = _codec.serialize(value, directory, source=source, keyed=True, canonical=True)
         document: dict[str, object] = {
             "exact": wire.get("exact", ""),
@@ -54,10 +54,10 @@ def send(mesh: Mesh, workspace: str, value: object, source: str) -> list[str]:
             if kind == "fragment":
                 parts[1] = _upload(mesh, parts[1])
             elif str(parts[0]).startswith("local:"):
-                instead = "the bytes of its files" if kind == "asset" else "its result()"
+                alternative = "the bytes of its files" if kind == "asset" else "its result()"
                 raise TypeError(
                     f"{source} the {kind} {parts[0]}, which exists only in this process: pass"
-                    f" {instead} instead"
+                    f" {alternative} instead"
                 )
             references.append({"type": kind, **dict(zip(_REFERENCES[kind], parts))})
         document["references"] = references
@@ -87,11 +87,11 @@ def may_be_path(value: object) -> bool:
 
 def with_files(value: Any, schema: dict[str, Any]) -> Any:
     """Replaces paths with File objects wherever the parameter's schema expects a file."""
-    for each in schema.get("anyOf", [schema]):
-        if each.get("title") == "a file" and isinstance(value, (str, os.PathLike)):
+    for variant in schema.get("anyOf", [schema]):
+        if variant.get("title") == "a file" and isinstance(value, (str, os.PathLike)):
             return _files.File(value)
-        if each.get("items") and type(value) in (list, tuple):
-            return type(value)(with_files(item, each["items"]) for item in value)
+        if variant.get("items") and type(value) in (list, tuple):
+            return type(value)(with_files(item, variant["items"]) for item in value)
     return value
 
 

@@ -45,7 +45,7 @@ def digest(fn: Any) -> str:
 class _Hasher:
     def __init__(self) -> None:
         self.lines: list[str] = []
-        # By id or name. It keeps the objects alive, so that no id is reused.
+        # Keyed by id or name. Holds references to the objects, so that no id is reused.
         self._seen: dict[Any, Any] = {}
         self._root = os.environ.get("COFLUX_DEPLOYED") or "\0"  # differs between nodes and versions
 
@@ -113,7 +113,7 @@ class _Hasher:
         self._deferred_imports(code, fn.__globals__.get("__package__") or "")
 
     def _named(self, name: str, value: Any, names: set[str]) -> None:
-        """Hashes a global, or the attributes that a function uses of a module."""
+        """Hashes a global or, for a module, the attributes of it that a function uses."""
         self.lines.append(name)
         if not isinstance(value, ModuleType):
             self.visit(value)
@@ -164,13 +164,15 @@ class _Hasher:
         """Hashes the modules that the code imports when it runs."""
         imported = {*_snapshot.imports(code)}
         outer = {"", package, *imported, *(f"{package}.{name}" for name in imported)}
-        for name in sorted({f"{above}.{name}".strip(".") for above in outer for name in imported}):
+        for name in sorted(
+            {f"{parent}.{name}".strip(".") for parent in outer for name in imported}
+        ):
             if name not in self._seen and (found := _snapshot.recorded(name)) is not None:
                 self._seen[name] = None
-                inner, home = found
+                inner, found_package = found
                 self.lines.append(name)
                 self._code(inner)
-                self._deferred_imports(inner, home)
+                self._deferred_imports(inner, found_package)
 
 
 def _names(code: CodeType) -> Iterator[str]:

@@ -121,10 +121,10 @@ class Recorder:
                 or stem == "__init__"
             ):
                 continue  # never shadow a module imported from elsewhere
-            named = stem in self.imports
-            if suffix == ".py" and (prefix or named):
+            is_imported = stem in self.imports
+            if suffix == ".py" and (prefix or is_imported):
                 self._record_file(name, os.path.join(directory, entry), False)
-            elif not suffix and named:
+            elif not suffix and is_imported:
                 self._record_file(name, os.path.join(directory, entry, "__init__.py"), True)
                 if name not in self.modules:  # a namespace package
                     self._record_siblings(name, os.path.join(directory, entry))
@@ -146,15 +146,15 @@ def imports(code: CodeType) -> Iterator[str]:
     from opcode import EXTENDED_ARG, opmap
 
     operations, arguments = code.co_code[::2], code.co_code[1::2]
-    for wanted in (opmap["IMPORT_NAME"], opmap["IMPORT_FROM"]):
-        at = operations.find(wanted)
-        while at >= 0:
-            number, before = arguments[at], at - 1
-            while before >= 0 and operations[before] == EXTENDED_ARG:
-                number += arguments[before] << 8 * (at - before)
-                before -= 1
+    for import_op in (opmap["IMPORT_NAME"], opmap["IMPORT_FROM"]):
+        position = operations.find(import_op)
+        while position >= 0:
+            number, previous = arguments[position], position - 1
+            while previous >= 0 and operations[previous] == EXTENDED_ARG:
+                number += arguments[previous] << 8 * (position - previous)
+                previous -= 1
             yield from code.co_names[number : number + 1]
-            at = operations.find(wanted, at + 1)
+            position = operations.find(import_op, position + 1)
     for constant in code.co_consts:
         if isinstance(constant, type(code)):
             yield from imports(constant)

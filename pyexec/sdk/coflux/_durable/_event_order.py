@@ -1,10 +1,10 @@
 """Makes an asyncio event loop of a durable step see results and timers in a repeatable order.
 
-asyncio resumes coroutines in completion order. So results are delivered one at a time, when the
-loop has nothing else to do, and the order is recorded wherever several things could have come next.
-On replay the recorded order is enforced: results wait for their turn, and timers fire early or are
-held back. A timer is left alone while no result is awaited, so tasks that call nothing run as
-usual.
+asyncio resumes coroutines in completion order, which varies. Results are therefore delivered one at
+a time, when the loop is idle, and the order is recorded whenever several events could have come
+next. On replay the recorded order is enforced: results wait for their turn, and timers fire early
+or are delayed. Timers are not intercepted while no result is awaited, so tasks that make no calls
+run as usual.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 
 # Seconds after which a recorded event is skipped if nothing waits for it and others are ready.
 _STALL_TIMEOUT = 10.0
-# Iterations after which an event is delivered although the loop is still busy.
+# The number of loop iterations after which an event is delivered even if the loop is still busy.
 _MAX_SPINS = 100
 # How many handles a suspended execution can wait for (scheduler/suspend.go).
 _MAX_HANDLES = 1000
@@ -41,7 +41,7 @@ def waiting() -> AbstractContextManager[Wait | None]:
 
 
 def of(loop: asyncio.AbstractEventLoop) -> Order | None:
-    """Returns the Order of a loop, or None unless it runs the main thread of a durable step."""
+    """Returns the Order of a loop, or None unless it runs on a durable step's main thread."""
     context = _context.entered()
     if context is None or context.history is None or not isinstance(loop, asyncio.BaseEventLoop):
         return None
@@ -70,9 +70,9 @@ class Wait(_Event):
     def __init__(self, order: Order) -> None:
         super().__init__("result")
         self._order = order
-        self.key: _context.Key | None = None  # of the handle
+        self.key: _context.Key | None = None  # the key of the awaited handle
         self.suspend_at: float | None = None  # inside suspense, on the monotonic clock
-        self.wake_at: float | None = None  # of a sleep that may release the process
+        self.wake_at: float | None = None  # the end of a sleep that may release the process
         self.suspend: Callable[[], None] = lambda: None
 
     def is_for(self, name: str) -> None:
@@ -232,7 +232,7 @@ class Order:
         if not self._waits or any(wait.wake_at is None for wait in self._waits):
             return
         self._prune()
-        # One is the loop's own.
+        # One of the sockets belongs to the event loop itself.
         sockets = len(self.loop._selector.get_map()) if hasattr(self.loop, "_selector") else 2
         if not self._timers and sockets <= 1:
             min(self._waits, key=lambda wait: wait.wake_at or 0).suspend()
@@ -249,8 +249,8 @@ class Order:
             return
         if self._suspense is not None:
             self._suspense.cancel()
-        if (left := due - time.monotonic()) > 0:
-            self._suspense = _timers.call_at(self.loop, self.loop.time() + left, self.schedule)
+        if (remaining := due - time.monotonic()) > 0:
+            self._suspense = _timers.call_at(self.loop, self.loop.time() + remaining, self.schedule)
         else:
             _context.current().suspend_until(
                 sorted({wait.key for wait in self._waits if wait.key is not None})
@@ -272,14 +272,16 @@ class Order:
 
     def _peers(self, kind: str, name: str) -> list[_Event]:
         return [
-            each
-            for each in self._named.get((kind, name), ())
-            if each.handle is None or not each.handle.cancelled()
+            candidate
+            for candidate in self._named.get((kind, name), ())
+            if candidate.handle is None or not candidate.handle.cancelled()
         ]
 
     def _prune(self) -> None:
         for timer in [
-            each for each in self._timers if each.handle is not None and each.handle.cancelled()
+            candidate
+            for candidate in self._timers
+            if candidate.handle is not None and candidate.handle.cancelled()
         ]:
             self._remove(timer)
         self._prune_at = 64 + 2 * len(self._timers)

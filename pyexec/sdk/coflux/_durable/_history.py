@@ -1,7 +1,7 @@
 """Records what a step of a durable run observes, and replays it when the step resumes.
 
-Observations are found by content, such as the id of a handle, so they survive reordering and code
-changes. They are sent ahead of the first request that they could influence, and share its commit.
+Observations are looked up by content, such as the id of a handle, so they survive reordering and
+code changes. They are sent ahead of the first request that they could influence, in its commit.
 consensus/state/history.go describes the kinds.
 """
 
@@ -31,7 +31,7 @@ if TYPE_CHECKING:
 # The requests that act on what was observed.
 EFFECTS = frozenset(("submit_execution", "submit_input", "cancel", "label", "suspend"))
 
-# Starts the key of a sleep after which a checkpointed loop continues with its next iteration.
+# The key prefix of a sleep after which a checkpointed loop continues with its next iteration.
 _LAST = "last "
 
 _USE_SLEEP = (
@@ -57,7 +57,7 @@ class History:
 
     def __init__(self, context: Context, given: dict[str, Any], code: object) -> None:
         self._context = context
-        self._code = code  # of the step's function
+        self._code = code  # the code object of the step's function
         self._lock = RLock()
         self._next_id: int = given["next_id"]
         self._unsent: list[Observation] = []
@@ -75,7 +75,7 @@ class History:
         self._suspensions: int = given.get("suspensions", 0)
         self.maps: list[str] = []  # the targets of parallel maps that have not finished
         self._wrote_checkpoint = False
-        # Checkpoints that earlier attempts completed iterations with.
+        # The checkpoints with which earlier attempts completed iterations.
         self._steered: set[str] = set(given.get("steered", ()))
         self._recurrent: bool = given.get("recurrent", False)
         self._rewound: set[str] = set()
@@ -113,7 +113,7 @@ class History:
         self._losers = {key[1] for key in losers}
         if found[1]["status"] != "ok":
             self.failed(keys[winner][1])
-        # After the winner is recorded: a replay would find the losers finished too.
+        # Cancel only after recording the winner, because on replay the losers are finished too.
         if cancel_remaining:
             self.cancelled(losers)
             context.cancel(losers)
@@ -156,9 +156,9 @@ class History:
                 self.flush()
 
     def _track_handling(self) -> None:
-        """Records which failures a call may be a reaction to.
+        """Tracks which failures a new call may be handling.
 
-        Other threads and coroutines just continue.
+        Calls from other threads and coroutines do not count as handling them.
         """
         frames = stack()
         if sys.exc_info()[0] is not None or any(frame.f_code is self._code for frame in frames):
@@ -176,7 +176,7 @@ class History:
                 self.failed(name, "loser" if name in losers else "failure")
 
     def now(self) -> int:
-        """Returns the time in microseconds since 1970."""
+        """Returns the time in epoch microseconds."""
         found = self._replay("now", "") or self.add("now", "", time.time_ns() // 1000)
         value: int = found["value"]
         return value
@@ -186,7 +186,7 @@ class History:
         with self._lock:
             key = str(milliseconds)
             if not self._recorded.get(("sleep", key)):
-                # The duration may be random, or the code new.
+                # The duration may be random, or the code may have changed.
                 others = [
                     (queue[0]["id"], other)
                     for (kind, other), queue in self._recorded.items()
@@ -221,7 +221,7 @@ class History:
         )
 
     def map_number(self, number: int) -> int:
-        """Returns the number of the next map, past those of completed iterations."""
+        """Returns the number of the next map, skipping those of completed iterations."""
         while ("done", f"map {number}") in self._recorded:
             number += 1
         if (iterations := self.iterations) is not None and iterations.mapped(number):
@@ -231,7 +231,7 @@ class History:
         return number
 
     def lost_variables(self) -> list[str]:
-        """Returns the variables that collected the results of now skipped iterations."""
+        """Returns the variables that accumulated results in iterations that are now skipped."""
         return [
             key.removeprefix("variable ")
             for kind, key in self._recorded
@@ -239,7 +239,7 @@ class History:
         ]
 
     def add(self, kind: str, key: str, value: int = 0) -> Observation:
-        """Records a new observation. Empty polls and timers are counted while they repeat."""
+        """Records a new observation. Repeated empty polls and timers are merged into a count."""
         with self._lock:
             if kind != "loser":
                 self._losers = set()
@@ -318,20 +318,20 @@ class History:
             return self._context.channel.request(method, params)
 
     def would_block(self) -> bool:
-        """Reports whether a call may be held, with no other thread to make the recorded ones."""
+        """Reports whether a call may block while no other thread can make the recorded calls."""
         return self.strict and self._expects_calls and _count() <= self._threads
 
     def is_worth_replaying(self) -> bool:
-        """Reports whether another attempt is cheap: each one stores a row for every call again."""
+        """Reports whether another attempt is cheap, given that each stores a row per call."""
         return self._requests * int(self._context.execution_id.rpartition(":")[2]) <= 100_000
 
     def flush(
         self, checkpoints: dict[str, object] | None = None, done: list[Observation] | None = None
     ) -> None:
-        """Sends the unsent observations, and commits checkpoints with what they have completed."""
+        """Sends pending observations, and commits checkpoints with their completion records."""
         with self._lock:
             unsent, self._unsent = self._unsent, []
-            # The node holds checkpoints back to combine them, which must not delay observations.
+            # The node batches checkpoint updates. Observations must not be delayed by that.
             for params, observations in (({}, unsent), (checkpoints or {}, done)):
                 if params or observations:
                     self._context.channel.notify(
@@ -356,13 +356,13 @@ class History:
             self.report_problem(_INFLATED.format(name))
 
     def report_problem(self, problem: str) -> None:
-        """Fails a strict step, and warns about any other."""
+        """Raises an error in a strict step, and otherwise records a warning."""
         if self.strict:
             raise RuntimeError(problem)
         self.flush({"warnings": [problem]})
 
     def write(self, name: str, params: dict[str, object], unchanged: Callable[[], bool]) -> None:
-        """Sends a change of a checkpoint, with the records of what it completes."""
+        """Sends a checkpoint update, with records of the calls and observations it completes."""
         with self._lock:
             iterations = self.get_iterations()
             self._wrote_checkpoint = True
@@ -385,8 +385,8 @@ class History:
     def rewinds(self, name: str, is_initial: Callable[[], bool]) -> bool:
         """Reports whether a write has reset the checkpoint, so it stays in memory only.
 
-        A resumed function would then run its finished loop again. So the checkpoint is dropped with
-        everything it has completed, and a replay runs every iteration and finds its calls.
+        Otherwise a resumed function would rerun its finished loop. The checkpoint and its
+        completion records are dropped, so a replay runs every iteration and matches its calls.
         """
         with self._lock:
             iterations = self.get_iterations()
@@ -411,8 +411,8 @@ class History:
         self._undo_last_iteration()
         self._start_over()
         if self._suspensions == 3 and (self._rewound or not self._wrote_checkpoint):
-            place = f"{os.path.basename(caller.f_code.co_filename)}, line {caller.f_lineno}"
-            self.flush({"warnings": [_USE_SLEEP.format(place)]})
+            location = f"{os.path.basename(caller.f_code.co_filename)}, line {caller.f_lineno}"
+            self.flush({"warnings": [_USE_SLEEP.format(location)]})
 
     @property
     def iterations(self) -> Iterations | None:

@@ -1,9 +1,9 @@
 """Finds the calls and observations that a checkpoint completes.
 
-A resumed loop skips the iterations that its checkpoint has counted. Their calls must then not be
-matched with equal calls of later iterations, while a call ahead of the loop must still be found. So
-each event is recorded with the current line of every frame, and _loops determines which lines a
-write completes.
+A resumed loop skips the iterations that its checkpoint has counted. The calls of those iterations
+must not be matched with identical calls in later iterations, but a call made before the loop must
+still be matched. Each event is therefore recorded with the current line of every frame, and _loops
+determines which lines a write completes.
 """
 
 from __future__ import annotations
@@ -26,25 +26,25 @@ if TYPE_CHECKING:
 
 _GENERATOR = 0x220  # inspect.CO_GENERATOR and CO_ASYNC_GENERATOR
 
-# Where each checkpoint was last read. An asyncio task inherits that from its creator, because its
-# own stack does not show the loop that it belongs to.
+# Where each checkpoint was last read. An asyncio task inherits this from its creator, because the
+# task's own stack does not include the enclosing loop.
 _readers: contextvars.ContextVar[dict[str, Snapshot]] = contextvars.ContextVar("coflux_readers")
 
-# The loops over streams that the code is in. Other asyncio tasks do not belong to their iterations.
+# The enclosing loops over streams. Other asyncio tasks are not part of their iterations.
 _collecting: contextvars.ContextVar[set[object]] = contextvars.ContextVar("coflux_collecting")
 
 
 class Event:
-    """A call by the number of its request, a map by its own number, or an observation by its id."""
+    """A call, map or observation, identified by its request id, map number or observation id."""
 
     __slots__ = ("kind", "number", "site", "caller", "done", "bound", "seen")
 
     def __init__(self, kind: str, number: int, site: str = "", caller: int = 0) -> None:
         self.kind, self.number, self.site = kind, number, site
-        self.caller = caller  # the id of the frame that made the call itself
+        self.caller = caller  # the id of the frame that made the call directly
         self.done = False
-        self.bound = False  # to its call site
-        self.seen = False  # by a write in an inner loop
+        self.bound = False  # whether it is bound to its call site
+        self.seen = False  # whether a write in an inner loop has seen it
 
 
 class Iterations:
@@ -53,9 +53,9 @@ class Iterations:
     def __init__(self, channel: Channel, thread: int) -> None:
         self._channel = channel
         self._lock = RLock()
-        self._thread = thread  # that runs the function
+        self._thread = thread  # the thread that runs the function
         self._events: dict[tuple[int, CodeType], dict[int, list[Event]]] = {}  # by frame and line
-        # By code and checkpoint: the lines that read it, each with the function it called for that.
+        # By code object and checkpoint: the lines that read it, and the callee that did the read.
         self._reads: dict[tuple[CodeType, str], set[tuple[int, CodeType | None]]] = {}
         self._call_lines: dict[CodeType, set[int]] = {}  # the lines that have made calls
         self._latest_readers: dict[str, Snapshot] = {}  # for threads, which inherit nothing
@@ -63,14 +63,14 @@ class Iterations:
         self._restarts: dict[tuple[CodeType, int], bool] = {}
         # The blocks whose checkpoint is set for this iteration.
         self._tails: dict[FrameType, Block] = {}
-        self.steering = ""  # the checkpoint that has completed an iteration last
-        # For each steering checkpoint: the others that are set in its iterations.
+        self.steering = ""  # the checkpoint that most recently completed an iteration
+        # For each checkpoint that controls a loop: the other checkpoints set in its iterations.
         self._companions: dict[str, set[str]] = {}
         self._since_read: list[Event] = []  # calls that a condition on a checkpoint may skip
         self._fragile = False  # a loop has state that a replay might lose
         self._expiring: list[Event] = []  # sleeps that the next completed iteration drops
-        self._called = False  # since the last write
-        # Checkpoints that a replay would read after their change, and so change twice.
+        self._called = False  # whether a call was made since the last write
+        # Checkpoints that a replay would read after their update, and therefore update twice.
         self._unsettled: set[str] = set()
         self._collected: set[str] = set()  # variables that a replay would lose
         # For each checkpoint that a loop adds to: whether a replay would add again.
@@ -119,7 +119,7 @@ class Iterations:
         )
 
     def until_next_checkpoint(self, number: int) -> None:
-        """Drops an observation with the next iteration that is completed."""
+        """Schedules an observation to be dropped when the next iteration completes."""
         self._expiring.append(Event("observation", number))
 
     def enter(self, owner: object) -> None:
@@ -129,7 +129,7 @@ class Iterations:
         )
 
     def collect(self, owner: object) -> list[Event]:
-        """Returns a list that gets the events of a loop over a stream until stop_collecting."""
+        """Returns a list that collects the events of a stream loop until stop_collecting."""
         self.enter(owner)
         with self._lock:
             return self._collectors.setdefault(owner, [])
@@ -171,7 +171,7 @@ class Iterations:
             ):
                 self.last_iteration.completed(*ending)
                 records.insert(0, {"kind": "turn"})
-            # Other calls may be skipped as well, so only their own call site finds them again.
+            # Other calls may be skipped too, so they must only be matched at their own call site.
             records += [
                 {"kind": "site", "value": call.number, "key": call.site}
                 for call in self._since_read
@@ -189,7 +189,7 @@ class Iterations:
         )
 
     def rewind(self, name: str) -> set[str]:
-        """Forgets a steering checkpoint, and returns those set in its iterations."""
+        """Forgets a loop's controlling checkpoint, and returns those set in its iterations."""
         self.last_iteration = LastIteration()
         self._tails.clear()
         return self._companions.pop(name, {name})
@@ -214,18 +214,16 @@ class Iterations:
         for frame, callee in reversed(list(zip(frames, [None, *frames]))):
             reads = self._reads.get((frame.f_code, name), set())
             if reads or inherited or callee is None:
-                # What the callee reads by itself does not come from its arguments.
-                own = frozenset(
-                    line
-                    for line, through in reads
-                    if callee is None or through is not callee.f_code
+                # A value that the callee reads itself does not flow through its arguments.
+                direct_reads = frozenset(
+                    line for line, via in reads if callee is None or via is not callee.f_code
                 )
                 calls = frozenset(self._call_lines.get(frame.f_code, ()))
                 blocks, inherited = _loops.blocks(
                     frame.f_code,
                     frame.f_lineno,
                     frozenset(line for line, _ in reads),
-                    own,
+                    direct_reads,
                     calls,
                     inherited,
                 )
@@ -257,7 +255,7 @@ class Iterations:
     ) -> list[dict[str, Any]]:
         """Completes the events of a block.
 
-        loops are the certain loops around the write, innermost first.
+        loops are the loops around the write that have Block.certain set, innermost first.
         """
         if not block.certain:
             events = self._take(frame, block)
@@ -277,7 +275,7 @@ class Iterations:
                 frame, block, block.indexed if len(loops) == 1 else frozenset(), unchanged
             )
         if loops[0][0].f_code.co_flags & _GENERATOR:
-            # Each of its iterations is one of this loop too.
+            # Each iteration of the generator is also an iteration of this loop.
             ahead = {event for events in self._lines(loops[0][0]).values() for event in events}
             return _complete([event for event in self._take(frame, block) if event not in ahead])
         return _complete_earlier_iterations(self._lines(frame), block, frame.f_lineno)
@@ -293,8 +291,8 @@ class Iterations:
             return []
         self.steering = name
         self._companions.setdefault(name, {name}).update(written)
-        # These totals turn out to belong to skipped iterations. A key drops a record if the code
-        # changes.
+        # These totals belong to skipped iterations. The key causes a record to be dropped if the
+        # code changes.
         calls = [f"total {each}" for each in written if self._counters.get(each)]
         self._counters.update(dict.fromkeys(written, False))
         if block.collects and self._call_lines and block.collects not in self._collected:
@@ -324,7 +322,7 @@ class Iterations:
     def _complete_iteration(
         self, frame: FrameType, block: Block, indexed: frozenset[int], unchanged: Callable[[], bool]
     ) -> list[dict[str, Any]]:
-        # A loop that first stores where it is, unchanged at first, resumes with the same iteration.
+        # If a loop begins by storing its position unchanged, it resumes with the same iteration.
         if (site := (frame.f_code, frame.f_lineno)) not in self._restarts:
             self._restarts[site] = (
                 not any(block.first <= line <= block.last for line in self._lines(frame))
@@ -341,11 +339,11 @@ class Iterations:
         Returns None if no write precedes the event.
         """
         with self._lock:
-            everywhere = self._with_readers(frames)
-            tails = self._current_tails(everywhere)
+            all_frames = self._with_readers(frames)
+            tails = self._current_tails(all_frames)
             if any(block.certain or event.kind != "call" and not block.loop for _, block in tails):
                 return True
-            for frame in everywhere:
+            for frame in all_frames:
                 self._events.setdefault((id(frame), frame.f_code), {}).setdefault(
                     frame.f_lineno, []
                 ).append(event)

@@ -22,7 +22,7 @@ class LastIteration:
 
     def __init__(self) -> None:
         self._written: dict[str, dict[int, int]] = {}  # by checkpoint: the line of each frame
-        # Its frame, and the line of the write.
+        # The loop's frame, the line of the write, and the loop's block.
         self._loop: tuple[Snapshot, int, Block] | None = None
         self.taken_back: list[str] = []
 
@@ -47,8 +47,8 @@ class LastIteration:
     def advance(self, writing: bool = False) -> None:
         """Forgets the iteration if the next one has begun."""
         if self._loop is not None:
-            where, line, block = self._loop
-            if any(block.first <= frame.f_lineno < line + writing for frame in where.live()):
+            snapshot, line, block = self._loop
+            if any(block.first <= frame.f_lineno < line + writing for frame in snapshot.live()):
                 self._loop = None
                 self._written.clear()
 
@@ -57,9 +57,9 @@ class LastIteration:
         self.advance()
         if self._loop is None:
             return []
-        where, _, block = self._loop
-        if any(block.first <= frame.f_lineno <= block.last for frame in where.live()):
+        snapshot, _, block = self._loop
+        if any(block.first <= frame.f_lineno <= block.last for frame in snapshot.live()):
             return []
-        self._loop, self.taken_back = None, self.written_in(where.frames[0], block)
+        self._loop, self.taken_back = None, self.written_in(snapshot.frames[0], block)
         self._written.clear()
         return self.taken_back

@@ -1,8 +1,8 @@
 """Reads the source of a function to find the blocks that a checkpoint lets it skip.
 
 Nothing at run time distinguishes `for i in range(done.get(), n)`, which resumes at a later
-iteration, from a loop that only reports its progress, which restarts. The difference is whether the
-value of the checkpoint reaches a condition.
+iteration, from a loop that only reports its progress and therefore restarts. The difference is
+whether the value of the checkpoint flows into a condition.
 """
 
 from __future__ import annotations
@@ -24,18 +24,18 @@ _FUNCTIONS = (ast.FunctionDef, ast.AsyncFunctionDef)
 
 
 class Block(NamedTuple):
-    """Lines that a write completes. If that is not certain, a resumed function may repeat them."""
+    """The lines that a write completes. Unless certain is set, a resume may repeat them."""
 
     first: int
     last: int
     certain: bool
     loop: bool = False
     tail: range = range(0)  # the lines that follow the write within its iteration
-    final: int = 0  # the line of the last statement among those
-    indexed: frozenset[int] = frozenset()  # lines whose calls get the number of the iteration
-    # The loop may end after a write, so a resumed one would take another iteration.
+    final: int = 0  # the line of the last statement in the tail
+    indexed: frozenset[int] = frozenset()  # lines whose calls take the loop index as an argument
+    # The loop may exit after a write, so on resume it would run an extra iteration.
     tests_last: bool = False
-    collects: str = ""  # a variable that loses the earlier iterations on resume
+    collects: str = ""  # a variable that loses the results of earlier iterations on resume
     fragile: bool = False  # a replay may lose other state, or its lines cannot be told apart
 
 
@@ -48,7 +48,7 @@ def blocks(
     calls: frozenset[int],
     inherited: bool,
 ) -> tuple[list[Block], bool]:
-    """Returns the blocks that a write completes, outermost first, and whether the value flows on.
+    """Returns the blocks that a write completes, outermost first, and if the value propagates.
 
     reads: the lines at which the checkpoint was read.
     own: the subset that read it directly, not through the function that the line calls.
@@ -100,7 +100,7 @@ def blocks(
 def adds_in_a_loop(code: CodeType, line: int) -> bool:
     """Reports whether a write adds to the value that it reads, in each iteration."""
     tree = _parse(code.co_filename)
-    around = (
+    enclosing = (
         [
             node
             for node in ast.walk(tree)
@@ -111,17 +111,17 @@ def adds_in_a_loop(code: CodeType, line: int) -> bool:
     )
     writes = [
         node
-        for node in around
+        for node in enclosing
         if isinstance(node, ast.Call)
         and getattr(node.func, "attr", "") in ("set", "update")
-        and _reading(node)
+        and _checkpoint_reads(node)
     ]
-    return any(isinstance(node, _LOOPS) for node in around) and any(
+    return any(isinstance(node, _LOOPS) for node in enclosing) and any(
         isinstance(each, (ast.Add, ast.Sub)) for write in writes for each in ast.walk(write)
     )
 
 
-def _reading(node: ast.AST) -> list[ast.Attribute]:
+def _checkpoint_reads(node: ast.AST) -> list[ast.Attribute]:
     return [
         each
         for each in ast.walk(node)
@@ -130,7 +130,7 @@ def _reading(node: ast.AST) -> list[ast.Attribute]:
 
 
 def _reads_of(function: ast.stmt, line: int) -> frozenset[int]:
-    """Returns the lines that read a checkpoint through the name by which a line sets it."""
+    """Returns the lines that read a checkpoint through the same name that sets it on line."""
     writes = [
         each
         for each in ast.walk(function)
@@ -141,7 +141,7 @@ def _reads_of(function: ast.stmt, line: int) -> frozenset[int]:
     receivers = {_path(each.value) for each in writes}
     return frozenset(
         each.lineno
-        for each in _reading(function)
+        for each in _checkpoint_reads(function)
         if receivers == {_path(each.value)} - {""} and receivers
     )
 
@@ -161,7 +161,7 @@ def _tail(path: list[ast.stmt], line: int) -> ast.stmt | None:
 def _indexed(loop: ast.stmt) -> frozenset[int]:
     """Returns the lines of a loop over a range whose calls all have its variable as an argument.
 
-    Their arguments tell the iterations apart, so they are found again wherever the loop resumes.
+    The arguments identify the iteration, so the calls are matched wherever the loop resumes.
     """
     if (
         not isinstance(loop, ast.For)
@@ -198,7 +198,7 @@ class _Flow:
         starts = Counter(node.lineno for node in ast.walk(function) if isinstance(node, ast.stmt))
         # Lines with several statements.
         self.shared = {line for line, count in starts.items() if count > 1}
-        self._spelled = {node.lineno for node in _reading(function)} & self.shared
+        self._spelled = {node.lineno for node in _checkpoint_reads(function)} & self.shared
         self._names = (
             {node.arg for node in ast.walk(function.args) if isinstance(node, ast.arg)}
             if inherited
@@ -213,7 +213,7 @@ class _Flow:
     def depends(self, node: ast.stmt | ast.expr) -> bool:
         lines = {line for line in self._reads if node.lineno <= line <= _last(node)}
         return bool(
-            lines - self._spelled or lines and _reading(node)
+            lines - self._spelled or lines and _checkpoint_reads(node)
         ) or not self._names.isdisjoint(_mentions(node))
 
     def block(
@@ -224,7 +224,7 @@ class _Flow:
         delegated: a function that the statement calls both reads and sets the checkpoint.
         """
         if isinstance(node, _FOR):
-            if self.depends(node.iter):  # a count that islice or zip adds starts again
+            if self.depends(node.iter):  # a limit from islice or zip restarts on resume
                 return Block(node.lineno, _last(node), not _is_limited(node.iter))
             if guards := self._guards(node, ast.Continue):
                 return Block(guards[0].lineno, _last(node), _is_position(guards[0].test, node))
@@ -321,13 +321,13 @@ class _Flow:
             for each in ast.walk(loop)
             if isinstance(each, _LOOPS)
         ]
-        made = [
+        task_calls = [
             each
             for each in ast.walk(loop)
             if isinstance(each, ast.Call)
             and not calls.isdisjoint(range(each.lineno, _last(each) + 1))
         ]
-        return any(self.depends(each) for each in [*headers, *made])
+        return any(self.depends(each) for each in [*headers, *task_calls])
 
     def tests_last(self, loop: ast.stmt, write: int) -> bool:
         """Reports whether a loop has an exit that its first test misses on resume."""
@@ -354,7 +354,7 @@ class _Flow:
     def carried(
         self, loop: ast.stmt, function: ast.stmt, calls: frozenset[int]
     ) -> dict[str, ast.expr]:
-        """Returns the variables, with initial values, that a loop changes for later code."""
+        """Returns the variables that a loop changes and later code uses, with initial values."""
         if not isinstance(loop, _LOOPS):
             return {}
         inside, after = (
@@ -396,7 +396,7 @@ class _Flow:
     def _polls(self, node: ast.stmt, body: list[ast.stmt]) -> bool:
         """Reports whether a block may suspend in order to poll the same calls again.
 
-        It then has an exit that does not depend on the checkpoint, which only counts the tries.
+        Such a block has an exit that is independent of the checkpoint, which only counts tries.
         """
         exits = (ast.Break, ast.Return)
         conditions = [
@@ -461,7 +461,7 @@ def _mentions(node: ast.AST) -> set[str]:
 
 
 def _path(node: ast.AST) -> str:
-    """Returns "a.b" for a.b and a.b[0], and "" for what is not a variable."""
+    """Returns "a.b" for a.b and a.b[0], and "" for anything that is not a variable."""
     if isinstance(node, ast.Name):
         return node.id
     if isinstance(node, (ast.Subscript, ast.Starred)):
@@ -474,9 +474,9 @@ def _path(node: ast.AST) -> str:
 
 
 def _is_position(test: ast.expr, loop: ast.For | ast.AsyncFor) -> bool:
-    """Reports whether a condition asks if an iteration is done.
+    """Reports whether a condition tests if an iteration is already done.
 
-    Other conditions, such as a spending cap, stay true for it.
+    Other conditions, such as a spending cap, stay true for such an iteration.
     """
     if any(isinstance(each, (ast.In, ast.NotIn)) for each in ast.walk(test)):
         return not _mentions(test).isdisjoint(_mentions(loop.target))

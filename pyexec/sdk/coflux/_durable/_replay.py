@@ -26,7 +26,7 @@ _watcher: Watcher | None = None
 
 
 def begin(context: Context, target: Target[..., Any], given: dict[str, Any]) -> None:
-    """Gives the context its history. given is pyexec.History."""
+    """Attaches a History to the context. The dict is a pyexec.History."""
     if reason := given.get("unavailable"):
         context.no_history = reason
         if target.strict:

@@ -1,4 +1,4 @@
-"""Holds asyncio's own timer function after _replay has replaced it."""
+"""Holds asyncio's original timer function after _replay has patched it."""
 
 from __future__ import annotations
 
@@ -7,5 +7,5 @@ if TYPE_CHECKING:
     from asyncio import TimerHandle
     from collections.abc import Callable
 
-# asyncio's own BaseEventLoop.call_at, once it is replaced.
+# The original BaseEventLoop.call_at, set when it is patched.
 call_at: Callable[..., TimerHandle]

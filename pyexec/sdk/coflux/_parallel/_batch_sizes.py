@@ -1,7 +1,7 @@
 """Stores the batch sizes of map() and imap() for later attempts of the caller.
 
-A later attempt has to make the same batches to find their results. It may start its maps in another
-order, or skip some, so a map is recognized by its target and its first item.
+A later attempt must form the same batches to find their results. It may start its maps in a
+different order, or skip some, so a map is identified by its target and its first item.
 
 Checkpoints hold numbered slots: {slot: sizes, owner: slot}. An owner is a hash of the target and
 the first item, and the map's position in the execution. Version 0.1.0 wrote no owners, and used the
@@ -32,7 +32,7 @@ _claimed: set[int] = set()  # the slots of the maps of this execution
 
 
 class Sizes:
-    """One map's batch sizes: (first step, size) pairs, then the end of the last one."""
+    """One map's batch sizes: (first step, size) pairs, then the step at which the last one ends."""
 
     def __init__(self) -> None:
         context = _context.current()
@@ -48,13 +48,13 @@ class Sizes:
         self._owner = ""
         self._slot: int | None = None
         self._known: tuple[Any, ...] = (0,)
-        self.inherited = 0  # the steps for which an earlier attempt has chosen sizes
+        self.inherited = 0  # the number of steps for which an earlier attempt chose sizes
 
     def load(self, target: str, first: tuple[Any, ...]) -> None:
         """Reads the sizes of earlier attempts, given the first call's arguments."""
         from zlib import crc32
 
-        prefix = f"{crc32(ascii((target, _outline(first, 3))).encode()):x}."
+        prefix = f"{crc32(ascii((target, _fingerprint(first, 3))).encode()):x}."
         self._owner = f"{prefix}{self._position}"
         with _lock:
             similar = {
@@ -93,22 +93,22 @@ class Sizes:
             self._known = known
 
     def _free_slot(self) -> int:
-        """Returns a slot that no other map has.
+        """Returns a slot that no other map uses.
 
-        The search is short, so that a step with endless attempts reuses slots.
+        The search range is small, so that a step with unlimited attempts reuses slots.
         """
         nearby = range(self._position, min(self._position + MAPS_PER_CHECKPOINT, MAX_BATCHED_MAPS))
         return next((slot for slot in nearby if slot not in _shared(slot).values()), self._position)
 
 
 def _shared(slot: int) -> dict[Any, Any]:
-    """Returns the checkpoint that has a slot."""
+    """Returns the value of the checkpoint that holds a slot."""
     found: dict[Any, Any] = _checkpoints.read(f"{_PREFIX}{slot // MAPS_PER_CHECKPOINT}", {})
     return found
 
 
 def _owners() -> list[tuple[str, int]]:
-    """Returns the owner of each slot that has one, with the slot."""
+    """Returns an (owner, slot) pair for each slot that has an owner."""
     names = [
         name
         for name in list(_context.current().checkpoints)
@@ -122,14 +122,14 @@ def _owners() -> list[tuple[str, int]]:
     ]
 
 
-def _outline(value: object, depth: int) -> object:
+def _fingerprint(value: object, depth: int) -> object:
     """Returns a small part of a value that is the same in every process."""
     if type(value) is str or type(value) is bytes:
         return value[:200]
     if type(value) is int:
         return value % (1 << 64)
     if depth and isinstance(value, (list, tuple)):
-        return [_outline(part, depth - 1) for part in value[:8]]
+        return [_fingerprint(part, depth - 1) for part in value[:8]]
     fields = (
         value
         if isinstance(value, dict)
@@ -140,5 +140,5 @@ def _outline(value: object, depth: int) -> object:
         )
     )
     if depth and fields is not None:
-        return [_outline(pair, depth) for pair in islice(fields.items(), 8)]
+        return [_fingerprint(pair, depth) for pair in islice(fields.items(), 8)]
     return type(value).__name__

@@ -56,10 +56,10 @@ def with_one_retry_less(target: Target[..., Any]) -> Target[..., Any]:
     retries = target.options.retries
     if retries is None:
         return target
-    pause = target._with(delay=retries.backoff[0])
+    delayed = target._with(delay=retries.backoff[0])
     if retries.limit is None:
-        return pause
-    return pause._with(
+        return delayed
+    return delayed._with(
         retries=Retries(retries.limit - 1, backoff=retries.backoff, when=retries.when)
     )
 

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
     from coflux._target import Target
 
-# How many failed items of one map get a step before a rerun. Each step costs memory on every node.
+# The max failed items per map that get a step before a rerun. Each step uses memory on every node.
 MAX_RECORDED = 100
 
 
@@ -85,7 +85,7 @@ class FailedItems:
         for item in items:
             if not item.has_step() and item.refusal and not self._warned:
                 self._warned = True
-                why = (
+                reason = (
                     "the leader runs a version before 0.2.0"
                     if '"item"' in item.refusal
                     else item.refusal
@@ -93,7 +93,7 @@ class FailedItems:
                 _context.current().log(
                     4,
                     f"Failed items of {self._target.name} cannot be rerun or repaired"
-                    f" individually: {why}",
+                    f" individually: {reason}",
                     {},
                 )
 

@@ -45,7 +45,7 @@ MAX_WINDOW = 10_000  # reached if the first step is much slower than the others
 STEPS_PER_SIZE = 32  # steps between changes of the batch size
 MAX_SIZE_CHANGES = 1000  # after this many, batching stops
 MIN_SAMPLES = 8  # results needed before batching starts
-SLOW_CALL = 5.0  # seconds from which a call dwarfs the import time
+SLOW_CALL = 5.0  # seconds above which a call dwarfs the import time
 UNBATCHED = -1  # a stored size that means ordinary calls, not single-item batches
 QUICK_CALL = 0.1  # seconds below which calls are certainly short
 MAX_PENDING_ITEMS = 200_000  # items in flight in batches
@@ -110,7 +110,7 @@ class ParallelMap:
             self._batched = target._with(retries=0)
             self._retried = _batching.with_one_retry_less(target)
         self._failed = _failed_items.FailedItems(target)
-        self._unread: dict[int, _failed_items.FailedItem] = {}  # of the current batch, by position
+        self._unread: dict[int, _failed_items.FailedItem] = {}  # in the current batch, by position
         self._repaired = _failed_items.repaired(target)
         # Items taken; steps submitted; steps finished.
         self._taken = self._submitted = self._closed = 0
@@ -187,9 +187,9 @@ class ParallelMap:
         """Takes items until there are enough for a step."""
         size = 0
         while True:
-            asked = time.monotonic()
+            started = time.monotonic()
             item = next(self._items, None)
-            self._pause = time.monotonic() - asked
+            self._pause = time.monotonic() - started
             with self._lock:
                 if item is not None:
                     size = sum(map(_batching.estimate_size, item)) + (size if self._pending else 0)
@@ -279,7 +279,7 @@ class ParallelMap:
     def _resize(self) -> None:
         if self._sizes is None or self._submitted < max(self._settled, INITIAL_WINDOW):
             return
-        known = self._sizes.get()  # (first step, size) pairs, then the end of the last one
+        known = self._sizes.get()  # (first step, size) pairs, then the step where the last ends
         if self._submitted >= known[-1]:
             size, steps = (
                 self._next_size() if len(known) < MAX_SIZE_CHANGES else (1, STEPS_PER_SIZE)
@@ -303,8 +303,8 @@ class ParallelMap:
         """Decides whether the first steps are batches, and stores the decision with the sizes."""
         sizes.load(f"{self._target.module}/{self._target.name}", first)
         known = sizes.get()
-        # Only a decision for batches is stored, so a resumed durable step must not decide
-        # differently.
+        # The decision is stored only if it is to batch, so a resumed durable step must not decide
+        # again.
         resumed = (
             self._context.history is not None or self._context.no_history
         ) and not self._context.execution_id.endswith(":1")
@@ -361,7 +361,7 @@ class ParallelMap:
         target = self._batched
         if options.timeout_ms:
             settings["timeout"] = limit = options.timeout_ms / 1000
-            # The executor enforces the timeout of each call. This one catches a stuck process.
+            # The executor enforces each call's timeout. The step's timeout catches a stuck process.
             target = target._with(
                 timeout=10
                 + (
@@ -389,7 +389,7 @@ class ParallelMap:
                 self._flush_partial(waited)
                 continue
             if part is None:
-                self._queue.put(None)  # for the next thread that asks
+                self._queue.put(None)  # put the sentinel back for the next consumer thread
                 return None
             self._parts.append(part)
         return self._parts.popleft()
@@ -440,15 +440,15 @@ class ParallelMap:
         if not failures:
             yield from results
             return
-        again = {
+        resubmitted = {
             position: self._resubmit(part, position, failure)
             for position, failure in failures.items()
             if not self._is_final(failure)
         }
         failed = self._unread = self._report(part, failures)
         for position, value in enumerate(results):
-            if position in again:
-                yield from self._results_of(again[position])
+            if position in resubmitted:
+                yield from self._results_of(resubmitted[position])
                 continue
             if position in failed:
                 try:
@@ -507,11 +507,11 @@ class ParallelMap:
                     self._report(part, _peek(part.handle)["failures"])
             except Disconnected:
                 raise
-            except Exception:  # the batch has failed as a whole, which its own step shows
+            except Exception:  # the whole batch failed, and its own step reports that
                 pass
 
     def _continue(self, part: _Part, done: int) -> None:
-        """Resubmits the items that the batch had no time for, in smaller batches."""
+        """Resubmits, in smaller batches, the items that the batch did not reach in time."""
         size = min(max(1, int(part.seconds / self._item_seconds)), MAX_BATCH_SIZE)
         rest = [
             _Part(part.first + i, part.items[i : i + size], part.seconds)
@@ -530,7 +530,7 @@ class ParallelMap:
     def _outcome(self, part: _Part) -> Any:
         assert part.handle is not None
         if _context.suspense_timeout_ms.get() is not None:
-            # The caller is suspended if it takes longer.
+            # Inside suspense, the caller is suspended if the wait times out.
             return part.handle.result()
         timeout = WIDEN_TIMEOUT + (
             IMPORT_TIME_FACTOR * self._context.import_seconds()
@@ -603,7 +603,7 @@ def _has_ended(handle: Execution[Any], seconds: float) -> bool:
 
 
 def _peek(handle: Execution[Any]) -> Any:
-    """Returns the result of a step that _has_ended, without recording that it was read."""
+    """Returns the result of a finished step, without recording that it was read."""
     context = _context.current()
     outcome = context.known(handle._key)
     context.forget(handle._key)
@@ -624,7 +624,7 @@ def check(target: Target[..., Any], chunksize: int | None) -> None:
 
 
 def warn_if_uneven(name: str, iterables: tuple[object, ...]) -> None:
-    """Warns if sequences differ in length: as with the built-in map, the shortest one ends it."""
+    """Warns if sequences differ in length. Like the built-in map, map() stops at the shortest."""
     lengths = [len(each) for each in iterables if isinstance(each, (list, tuple, str))]
     if len(set(lengths)) > 1:
         sizes = " and ".join(map(str, lengths))

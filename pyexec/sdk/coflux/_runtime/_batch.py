@@ -1,9 +1,9 @@
 """Executes a batch: several calls of one target in sequence, sent by map() and imap().
 
-The results are as if each call were a step. Each call has its own timeout, working directory,
-random state and context variables. Calls share no objects, because a function may mutate one that
-it has returned. A call that needs its own step, for a retry, a checkpoint or a suspension, is
-repeated in one.
+The results are the same as if each call were a step. Each call has its own timeout, working
+directory, random state and context variables. Calls share no objects, because a function may mutate
+an object that it has returned. A call that needs its own step, for a retry, a checkpoint or a
+suspension, is rerun as a separate step.
 """
 
 from __future__ import annotations
@@ -161,16 +161,16 @@ class _Calls:
     def _failed(self, position: int, exc: BaseException, call: str = "") -> dict[str, Any]:
         from coflux._runtime import _traceback
 
-        where = f"item {self._first + position}"
+        location = f"item {self._first + position}"
         error = _traceback.describe(exc, self._target)
-        if not self._failures:  # once is enough
+        if not self._failures:  # log hints only for the first failure
             self._context.explain(exc)
         self._context.log(
-            5, f"{where}{call and f', {call}'}: {error['type']}: {error['message']}", {}
+            5, f"{location}{call and f', {call}'}: {error['type']}: {error['message']}", {}
         )
         return {
             "status": "error",
-            "error": {**error, "where": f"{call or self._target.name}, {where}"},
+            "error": {**error, "where": f"{call or self._target.name}, {location}"},
         }
 
     def _reset(self) -> None:
@@ -208,10 +208,10 @@ class _Calls:
             with self._lock:
                 if self._since is None:
                     return
-                left = self._since + self._timeout - time.monotonic()
-                if left <= 0:
+                remaining = self._since + self._timeout - time.monotonic()
+                if remaining <= 0:
                     self._expire()
-            if self._finished.acquire(timeout=left):
+            if self._finished.acquire(timeout=remaining):
                 return
 
     def _expire(self) -> None:

@@ -40,14 +40,14 @@ _PLAIN = (
 
 def libraries() -> set[str]:
     """Returns the loaded shared libraries, except those of the standard library."""
-    own = os.path.join("lib-dynload", "")
+    stdlib_directory = os.path.join("lib-dynload", "")
     found = set()
     with open("/proc/self/maps", "rb") as file:
         for line in file:
             fields = line.split(None, 5)
             if len(fields) > 5 and b"x" in fields[1]:
                 name = os.fsdecode(fields[5].rstrip(b"\n"))
-                if own not in name and not os.path.basename(name).startswith(_PLAIN):
+                if stdlib_directory not in name and not os.path.basename(name).startswith(_PLAIN):
                     found.add(name)
     return found
 
@@ -81,21 +81,21 @@ def sibling(warmup_runs: int) -> Callable[[], int] | None:
     raw.restype = ctypes.c_long
     arguments = [ctypes.c_long(value) for value in (call[0], _FLAGS, 0, 0, 0, 0)]
     arguments[1 + call[1]] = ctypes.c_long(thread.value)
-    before, in_child, in_parent = (
+    before_fork, in_child, in_parent = (
         python.PyOS_BeforeFork,
         python.PyOS_AfterFork_Child,
         python.PyOS_AfterFork_Parent,
     )
-    for step in (before, in_child, in_parent):
+    for step in (before_fork, in_child, in_parent):
         step.restype = None
 
     # Warm up the code that runs in each child (see _warmup.py).
     for _ in range(warmup_runs):
-        before()
+        before_fork()
         in_child()
 
     def fork() -> int:
-        before()
+        before_fork()
         pid: int = raw(*arguments)
         if pid == 0:
             in_child()

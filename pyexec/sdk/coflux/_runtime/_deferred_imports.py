@@ -34,35 +34,43 @@ def load(recorder: Recorder) -> None:
 
 def _missing(recorder: Recorder) -> set[str]:
     """Returns the unloaded user modules that functions import and that depend on coflux."""
-    everywhere: dict[str, set[str]] = {}
-    wanted: set[str] = set()
+    imports_by_module: dict[str, set[str]] = {}
+    lazy_imports: set[str] = set()
     for name, (_, package, number, _) in recorder.modules.items():
         with open(os.path.join(recorder.directory, f"{number}.py"), "rb") as file:
             tree = ast.parse(file.read())
-        home = name if package else name.rpartition(".")[0]
-        everywhere[name] = set(_named(tree, home))
+        parent_package = name if package else name.rpartition(".")[0]
+        imports_by_module[name] = set(_named(tree, parent_package))
         if name in sys.modules:
             for node in ast.walk(tree):
                 if isinstance(node, (ast.FunctionDef, ast.AsyncFunctionDef)):
-                    wanted.update(_named(node, home))
-    reaching = {"coflux"}
+                    lazy_imports.update(_named(node, parent_package))
+    dependents = {"coflux"}
     while more := {
-        name for name, named in everywhere.items() if name not in reaching and named & reaching
+        name
+        for name, imported in imports_by_module.items()
+        if name not in dependents and imported & dependents
     }:
-        reaching |= more
+        dependents |= more
     return {
-        name for name in wanted & reaching if name in recorder.modules and name not in sys.modules
+        name
+        for name in lazy_imports & dependents
+        if name in recorder.modules and name not in sys.modules
     }
 
 
-def _named(tree: ast.AST, home: str) -> Iterator[str]:
+def _named(tree: ast.AST, parent_package: str) -> Iterator[str]:
     """Yields the absolute names in import statements. `from a import b` may mean the module a.b."""
     for node in ast.walk(tree):
         if isinstance(node, ast.Import):
             for alias in node.names:
                 yield alias.name
         elif isinstance(node, ast.ImportFrom):
-            outer = home.split(".")[: len(home.split(".")) - node.level + 1] if node.level else []
+            outer = (
+                parent_package.split(".")[: len(parent_package.split(".")) - node.level + 1]
+                if node.level
+                else []
+            )
             base = ".".join([*outer, *([node.module] if node.module else [])])
             yield base
             for alias in node.names:

@@ -27,7 +27,7 @@ MAX_UNDECORATED = 1000
 
 
 def main(names: list[str]) -> int:
-    # The manifest must be alone on stdout, whatever the modules print while they are imported.
+    # Reserve stdout for the manifest, because modules may print while they are imported.
     out = os.fdopen(os.dup(1), "w", encoding="utf-8")
     os.dup2(2, 1)
     recorder = None
@@ -50,9 +50,9 @@ def main(names: list[str]) -> int:
     refused = [target.problem() for target in targets if target.refusal]
     if refused:
         manifest["refused"] = refused
-    plain = _undecorated(found)
-    if plain:
-        manifest["plain"] = plain
+    undecorated = _undecorated(found)
+    if undecorated:
+        manifest["plain"] = undecorated
     if errors:
         manifest["errors"] = errors
     if recorder is not None:

@@ -23,9 +23,9 @@ _PASS_FILE_HINT = (
 
 
 def hint(exc: BaseException | None, file: str, home: str) -> str:
-    """Returns advice for an error, or "".
+    """Returns a hint for an error, or "".
 
-    file is the task's module, and home the node's directory.
+    file is the path of the task's module, and home is the node's directory.
     """
     seen: set[int] = set()
     while exc is not None and id(exc) not in seen and not isinstance(exc, _errors.ExecutionError):
@@ -47,7 +47,7 @@ def hint(exc: BaseException | None, file: str, home: str) -> str:
                 " which starts empty." + _suggestion("jobs.db")
             )
         if _lacks_file(exc) or "No files found" in str(exc):  # DuckDB's message
-            for path in _words(
+            for path in _candidate_paths(
                 " ".join(word for word in str(exc).split() if "." in word or os.sep in word)
             ):
                 if not os.path.lexists(path) and (hint := _found_in_project(path, file, home)):
@@ -57,7 +57,7 @@ def hint(exc: BaseException | None, file: str, home: str) -> str:
 
 
 def _lacks_file(exc: BaseException) -> bool:
-    """Reports whether a subprocess probably missed a file: exit status 2 or 127, without a cd."""
+    """Reports whether a subprocess likely failed on a missing file: status 2 or 127, and no cd."""
     command = getattr(exc, "cmd", "")
     text = command if isinstance(command, str) else " ".join(map(str, command))
     return (
@@ -68,7 +68,7 @@ def _lacks_file(exc: BaseException) -> bool:
 
 
 def for_missing_paths(missed: dict[str, bool], file: str, home: str) -> str:
-    """Like hint, for lookups that silently found nothing. missed says which ones were listings."""
+    """Like hint, for lookups that silently found nothing. missed marks directory listings."""
     deployed = os.environ.get("COFLUX_DEPLOYED")
     for path, listed in missed.items():
         if os.path.isabs(path):
@@ -78,7 +78,7 @@ def for_missing_paths(missed: dict[str, bool], file: str, home: str) -> str:
                 else _not_deployed_hint(os.path.relpath(path, deployed))
             )
         if path.startswith(".") and path != ".env" and not path.startswith(".."):
-            continue  # the working directory, or what tools probe for, such as .git
+            continue  # the working directory, or a path that tools probe for, such as .git
         if hint := _found_in_project(path, file, home):
             return f"The task found nothing at {path}. {hint}"
         if listed and deployed and not path.startswith(".."):
@@ -115,27 +115,27 @@ def unset(exc: BaseException) -> str:
 
 
 def _missing(exc: FileNotFoundError, file: str, home: str) -> str:
-    named = exc.filename
-    if isinstance(named, os.PathLike):
-        named = os.fspath(named)
+    filename = exc.filename
+    if isinstance(filename, os.PathLike):
+        filename = os.fspath(filename)
     deployed = os.environ.get("COFLUX_DEPLOYED")
-    if deployed and isinstance(named, str) and named.startswith(os.path.join(deployed, "")):
-        return _not_deployed_hint(os.path.relpath(named, deployed))
-    path = os.fsdecode(named) if isinstance(named, (str, bytes)) else ""
+    if deployed and isinstance(filename, str) and filename.startswith(os.path.join(deployed, "")):
+        return _not_deployed_hint(os.path.relpath(filename, deployed))
+    path = os.fsdecode(filename) if isinstance(filename, (str, bytes)) else ""
     if _relative(path):
         path = ""
     if _missing_paths.belongs_to_other_execution(path):
         return _removed_hint(path)
     if path.startswith(_TEMP_DIRECTORIES):
         return f"If another task created {path}, it exists only on that task's machine.{_PASS_FILE_HINT}"
-    if named is None:  # some libraries put the path into the message only
-        paths = _words(str(exc))
+    if filename is None:  # some libraries put the path into the message only
+        paths = _candidate_paths(str(exc))
     else:
-        paths = [_relative(os.fsdecode(named))] if isinstance(named, (str, bytes)) else []
+        paths = [_relative(os.fsdecode(filename))] if isinstance(filename, (str, bytes)) else []
     for path in filter(None, paths):
         if hint := _found_in_project(path, file, home):
             return hint
-    if named is None or not paths or not paths[0] or _is_program(exc, paths[0]):
+    if filename is None or not paths or not paths[0] or _is_program(exc, paths[0]):
         return ""
     return _relative_path_hint(paths[0]) + _suggestion(paths[0])
 
@@ -168,7 +168,7 @@ def _found_in_project(path: str, file: str, home: str) -> str:
     return ""
 
 
-def _words(text: str) -> list[str]:
+def _candidate_paths(text: str) -> list[str]:
     """Returns the possible relative paths in a message. A glob is reduced to its base directory."""
     found = []
     for word in text.split():
@@ -184,10 +184,10 @@ def _relative(path: str) -> str:
     if not os.path.isabs(path):
         return path
     try:
-        here = os.path.join(os.getcwd(), "")
+        cwd_prefix = os.path.join(os.getcwd(), "")
     except OSError:
         return ""
-    return path[len(here) :] if path.startswith(here) else ""
+    return path[len(cwd_prefix) :] if path.startswith(cwd_prefix) else ""
 
 
 def _is_program(exc: BaseException, path: str) -> bool:

@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 
     from coflux._runtime._reuse import Process
 
-# A project may have a resource.py.
+# Imported in isolation, because a project may have its own resource.py.
 _usage = _preload.import_isolated(lambda: __import__("coflux._runtime._usage")._runtime._usage)
 
 _READY = _json.dumps({"method": "ready", "params": {"version": API_VERSION}}) + b"\n"
@@ -51,7 +51,7 @@ def main(channel: Channel | None = None) -> int:
 def run(channel: Channel) -> int | None:
     """Runs executions until the process cannot be reused.
 
-    Returns an exit status if none arrived.
+    Returns an exit status if no execution was received.
     """
     channel.send_raw(_READY)
     message = channel.command()
@@ -85,12 +85,12 @@ def execute(channel: Channel, params: dict[str, Any]) -> bool:
         code=os.environ.get("COFLUX_DEPLOYED"),
     )
     _output.install(context)
-    began = time.monotonic()
+    started = time.monotonic()
     target = None
     home = ""
     try:
         if process is None:
-            # Before the import, because libraries read it only once.
+            # Set before the import, because libraries read the environment only once.
             if params.get("environment"):
                 os.environ.update(params["environment"])
             if params.get("processors"):
@@ -125,15 +125,15 @@ def execute(channel: Channel, params: dict[str, Any]) -> bool:
                 _process = process = _reuse.Process(
                     home, params.get("temp_dir"), bool(target.reuse) and not is_poll
                 )
-        given = params.get("arguments") or []
-        assets = any(
+        wire_arguments = params.get("arguments") or []
+        has_assets = any(
             reference and reference[0] == "asset"
-            for value in given
+            for value in wire_arguments
             for reference in (value or {}).get("references") or ()
         )
-        if assets or "coflux._files" in sys.modules:
+        if has_assets or "coflux._files" in sys.modules:
             _context.enter(context)  # files are downloaded during deserialization
-        arguments = [deserialize(value) for value in given]
+        arguments = [deserialize(value) for value in wire_arguments]
         if (
             target.on is not None
             and arguments
@@ -145,9 +145,9 @@ def execute(channel: Channel, params: dict[str, Any]) -> bool:
             from coflux._signatures import _conversion
 
             arguments = _conversion.convert(
-                target.name, target.fn, arguments, [is_exact(value) for value in given]
+                target.name, target.fn, arguments, [is_exact(value) for value in wire_arguments]
             )
-        if assets and "coflux._files" in sys.modules and not params.get("items"):
+        if has_assets and "coflux._files" in sys.modules and not params.get("items"):
             from coflux._signatures import _conversion
 
             arguments = _conversion.convert(target.name, target.fn, arguments, only_files=True)
@@ -196,13 +196,13 @@ def execute(channel: Channel, params: dict[str, Any]) -> bool:
         )
     else:
         _shutdown.flush()
-        freed = {} if process is None else process.reuse_reply(context)
+        reuse_fields = {} if process is None else process.reuse_reply(context)
         context.end(
             "execution_result",
-            {"result": result, "used": _usage.measure(), **freed},
-            _shutdown.linger(params, began, target, value),
+            {"result": result, "used": _usage.measure(), **reuse_fields},
+            _shutdown.linger(params, started, target, value),
         )
-        if process is not None and freed:
+        if process is not None and reuse_fields:
             process.restore()
             return True
     return False
@@ -229,12 +229,12 @@ def find(module_name: str, name: str) -> _target.Target[..., Any]:
 def _explain(
     context: Context, exc: BaseException | None, target: _target.Target[..., Any], home: str
 ) -> None:
-    """Logs hints for an error, or for files that the function did not find."""
+    """Logs hints for an error, or for missing files that the function tried to access."""
     versions = sys.modules.get("coflux._serialization._package_versions")
     for difference in versions.differences(exc is not None) if versions else ():
         context.log(4, difference, {})
-    missed = _missing_paths.end()
-    if exc is None and not missed:
+    missing = _missing_paths.end()
+    if exc is None and not missing:
         return
     from coflux._runtime import _error_hints
 
@@ -244,7 +244,7 @@ def _explain(
             ""
             if code is None
             else _error_hints.hint(exc, code.co_filename, home)
-            or _error_hints.for_missing_paths(missed, code.co_filename, home)
+            or _error_hints.for_missing_paths(missing, code.co_filename, home)
         )
     except Exception:  # raised by the error's own methods
         return

@@ -39,7 +39,7 @@ class Submission:
         self._refusal: RuntimeError | None = None
 
     def execution_id(self) -> str:
-        """Returns the id of the new execution, or raises on every call if it was rejected."""
+        """Returns the new execution's id. If the submission was rejected, every call raises."""
         with self._lock:
             if self._id is None and self._refusal is None:
                 try:
@@ -74,7 +74,7 @@ class Context:
         self.linger = 0.0  # seconds that the process may run after the final message
         self.scheduled_at: int | None = None  # the run's planned time, in epoch milliseconds
         self.zone: str | None = None  # the time zone of its schedule, None = UTC
-        # Its UTC offset in seconds at that time, according to the node.
+        # The zone's UTC offset in seconds at scheduled_at, according to the node.
         self.zone_offset: int | None = None
         self.streams: dict[str, Any] = {"buffer": 0}  # the default stream settings
         self.checkpoints: dict[str, Any] = {}  # managed by _checkpoints, by name
@@ -86,9 +86,9 @@ class Context:
         # Logs hints for an error or for missing files.
         self.explain: Callable[[BaseException | None], None] = lambda exc: None
         self.metrics: Any = None  # managed by _metrics
-        self.durable_run = False  # later attempts find its calls by their keys
+        self.durable_run = False  # later attempts match this attempt's calls by key
         self.paths = EnginePaths()
-        # By input: counts the uses of its answer.
+        # The use counter of each input's answer, by input id.
         self.answers: dict[str, count[int]] = {}
         self.history: History | None = None  # set for a step of a durable run
         self.no_history = ""  # why a durable step has no history
@@ -142,7 +142,7 @@ class Context:
         """Awaits the outcome of a handle. wait orders it among the loop's other events."""
         if wait is not None:
             if timeout_ms is not None:
-                # The loop may be waiting for other things too, so it suspends as a whole.
+                # The loop may have other waits too, so suspension is decided for the whole loop.
                 self.require_own_step()
                 wait.suspend_at, timeout_ms = time.monotonic() + timeout_ms / 1000, None
             wait.key = key
@@ -192,7 +192,7 @@ class Context:
     def suspend_until(self, keys: list[Key]) -> None:
         """Suspends until one of the handles has finished. Returns if one already has."""
         if self.finish(self._start_select(keys, 0, True, False)) is None:
-            self.channel.drain()  # other waits may have been answered, but must not resume
+            self.channel.drain()  # other waits may have received replies, but must not resume
             os._exit(0)
 
     def _remember(self, keys: list[Key], found: dict[str, Any]) -> tuple[int, dict[str, Any]]:
@@ -267,7 +267,7 @@ class Context:
             _output.mark(messages)
 
     def is_connected(self) -> bool:
-        """Reports whether the channel is usable: not after the end, nor in a forked child."""
+        """Reports whether the channel is usable. It is not after end(), or in a forked child."""
         return (not self.finished or self.writing > 0) and self.channel.pid == os.getpid()
 
     def _shown(self, value: object) -> dict[str, object]:

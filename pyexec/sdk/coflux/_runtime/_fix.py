@@ -68,11 +68,11 @@ def main(folder: str, debugger: bool) -> None:
 
     On failure it opens pdb if debugger is set, or raises.
     """
-    sys.dont_write_bytecode = True  # Python would not notice a change within the same second
+    sys.dont_write_bytecode = True  # cached bytecode would hide an edit within the same second
     try:
         name, value = _run(folder)
     except Exception as exc:
-        frames = _own_frames(exc.__traceback__)
+        frames = _user_frames(exc.__traceback__)
         if not debugger:
             raise
         import pdb
@@ -91,7 +91,7 @@ def main(folder: str, debugger: bool) -> None:
     print(f"{name} returned {short.repr(value)}")
 
 
-def _own_frames(frames: types.TracebackType | None) -> types.TracebackType | None:
+def _user_frames(frames: types.TracebackType | None) -> types.TracebackType | None:
     """Returns the traceback without the leading frames of this package."""
     first = frames
     while first is not None and first.tb_frame.f_code.co_filename.startswith(ROOT):
@@ -139,9 +139,9 @@ def _run(folder: str) -> tuple[str, Any]:
     ]
     if step["items"]:
         items, settings = arguments
-        known = _calls.get((target.module, target.name), _Recorded(stored))
+        recorded_calls = _calls.get((target.module, target.name), _Recorded(stored))
         results = [
-            (known.take(item) or [_call(target, function, item)])[0]
+            (recorded_calls.take(item) or [_call(target, function, item)])[0]
             for item in _arguments(items, settings)
         ]
         stored.save_result(None, "the step is a batch")
@@ -151,7 +151,7 @@ def _run(folder: str) -> tuple[str, Any]:
     if "coflux._files" in sys.modules:
         arguments = _conversion.convert(target.name, function, arguments, only_files=True)
     result = _call(target, function, arguments)
-    stored.save_result(result, "it is a stream" if _generates(function) else "")
+    stored.save_result(result, "it is a stream" if _is_generator(function) else "")
     return target.name, result
 
 
@@ -160,7 +160,7 @@ def _arguments(items: list[Any], settings: dict[str, Any]) -> list[list[Any]]:
     return [[item] for item in items] if settings.get("single") else items
 
 
-def _generates(function: Any) -> bool:
+def _is_generator(function: Any) -> bool:
     return inspect.isgeneratorfunction(inspect.unwrap(function)) or inspect.isasyncgenfunction(
         inspect.unwrap(function)
     )
@@ -176,16 +176,20 @@ def _formats(document: dict[str, Any]) -> list[list[Any]]:
 def _call(target: _target.Target[..., Any], function: Any, arguments: list[Any]) -> Any:
     def call() -> Any:
         value = _target.run(function, *target.parameters.unpack(target.name, arguments))
-        return list(value) if _generates(function) else value
+        return list(value) if _is_generator(function) else value
 
     return _local.call(call)
 
 
 def recorded(target: _target.Target[..., Any], args: Any, kwargs: Any, awaited: bool) -> list[Any]:
     """Returns [recorded result] or [], so that the call's side effects are not repeated."""
-    known = _calls.get((target.module, target.name))
-    found = known.take(target.parameters.pack(target.name, args, kwargs)) if known else []
-    if known and not found:
+    recorded_calls = _calls.get((target.module, target.name))
+    found = (
+        recorded_calls.take(target.parameters.pack(target.name, args, kwargs))
+        if recorded_calls
+        else []
+    )
+    if recorded_calls and not found:
         print(
             f"{target.name} has no recorded result for these arguments, so it runs on this machine",
             file=sys.stderr,

@@ -72,7 +72,7 @@ class Files:
     """The fork server's open files. Each executor reopens them to get its own file offset."""
 
     def __init__(self) -> None:
-        # Flags and inheritability by descriptor; None if it can be shared.
+        # Each descriptor's flags and inheritability, or None if the descriptor can be shared.
         self.kept: dict[int, tuple[int, bool] | None] = {}
 
     def keep(self, fd: int) -> None:
@@ -84,7 +84,7 @@ class Files:
             return
         kind = os.fstat(fd).st_mode
         if not stat.S_ISREG(kind) and not stat.S_ISDIR(kind):
-            raise NotForkable(f"opens {_named(link)} and keeps it open")
+            raise NotForkable(f"opens {_describe_link(link)} and keeps it open")
         import fcntl
 
         flags = fcntl.fcntl(fd, fcntl.F_GETFL) & ~os.O_NOFOLLOW
@@ -99,11 +99,11 @@ class Files:
         self.kept[fd] = (flags, os.get_inheritable(fd))
 
     def reopen(self) -> None:
-        for fd, how in self.kept.items():
-            if how is not None:
-                fresh = os.open(f"/proc/self/fd/{fd}", how[0])
+        for fd, settings in self.kept.items():
+            if settings is not None:
+                fresh = os.open(f"/proc/self/fd/{fd}", settings[0])
                 os.lseek(fresh, os.lseek(fd, 0, os.SEEK_CUR), os.SEEK_SET)
-                os.dup2(fresh, fd, how[1])
+                os.dup2(fresh, fd, settings[1])
                 os.close(fresh)
 
 
@@ -112,7 +112,7 @@ def load(snapshot: str, names: list[str]) -> Files:
     from coflux._code import _snapshot
     from coflux._runtime import _loader, _openmp, _output, _seeds, _write_guard
 
-    before = _descriptors()
+    initial_fds = _descriptors()
     shared = _shared_memory()
     _output.install(None)
     _snapshot.install(snapshot)
@@ -127,7 +127,7 @@ def load(snapshot: str, names: list[str]) -> Files:
     guard.end()
     seeds.stop()
     try:
-        files = _check_resources(guard.written, before, shared)
+        files = _check_resources(guard.written, initial_fds, shared)
     except NotForkable as exc:
         exc.place = trace.place(exc.resource)
         raise
@@ -248,7 +248,7 @@ def _shared_memory() -> set[str]:
     return found
 
 
-def _named(link: str) -> str:
+def _describe_link(link: str) -> str:
     for prefix, name in (
         ("socket:", "a socket"),
         ("pipe:", "a pipe"),
@@ -268,7 +268,7 @@ def disable_threading_hook() -> Callable[[], None]:
     threading = sys.modules.get("threading")
     handler = getattr(threading, "_after_fork", None)
     if threading is None or type(handler) is not _Function or handler.__module__ != "threading":
-        return _nothing
+        return _noop
     import _thread
 
     if (
@@ -276,17 +276,17 @@ def disable_threading_hook() -> Callable[[], None]:
         or threading._limbo
         or len(threading._dangling) > 1
     ):
-        return _nothing
+        return _noop
     code = handler.__code__
 
     def restore() -> None:
         handler.__code__ = code
 
-    handler.__code__ = _nothing.__code__
+    handler.__code__ = _noop.__code__
     return restore
 
 
-def _nothing() -> None:
+def _noop() -> None:
     pass
 
 

@@ -67,7 +67,7 @@ def _send(control: socket, message: dict[str, object]) -> None:
 
 
 def _refuse(reason: str) -> None:
-    """Reports why the server cannot fork, and exits. Exit handlers run first, before the kill."""
+    """Reports why the server cannot fork, and exits. Runs exit handlers before it is killed."""
     import atexit
 
     atexit._run_exitfuncs()
@@ -221,7 +221,7 @@ class _Server:
     def _fork_each(self, requests: dict[int, list[int]]) -> int | None:
         """Forks the executors.
 
-        Returns its number in an executor, and None in the intermediate process.
+        Returns the executor's number in an executor, and None in the intermediate process.
         """
         for number, fds in requests.items():
             if len(fds) < _EXECUTOR_FDS:
@@ -256,7 +256,7 @@ class _Server:
         _fork_safety.reseed()
         while intermediate and os.getppid() == intermediate:
             time.sleep(0.0002)
-        # Not earlier, because the signal would be sent when the intermediate process exits.
+        # Set this only now. Earlier, the signal would fire when the intermediate process exits.
         if (
             self._prctl(_PR_SET_PDEATHSIG, _SIGKILL, 0, 0, 0) != 0
             or os.getppid() != self._supervisor_pid

@@ -37,8 +37,8 @@ def hint(exc: ModuleNotFoundError) -> str:
         if importlib.util.find_spec("pip")
         else f"uv pip install --python {sys.executable}"
     )
-    because = os.environ.get("COFLUX_PYTHON_BECAUSE")
-    chosen = f", because {because}" if because else ""
+    reason = os.environ.get("COFLUX_PYTHON_BECAUSE")
+    chosen = f", because {reason}" if reason else ""
     return (
         f"Tasks run with {sys.executable}{chosen}. If {exc.name} is a package, install it there"
         f" with: {install} {package}"

@@ -21,17 +21,17 @@ _seconds = 0.0  # see seconds()
 def load(name: str) -> None:
     """Imports a module.
 
-    Its changes to sys.argv and the working directory apply to its functions.
+    Any changes that it makes to sys.argv and the working directory apply to its functions.
     """
     global _directory
     if sys.argv == _arguments or not _arguments:
         sys.argv[:] = _arguments[:] = [_file(name)]
     if name in sys.modules:
         return
-    change, visited = os.chdir, [os.getcwd()]
+    original_chdir, visited = os.chdir, [os.getcwd()]
 
     def record_chdir(path: Any) -> None:
-        change(path)
+        original_chdir(path)
         visited.append(os.getcwd())
 
     os.chdir = record_chdir
@@ -39,7 +39,7 @@ def load(name: str) -> None:
         __import__(name)
     finally:
         if os.chdir is record_chdir:
-            os.chdir = change
+            os.chdir = original_chdir
     restored = visited[-1] == visited[0] and len({*visited}) > 1
     if len(visited) > 1 and not restored:
         _directory = visited[-1]
@@ -48,10 +48,10 @@ def load(name: str) -> None:
 def load_here(name: str) -> None:
     """Imports a module unless the fork server already has, and measures the time."""
     global _seconds
-    known, began = name in sys.modules, time.monotonic()
+    known, started = name in sys.modules, time.monotonic()
     load(name)
     if not known:
-        _seconds = time.monotonic() - began
+        _seconds = time.monotonic() - started
 
 
 def seconds() -> float:

@@ -1,4 +1,4 @@
-"""Records failed path lookups, which exists, glob and os.walk report without an error."""
+"""Records failed path lookups, for which exists, glob and os.walk raise no error."""
 
 from __future__ import annotations
 
@@ -89,7 +89,7 @@ class _Recorder:
         if _directory and (
             found is False
             or self._lists
-            and _is_here(args[0] if args else ".")
+            and _is_working_directory(args[0] if args else ".")
             and _is_empty(_directory)
         ):
             _record(args[0] if args else ".", kwargs)
@@ -139,17 +139,22 @@ def _is_listed() -> bool:
 
 def belongs_to_other_execution(path: str) -> bool:
     """Reports whether the path is in another execution's working or temporary directory."""
-    if any(own and path.startswith(own + os.sep) for own in (_directory, os.environ.get("TMPDIR"))):
+    if any(
+        own_directory and path.startswith(own_directory + os.sep)
+        for own_directory in (_directory, os.environ.get("TMPDIR"))
+    ):
         return False
     parts = path.split(os.sep)
-    is_parent = [above == "scratch" or above.startswith("coflux-run-") for above in parts]
+    is_parent = [
+        component == "scratch" or component.startswith("coflux-run-") for component in parts
+    ]
     return any(
         in_parent and name[:1] == "x" and name[1:].partition("-")[0].isdigit()
         for in_parent, name in zip(is_parent, parts[1:])
     )
 
 
-def _is_here(path: Any) -> bool:
+def _is_working_directory(path: Any) -> bool:
     return str(path) in (".", "./", _directory)
 
 

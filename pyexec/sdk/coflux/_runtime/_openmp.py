@@ -57,16 +57,20 @@ def _has_threads(code: list[range]) -> bool:
     try:
         with open("/proc/self/mem", "rb", buffering=0) as memory:
             for thread in os.listdir("/proc/self/task"):
-                if int(thread) != os.getpid() and _leads_to(code, thread, memory):
+                if int(thread) != os.getpid() and _stack_points_into(code, thread, memory):
                     return True
     except (OSError, ValueError):
         return True  # unknown, so assume the worst
     return False
 
 
-def _leads_to(code: list[range], thread: str, memory: Any) -> bool:
+def _stack_points_into(code: list[range], thread: str, memory: Any) -> bool:
     with open(f"/proc/self/task/{thread}/syscall") as file:
-        *_, stack, place = file.read().split()  # a running thread has only "running", which raises
+        *_, stack, program_counter = (
+            file.read().split()
+        )  # a running thread has only "running", which raises
     memory.seek(int(stack, 16))
-    words = memoryview(memory.read(_STACK) + int(place, 16).to_bytes(8, sys.byteorder)).cast("Q")
+    words = memoryview(
+        memory.read(_STACK) + int(program_counter, 16).to_bytes(8, sys.byteorder)
+    ).cast("Q")
     return any(word in part for word in words for part in code)

@@ -177,9 +177,9 @@ class Output(io.TextIOBase):
             level, values = self._logged(record, text)
         with self._lock:
             if record is not None and "\r" in self._rest:
-                self._send_rest(final=True)  # or the record would be appended to the progress bar
+                self._send_rest(final=True)  # do not append the record to the progress bar
             lines = (self._rest + text).split("\n")
-            self._rest = _latest(lines.pop())
+            self._rest = _visible_part(lines.pop())
             if lines:
                 self._emit(lines, level, values)
             if len(self._rest) >= LINE_LIMIT:
@@ -239,14 +239,14 @@ class Output(io.TextIOBase):
     ) -> None:
         """Sends lines.
 
-        Unless ends is set, the engine briefly waits for the rest of the last one.
+        Unless ends is set, the engine waits briefly for the rest of the last line.
         """
         context = self._context
         assert context is not None  # checked by the callers
         messages = []
         for line in lines:
             if "\r" in line:
-                line = _latest(line).strip("\r")
+                line = _visible_part(line).strip("\r")
                 if line.isspace():  # an erased progress bar
                     continue
             for start in range(0, len(line) or self._open, LINE_LIMIT):
@@ -262,14 +262,14 @@ class Output(io.TextIOBase):
 def _without_own_frames(text: str) -> str:
     """Removes this package's frames from a formatted traceback."""
     kept = []
-    own = False
+    in_own_frame = False
     for line in text.split("\n"):
-        own = line.startswith(_PACKAGE_FRAME) or own and line.startswith("    ")
-        if not own:
+        in_own_frame = line.startswith(_PACKAGE_FRAME) or in_own_frame and line.startswith("    ")
+        if not in_own_frame:
             kept.append(line)
     return "\n".join(kept)
 
 
-def _latest(line: str) -> str:
+def _visible_part(line: str) -> str:
     """Returns the line without what was overwritten after a carriage return."""
     return line[max(line.rstrip("\r").rfind("\r"), 0) :]

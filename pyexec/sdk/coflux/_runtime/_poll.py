@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 # The max number of events that one poll may return.
 MAX_EVENTS = 100_000
 
-# The max number of unanswered submissions.
+# The max number of submissions that are awaiting a reply.
 MAX_IN_FLIGHT = 100
 
 
@@ -35,8 +35,8 @@ def run(context: _context.Context, target: _target.Target[..., Any]) -> None:
     if not isinstance(source, _triggers.Trigger):
         raise ValueError(f"{target.name} has no @trigger function in this node's code")
     name = "state" if source.has_state else "seen"
-    before = _codec.deserialize(context.checkpoints[name]) if name in context.checkpoints else {}
-    state = copy.deepcopy(before)
+    previous = _codec.deserialize(context.checkpoints[name]) if name in context.checkpoints else {}
+    state = copy.deepcopy(previous)
     _context.leave()
     try:
         events = _call_trigger(source, state)
@@ -45,8 +45,8 @@ def run(context: _context.Context, target: _target.Target[..., Any]) -> None:
     if not source.has_state:
         digests = {_digest(source, event): event for event in events}
         events, state = (
-            [event for digest, event in digests.items() if digest not in before],
-            _seen(before, digests, source.remember),
+            [event for digest, event in digests.items() if digest not in previous],
+            _seen(previous, digests, source.remember),
         )
     for number, argument in enumerate(_batches(events, source.settings["batch"]), 1):
         value = context.serialize(argument, f"{source.__name__}() returned")
@@ -60,7 +60,7 @@ def run(context: _context.Context, target: _target.Target[..., Any]) -> None:
         )
         if number % MAX_IN_FLIGHT == 0:
             context.settle()
-    if _differs(state, before):
+    if _differs(state, previous):
         context.notify(
             "checkpoint_update",
             {"set": {name: context.serialize(state, f"{source.__name__}() stored in its state")}},
@@ -74,15 +74,22 @@ def run(context: _context.Context, target: _target.Target[..., Any]) -> None:
         )
 
 
-def _seen(before: dict[str, int], present: Iterable[str], remember: int) -> dict[str, int]:
+def _seen(previous: dict[str, int], present: Iterable[str], remember: int) -> dict[str, int]:
     """Returns the digests of known events, each with 0 or the time at which it disappeared."""
     now = time.time_ns() // 10**6
-    gone = {
-        digest: since or now for digest, since in before.items() if now - (since or now) < remember
+    missing_since = {
+        digest: since or now
+        for digest, since in previous.items()
+        if now - (since or now) < remember
     }
-    latest = sorted(gone, key=gone.__getitem__)[-MAX_EVENTS:] if remember else []
+    latest = sorted(missing_since, key=missing_since.__getitem__)[-MAX_EVENTS:] if remember else []
     return dict(
-        sorted({**{digest: gone[digest] for digest in latest}, **dict.fromkeys(present, 0)}.items())
+        sorted(
+            {
+                **{digest: missing_since[digest] for digest in latest},
+                **dict.fromkeys(present, 0),
+            }.items()
+        )
     )
 
 
@@ -118,15 +125,15 @@ def _batches(events: list[Any], batch: int) -> Iterable[Any]:
     if not batch or not events:
         return events
     size = len(events) if batch == _triggers.ALL else batch
-    # Each gets its own failed run.
+    # Each skipped event gets its own failed run.
     skipped = [event for event in events if isinstance(event, Skipped)]
     events = [event for event in events if not isinstance(event, Skipped)]
     return [*(events[start : start + size] for start in range(0, len(events), size)), *skipped]
 
 
-def _differs(state: object, before: object) -> bool:
+def _differs(state: object, previous: object) -> bool:
     try:
-        return bool(state != before)
+        return bool(state != previous)
     except Exception:  # arrays have no truth value
         return True
 

@@ -37,21 +37,24 @@ def _modules() -> None:
 
 def import_isolated(imports: Callable[[], T]) -> T:
     """Runs imports so that user and standard modules of the same name stay separate."""
-    own = [
+    user_paths = [
         os.path.realpath(path)
         for path in os.environ.get("PYTHONPATH", "").split(os.pathsep)
         if path
     ]
-    before, paths = set(sys.modules), sys.path[:]
-    sys.path[:] = [path for path in paths if os.path.realpath(path) not in own]
+    already_loaded, paths = set(sys.modules), sys.path[:]
+    sys.path[:] = [path for path in paths if os.path.realpath(path) not in user_paths]
     try:
         imported = imports()
     finally:
         sys.path[:] = paths
     names = {
-        name.partition(".")[0] for path in own if os.path.isdir(path) for name in os.listdir(path)
+        name.partition(".")[0]
+        for path in user_paths
+        if os.path.isdir(path)
+        for name in os.listdir(path)
     } - {"coflux"}
-    for module in set(sys.modules) - before:
+    for module in set(sys.modules) - already_loaded:
         if module.partition(".")[0] in names:
             del sys.modules[module]
     return imported

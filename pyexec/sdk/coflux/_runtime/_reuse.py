@@ -42,7 +42,7 @@ _GENERATORS = {"random": ("getstate", "setstate"), "numpy.random": ("get_state",
 
 _SIGNALS = [number for number in range(1, 32) if number not in (signal.SIGKILL, signal.SIGSTOP)]
 
-# The C function: the wrapper in signal converts each result to an enum.
+# Use the C function, because the wrapper in the signal module converts each result to an enum.
 _handler: Callable[[int], Any] = getattr(signal, "_signal").getsignal
 
 
@@ -52,7 +52,7 @@ class Process:
         self._verbose = verbose  # log why the process is not reused
         self._threads = _thread._count()  # started by imports
         self._temporary = temporary
-        self._changed = 0  # its mtime at the last check
+        self._changed = 0  # the temporary directory's mtime at the last check
         self._environment = dict(_variables())
         self._streams = sys.stdout, sys.stderr
         self._handlers = [_handler(number) for number in _SIGNALS]
@@ -81,8 +81,8 @@ class Process:
         return {"again": True, "started": reaped != self._reaped_counter}
 
     def _blocker(self, context: Context) -> str:
-        end = time.monotonic() + THREAD_EXIT_TIMEOUT
-        while _thread._count() > self._threads and time.monotonic() < end:
+        deadline = time.monotonic() + THREAD_EXIT_TIMEOUT
+        while _thread._count() > self._threads and time.monotonic() < deadline:
             time.sleep(THREAD_EXIT_TIMEOUT / 20)
         if _thread._count() > self._threads:
             threading = sys.modules.get("threading")
@@ -143,12 +143,12 @@ class Process:
                 signal.signal(number, handler)
         sys.stdout, sys.stderr = self._streams
         if _variables() != self._environment:
-            before = {
+            original = {
                 os.fsdecode(name): os.fsdecode(value) for name, value in self._environment.items()
             }
-            for name in set(os.environ) - set(before):
+            for name in set(os.environ) - set(original):
                 del os.environ[name]
-            os.environ.update(before)
+            os.environ.update(original)
         for generator, (_, put) in _GENERATORS.items():
             module: Any = sys.modules.get(generator)
             if generator in self._seeded:

@@ -1,9 +1,9 @@
 """Records how imports seed the global RNGs of random and numpy.
 
 Executors are forked after the import. After `random.seed(42)` in a module, all of them must draw
-the same numbers, as they would after their own import. Without a seed, or after
-`random.seed(time.time())`, they must draw different ones. So a seed counts only if discovery, a
-separate import of the same code, saw the same one.
+the same numbers, as they would if each imported the module itself. Without a seed, or after
+`random.seed(time.time())`, they must draw different numbers. A seed is therefore kept only if
+discovery, which imports the same code separately, saw the same seed.
 """
 
 from __future__ import annotations

@@ -19,17 +19,19 @@ if TYPE_CHECKING:
     from coflux._context import Context
     from coflux._target import Target
 
-# Seconds. A failed execution gets no more, because the next attempt waits for its exit.
+# In seconds. A failed execution gets only this long, because the next attempt waits for its exit.
 MIN_LINGER = 5.0
 
 
-def linger(params: dict[str, Any], began: float, target: Target[..., Any], value: object) -> float:
+def linger(
+    params: dict[str, Any], started: float, target: Target[..., Any], value: object
+) -> float:
     """Returns the seconds that threads and exit handlers get after the function returns."""
     if "recurrent" in target.options.flags and value is None:
         return MIN_LINGER  # the next recurrence waits for the exit
     seconds: float = params.get("linger_ms", 0) / 1000 if target.linger is None else target.linger
     if params.get("timeout_ms"):
-        seconds = min(seconds, began + params["timeout_ms"] / 1000 - time.monotonic())
+        seconds = min(seconds, started + params["timeout_ms"] / 1000 - time.monotonic())
     return max(MIN_LINGER, seconds)
 
 
@@ -52,7 +54,7 @@ def exit_process(context: Context | None = None) -> None:
             os._exit(0)
     threading = sys.modules.get("threading")
     if threading is not None and (_thread._count() or threading._threading_atexits):
-        # Otherwise there is nothing to wait for.
+        # Without threads or their exit handlers, there is nothing to wait for.
         if context is not None and _thread._count():
             try:
                 _thread.start_new_thread(_enforce_linger, (context,))

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from typing import Any
 
 _VARIABLE = "OMP_NUM_THREADS"  # also read by OpenBLAS, MKL, NumExpr and PyTorch
-# The last one is joblib's.
+# LOKY_MAX_CPU_COUNT is read by joblib.
 _OTHERS = ("POLARS_MAX_THREADS", "RAYON_NUM_THREADS", "LOKY_MAX_CPU_COUNT")
 
 # Variables that take precedence over _VARIABLE, with a part of their library's function names.

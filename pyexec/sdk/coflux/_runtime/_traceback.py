@@ -51,7 +51,9 @@ def _lines(exc: BaseException, seen: set[int]) -> list[str]:
                 "\nDuring handling of the above exception, another exception occurred:\n\n",
             ]
     frames = [
-        frame for frame in traceback.extract_tb(exc.__traceback__) if not _foreign(frame.filename)
+        frame
+        for frame in traceback.extract_tb(exc.__traceback__)
+        if not _is_internal(frame.filename)
     ]
     lines += ["Traceback (most recent call last):\n", *traceback.format_list(frames)]
     if not frames and isinstance(exc, SyntaxError) and exc.filename and exc.lineno:
@@ -67,7 +69,7 @@ def _lines(exc: BaseException, seen: set[int]) -> list[str]:
     return lines + traceback.format_exception_only(exc)
 
 
-def _foreign(filename: str) -> bool:
+def _is_internal(filename: str) -> bool:
     return filename.startswith((ROOT, "<frozen importlib", "<frozen runpy"))
 
 
@@ -91,8 +93,8 @@ def describe(exc: BaseException, target: Target[..., Any] | None) -> dict[str, o
         try:
             # exc may be a BaseException.
             retryable = target.options.retries.accepts(exc)  # type: ignore[arg-type]
-        except Exception as other:
-            exc = other
+        except Exception as predicate_error:
+            exc = predicate_error
     described: dict[str, object] = {
         "type": _errors.type_name(exc),
         "message": _failures.text(exc),

@@ -11,7 +11,7 @@ from resource import RUSAGE_CHILDREN, RUSAGE_SELF, getrusage
 
 def measure() -> list[int]:
     """Returns CPU microseconds, the peak RSS of any one process, bytes read and bytes written."""
-    own, waited = getrusage(RUSAGE_SELF), getrusage(RUSAGE_CHILDREN)
+    own, children = getrusage(RUSAGE_SELF), getrusage(RUSAGE_CHILDREN)
     try:
         fd = open(b"/proc/self/io", O_RDONLY)
         try:
@@ -22,8 +22,8 @@ def measure() -> list[int]:
     except (OSError, IndexError, ValueError):  # no I/O accounting, or out of descriptors
         bytes_read = bytes_written = 0
     return [
-        int((own[0] + own[1] + waited[0] + waited[1]) * 1e6),
-        max(own[2], waited[2]) << 10,
+        int((own[0] + own[1] + children[0] + children[1]) * 1e6),
+        max(own[2], children[2]) << 10,
         bytes_read,
         bytes_written,
     ]

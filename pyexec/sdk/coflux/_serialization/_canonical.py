@@ -1,8 +1,8 @@
-"""Canonical keys: equal for values that a task cannot tell apart, in any process.
+"""Canonical keys, which are equal in every process for values that a task cannot distinguish.
 
-A pickle is not such a key. It depends on the order of sets, on whether equal strings are one
+A pickle is not canonical. It depends on the order of sets, on whether equal strings are the same
 object, on how a DataFrame was built, and on the Python version. This module walks a value as pickle
-does and leaves those things out. Stored keys depend on its output: see "Keys" in pyexec/DESIGN.md.
+does, but ignores all of that. Stored keys depend on its output: see "Keys" in pyexec/DESIGN.md.
 """
 
 from __future__ import annotations
@@ -32,10 +32,10 @@ _MARSHAL = 2
 # An encoding longer than this, in bytes, is replaced by its digest.
 _INLINE = 512
 
-# How many mutable objects deep the elements of a set are compared to put them in order.
+# The max depth, in mutable objects, to which set elements are compared for sorting.
 _ORDER_DEPTH = 5
 
-# Immutable classes: whether two equal instances are one object does not matter.
+# Immutable classes, for which the identity of equal instances does not matter.
 _IMMUTABLE = {
     "builtins": ("tuple", "frozenset", "str", "bytes", "int", "float", "complex", "range", "type"),
     "datetime": ("date", "time", "timedelta", "tzinfo"),
@@ -54,9 +54,9 @@ def key(
 ) -> tuple[str, bool] | None:
     """Returns the canonical key, and whether it is local (see EnginePaths.replace).
 
-    pickled has the ids of the parts that travel as pickles. Within them, the order of dicts and the
-    sharing of mutable objects count. Elsewhere they do not. Returns None for a value that cannot be
-    walked, such as a very deep one: its ordinary key applies.
+    pickled holds the ids of the parts that are sent as pickles. Dict order and the sharing of
+    mutable objects affect the key only within those parts. Returns None for a value that cannot be
+    walked, such as a deeply nested one; its ordinary key is used instead.
     """
     walker = _Walker(pickled, paths)
     try:
@@ -95,11 +95,11 @@ class _Walker:
         self._paths = paths
         self._in_pickle = False
         # These tables, by id, also keep their objects alive, so that no id is used twice.
-        self._numbers: dict[int, tuple[int, object]] = {}  # of the mutable objects seen so far
+        self._numbers: dict[int, tuple[int, object]] = {}  # the mutable objects seen so far
         self._constants: dict[int, tuple[bytes, object]] = {}  # encodings without mutable parts
         self._ranks: dict[int, tuple[bytes, object]] = {}  # sort keys of set elements
-        self._mutables = 0  # how often a mutable object was visited
-        self._depth: int | None = None  # how much deeper to go, while a sort key is computed
+        self._mutables = 0  # the number of visits to mutable objects
+        self._depth: int | None = None  # the remaining depth while a sort key is computed
         self._immutable: dict[type, bool] = {}
         self._override = _fragments.Pickler(io.BytesIO()).reducer_override
 
@@ -118,9 +118,9 @@ class _Walker:
             self._immutable[kind] = _is_immutable(kind)
         if not self._immutable[kind]:
             return self._mutable(value)
-        before = self._mutables
+        mutables_before = self._mutables
         encoded = self._content(value)
-        if self._mutables == before:
+        if self._mutables == mutables_before:
             self._constants[id(value)] = encoded, value
         return encoded
 
@@ -239,7 +239,7 @@ class _Walker:
         return self.encode(function) if isinstance(function, type) else self._content(function)
 
     def _global(self, module: str, name: str) -> bytes:
-        # Python 3.13.
+        # Python 3.13 defines the pathlib classes in pathlib._local.
         return _node("global", "pathlib" if module == "pathlib._local" else module, name)
 
     def _stable_parts(self, value: Any) -> Iterable[bytes] | None:
@@ -270,7 +270,7 @@ class _Walker:
 
 
 def _without_cache(state: Any) -> Any:
-    """Removes from the state of a pandas object the properties that were computed on demand."""
+    """Removes lazily computed properties from the state of a pandas object."""
     if type(state) is tuple:
         return tuple(map(_without_cache, state))
     return (

@@ -24,15 +24,15 @@ def preview(value: Any) -> dict[str, object] | None:
 
 
 def _truncate(total: int, names: list[object], width: int, rows: list[Any]) -> dict[str, object]:
-    columns, cut = [_cell(name) for name in names], []
-    left = MAX_BYTES - len(_json.dumps(columns))
+    columns, kept_rows = [_cell(name) for name in names], []
+    remaining = MAX_BYTES - len(_json.dumps(columns))
     for row in rows:
         cells = [_cell(cell) for cell in row]
-        left -= len(_json.dumps(cells))
-        if left < 0:
+        remaining -= len(_json.dumps(cells))
+        if remaining < 0:
             break
-        cut.append(cells)
-    return {"columns": columns, "rows": cut, "total": total, "width": width}
+        kept_rows.append(cells)
+    return {"columns": columns, "rows": kept_rows, "total": total, "width": width}
 
 
 def _pandas(value: Any, pandas: Any) -> tuple[list[object], int, list[Any]] | None:

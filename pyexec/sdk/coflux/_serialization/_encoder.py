@@ -39,9 +39,9 @@ class PickleWhole(Exception):
 class Encoder:
     """Encodes one value.
 
-    Built-in types have JSON forms. Their subclasses, dataclasses, enums and numpy numbers get the
-    JSON of a built-in type for people and other programs, and serialize adds an exact pickle for
-    Python. Everything else becomes a reference.
+    Built-in types have a JSON encoding. Their subclasses, dataclasses, enums and numpy numbers are
+    encoded as a built-in type for display and for other programs, and serialize adds a lossless
+    pickle for Python. Everything else becomes a reference.
     """
 
     def __init__(self, top: object, directory: str, source: str, keyed: bool, shown: bool) -> None:
@@ -77,9 +77,9 @@ class Encoder:
                 if kind is not base:
                     self.inexact(value)
                 return encode(self, value)
-        known = self._scalar(value) or self._model(value)
-        if known:
-            return known
+        typed = self._scalar(value) or self._model(value)
+        if typed:
+            return typed
         # Keys are computed from the object itself.
         readable = value if self._keyed else _readable(value)
         return (
@@ -225,9 +225,9 @@ class Encoder:
         wrapper["items"] = in_order
         if order != keys:
             # References stay numbered in sorted order, as for equal dicts.
-            places = {key: 2 * place for place, key in enumerate(order)}
+            positions = {key: 2 * position for position, key in enumerate(order)}
             wrapper["items"] = [
-                part for key in keys for part in in_order[places[key] : places[key] + 2]
+                part for key in keys for part in in_order[positions[key] : positions[key] + 2]
             ]
             self.reordered.append((wrapper, in_order))
         return wrapper
@@ -239,7 +239,7 @@ class Encoder:
             datetime = sys.modules["datetime"]
             for name in ("datetime", "date", "time"):
                 if isinstance(value, getattr(datetime, name)):
-                    # NaT of pandas.
+                    # The NaT of pandas is not equal to itself.
                     return (
                         None
                         if value != value
@@ -357,8 +357,8 @@ class Encoder:
 
             if table := _dataframe_preview.preview(value):
                 notes["table"] = table
-        if not self._shown and (made := _package_versions.provenance(value)):
-            notes["made"] = made
+        if not self._shown and (provenance := _package_versions.provenance(value)):
+            notes["made"] = provenance
         if notes:
             self.notes.append((wrapper, notes))
 

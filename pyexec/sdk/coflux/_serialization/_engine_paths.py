@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 # The directory of a received File is named FILE_PREFIX followed by _RANDOM random characters.
 FILE_PREFIX, _RANDOM = "coflux-file-", 8
 
-# What may follow a path in a sentence, a command line or a repr.
+# The characters that may follow a path in a sentence, a command line or a repr.
 _AFTER_PATH = " \t\r\n\"'`,;:)]}>"
 
 
@@ -46,9 +46,9 @@ class EnginePaths:
     def replace(self, text: str) -> tuple[str, bool]:
         """Returns the text with a placeholder for each directory, and whether the result is local.
 
-        A local result has a meaning only within the step: another step's working directory has
-        other files. The path of an unmodified File is not local, because the placeholder is derived
-        from its content and name.
+        A local result is meaningful only within the step, because another step's working directory
+        holds different files. The path of an unmodified File is not local, because its placeholder
+        is derived from the file's content and name.
         """
         text, local = text.replace("\0", "\0\0"), False  # no text can imitate a placeholder
         if FILE_PREFIX in text:
@@ -56,32 +56,35 @@ class EnginePaths:
         for root, name in self._resolve():
             first, *pieces = text.split(root)
             for piece in pieces:
-                other = piece[:1].isalnum() or piece[:1] in ("-", "_")  # x1 is a prefix of x12
-                first += (root if other else f"\0<{name}>") + piece
-                local = local or not other
+                is_longer_name = piece[:1].isalnum() or piece[:1] in (
+                    "-",
+                    "_",
+                )  # x1 is a prefix of x12
+                first += (root if is_longer_name else f"\0<{name}>") + piece
+                local = local or not is_longer_name
             text = first
         return text, local
 
     def _replace_files(self, text: str) -> tuple[str, bool]:
-        done, *pieces = text.split(FILE_PREFIX)
+        result, *pieces = text.split(FILE_PREFIX)
         local = False
         for piece in pieces:
-            known, rest = self._files.get(piece[:_RANDOM]), piece[_RANDOM:]
-            if known is None:
-                done += FILE_PREFIX + piece
+            received, rest = self._files.get(piece[:_RANDOM]), piece[_RANDOM:]
+            if received is None:
+                result += FILE_PREFIX + piece
                 continue
-            asset_id, path, unmodified = known
+            asset_id, path, unmodified = received
             parent, name = os.path.dirname(os.path.dirname(path)), os.sep + os.path.basename(path)
             for prefix in (os.path.realpath(parent) + os.sep, parent + os.sep):
-                if done.endswith(prefix):
-                    done = done[: -len(prefix)] + "\0<files>"
+                if result.endswith(prefix):
+                    result = result[: -len(prefix)] + "\0<files>"
                     break
-            done += f"\0<{asset_id}>{rest}"
+            result += f"\0<{asset_id}>{rest}"
             is_file = (
                 rest.startswith(name) and rest[len(name) :].removeprefix(".")[:1] in _AFTER_PATH
             )
             local = local or not (is_file and unmodified())
-        return done, local
+        return result, local
 
     def _resolve(self) -> list[tuple[str, str]]:
         """Returns each spelling of each directory with its name, the longest first."""

@@ -17,11 +17,11 @@ from coflux._package import MOVED
 if TYPE_CHECKING:
     from coflux._serialization._encoder import Encoder
 
-# Returns the value of the reference with an index.
+# Returns the value of the reference at a given index.
 Resolver = Callable[[int], Any]
 
 
-# An exact pickle up to this size is inlined in the message. A larger one goes into a file.
+# A lossless pickle up to this size is inlined in the message. A larger one is written to a file.
 EXACT_LIMIT = 2048
 
 _PLAIN = frozenset((dict, list, tuple, set, bool, bytes))
@@ -56,7 +56,7 @@ def unpicklable(value: Any, exc: Exception) -> _wire.Unpicklable:
         ),
         None,
     )
-    instead = (
+    advice = (
         _ADVICE["type"]
         if "<locals>" in type(value).__qualname__
         else _ADVICE.get(kind)
@@ -64,7 +64,7 @@ def unpicklable(value: Any, exc: Exception) -> _wire.Unpicklable:
     )
     return _wire.Unpicklable(
         f"{'an' if kind[0] in 'aeiouAEIOU' else 'a'} {kind}, which cannot be sent to another"
-        f" process: {instead}"
+        f" process: {advice}"
     )
 
 
@@ -177,7 +177,7 @@ class _ExactPickler(Pickler):
 
 
 def add_exact(wire: dict[str, Any], value: Any, encoder: Encoder) -> None:
-    """Attaches an exact pickle to a wire value whose JSON is lossy."""
+    """Attaches a lossless pickle to a wire value whose JSON is lossy."""
     out = io.BytesIO()
     pickler = _ExactPickler(out)
     pickler.referred = encoder.referred
@@ -230,7 +230,7 @@ def decode_exact(
     notes: dict[int, dict[str, Any]],
     resolve: Resolver,
 ) -> Any:
-    """Loads the exact pickle that is attached to a wire value."""
+    """Loads the lossless pickle that is attached to a wire value."""
     if "exact" in value:
         return _load(binascii.a2b_base64(value["exact"]), resolve=resolve)
     made = (notes.get(len(references) - 1) or {}).get("made")
@@ -243,8 +243,8 @@ def _load(data: bytes, kind: str = "", resolve: Resolver | None = None) -> Any:
     try:
         return reader.load()
     except Exception as exc:
-        what = f"a value of type {kind}" if kind else "a value"
-        raise ValueError(f"{what} cannot be read here: {type(exc).__name__}: {exc}") from exc
+        subject = f"a value of type {kind}" if kind else "a value"
+        raise ValueError(f"{subject} cannot be read here: {type(exc).__name__}: {exc}") from exc
 
 
 def pickled(
@@ -274,9 +274,9 @@ def decode(
     made: list[Any] | None = None,
     resolve: Resolver | None = None,
 ) -> Any:
-    """Loads a fragment, or returns None without a file or a known format.
+    """Loads a fragment, or returns None if it has no file or an unknown format.
 
-    made is its provenance.
+    made is the provenance of the fragment.
     """
     if not path or format not in ("bytes", "pickle", "json", "parquet"):
         return None

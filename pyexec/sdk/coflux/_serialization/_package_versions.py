@@ -1,4 +1,4 @@
-"""Detects values that were pickled with another version of their package, and may load wrongly."""
+"""Detects values pickled with another version of their package, which may load incorrectly."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ _differences: dict[str, bool] = {}
 def provenance(value: Any) -> list[object] | None:
     """Returns a value's package, version, node and shape, or None if the package has no version."""
     item = value
-    # Look at the first element of collections, which may be pickled as a whole.
+    # For a collection, which may be pickled as a whole, inspect its first element.
     for _ in range(10):
         if type(item) in (list, tuple, dict) and item:
             item = next(iter(item.values() if type(item) is dict else item))
@@ -61,7 +61,7 @@ def read(load: Callable[[], Any], by: list[Any], kind: str) -> Any:
 
 def differences(failed: bool) -> list[str]:
     """Returns and clears the mismatches: all after a failure, otherwise only major ones."""
-    found = [text for text, large in _differences.items() if large or failed]
+    found = [text for text, is_major in _differences.items() if is_major or failed]
     _differences.clear()
     return found
 
@@ -69,9 +69,9 @@ def differences(failed: bool) -> list[str]:
 def _difference(by: list[Any], kind: str) -> str:
     package, version, node, _ = by
     here = os.environ.get("COFLUX_NODE", "")
-    there = f" on node {node}" if node else ""
+    source_node = f" on node {node}" if node else ""
     return (
-        f"a {kind} was created by {package} {version}{there}, and"
+        f"a {kind} was created by {package} {version}{source_node}, and"
         f" {f'node {here}' if here else 'this process'} has {package} {_version(package)}"
     )
 

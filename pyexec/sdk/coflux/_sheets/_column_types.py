@@ -1,7 +1,7 @@
 """Converts a column for types=.
 
-Each value has one reading for each format that it fits: 1.200 has two, and 2,50 has one. The
-column's format is the one that fits all its values. If several fit and disagree, it is refused.
+Each value has one interpretation (reading) per format that it fits: 1.200 has two, 2,50 has one.
+A column's format is the one that fits all its values. If several fit and disagree, it is refused.
 """
 
 from __future__ import annotations
@@ -97,7 +97,7 @@ def convert(table: Table, column: str, kind: Callable[[Any], Any]) -> None:
 
 
 def warn_about_totals(table: Table, columns: Iterable[str]) -> None:
-    """Warns of rows that add up a converted column, because a sum would count them twice."""
+    """Warns about rows that total a converted column, because a sum would count them twice."""
     found = sorted({number for column in columns for number in _totals(table, column)})
     if found:
         table.warnings.append(
@@ -107,7 +107,7 @@ def warn_about_totals(table: Table, columns: Iterable[str]) -> None:
 
 
 def _totals(table: Table, column: str) -> Iterator[int]:
-    """Yields the rows labeled as a total, and likely ones that equal the sum above."""
+    """Yields the rows labeled as a total, and likely totals that equal the sum of rows above."""
     amounts = {
         number: float(row[column])
         for number, row in table.rows.items()
@@ -118,9 +118,16 @@ def _totals(table: Table, column: str) -> Iterator[int]:
     for count, (number, amount) in enumerate(amounts.items()):
         cells = table.rows[number].values()
         labels = [cell for cell in cells if isinstance(cell, str)]
-        may_be = any(map(_TOTAL.search, labels)) or number == last and count > 1 and None in cells
+        looks_like_total = (
+            any(map(_TOTAL.search, labels)) or number == last and count > 1 and None in cells
+        )
         adds_up = amount and (math.isclose(amount, whole) or math.isclose(amount, section))
-        if may_be and adds_up or len(amounts) > 1 and any(map(_TOTAL_LABEL.fullmatch, labels)):
+        if (
+            looks_like_total
+            and adds_up
+            or len(amounts) > 1
+            and any(map(_TOTAL_LABEL.fullmatch, labels))
+        ):
             section = 0.0
             yield number
         else:
@@ -235,7 +242,7 @@ def _floats(value: Any) -> Readings:
 
 def _integers(value: Any) -> Readings:
     if isinstance(value, str) and re.search(r"\d[eE]", value):
-        # 1.23E+11 is what Excel leaves of a long id.
+        # Excel turns a long id into a value such as 1.23E+11, which has lost digits.
         return {}
     return {
         key: int(number)
@@ -260,7 +267,7 @@ def _datetimes(value: Any) -> Readings:
     if isinstance(value, date):
         return {_ANY: value if isinstance(value, datetime) else datetime.combine(value, time())}
     whole, fields = _date_fields(str(value))
-    if not whole or not fields or (clock := _clock(whole)) is None:
+    if not whole or not fields or (clock := _time_of_day(whole)) is None:
         return {}
     first, separator, second, third = fields
     if first.isalpha():
@@ -271,7 +278,7 @@ def _datetimes(value: Any) -> Readings:
         orders = {_ANY: (third, second, first)}
     else:
         orders = {"day first": (third, second, first)}
-        if separator != "." or int(second) > 12:  # with dots, the day comes first wherever it can
+        if separator != "." or int(second) > 12:  # with dots, assume day first if possible
             orders["month first"] = third, first, second
         if separator != "." and len(first) == len(second) == 2 == len(third):
             orders["year first"] = first, second, third
@@ -291,7 +298,7 @@ def _datetimes(value: Any) -> Readings:
     return found
 
 
-def _clock(found: re.Match[str]) -> time | None:
+def _time_of_day(found: re.Match[str]) -> time | None:
     """Returns the time in a match of _TIME: midnight if there is none, None if it is invalid."""
     hour, half, zone = int(found["hour"] or 0), (found["half"] or "").upper(), found["zone"]
     if half and not 1 <= hour <= 12:
@@ -316,7 +323,7 @@ def _dates(value: Any) -> Readings:
 
 def _times(value: Any) -> Readings:
     found = re.fullmatch(_TIME, value, re.IGNORECASE | re.ASCII) if isinstance(value, str) else None
-    clock = _clock(found) if found else value
+    clock = _time_of_day(found) if found else value
     return {_ANY: clock} if isinstance(clock, time) else {}
 
 

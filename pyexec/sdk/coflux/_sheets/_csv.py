@@ -18,11 +18,11 @@ _SEPARATORS = ";,\t|"  # a single column matches the first one, and may have dec
 _LINE_BREAK = re.compile(r"\r\n?|\n")
 _NUMERIC = re.compile(r"[-+]?\d[\d.,/:-]*")
 
-# Two cells that were one before an unquoted comma split them: 1,234.50, 12,50 and Smith, John.
+# Values that an unquoted comma has split into two cells: 1,234.50, 12,50 and Smith, John.
 _SPLIT_THOUSANDS = re.compile(r"(?:^|,)[^\w,]{0,2}[1-9]\d{0,2},\d{3}(?:\.\d+)?,")
 _SPLIT_CELL = re.compile(r"(?:^|,)[^\w,]{0,2}\d[\d.]*,\d|[^\W\d], [^\W\d]")
 
-# Files that get the name .xls or .csv without being tables of text.
+# Formats that are often named .xls or .csv but are not delimited text.
 _OTHER_FORMATS = {
     r"<\?xml.*urn:schemas-microsoft-com:office:spreadsheet": (
         "an XML spreadsheet: open it in a spreadsheet program and save it as .xlsx or .csv"
@@ -36,7 +36,7 @@ _OTHER_FORMATS = {
 
 
 class _Record(NamedTuple):
-    number: int  # as a spreadsheet program counts rows
+    number: int  # the row number that a spreadsheet program would show
     cells: list[str]
     text: str
 
@@ -169,7 +169,7 @@ def _has_stray_quote(record: _Record, field: re.Pattern[str], separator: str, wi
 
 
 def _lines_as_rows(record: _Record, separator: str, width: int) -> list[list[str]]:
-    """Returns the lines of a record that has several, if each of them could be a whole row.
+    """Returns the lines of a multi-line record, if each of them could be a complete row.
 
     Two stray quotation marks can form a valid cell, as in `"Big box,1` above `Screen 24",2`.
     """
@@ -208,8 +208,8 @@ def _stray_quote(name: str, row: int) -> ValueError:
 
 
 def _too_many_values(name: str, row: int, separator: str) -> ValueError:
-    sign = "a tab" if separator == "\t" else f'"{separator}"'
+    separator_name = "a tab" if separator == "\t" else f'"{separator}"'
     return ValueError(
         f"Row {row} of {name} has more values than there are headings: put quotation marks around"
-        f" values that contain {sign}, or send the table as .xlsx."
+        f" values that contain {separator_name}, or send the table as .xlsx."
     )

@@ -1,8 +1,8 @@
 """Chooses the encoding of a CSV file.
 
-Unicode is recognized reliably. Other files are Windows-1252 unless that garbles the requested
-columns. Detectors cannot make that decision: on a few names they often mistake Western text for
-something else. So chardet, if it is installed, is asked only which other encoding it is.
+Unicode is detected reliably. Other files are read as Windows-1252 unless that garbles the requested
+columns. Detectors cannot make that decision: given only a few names, they often misidentify Western
+text. So chardet, if it is installed, is used only to choose among the other encodings.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from collections.abc import Callable, Iterator, Sequence
 
 from coflux._sheets._table import Table, quote
 
-# Stands for bytes that the encoding does not have. No valid text contains a lone surrogate.
+# The placeholder for bytes that are invalid in the encoding. Valid text has no lone surrogates.
 UNDECODABLE = "\udfff"
 codecs.register_error("coflux.mark", lambda error: (UNDECODABLE, getattr(error, "end")))
 
@@ -30,11 +30,11 @@ _BOMS = {
 }  # fmt: skip
 _SAVE_AS = 'save the file as "CSV UTF-8" or as .xlsx'
 
-# How many different non-ASCII words chardet needs, and by which factor its best guess must lead the
-# next one and Windows-1252. For lists of Spanish names, Windows-1250 leads by up to 1.3.
+# How many distinct non-ASCII words chardet needs, and by what factor its best guess must beat the
+# runner-up and Windows-1252. For lists of Spanish names, Windows-1250 leads by up to 1.3.
 _MIN_WORDS, _MIN_LEAD, _MIN_LEAD_OVER_WESTERN = 8, 1.1, 3
 
-# The share of odd words, among the non-ASCII ones, from which a string counts as garbled.
+# The fraction of non-ASCII words that must be implausible for text to count as garbled.
 _GARBLED_SHARE = 0.05
 
 # The letters of Windows-1252 that occur together in the words of one language.
@@ -61,7 +61,7 @@ _LETTER = r"[^\W\d_¹²³¼½¾ºªµƒˆ]"
 _SYMBOL = "[£¥¹³¼½¾¯¿¡¬¦¨±¶¸÷ƒ„†‡ˆ‰‹›˜‚¤§“”¢]"
 _CONSONANT = "[b-df-hj-np-tv-z]"
 
-# Patterns that no Western language has, each with an example of a garbled word.
+# Patterns that occur in no Western language, each with an example of a garbled word.
 _MISPLACED_SYMBOL = re.compile(
     rf"""
       [{UNDECODABLE}\x80-\x9f]
@@ -94,7 +94,7 @@ Parse = Callable[[str], Table | None]
 def read(
     name: str, data: bytes, encoding: str | None, columns: Sequence[str], parse: Parse
 ) -> Table | None:
-    """Returns the parsed table, or None if it never finds the headings."""
+    """Returns the parsed table, or None if the headings are not found in any encoding."""
     known = _unicode_encoding(data) or encoding or ("utf-8" if data.isascii() else None)
     table = parse(_decode(data, known or "utf-8"))
     damaged = next(((number, cell) for number, cell in _cells(table) if UNDECODABLE in cell), None)
@@ -108,7 +108,7 @@ def read(
         )
     if known:
         return None
-    del table  # frees its rows before the next reading
+    del table  # free its rows before parsing again
     table = parse(_decode(data, _WESTERN))
     if table is not None:
         return _check_western(name, data, table, parse)
@@ -125,13 +125,13 @@ def _decode(data: bytes, encoding: str) -> str:
 
 
 def _unicode_encoding(data: bytes) -> str | None:
-    """Returns the encoding if the bytes leave no doubt. ASCII does: ISO-2022-JP looks like it."""
+    """Returns the encoding if it is unambiguous. ASCII is not: ISO-2022-JP looks the same."""
     for bom, encoding in _BOMS.items():
         if data.startswith(bom):
             return encoding
-    even, odd = data[0:4096:2].count(0), data[1:4096:2].count(0)
-    if max(even, odd) > 4 * min(even, odd) + min(len(data), 4096) // 50 + 1:
-        return "utf-16-le" if odd > even else "utf-16-be"
+    even, implausible = data[0:4096:2].count(0), data[1:4096:2].count(0)
+    if max(even, implausible) > 4 * min(even, implausible) + min(len(data), 4096) // 50 + 1:
+        return "utf-16-le" if implausible > even else "utf-16-be"
     return "utf-8" if not data.isascii() and UNDECODABLE not in _decode(data, "utf-8") else None
 
 
@@ -144,7 +144,7 @@ def _cells(table: Table | None) -> Iterator[tuple[int, str]]:
 
 
 def _is_mostly_utf8(table: Table | None) -> bool:
-    """Reports whether values that were read as UTF-8 really are, apart from some bytes."""
+    """Reports whether the values decoded as UTF-8 really are UTF-8, apart from a few bytes."""
     cells = {cell for _, cell in _cells(table)}
     intact = [cell for cell in cells if UNDECODABLE not in cell and _LIKELY_UTF8.search(cell)]
     # Asian encodings match by chance now and then, but never with Latin letters.
@@ -157,7 +157,7 @@ def _words(text: str) -> list[str]:
     return [word for word in _WORD.findall(text) if not word.isascii()]
 
 
-def _is_odd(word: str) -> bool:
+def _is_implausible(word: str) -> bool:
     """Reports whether a word that was read as Windows-1252 belongs to no Western language."""
     if _MISPLACED_SYMBOL.search(word):
         return True
@@ -173,31 +173,31 @@ def _is_odd(word: str) -> bool:
 
 
 def _check_western(name: str, data: bytes, table: Table, parse: Parse) -> Table:
-    """Returns a table that was read as Windows-1252, or a better one, or refuses the file."""
-    words: dict[str, tuple[int, str]] = {}  # with the first row and cell that has each
+    """Checks a table read as Windows-1252. Returns it or a better decoding, or refuses the file."""
+    words: dict[str, tuple[int, str]] = {}  # the first row and cell in which each word occurs
     for number, cell in _cells(table):
         for word in _words(cell):
             words.setdefault(word, (number, cell))
-    odd = [word for word in words if _is_odd(word)]
-    undefined = [word for word in odd if UNDECODABLE in word]
+    implausible = [word for word in words if _is_implausible(word)]
+    undefined = [word for word in implausible if UNDECODABLE in word]
     guess = _detect(data)
     other = parse(_decode(data, guess)) if guess else None
     if other is not None and (not _is_clean(other) or other.rows == table.rows):
         other = None
-    if odd and other is not None:
+    if implausible and other is not None:
         number, cell = next(_cells(other))
         other.warnings.append(
             f"The encoding of {name} was guessed ({guess}): if row {number} does not say"
             f" {quote(cell)}, {_SAVE_AS}."
         )
         return other
-    if undefined or odd and len(odd) >= _GARBLED_SHARE * len(words):
-        number, cell = words[(undefined or odd)[0]]
+    if undefined or implausible and len(implausible) >= _GARBLED_SHARE * len(words):
+        number, cell = words[(undefined or implausible)[0]]
         raise ValueError(
             f"Row {number} of {name} would be read as {quote(cell)}, because the file's encoding is"
             f" not known: {_SAVE_AS}."
         )
-    doubtful = [words[word] for word in odd]
+    doubtful = [words[word] for word in implausible]
     if other is not None:
         doubtful += [
             (number, cell)
@@ -213,7 +213,7 @@ def _check_western(name: str, data: bytes, table: Table, parse: Parse) -> Table:
 
 
 def _by_headings(name: str, data: bytes, parse: Parse) -> Table | None:
-    """Reads a file in the encoding in which it has the headings, such as Částka or Сумма."""
+    """Reads a file in the encoding that yields its headings, such as Částka or Сумма."""
     tables = {
         encoding: table
         for encoding in _OTHERS
@@ -244,7 +244,7 @@ def _is_clean(table: Table) -> bool:
 
 
 def _is_clean_text(text: str) -> bool:
-    """Reports whether a string has no sign of a wrong encoding, in whatever language it is."""
+    """Reports whether a string, in any language, shows no sign of a wrong encoding."""
     if UNDECODABLE in text or any(
         unicodedata.category(char) in ("Cc", "Co") for char in text if not char.isascii()
     ):
@@ -287,7 +287,7 @@ def _detect(data: bytes) -> str | None:
     if not guesses:
         return None
     best, confidence = guesses[0]
-    rival = next(
+    runner_up = next(
         (
             score
             for encoding, score in guesses
@@ -298,6 +298,6 @@ def _detect(data: bytes) -> str | None:
     return (
         best
         if confidence
-        > max(rival * _MIN_LEAD, dict(guesses).get(_WESTERN, 0) * _MIN_LEAD_OVER_WESTERN)
+        > max(runner_up * _MIN_LEAD, dict(guesses).get(_WESTERN, 0) * _MIN_LEAD_OVER_WESTERN)
         else None
     )

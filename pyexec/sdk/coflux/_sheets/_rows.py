@@ -1,7 +1,7 @@
 """File.rows(): chooses a reader, applies the types, and logs the warnings.
 
-A problem in the file is a plain ValueError with one sentence, because the desk shows exactly that
-class to the sender. A problem in the call is a TypeError or a LookupError, which it does not show.
+A problem in the file raises a plain one-sentence ValueError, because the desk shows only that class
+to the sender. A problem in the call raises a TypeError or a LookupError, which the desk hides.
 """
 
 from __future__ import annotations

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-# The headings must be in one of this many rows at the top.
+# The headings must be within this many rows of the top.
 MAX_HEADING_ROW = 50
 
 
@@ -21,7 +21,7 @@ class Table:
 
 
 class Headings:
-    """Finds the row that has the requested columns, and remembers the closest miss."""
+    """Finds the row that has the requested columns, and remembers the closest partial match."""
 
     def __init__(self, columns: Sequence[str]) -> None:
         self.columns = columns
@@ -59,14 +59,14 @@ def normalize(heading: object) -> str:
 
 
 def quote(value: object) -> str:
-    """Returns a cell as messages show it: short, printable and on one line."""
+    """Formats a cell for a message: short, printable and on one line."""
     text = " ".join(str(value).split())
     text = "".join(char if char.isprintable() else "?" for char in text[:41])
     return f'"{text}"' if len(text) <= 40 else f'"{text[:37]}..."'
 
 
 def listed(items: Sequence[object]) -> str:
-    """Returns "1, 2 and 3", and counts the items after the fifth."""
+    """Formats items as "1, 2 and 3". Items after the fifth are summarized as a count."""
     names = [str(item) for item in items[:5]] + (
         [f"{len(items) - 5:,} more"] if len(items) > 5 else []
     )

@@ -108,12 +108,12 @@ def _matching_sheets(
 
 
 class _Merges:
-    """Finds the merged range of a cell while rows are visited downwards, whatever its size."""
+    """Finds the merged range, of any size, that covers a cell as rows are visited in order."""
 
     def __init__(self, merges: list[Merge]) -> None:
         self._ahead = sorted(merges, key=lambda merge: -merge.top)
         self._ends: list[tuple[int, Merge]] = []
-        self.current: list[Merge] = []  # those that cross the row, from left to right
+        self.current: list[Merge] = []  # the ranges that cross the row, from left to right
 
     def advance(self, row: int) -> None:
         while self._ends and self._ends[0][0] < row:
@@ -124,7 +124,7 @@ class _Merges:
                 heapq.heappush(self._ends, (merge.bottom, merge))
 
     def covering(self, row: int, column: int) -> Merge | None:
-        """Returns the range that has the cell, unless the cell is its top left one."""
+        """Returns the range that covers the cell, unless the cell is its top left corner."""
         index = bisect.bisect_right(self.current, column, key=lambda merge: merge.left)
         merge = self.current[index - 1] if index else None
         return (
@@ -218,9 +218,9 @@ def _fill(table: Table, cells: Cells, headings: Headings, hidden: bool | None) -
                 f" calculated ({row_numbers(zeros)}): {_RECALCULATE}."
             )
     if hidden is None and (
-        unseen := [number for number in table.rows if number in cells.hidden_rows]
+        hidden_numbers := [number for number in table.rows if number in cells.hidden_rows]
     ):
         table.warnings.append(
-            f"Hidden or filtered rows of {table.source} were read too ({row_numbers(unseen)}):"
+            f"Hidden or filtered rows of {table.source} were read too ({row_numbers(hidden_numbers)}):"
             " delete them if they should not count."
         )

@@ -24,8 +24,8 @@ from openpyxl.utils.datetime import CALENDAR_MAC_1904, CALENDAR_WINDOWS_1900
 from openpyxl.worksheet._reader import WorkSheetParser
 from openpyxl.xml.constants import SHEET_MAIN_NS
 
-# The limit on the sheets, strings and styles together. zipfile never unpacks more than a part
-# declares, so the check needs only the directory of the archive.
+# The max unpacked size of the sheets, strings and styles together. zipfile never unpacks more than
+# a part declares, so the check needs only the archive's directory.
 MAX_UNPACKED = 256 << 20
 
 # Limits on what is in memory at once, far above what spreadsheet programs write.
@@ -36,7 +36,7 @@ _ESCAPES = re.compile(r"(?:_x[0-9A-Fa-f]{4}_)+")
 
 
 class Unreadable(Exception):
-    """The file cannot be read. The message continues a sentence that starts with its name."""
+    """The file cannot be read. The message completes a sentence that starts with the file name."""
 
 
 class Sheet(NamedTuple):
@@ -95,7 +95,7 @@ class Workbook:
         self._formats = self._number_formats(styles)
 
     def cells(self, sheet: Sheet, max_row: int | None = None) -> Cells:
-        """Reads a sheet. With max_row it stops there, before the list of merged cells."""
+        """Reads a sheet. With max_row, it stops at that row and does not read merged ranges."""
         parser = WorkSheetParser(None, self._strings, data_only=True, epoch=self._epoch)
         parser.date_formats, parser.timedelta_formats = self._formats
         found = Cells()
@@ -207,7 +207,7 @@ class Workbook:
     def _elements(self, part: str, *names: str, opening: str = "") -> Iterator[tuple[str, Element]]:
         """Yields the named elements of a part in any namespace, and keeps nothing in memory.
 
-        Those in opening, separated by spaces, are yielded at their start, with attributes only.
+        Elements named in opening (space-separated) are yielded at the start tag, attributes only.
         """
         if part not in self._parts or not self._parts[part].file_size:
             return
@@ -249,7 +249,7 @@ def _reject_dtd(start: bytes) -> None:
 
 
 class _SharedStrings:
-    """The string table, read only as far as cells refer to it."""
+    """The shared string table, read lazily up to the highest index that a cell refers to."""
 
     def __init__(self, elements: Iterator[tuple[str, Element]]) -> None:
         self._elements = elements

@@ -33,7 +33,7 @@ def _evaluated(annotation: object, fn: typing.Any) -> object:
     if not isinstance(annotation, str):
         return annotation
     try:
-        # The user's own source text, as typing.get_type_hints does.
+        # This evaluates the user's own source text, as typing.get_type_hints does.
         return eval(annotation, fn.__globals__)
     except Exception:
         return None  # it uses a name that only type checkers see

@@ -11,7 +11,7 @@ import math
 from collections.abc import Sequence
 from typing import Any
 
-# By their names in pydantic's Field and in annotated_types.
+# Keyed by the names used in pydantic's Field and in annotated_types.
 _BOUNDS = {"ge": "minimum", "gt": "exclusiveMinimum", "le": "maximum", "lt": "exclusiveMaximum"}
 _LENGTHS = {
     "string": {"min_length": "minLength", "max_length": "maxLength"},

@@ -33,7 +33,7 @@ def convert(
     exact: Sequence[bool] = (),
     only_files: bool = False,
 ) -> list[Any]:
-    """Converts the arguments to their annotated types. Exact ones came from Python and are kept.
+    """Converts arguments to their annotated types. Lossless ones from Python are left unchanged.
 
     With only_files, only file parameters are converted: an asset becomes a File whatever its
     source.
@@ -91,10 +91,10 @@ def _value(value: Any, annotation: Any) -> Any:
         return _CONTAINERS[origin](_value(item, parts[0]) for item in value)
     if origin in (dict, collections.abc.Mapping) and isinstance(value, dict):
         # JSON keys are strings.
-        keyed: Callable[[str], Any] = (
+        convert_key: Callable[[str], Any] = (
             parts[0] if parts[0] in (int, float) else lambda key: _value(key, parts[0])
         )
-        converted = {keyed(key): _value(item, parts[1]) for key, item in value.items()}
+        converted = {convert_key(key): _value(item, parts[1]) for key, item in value.items()}
         if len(converted) < len(value):
             raise ValueError("several of its keys are equal after conversion")
         return converted

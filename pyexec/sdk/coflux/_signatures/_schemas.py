@@ -25,7 +25,7 @@ _MAX_SCHEMA_LENGTH = 4000
 
 _NUMBER = r"^\s*[-+]?((\d[\d_]*\.?[\d_]*|\.\d[\d_]*)([eE][-+]?\d+)?|[iI]nf(inity)?|[nN]a[nN])\s*$"
 
-# By name, because these modules are slow to import and often unused.
+# Keyed by type name, because these modules are slow to import and often unused.
 _KINDS: dict[str, _Schema] = {
     "builtins.bool": {"type": "boolean"},
     "builtins.int": {"type": "integer"},
@@ -145,17 +145,17 @@ def _with_suffixes(schema: _Schema, endings: list[str]) -> _Schema:
     """Applies the suffixes to each file in a union, list, tuple or dict."""
     if schema.get("title") == "a file":
         return {**schema, "endings": endings}
-    one: _Schema = {
+    single_schemas: _Schema = {
         key: _with_suffixes(schema[key], endings)
         for key in ("items", "additionalProperties")
         if schema.get(key)
     }
-    several: _Schema = {
+    schema_lists: _Schema = {
         key: [_with_suffixes(each, endings) for each in schema[key]]
         for key in ("anyOf", "prefixItems")
         if key in schema
     }
-    return {**schema, **one, **several}
+    return {**schema, **single_schemas, **schema_lists}
 
 
 def _any_of(schemas: list[_Schema]) -> _Schema:
@@ -282,7 +282,7 @@ def _enum(kind: type[enum.Enum]) -> _Schema:
     accepted: list[Any] = [
         member.value for member in kind if type(member.value) in (bool, int, float, str)
     ]
-    # For display: each member once.
+    # For display, list each member only once.
     choices = [member.value if type(member.value) is str else member.name for member in kind]
     return {
         "enum": accepted + [name for name in kind.__members__ if name not in accepted],

@@ -5,10 +5,10 @@ therefore skips rows that commit late. So the state has three parts:
 
 * The window: all rows above `floor`. Each poll reads their keys and compares them with the digests
   in the state. A row is new if it has no digest, wherever it sorts.
-* The floor (low watermark). It advances to a row `lookback` after it was seen: all lower ids were
-  assigned by then, so their transactions have ended or have exceeded `lookback`.
-* The bands: row counts for some ranges below the floor. A count that grows reveals rows that came
-  too late. They cannot be identified anymore, but they are reported.
+* The floor (low watermark). It advances to a row once `lookback` has passed since the row was seen.
+  All lower ids were already assigned, so their transactions have ended or have exceeded `lookback`.
+* The bands (buckets): row counts for some ranges below the floor. A growing count reveals rows that
+  committed too late. They can no longer be identified, but they are reported.
 """
 
 from __future__ import annotations
@@ -35,14 +35,14 @@ from coflux._triggers import Trigger, trigger
 if TYPE_CHECKING:
     from coflux._options import Duration, Names, Tags
 
-# The window has at least MIN_WINDOW rows however old they are, and about MAX_WINDOW at most.
+# The window holds at least MIN_WINDOW rows regardless of their age, and at most about MAX_WINDOW.
 MIN_WINDOW, MAX_WINDOW = 1_000, 100_000
 
 # The rows below the window are counted in up to MAX_BANDS ranges of about BAND_ROWS each.
 MAX_BANDS, BAND_ROWS = 4, 25_000
 
-# Large rows and binary values are stored and replicated one by one, as blobs. A poll stops early
-# once it has this many blobs or bytes, or it could time out and never get past a backlog.
+# Large rows and binary values are stored and replicated individually, as blobs. A poll stops early
+# at this many blobs or bytes. Otherwise it could time out and never get through a backlog.
 MAX_BLOBS, MAX_BYTES = 1_000, 100_000_000
 _BLOB_SIZE = 2_000
 _INLINE = (
@@ -181,7 +181,7 @@ class _Spec(NamedTuple):
 class _Entry(NamedTuple):
     """The stored record of a delivered row in the window."""
 
-    content: bytes  # a digest of all its columns at that time
+    content: bytes  # a digest of all its columns at the time of delivery
     since: int  # when it was found, or when it was first missing
     missing: bool = False
 
@@ -199,7 +199,7 @@ def _poll(spec: _Spec, table: _Table, state: dict[str, Any]) -> list[Any]:
         floor, top = state.get("floor"), state.get("top")
     entries = {row[0]: _Entry(*row[1:]) for row in _PACKED.iter_unpack(state.get("window", b""))}
     bands: list[list[Any]] = [list(band) for band in state.get("bands", ())]
-    expired = time.time() - spec.lookback  # read before the keys, and `now` after them
+    expired = time.time() - spec.lookback  # take this before reading the keys, and `now` after
     skip = not state and not spec.existing
     if skip:
         keys = table.keys(None, MIN_WINDOW + BAND_ROWS, descending=True)[::-1]
@@ -225,8 +225,8 @@ def _poll(spec: _Spec, table: _Table, state: dict[str, Any]) -> list[Any]:
     blobs = size = 0
     for digest, row in rows:
         content = _digest(row.values())[:4]
-        # A row that returns unchanged was hidden by a reload or a lagging replica. With other
-        # content, it is another row with a reused id.
+        # A row that reappears unchanged was hidden by a reload or a lagging replica. If its content
+        # differs, it is a new row with a reused id.
         if not skip and (digest not in entries or entries[digest].content != content):
             found.append(row)
         entries[digest] = _Entry(content, now)
@@ -269,11 +269,11 @@ def _check_state(spec: _Spec, state: dict[str, Any]) -> None:
     """Rejects state that was saved for a different table, key or function."""
     if not state or state.get("reads") == _describe(spec) or list(state) == ["last"]:
         return
-    before = (
+    previous = (
         f"was reading {state['reads']}" if "reads" in state else "has the state of another function"
     )
     raise ValueError(
-        f"this trigger {before}, and cannot continue with {_describe(spec)}. Undo the change, or"
+        f"this trigger {previous}, and cannot continue with {_describe(spec)}. Undo the change, or"
         " start over with 'coflux triggers forget', after which the existing rows get"
         f" {'runs' if spec.existing else 'no runs'}"
     )
@@ -348,9 +348,9 @@ def _recount(spec: _Spec, table: _Table, bands: list[list[Any]]) -> list[Skipped
     """Updates the counts of the bands, and reports those that have grown."""
     reports = []
     for band in bands:
-        low, high, before = band
+        low, high, previous = band
         band[2] = table.count(low, high)
-        if (late := band[2] - before) > 0:
+        if (late := band[2] - previous) > 0:
             where = (
                 f"{spec.order_by} <= {high}"
                 if low is None
@@ -442,11 +442,11 @@ class _Table:
 
     def _check_deleted(self, lost: list[bytes]) -> None:
         """Rejects a column whose values do not round-trip, such as MySQL's FLOAT."""
-        again = {_digest(key): key for key in self.keys(*self._scanned)}
+        rescanned = {_digest(key): key for key in self.keys(*self._scanned)}
         for digest in lost:
-            if digest in again:
+            if digest in rescanned:
                 raise ValueError(
-                    f"the row with {self._spec.order_by} = {again[digest][0]!r} cannot be selected"
+                    f"the row with {self._spec.order_by} = {rescanned[digest][0]!r} cannot be selected"
                     " by that value, probably because the driver rounds or reformats it. Order by"
                     " another column"
                 )

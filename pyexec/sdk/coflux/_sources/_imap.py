@@ -27,13 +27,13 @@ from coflux._skipped import Skipped
 from coflux._sources import _mime
 from coflux._sources._mail_account import Account
 
-# A poll stops once it has this many files or bytes. The next one continues there.
+# A poll stops once it has this many files or bytes. The next poll resumes from there.
 MAX_FILES, MAX_BYTES = 300, 200_000_000
 
 # How many fingerprints the state keeps.
 MAX_REMEMBERED = 50_000
 
-# A mail is skipped when this many polls in a row could not download it.
+# An email is skipped after this many consecutive polls have failed to download it.
 MAX_ATTEMPTS = 3
 
 # How many UIDs one SEARCH returns: imaplib refuses lines above 1 MB.
@@ -42,11 +42,11 @@ SEARCH_PAGE = 50_000
 _FETCH_PAGE = 200
 _SOCKET_TIMEOUT = 60
 _HEADERS = "BODY.PEEK[HEADER.FIELDS (MESSAGE-ID DATE FROM SUBJECT)]<0.8192>"
-_PACKED = struct.Struct(">8sq")  # a fingerprint, and the time of its mail
+_PACKED = struct.Struct(">8sq")  # an email's fingerprint and timestamp
 
 
 class _Summary(NamedTuple):
-    """What is known about a mail before its download."""
+    """The metadata of an email, fetched before it is downloaded."""
 
     size: int
     received: datetime.datetime
@@ -122,7 +122,7 @@ def _read(account: Account, folder: _Folder, progress: _Progress, deadline: floa
 def _read_one(
     account: Account, folder: _Folder, progress: _Progress, uid: int, summary: _Summary
 ) -> Mail | Skipped | None:
-    """Returns what the mail's run gets, or None if it needs no run."""
+    """Returns the argument for the email's run, or None if it needs no run."""
     headers = _mime.raw_headers(summary.headers)
     fits = summary.size <= account.max_size
     raw = None
@@ -133,14 +133,14 @@ def _read_one(
     else:
         identity = b"%d %s" % (summary.size, summary.headers)
     fingerprint = hashlib.sha256(identity).digest()[:8]
-    # A migration may reset the time of receipt, and a sender may write any date.
-    written = _mime.parse_date(headers.get("date", b"").decode("latin-1")) or summary.received
-    moment = int(min(written, summary.received).timestamp())
+    # A migration may reset the received time, and a sender may put anything in the Date header.
+    sent_at = _mime.parse_date(headers.get("date", b"").decode("latin-1")) or summary.received
+    mail_time = int(min(sent_at, summary.received).timestamp())
 
     result: Mail | Skipped | None
     if progress.claim(fingerprint) or uid <= progress.skip_to:
         result = None
-    elif progress.cutoff is not None and moment <= progress.cutoff:
+    elif progress.cutoff is not None and mail_time <= progress.cutoff:
         progress.too_old += 1
         result = None
     elif not fits:
@@ -152,24 +152,24 @@ def _read_one(
         raw = folder.download(uid) if raw is None else raw
         try:
             result = _mime.parse(raw, summary.received)
-        except OSError as exc:  # a full disk is not the email's fault
+        except OSError as exc:  # a full disk is not a defect in the email
             raise RuntimeError(f"the attachments cannot be written: {exc}") from exc
         except Exception as exc:  # the email package raises many types for malformed input
             result = Skipped(
                 f"{_describe(account, uid, summary)} cannot be read: {exc}. Open it in a mail"
                 " client"
             )
-    progress.current.append((fingerprint, moment))
+    progress.current.append((fingerprint, mail_time))
     return result
 
 
 def _describe(account: Account, uid: int, summary: _Summary | None) -> str:
-    where = f"UID {uid} in {account.folder}"
+    location = f"UID {uid} in {account.folder}"
     if summary is None:
-        return f"the mail with {where}"
+        return f"the mail with {location}"
     return (
         f"the mail {_mime.describe(summary.headers)} (received"
-        f" {summary.received:%Y-%m-%d %H:%M %z}, {where})"
+        f" {summary.received:%Y-%m-%d %H:%M %z}, {location})"
     )
 
 
@@ -184,14 +184,14 @@ class _Progress:
         self.mailbox = [account.user, account.folder, account.host, folder.validity]
         self.started: int = state.get("started", int(time.time()))
         self.uid: int = state.get("uid", 0)
-        # Emails up to this UID were there before the trigger, and are only fingerprinted.
+        # Emails up to this UID predate the trigger, and are only fingerprinted.
         self.skip_to: int = state.get("skip_to", 0)
         self.failed: dict[int, int] = state.get("failed", {})  # attempts by UID
-        # Fingerprints since the UIDs last changed, and those from before that no mail has claimed.
+        # Fingerprints since the UIDs last changed, and older ones that no email has matched yet.
         self.current: list[tuple[bytes, int]] = list(_PACKED.iter_unpack(state.get("current", b"")))
         earlier = list(_PACKED.iter_unpack(state.get("earlier", b"")))
-        # The time of the newest mail whose fingerprint was dropped, and that time when the UIDs
-        # last changed. An unknown mail up to the cutoff may have had a run.
+        # The time of the newest email whose fingerprint was dropped, and the value it had when the
+        # UIDs last changed. An unknown email dated up to the cutoff may already have had a run.
         self.forgotten: int | None = state.get("forgotten")
         self.cutoff: int | None = state.get("cutoff")
         self.too_old = 0
@@ -211,8 +211,8 @@ class _Progress:
             earlier, self.current = earlier + self.current, []
             self.uid, self.skip_to, self.failed, self.cutoff = 0, 0, {}, self.forgotten
         self.earlier: dict[bytes, list[int]] = {}
-        for fingerprint, moment in earlier:
-            self.earlier.setdefault(fingerprint, []).append(moment)
+        for fingerprint, mail_time in earlier:
+            self.earlier.setdefault(fingerprint, []).append(mail_time)
 
     def claim(self, fingerprint: bytes) -> bool:
         """Reports whether the mail was seen under an earlier UID, and consumes that entry."""
@@ -221,14 +221,14 @@ class _Progress:
         self.earlier[fingerprint].pop()
         return True
 
-    def _forget(self, moment: int) -> None:
-        self.forgotten = moment if self.forgotten is None else max(self.forgotten, moment)
+    def _forget(self, mail_time: int) -> None:
+        self.forgotten = mail_time if self.forgotten is None else max(self.forgotten, mail_time)
 
     def saved(self) -> dict[str, Any]:
         earlier = [
-            (fingerprint, moment)
+            (fingerprint, mail_time)
             for fingerprint, moments in self.earlier.items()
-            for moment in moments
+            for mail_time in moments
         ]
         for entries in (earlier, self.current):
             if len(entries) > MAX_REMEMBERED:
@@ -348,7 +348,7 @@ class _Folder:
         return max(self._search("UID *"), default=0) if self._count else 0
 
     def uids_after(self, last: int) -> list[int]:
-        """Returns the lowest UIDs above the last one, in order."""
+        """Returns the lowest UIDs greater than last, in order."""
         for end in range(SEARCH_PAGE, self._count + SEARCH_PAGE, SEARCH_PAGE):
             # Each range starts at 1, because deletions renumber the messages between two commands.
             within = f"1:{end} " if end < self._count else ""
@@ -398,8 +398,8 @@ class _Folder:
             attributes = text.decode("latin-1").upper()
             if uid := re.search(r"\bUID (\d+)", attributes):
                 # Servers may split a response, and send flag changes at any time.
-                before, known = found.get(int(uid[1]), ("", None))
-                found[int(uid[1])] = before + attributes, literal or known
+                earlier_attributes, earlier_literal = found.get(int(uid[1]), ("", None))
+                found[int(uid[1])] = earlier_attributes + attributes, literal or earlier_literal
         return found
 
     def _command(self, name: str, *arguments: str) -> list[Any]:

@@ -1,4 +1,4 @@
-"""new_mail. The protocol is in _imap and the parser in _mime, which only polls import."""
+"""new_mail. The protocol is in _imap and the parser in _mime. Both are imported only to poll."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Turns the bytes of a mail into a Mail. Anybody can send one, so nothing in it is trusted."""
+"""Parses a raw email into a Mail. Anyone can send an email, so its content is untrusted."""
 
 from __future__ import annotations
 
@@ -26,13 +26,13 @@ from coflux._mail import Mail
 
 MAX_PARTS, MAX_FILES = 2_000, 200
 
-# The header parser takes quadratic time for some input. Longer headers are cut, and a mail is
-# refused after this much CPU time, or it would make every poll time out.
+# The header parser takes quadratic time on some input. Longer headers are truncated, and an email
+# is refused after this much CPU time. Otherwise it would make every poll time out.
 _MAX_HEADER, MAX_SECONDS = 4_000, 15
 
 _MAX_NAME_BYTES = 200
 
-# Signatures, and the resource forks that macOS sends beside a file.
+# Signatures, and the resource forks that macOS sends alongside a file.
 _METADATA = (
     "application/pkcs7-signature",
     "application/x-pkcs7-signature",
@@ -127,7 +127,7 @@ class _Parts:
         kind, name = part.get_content_type(), part.get_filename() or ""
         if kind in _METADATA or name.lower() == "smime.p7s":
             return
-        # A .p7m file beside a body is a signed document, such as an Italian e-invoice.
+        # A .p7m file alongside a body is a signed document, such as an Italian e-invoice.
         if kind in _ENCRYPTED and name.lower() in ("", "smime.p7m"):
             raise ValueError("it is encrypted or has an opaque signature")
         if kind.startswith("multipart/"):
@@ -220,7 +220,7 @@ def raw_headers(block: bytes) -> dict[str, bytes]:
 
 
 def describe(headers: bytes) -> str:
-    """Returns the subject and sender for a message that helps to find the mail."""
+    """Returns the subject and sender, to identify the email in an error message."""
     found = raw_headers(headers)
     subject, sender = (
         _clean(

@@ -85,11 +85,11 @@ func TestRotateSecret(t *testing.T) {
 			t.Errorf("the new first token is not accepted by %s: %v", n.cfg.Name, err)
 		}
 	}
-	thief, err := transport.Only(old).Dialer(transport.TCP())
+	staleDialer, err := transport.Only(old).Dialer(transport.TCP())
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := thief.HTTP(t.Context(), nodes[0].dir.Identity().NodeID, nodes[0].peerLn.Addr().String()); err == nil {
+	if _, err := staleDialer.HTTP(t.Context(), nodes[0].dir.Identity().NodeID, nodes[0].peerLn.Addr().String()); err == nil {
 		t.Error("a dialer with the old secret accepts a node")
 	}
 	late := Config{DataDir: t.TempDir(), Join: []string{nodes[0].GossipAddress()}, JoinToken: join}
@@ -98,16 +98,16 @@ func TestRotateSecret(t *testing.T) {
 	}
 
 	nodes[2].shutdown(context.Background())
-	back := startNode(t, "c", func(c *Config) { // its settings still have the old secret
+	restarted := startNode(t, "c", func(c *Config) { // its settings still have the old secret
 		secured(c)
 		c.DataDir, c.Join = nodes[2].dir.Path(), []string{nodes[0].GossipAddress()}
 	})
-	if back.keys.Current() != current {
+	if restarted.keys.Current() != current {
 		t.Error("a restarted node uses the secret from its settings instead of the current one")
 	}
-	back.shutdown(context.Background())
+	restarted.shutdown(context.Background())
 	testkit.Eventually(t, 30*time.Second, "the other nodes see that the node is down", func() bool { return len(nodes[0].members.Others()) == 1 })
-	if _, err := nodes[0].replacer.Rotate(t.Context()); err == nil || !strings.Contains(err.Error(), "these nodes are offline: c") {
+	if _, err := nodes[0].rotator.Rotate(t.Context()); err == nil || !strings.Contains(err.Error(), "these nodes are offline: c") {
 		t.Errorf("a node that is down would be locked out: %v", err)
 	}
 }
@@ -122,9 +122,9 @@ func TestInterruptedRotation(t *testing.T) {
 	testkit.Eventually(t, 60*time.Second, "both nodes are members", func() bool {
 		return b.store.View().Index() > 0 && len(a.members.Others()) == 1 && len(b.members.Others()) == 1
 	})
-	for i, by := range []*Node{a, b, b, a} {
-		have := a.keys.Secrets()
-		next := have.BeginRotation(transport.NewSecret())
+	for i, rotator := range []*Node{a, b, b, a} {
+		initial := a.keys.Secrets()
+		next := initial.BeginRotation(transport.NewSecret())
 		steps := []transport.Secrets{next, next.Promote(), next.Promote().FinishRotation()}
 		if err := errors.Join(a.keys.ApplyStep(steps[0]), b.keys.ApplyStep(steps[0])); err != nil {
 			t.Fatal(err)
@@ -137,10 +137,10 @@ func TestInterruptedRotation(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if _, err := by.replacer.Rotate(t.Context()); err != nil {
+		if _, err := rotator.rotator.Rotate(t.Context()); err != nil {
 			t.Fatalf("round %d: %v", i, err)
 		}
-		if x, y := a.keys.Secrets(), b.keys.Secrets(); x.Text() != y.Text() || len(x.Accepted()) != 1 || x.Now == have.Now {
+		if x, y := a.keys.Secrets(), b.keys.Secrets(); x.Text() != y.Text() || len(x.Accepted()) != 1 || x.Now == initial.Now {
 			t.Errorf("round %d: the nodes have different secrets, or did not finish", i)
 		}
 	}
