@@ -378,6 +378,33 @@ func TestUsageStopsCountingAfterALongWait(t *testing.T) {
 	f.await(f.sweep(polling, "plain", 1)[0], 200)
 }
 
+// A backlog that lacks memory ranks first. It must not hide a call for which the holder of that
+// memory is waiting.
+func TestBacklogWithoutMemoryDoesNotHideOtherLanes(t *testing.T) {
+	t.Parallel()
+	const gib = 1 << 30
+	r := newRig(t)
+	r.openWithResources("S1", state.Amounts{state.ResourceMemory: 8 * gib * state.One}, nil)
+	r.soft.Holds = nil
+	w, other := r.workspace(), r.token(nil, RoleSubmit, "", AllWorkspaces)
+	for range 3 {
+		result := valueOf("S1", r.ok(submitRun(w, r.now)).ExecutionID, "1")
+		result.Used = &state.Usage{Memory: 5 * gib}
+		r.ok(result)
+	}
+	holder := r.ok(submitRun(w, r.now)).ExecutionID
+	for range maxBehind + 10 {
+		r.ok(r.onBehalfOf(other, submitRun(w, r.now)))
+	}
+	r.now += 2 * state.NewRunsWait
+	c := call("S1", holder, 1)
+	c.Target, c.Type = "flow", state.TypeWorkflow
+	called := r.execution(r.ok(c).ExecutionID).Result.Link
+	if r.drain(); r.execution(called).Session == "" {
+		t.Error("the call has not started, so its caller holds the memory forever")
+	}
+}
+
 // With random sweeps keeping the node busy, a call of a new run starts within a time that does not
 // depend on the size of the sweeps.
 func TestWaitIsBounded(t *testing.T) {

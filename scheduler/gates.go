@@ -105,7 +105,7 @@ func (p *placer) openGate(c state.Class, g *state.Gate) (opened bool) {
 	hasWaiters := false
 	for blocked := range p.view.ClassesBlockedBy(c, g.Name) {
 		hasWaiters = true
-		if eligible, _ := p.fitting(blocked); len(eligible) > 0 && !p.limits.gateClosed(blocked) {
+		if eligible, _ := p.fitting(blocked); slices.ContainsFunc(eligible, (*candidate).free) && !p.limits.gateClosed(blocked) {
 			p.add(blocked, eligible)
 			opened = true
 		}

@@ -299,9 +299,11 @@ func (p *placer) next() (m move, ok bool) {
 		case class.moved == maxBehind:
 			class.done, p.more = true, true
 		case noMemory: // a later execution may need less memory, or have others waiting for it
-			class.skipped++
-			class.done = class.skipped > maxBehind
-			p.queue.advance(l)
+			if class.skipped++; class.skipped > maxBehind {
+				p.queue.drop(l) // the head of every other lane is still considered
+			} else {
+				p.queue.advance(l)
+			}
 		case a == nil: // the limit on roots does not block calls
 			p.reserve(l)
 			class.done = closed || e.Tier != state.TierRoot
