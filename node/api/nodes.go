@@ -46,7 +46,7 @@ func (s *Server) nodes(w http.ResponseWriter, r *http.Request) (*apitype.Nodes, 
 		n.Modules = apitype.OrEmpty(n.Modules)
 		if n.Project != access.project || !access.principal.CanAccess(n.Project, n.Workspace) {
 			n.Hidden = n.Project != "" // otherwise the node has reported nothing
-			n.Modules, n.Workspace, n.Provides = []apitype.NodeModule{}, "", nil
+			n.Modules, n.Importing, n.Workspace, n.Provides = []apitype.NodeModule{}, nil, "", nil
 		}
 	}
 	for name, d := range doc.Drains {

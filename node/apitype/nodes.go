@@ -123,6 +123,8 @@ type Node struct {
 	// Workspace is the workspace that the node serves, and Provides holds its tags.
 	Workspace string              `json:"workspace,omitempty"`
 	Provides  map[string][]string `json:"provides,omitempty"`
+	// Importing lists the modules that the node is still importing for the first time.
+	Importing []string `json:"importing,omitempty"`
 	// Hidden indicates that the node serves a workspace that the caller may not see, so its modules
 	// and tags are omitted.
 	Hidden bool `json:"hidden,omitempty"`

@@ -69,7 +69,7 @@ func TestEveryFieldHasAFlag(t *testing.T) {
 	for i := range after.NumField() {
 		field := after.Type().Field(i)
 		name := field.Name
-		if name == "Version" || name == "Secret" || name == "JoinToken" || name == "Created" || name == "Secured" || name == "Started" || !field.IsExported() {
+		if slices.Contains([]string{"Version", "Secret", "JoinToken", "Created", "Secured", "Started", "Flags", "RecentLog"}, name) || !field.IsExported() {
 			continue
 		}
 		if reflect.DeepEqual(before.Field(i).Interface(), after.Field(i).Interface()) {

@@ -139,6 +139,8 @@ func (c checker) quorum(r *Result) {
 	}
 }
 
+const waitRemedy = "wait; if this persists, read its log"
+
 func (c checker) nodes(r *Result) {
 	r.Summary = human.Count(len(c.Mesh.Nodes), "node")
 	for _, n := range c.Mesh.Nodes {
@@ -158,9 +160,9 @@ func (c checker) nodes(r *Result) {
 		case n.Draining:
 			r.add("wait until it has restarted", "%s is stopping", name)
 		case n.Role == "none":
-			r.add("wait; if this persists, read its log", "%s has not joined the cluster yet", name)
+			r.add(waitRemedy, "%s has not joined the cluster yet", name)
 		case d.NotReady != "" && c.Mesh.Quorum:
-			r.add("wait; if this persists, read its log", "%s is not ready: %s", name, d.NotReady)
+			r.add(waitRemedy, "%s is not ready: %s", name, d.NotReady)
 		}
 	}
 }
@@ -181,6 +183,12 @@ func (c checker) modules(r *Result) {
 		if n.State != "alive" {
 			continue
 		}
+		if n.Workspace == "" && !n.Hidden {
+			r.add(waitRemedy, "%s has not announced its modules yet", n.Name)
+		}
+		for _, name := range n.Importing {
+			r.add(waitRemedy, "%s is still importing module %s", n.Name, name)
+		}
 		for _, m := range n.Modules {
 			switch {
 			case m.Error != nil:
@@ -189,7 +197,7 @@ func (c checker) modules(r *Result) {
 			case len(m.Refused) > 0:
 				r.add("fix the definition", "%s does not serve all of module %s: %s", n.Name, m.Name, m.Refused[0])
 			case !m.Serving && len(m.Plain) == 0 || m.Targets > 0 && c.Mesh.Quorum && !c.connected(n, m.Name):
-				r.add("wait; if this persists, read its log", "%s is not serving module %s yet", n.Name, m.Name)
+				r.add(waitRemedy, "%s is not serving module %s yet", n.Name, m.Name)
 			}
 		}
 	}
@@ -219,7 +227,7 @@ func (c checker) connected(n client.Node, module string) bool {
 		}
 		return false
 	}
-	return false
+	return true // the workspace is archived
 }
 
 func (c checker) drains(r *Result) {

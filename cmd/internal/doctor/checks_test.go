@@ -46,6 +46,9 @@ func TestChecks(t *testing.T) {
 		{"", "", false, func(f *Facts) {
 			f.Workspaces[0].Triggers = map[string]client.Trigger{"t": {Paused: true, Trouble: "old"}}
 		}},
+		{"", "", false, func(f *Facts) { f.Mesh.Nodes[1].Workspace = "archived" }},
+		{"modules", "b has not announced", true, func(f *Facts) { f.Mesh.Nodes[1].Workspace, f.Mesh.Nodes[1].Modules = "", nil }},
+		{"modules", "b is still importing module ml", true, func(f *Facts) { f.Mesh.Nodes[1].Importing = []string{"ml"} }},
 		{"quorum", "diverged", true, func(f *Facts) { f.Mesh.Nodes[0].Divided = true }},
 		{"nodes", "b is offline; start it", true, func(f *Facts) { f.Mesh.Nodes[1].State = "gone" }},
 		{"nodes", "b is not responding", true, func(f *Facts) { f.Mesh.Nodes[1].Slots = nil }},

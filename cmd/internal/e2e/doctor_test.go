@@ -1,9 +1,11 @@
 package e2e
 
 import (
+	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"strconv"
 	"strings"
 	"testing"
 )
@@ -32,7 +34,15 @@ func TestDoctor(t *testing.T) {
 	third.hardKill()
 	doctor(1, third.name+` is offline\s+remedy: start it`)
 	doctor(1, "timed out: "+third.name+" is offline", "--wait", "--timeout", "1s")
+	// The restarted node is ready for Raft before it has imported its code.
+	gate := filepath.Join(t.TempDir(), "gate")
+	m.write("slow_import.py", "import os, time, coflux\nwhile not os.path.exists("+strconv.Quote(gate)+"): time.sleep(0.05)\n@coflux.task\ndef noop(): pass\n")
+	third.args = append(third.args, "--repo", "slow_import")
 	third.start()
+	doctor(1, "timed out: "+third.name+" is still importing module slow_import", "--wait", "--timeout", "1s")
+	if err := os.WriteFile(gate, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
 	if o := n.cli("doctor", "--wait"); o.status != 0 {
 		t.Fatalf("--wait exited with %d: %s", o.status, o.stderr)
 	}

@@ -113,6 +113,7 @@ func (mods *Modules) Missing(v *state.View, flow state.Class) (info apitype.Miss
 func Describe(content []byte, node *apitype.Node) {
 	if man, err := decodeManifest(content); err == nil {
 		node.Project, node.Workspace, node.Python, node.Platform = man.Project, man.Workspace, man.Python, man.Platform
+		node.Importing = man.Importing
 		for _, mod := range man.Modules {
 			doc := apitype.NodeModule{Name: mod.Name, Targets: len(mod.Targets), Error: apitype.OrNil(mod.Error), Serving: len(mod.Targets) > 0, Refused: mod.Refused}
 			if !doc.Serving {

@@ -48,17 +48,22 @@ func tail(text []byte) []byte {
 	return lines
 }
 
+// credentialName matches the names of settings and variables that hold credentials.
+const credentialName = `(?:password|passwd|pwd|secret|token|credential|(?:api|access|private)[_-]?key)[\w-]*`
+
 var masks = []struct {
 	pattern     *regexp.Regexp
 	replacement string
 }{
 	{regexp.MustCompile(`(cfl[a-z]_)[\w-]{16,}`), "$1***"},
-	{regexp.MustCompile(`(\b[a-z][a-z0-9+]*://)[^\s/"]*@`), "$1***@"},
+	{regexp.MustCompile(`([a-z0-9]://)[^\s"]*@`), "$1***@"},
 	// The paths of chat webhooks, and the queries of signed URLs, are credentials.
-	{regexp.MustCompile(`(\bhttps?://[^\s/?"]+)[/?][^\s"]+`), "$1/***"},
+	{regexp.MustCompile(`(https?://[^\s/?"]+)[/?][^\s"]+`), "$1/***"},
 	{regexp.MustCompile(`(/hooks/)[^\s"]+`), "$1***"},
-	{regexp.MustCompile(`(?i)((?:password|passwd|secret|token|api_?key|access_key)\w*(?:=|\\?": ?| = )\\?["']?)[^\s"'&,]+`), "$1***"},
-	{regexp.MustCompile(`(?i)(\b(?:bearer|basic) )[\w.~+/=-]{16,}`), "$1***"},
+	{regexp.MustCompile(`(?i)((?:bearer|basic) )[\w.~+/=-]{16,}`), "$1***"},
+	// A log line may have escaped the quotes.
+	{regexp.MustCompile(`(?i)(` + credentialName + `\\?["']? ?[=:] ?)(?:\\".*?\\"|"[^"\n]*"|'[^'\n]*'|[^\s"'&,;]+)`), "$1***"},
+	{regexp.MustCompile(`(?i)(--[\w-]*` + credentialName + ` )[^\s"'-][^\s"']*`), "$1***"},
 }
 
 // Mask replaces tokens, passwords and the paths of URLs with ***.
