@@ -384,9 +384,11 @@ func TestBacklogWithoutMemoryDoesNotHideOtherLanes(t *testing.T) {
 	t.Parallel()
 	const gib = 1 << 30
 	r := newRig(t)
-	r.openWithResources("S1", state.Amounts{state.ResourceMemory: 8 * gib * state.One}, nil)
-	r.soft.Holds = nil
-	w, other := r.workspace(), r.token(nil, RoleSubmit, "", AllWorkspaces)
+	w := r.ok(&OpenSession{Session: "S1", Project: "p", Workspace: "w", Node: "node-S1", NodeName: "S1", Boot: "1", Slots: 99,
+		Resources: state.Amounts{state.ResourceMemory: 8 * gib * state.One},
+		Targets:   []state.DeclaredTarget{{Module: "m", Name: "flow", Type: state.TypeWorkflow}}}).WorkspaceID
+	r.ready("S1", w)
+	other := r.token(nil, RoleSubmit, "", AllWorkspaces)
 	for range 3 {
 		result := valueOf("S1", r.ok(submitRun(w, r.now)).ExecutionID, "1")
 		result.Used = &state.Usage{Memory: 5 * gib}
@@ -401,7 +403,7 @@ func TestBacklogWithoutMemoryDoesNotHideOtherLanes(t *testing.T) {
 	c.Target, c.Type = "flow", state.TypeWorkflow
 	called := r.execution(r.ok(c).ExecutionID).Result.Link
 	if r.drain(); r.execution(called).Session == "" {
-		t.Error("the call has not started, so its caller holds the memory forever")
+		t.Errorf("the call has not started, so its caller holds the memory forever: %s", NewWhy(r.store.View()).Queued(r.execution(called)))
 	}
 }
 
