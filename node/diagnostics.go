@@ -10,11 +10,14 @@ import (
 
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/mesh/gossip"
+	"github.com/coflux-mesh/coflux/node/mesh/peers"
 	"github.com/coflux-mesh/coflux/node/telemetry/support"
 )
 
 // diagnosticsTimeout is how long a node waits for the diagnostics of the others.
 const diagnosticsTimeout = 2 * readyTimeout
+
+const tooOld = "it runs an older version"
 
 // lastBackupFile is an empty file in the data directory that is touched after each backup.
 const lastBackupFile = "last-backup"
@@ -29,6 +32,9 @@ func (n *Node) recordBackup() {
 func (n *Node) localDiagnostics(ctx context.Context) (d apitype.NodeDiagnostics) {
 	if ready, reason := (nodes{n}).Ready(ctx); !ready {
 		d.NotReady = reason
+	}
+	if n.pool != nil {
+		d.ImportErrors = n.pool.ImportErrors()
 	}
 	if info, err := os.Stat(filepath.Join(n.cfg.DataDir, lastBackupFile)); err == nil {
 		d.LastBackup = info.ModTime().UnixMilli()
@@ -55,7 +61,7 @@ func (n *Node) localSupport(context.Context) apitype.NodeSupport {
 // Diagnostics collects the diagnostics of all nodes.
 func (n nodes) Diagnostics(ctx context.Context) []apitype.NodeDiagnostics {
 	return collect(ctx, n.Node, pathDiagnostics, n.localDiagnostics, func(d *apitype.NodeDiagnostics, m gossip.Member, err string) {
-		d.ID, d.Name, d.Error = m.ID, m.Name, err
+		d.ID, d.Name, d.Error, d.Older = m.ID, m.Name, err, err == tooOld
 	})
 }
 
@@ -85,8 +91,10 @@ func collect[T any](ctx context.Context, n *Node, path string, local func(contex
 				docs[i] = local(ctx)
 			} else if m.State == gossip.Gone {
 				problem = "it has been offline since " + m.Since.UTC().Format(time.DateTime) + " UTC"
-			} else if err := n.peers.GetJSON(ctx, m.ID, path, &docs[i]); err != nil {
-				problem = "it did not respond, or runs an older version: " + err.Error()
+			} else if err := n.peers.GetJSON(ctx, m.ID, path, &docs[i]); peers.IsNotFound(err) {
+				problem = tooOld
+			} else if err != nil {
+				problem = "it did not respond: " + err.Error()
 			}
 			label(&docs[i], m, problem)
 		})

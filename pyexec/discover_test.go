@@ -86,7 +86,7 @@ func TestDiscover(t *testing.T) {
 	want := []string{
 		"good [good/w] ",
 		"missing [] ModuleNotFoundError: No module named 'nothing_like_this' (" + dir + "/missing.py, line 1). Tasks run with " + e.pool.Interpreter().Executable +
-			", because it was asked for. If nothing_like_this is a package",
+			", because it was specified explicitly. If nothing_like_this is a package",
 		"syntax [] SyntaxError: invalid syntax (syntax.py, line 1)",
 		"exits [] SystemExit: 3 (" + dir + "/exits.py, line 3): say why",
 		"dies [] discovery failed (exit status 3)",

@@ -57,6 +57,7 @@ type forkServer struct {
 	hung             bool   // it was killed because it took too long to import
 	warned           bool   // the failure to fork has been logged
 	unforkableReason string // why the module must not be forked
+	importError      string // why the last process ended during the import
 	backoff          time.Duration
 	timer            *time.Timer // next start in serverDown, timeout in serverStarting
 	idle             []*executor // ready, oldest first
@@ -247,7 +248,7 @@ func (p *Pool) closeServer(fs *forkServer) {
 func (p *Pool) giveUp(fs *forkServer, why string) {
 	if len(fs.modules) == 1 {
 		p.warnNoServer(fs, why)
-		fs.unforkableReason = why
+		fs.unforkableReason, fs.importError = why, ""
 		p.stopServer(fs, serverOff)
 	} else {
 		p.closeServer(fs)
@@ -328,7 +329,7 @@ func (p *Pool) onServerEvent(fs *forkServer, event supervisor.ForkServerEvent, t
 	switch event {
 	case supervisor.ForkServerReady:
 		fs.stopTimer()
-		fs.state, fs.backoff, fs.warned = serverUp, 0, false
+		fs.state, fs.backoff, fs.warned, fs.importError = serverUp, 0, false, ""
 		p.reassign()
 	case supervisor.ForkServerRefused:
 		if fs.snapshot != "" {
@@ -352,6 +353,9 @@ func (p *Pool) serverEnded(fs *forkServer, reason string) {
 	if fs.hung && fs.snapshot != "" {
 		p.giveUp(fs, "it was not imported within "+p.preloadTimeout.String())
 		return
+	}
+	if fs.state == serverStarting && fs.snapshot != "" {
+		fs.importError = reason
 	}
 	p.warnNoServer(fs, reason)
 	fs.state = serverDown

@@ -151,3 +151,20 @@ func (p *Pool) awaitInstallation(py *python, s *packages, deadline time.Time) {
 	}
 	p.reassign()
 }
+
+// ImportErrors returns, by module, why code that was imported earlier fails to import now, for
+// example with upgraded packages. It knows only the modules that have a fork server.
+func (p *Pool) ImportErrors() map[string]string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	errs := map[string]string{}
+	for _, fs := range slices.Clone(p.recent) {
+		if p.state == stateRunning {
+			p.checkPackages(fs.py)
+		}
+		if text := strings.TrimSpace(fs.importError); text != "" {
+			errs[fs.name] = text[strings.LastIndexByte(text, '\n')+1:]
+		}
+	}
+	return errs
+}

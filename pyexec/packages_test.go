@@ -226,3 +226,32 @@ func TestGeneratorsCreatedAtImport(t *testing.T) {
 		})
 	}
 }
+
+func TestImportErrorsAfterABrokenUpgrade(t *testing.T) {
+	t.Parallel()
+	broken := filepath.Join(t.TempDir(), "broken")
+	dir := source(t, map[string]string{"m.py": fmt.Sprintf(`
+import os
+from coflux import task
+
+if os.path.exists(%q):
+    raise RuntimeError("broken on purpose")
+
+@task()
+def noop():
+    pass
+`, broken)})
+	e := newEngine(t, func(c *Config) { c.Executor, c.Path, c.Modules = modePreloaded, []string{dir}, []string{"m"} })
+	e.start(Job{Module: "m", Target: "noop"}).wait(t)
+	mustRun(t, "touch", broken)
+	e.pool.mu.Lock()
+	py := e.pool.pythonOf("m")
+	e.pool.awaitInstallation(py, e.pool.packagesOf(py), time.Now())
+	e.pool.mu.Unlock()
+	waitUntil(t, "the error is reported", func() bool { return len(e.pool.ImportErrors()) > 0 })
+	if got := e.pool.ImportErrors()["m"]; !strings.Contains(got, "RuntimeError: broken on purpose") {
+		t.Errorf("the error is %q", got)
+	}
+	mustRun(t, "rm", broken)
+	waitUntil(t, "the error is cleared", func() bool { return len(e.pool.ImportErrors()) == 0 })
+}

@@ -20,7 +20,7 @@ func (r *rig) durable(options ...func(*SubmitRun)) string {
 	return r.ok(q).ExecutionID
 }
 
-// durableCallKey submits a step of a durable run. equal is the number of equal calls before it.
+// durableCall submits a step of a durable run. equal is the number of equal calls before it.
 func (r *rig) durableCall(parent string, number int64, argument string, equal int) string {
 	r.Helper()
 	c := call("S1", parent, number)

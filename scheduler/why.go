@@ -227,6 +227,14 @@ func (y *Why) waitsFor(e *state.Execution) (awaitedIDs, questions []string) {
 				break
 			}
 		}
+		for call := range y.view.Hits(e.ID()) { // calls of an earlier attempt that it has resumed
+			if len(awaitedIDs) > maxSearch {
+				break
+			}
+			if !slices.Contains(awaitedIDs, call.Execution) {
+				add(call.Execution)
+			}
+		}
 	}
 	return awaitedIDs, questions
 }

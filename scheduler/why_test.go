@@ -159,3 +159,24 @@ func TestWhyResources(t *testing.T) {
 	r.ok(&AddDependency{Session: "S2", Execution: first, On: []string{second}})
 	r.checkWhy(second, "forever true")
 }
+
+func TestWhyIncludesTheCallsOfAnEarlierAttempt(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	root := r.durable()
+	running := r.durableCall(root, 1, "1", 0)
+	r.ok(&PauseWorkspace{RequestID: ulidAt(r.now), Workspace: r.workspace()})
+	r.durableCall(root, 2, "2", 0)
+	r.ok(failed("S1", root, state.ResultAbandoned))
+	r.occupy("S1", 7, 0)
+	root = next(root, 1)
+	r.soft.Sessions["S1"].Serves[state.Class{Workspace: r.workspace(), Module: "m", Target: "task", Type: state.TypeTask}] = false
+	r.ok(&ResumeWorkspace{RequestID: ulidAt(r.now), Workspace: r.workspace()})
+	r.durableCall(root, 1, "1", 0)
+	queued := r.durableCall(root, 2, "2", 0)
+	r.ok(&AddDependency{Session: "S1", Execution: root, On: []string{running}})
+	causes := NewWhy(r.store.View()).Causes(r.execution(root).ID(), r.now)
+	if len(causes) != 2 || causes[1].Execution.ID().String() != queued {
+		t.Errorf("the causes are %+v, want the running call and the queued one", causes)
+	}
+}

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -57,6 +59,9 @@ func (o *doctorOptions) run(ctx context.Context, a *app, c *client.Client, _ []s
 	if o.timeout != 0 && !o.wait {
 		return errors.New("--timeout requires --wait")
 	}
+	if _, err := os.Stat(filepath.Dir(o.bundle)); err != nil {
+		return fmt.Errorf("--bundle: %w", err)
+	}
 	facts, report, err := o.check(ctx, a, c)
 	if err != nil {
 		return err
@@ -67,7 +72,7 @@ func (o *doctorOptions) run(ctx context.Context, a *app, c *client.Client, _ []s
 	if o.bundle != "" {
 		missing, err := doctor.WriteBundle(ctx, c, o.bundle, version.String(), facts, report)
 		if err != nil {
-			return clierr.Failed(fmt.Errorf("failed to write the bundle: %w", err))
+			return fmt.Errorf("failed to write the bundle: %w", err)
 		}
 		for _, why := range missing {
 			a.logf("the bundle has no settings or log of %s", printable(why))
@@ -79,8 +84,10 @@ func (o *doctorOptions) run(ctx context.Context, a *app, c *client.Client, _ []s
 		return &client.Error{Status: http.StatusServiceUnavailable, Code: client.CodeNoQuorum, Message: "the mesh has no majority"}
 	case o.wait && report.Pending() != "":
 		return clierr.Failed(fmt.Errorf("timed out: %s", report.Pending()))
-	case !o.wait && !report.Healthy:
+	case !o.wait && report.Failed():
 		return clierr.Failed(errors.New("the mesh is not healthy"))
+	case !o.wait && !report.Healthy:
+		return clierr.Failed(errors.New("no problem was found, but some checks could not be run"))
 	}
 	return nil
 }

@@ -230,6 +230,9 @@ func formatResources(n client.Node) string {
 	var parts []string
 	for _, name := range slices.Sorted(maps.Keys(n.Resources)) {
 		r := n.Resources[name]
+		if name == "memory" && r.Used < 1<<10 { // waiting executions hold a token amount
+			r.Used = 0
+		}
 		format := func(n float64) string {
 			if name == "memory" && n > 0 {
 				return human.FormatSize(n)

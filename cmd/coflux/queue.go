@@ -39,7 +39,8 @@ func (o *queueOptions) run(ctx context.Context, a *app, c *client.Client, worksp
 
 func queueRows(queue map[string]client.Queued, paused bool, now time.Time) [][]string {
 	ids := slices.SortedFunc(maps.Keys(queue), func(x, y string) int {
-		return cmp.Or(cmp.Compare(queue[x].CreatedAt, queue[y].CreatedAt), strings.Compare(x, y))
+		return cmp.Or(cmp.Compare(queue[x].CreatedAt, queue[y].CreatedAt), strings.Compare(queue[x].RunID, queue[y].RunID),
+			cmp.Compare(queue[x].StepNumber, queue[y].StepNumber), strings.Compare(x, y))
 	})
 	rows := [][]string{{"Execution", "Target", "Requires", "Dependencies", "Status", "Node", "Since", "Waits for"}}
 	for _, id := range ids {

@@ -15,7 +15,11 @@ type NodeDiagnostics struct {
 	// Error is set if the node did not respond, or is too old to. The other fields are then
 	// unknown.
 	Error    string `json:"error,omitempty"`
+	Older    bool   `json:"older,omitempty"`    // Error is set because the node is too old
 	NotReady string `json:"notReady,omitempty"` // why it cannot serve clients yet
+	// ImportErrors holds, by module, why code that the node serves can no longer be imported, for
+	// example after a package was upgraded.
+	ImportErrors map[string]string `json:"importErrors,omitempty"`
 	// CertificateExpires is when the certificate of --tls-cert expires, in ms. CertificateError is
 	// set if that certificate cannot be loaded.
 	CertificateExpires int64  `json:"certificateExpires,omitempty"`

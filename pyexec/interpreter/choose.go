@@ -209,7 +209,7 @@ func Choose(start Start, given string, path []string) (Probe, string, error) {
 		if p.tooOld() {
 			return p, "", fmt.Errorf("interpreter %s is Python %s; Python 3.10 or later is required", given, p.Release())
 		}
-		return p, "it was asked for", nil
+		return p, "it was specified explicitly", nil
 	}
 	var skipped []string
 	for _, c := range s.candidates() {

@@ -103,6 +103,11 @@ func Check(f Facts, o Options) Report {
 	return report
 }
 
+// Failed reports whether a check has findings.
+func (r Report) Failed() bool {
+	return slices.ContainsFunc(r.Checks, func(result Result) bool { return result.Status == Failed })
+}
+
 // Pending returns the first reason why it is not safe to restart another node, or "" if it is.
 func (r Report) Pending() string {
 	for i, result := range r.Checks {
@@ -133,7 +138,17 @@ func (c checker) quorum(r *Result) {
 			"this node cannot reach a majority of the voters")
 		return
 	}
-	r.Summary = "the mesh " + c.Mesh.Standing
+	voters := 0
+	for _, n := range c.Mesh.Nodes {
+		if n.Role == "voter" || n.Role == "leader" {
+			voters++
+		}
+	}
+	if c.Mesh.Survives < (voters-1)/2 {
+		r.add("start the voters that are offline, and wait until they have caught up", "the mesh %s", c.Mesh.Standing)
+	} else {
+		r.Summary = "the mesh " + c.Mesh.Standing
+	}
 	if slices.ContainsFunc(c.Mesh.Nodes, func(n client.Node) bool { return n.Divided }) {
 		r.add("save a backup with 'coflux backup save', and report this as a bug", "the state replicas have diverged, and no majority of the voters agrees on one")
 	}
@@ -186,6 +201,10 @@ func (c checker) modules(r *Result) {
 		if n.Workspace == "" && !n.Hidden {
 			r.add(waitRemedy, "%s has not announced its modules yet", n.Name)
 		}
+		failures := c.diagnosticsOf(n).ImportErrors
+		for _, name := range slices.Sorted(maps.Keys(failures)) {
+			r.add("fix or reinstall the packages that have changed on that machine", "%s can no longer import module %s: %s", n.Name, name, failures[name])
+		}
 		for _, name := range n.Importing {
 			r.add(waitRemedy, "%s is still importing module %s", n.Name, name)
 		}
@@ -234,6 +253,11 @@ func (c checker) drains(r *Result) {
 	if c.Mesh.Paused {
 		r.add("check the runs and schedules, then run 'coflux resume'", "nothing starts, because the mesh was recovered or restored")
 	}
+	for _, w := range c.Workspaces {
+		if w.Paused {
+			r.add("when you are ready, run 'coflux workspaces resume"+workspaceFlag(w.Name)+"'", "workspace %s is paused", w.Name)
+		}
+	}
 	for _, name := range slices.Sorted(maps.Keys(c.Mesh.Drains)) {
 		r.add(fmt.Sprintf("when its maintenance is finished, run 'coflux nodes back %s'", human.ShellQuote(name)),
 			"%s has been drained since %s", name, human.FormatTime(c.Mesh.Drains[name].At))
@@ -275,11 +299,15 @@ const (
 
 func (c checker) disks(r *Result) {
 	const remedy = "free space on that disk, or keep less history with 'coflux history set'"
+	var unreported []string
+	defer func() { r.noteUnreported(unreported) }()
 	for _, n := range c.Mesh.Nodes {
 		switch m := n.Machine; {
 		case n.DiskFull:
 			r.add(remedy, "the disk of %s is full, so it refuses values, files and log lines", n.Name)
-		case m != nil && float64(m.DiskTotal-m.DiskUsed) < min(minFreeShare*float64(m.DiskTotal), minFreeBytes):
+		case m == nil:
+			unreported = append(unreported, n.Name)
+		case float64(m.DiskTotal-m.DiskUsed) < min(minFreeShare*float64(m.DiskTotal), minFreeBytes):
 			r.add(remedy, "the disk of %s has only %s of %s free", n.Name, human.FormatSize(float64(m.DiskTotal-m.DiskUsed)), human.FormatSize(float64(m.DiskTotal)))
 		}
 	}
@@ -288,8 +316,12 @@ func (c checker) disks(r *Result) {
 func (c checker) versions(r *Result) {
 	names := map[string][]string{}
 	for _, n := range c.Mesh.Nodes {
+		version := n.Version
+		if c.diagnosticsOf(n).Older { // builds between two releases have the same number
+			version += " (an older build)"
+		}
 		if n.Version != "" {
-			names[n.Version], r.Summary = append(names[n.Version], n.Name), n.Version
+			names[version], r.Summary = append(names[version], n.Name), version
 		}
 	}
 	if len(names) < 2 {
@@ -323,17 +355,21 @@ func (c checker) certificates(r *Result) {
 			r.add(remedy, "the certificate of %s expires at %s", d.Name, human.FormatTime(d.CertificateExpires))
 		}
 	}
-	c.noteUnreported(r)
+	r.noteUnreported(c.withoutDiagnostics())
 }
 
-// noteUnreported says in the summary which nodes were left out of a check.
-func (c checker) noteUnreported(r *Result) {
-	var names []string
+// withoutDiagnostics returns the names of the nodes that have not reported their diagnostics.
+func (c checker) withoutDiagnostics() (names []string) {
 	for _, n := range c.Mesh.Nodes {
 		if c.diagnosticsOf(n).Error != "" {
 			names = append(names, n.Name)
 		}
 	}
+	return names
+}
+
+// noteUnreported says in the summary which nodes were left out of a check.
+func (r *Result) noteUnreported(names []string) {
 	if len(names) > 0 {
 		r.Summary = strings.TrimPrefix(r.Summary+"; no report from "+strings.Join(names, ", "), "; ")
 	}
@@ -393,5 +429,5 @@ func (c checker) backups(r *Result) {
 	default:
 		r.Summary = "last saved at " + human.FormatTime(last)
 	}
-	c.noteUnreported(r)
+	r.noteUnreported(c.withoutDiagnostics())
 }

@@ -49,6 +49,12 @@ func TestChecks(t *testing.T) {
 		{"", "", false, func(f *Facts) { f.Mesh.Nodes[1].Workspace = "archived" }},
 		{"modules", "b has not announced", true, func(f *Facts) { f.Mesh.Nodes[1].Workspace, f.Mesh.Nodes[1].Modules = "", nil }},
 		{"modules", "b is still importing module ml", true, func(f *Facts) { f.Mesh.Nodes[1].Importing = []string{"ml"} }},
+		{"quorum", "the mesh is catching up", true, func(f *Facts) {
+			f.Mesh.Standing, f.Mesh.Nodes = "is catching up", append(f.Mesh.Nodes, f.Mesh.Nodes[1])
+		}},
+		{"modules", "b can no longer import module shop: x", true, func(f *Facts) { f.Diagnostics.Nodes[1].ImportErrors = map[string]string{"shop": "x"} }},
+		{"versions", "0.2.0 (an older build) on a", false, func(f *Facts) { f.Diagnostics.Nodes[0].Older = true }},
+		{"drains", "'coflux workspaces resume -w prod'", false, func(f *Facts) { f.Workspaces[0].Paused = true }},
 		{"quorum", "diverged", true, func(f *Facts) { f.Mesh.Nodes[0].Divided = true }},
 		{"nodes", "b is offline; start it", true, func(f *Facts) { f.Mesh.Nodes[1].State = "gone" }},
 		{"nodes", "b is not responding", true, func(f *Facts) { f.Mesh.Nodes[1].Slots = nil }},

@@ -24,6 +24,7 @@ type Facts struct {
 // Workspace holds the facts about a workspace that is not archived.
 type Workspace struct {
 	Name        string
+	Paused      bool
 	Sessions    map[string]client.Session
 	Deployments map[string]client.Deployment
 	Triggers    map[string]client.Trigger
@@ -60,7 +61,7 @@ func Gather(ctx context.Context, c *client.Client, now time.Time) (Facts, error)
 				return f, fmt.Errorf("failed to read workspace %s: %w", w.Name, err)
 			}
 		}
-		f.Workspaces = append(f.Workspaces, Workspace{w.Name, sessions.Value, deployments.Value, triggers.Value})
+		f.Workspaces = append(f.Workspaces, Workspace{w.Name, w.State == "paused", sessions.Value, deployments.Value, triggers.Value})
 	}
 	return f, nil
 }

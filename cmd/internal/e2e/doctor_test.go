@@ -33,7 +33,7 @@ func TestDoctor(t *testing.T) {
 
 	third.hardKill()
 	doctor(1, third.name+` is offline\s+remedy: start it`)
-	doctor(1, "timed out: "+third.name+" is offline", "--wait", "--timeout", "1s")
+	doctor(1, "timed out: .*"+third.name, "--wait", "--timeout", "1s")
 	// The restarted node is ready for Raft before it has imported its code.
 	gate := filepath.Join(t.TempDir(), "gate")
 	m.write("slow_import.py", "import os, time, coflux\nwhile not os.path.exists("+strconv.Quote(gate)+"): time.sleep(0.05)\n@coflux.task\ndef noop(): pass\n")
@@ -43,8 +43,8 @@ func TestDoctor(t *testing.T) {
 	if err := os.WriteFile(gate, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if o := n.cli("doctor", "--wait"); o.status != 0 {
-		t.Fatalf("--wait exited with %d: %s", o.status, o.stderr)
+	if o := n.cli("doctor", "--wait"); o.status != 0 || !strings.Contains(o.stdout, "the mesh survives") {
+		t.Fatalf("--wait exited with %d: %s%s", o.status, o.stdout, o.stderr)
 	}
 	// After --wait, the mesh survives the restart of the next node.
 	second.hardKill()

@@ -139,6 +139,9 @@ func (p *Client) GetJSON(ctx context.Context, id, path string, v any) error {
 	return json.NewDecoder(io.LimitReader(body, 1<<20)).Decode(v)
 }
 
+// IsNotFound reports whether a peer responded with 404, as an older node does to a new request.
+func IsNotFound(err error) bool { return errors.Is(err, errPeerNotFound) }
+
 // errPeerNotFound and errPeerFull represent a peer's 404 and 507 responses.
 var (
 	errPeerNotFound = errors.New("not found on the peer")

@@ -21,6 +21,7 @@ func TestMask(t *testing.T) {
 		`{"api_key":"abc","n":1}`:                                             `{"api_key":***,"n":1}`,
 		`{'password': 'two words', 'user': 'ann'}`:                            `{'password': ***, 'user': 'ann'}`,
 		`error="password=\"two words\" is wrong"`:                             `error="password=*** is wrong"`,
+		"api_key: k Authorization: Bearer t":                                  "api_key: *** Authorization: Bearer ***",
 		"password: hunter2":                                                   "password: ***",
 		"run --api-key=abc --db-password abc -v":                              "run --api-key=*** --db-password *** -v",
 		"Server=db;Pwd=abc;Port=1":                                            "Server=db;Pwd=***;Port=1",

@@ -14,13 +14,13 @@ class InstallHintsTest(unittest.TestCase):
             (
                 "yaml",
                 "",
-                f"Tasks run with {sys.executable}, because it was asked for. If yaml is a package, .* install .*pyyaml$",
+                f"Tasks run with {sys.executable}, because it was specified explicitly. If yaml is a package, .* install .*pyyaml$",
             ),
             ("yaml", "/code", "list pyyaml in requirements.txt"),
             ("os.nothing", "", "^$"),
         ):
             with unittest.mock.patch.dict(
-                os.environ, COFLUX_DEPLOYED=deployed, COFLUX_PYTHON_BECAUSE="it was asked for"
+                os.environ, COFLUX_DEPLOYED=deployed, COFLUX_PYTHON_BECAUSE="it was specified explicitly"
             ):
                 self.assertRegex(_install_hints.hint(ModuleNotFoundError(name=module)), pattern)
 
