@@ -171,6 +171,9 @@ func (s *Server) waitUntil(ctx context.Context, v *state.View, check func(*state
 			return v, false, nil
 		}
 		reading, err := s.State.Read(ctx, true)
+		if err != nil && ctx.Err() != nil { // the wait ended during the read
+			return v, false, nil
+		}
 		if err != nil {
 			return v, false, err
 		}
