@@ -64,7 +64,7 @@ func (o *renameOptions) promptCarryOver(a *app, renamed map[string]string, befor
 	for _, name := range slices.Sorted(maps.Keys(renamed)) {
 		old, effect := before[renamed[name]], "events that it has already processed may start another run"
 		if old.Source.SkipExisting {
-			effect = "files that have no run yet never get one"
+			effect = "unprocessed files will be skipped"
 		} else if old.Source.Kind == "finished" {
 			effect = "the runs that it has yet to start are dropped"
 		}
@@ -138,9 +138,9 @@ func changeEffect(old, s client.Source) string {
 	case s.Kind != "files":
 		return "."
 	case s.SkipExisting:
-		return ". Files that match for the first time get runs, unless they are older than the trigger (existing=False)."
+		return ". Files that match for the first time start runs, unless they are older than the trigger (existing=False)."
 	}
-	return ". All files that match for the first time get runs, including old ones."
+	return ". All files that match for the first time start runs, including old ones."
 }
 
 // warnAboutExpectations warns about each expect= that cannot raise an alert.
@@ -183,7 +183,7 @@ func warnAboutDownstream(ctx context.Context, a *app, c *client.Client, workspac
 		for _, upstream := range triggers[name].Source.What {
 			module, target, _ := strings.Cut(upstream, "/")
 			if _, exists := manifests.Value[module][target]; !exists {
-				a.logf("warning: trigger %s follows %s, which does not exist. If it was renamed, update finished(...) now: runs that finish in the meantime are not followed", name, upstream)
+				a.logf("warning: trigger %s follows %s, which does not exist. If it was renamed, update finished(...) now: runs that finish in the meantime will not trigger it", name, upstream)
 			}
 		}
 	}

@@ -251,7 +251,7 @@ def _poll(spec: _Spec, table: _Table, state: dict[str, Any]) -> list[Any]:
 
     if state.get("source", spec.source) != spec.source:
         log_warning(
-            "the query has changed: recent rows that match only now get runs, and older ones do not"
+            "the query has changed: recent rows that match only now start runs, and older ones do not"
         )
     packed = b"".join(_PACKED.pack(digest, *entry) for digest, entry in entries.items())
     state.clear()

@@ -203,7 +203,7 @@ class _Progress:
         elif state["mailbox"] != self.mailbox:
             log_warning(
                 "the folder or its UIDVALIDITY has changed: it is read again, and only unknown"
-                " emails get runs"
+                " emails start runs"
             )
             other_folder = state["mailbox"][:2] != self.mailbox[:2]
             if self.uid < self.skip_to or other_folder and not account.existing:
