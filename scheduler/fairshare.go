@@ -110,7 +110,7 @@ func (s *shares) waitingSince(e *state.Execution, target *contender, sharer stat
 		return at
 	}
 	since, at := waitingSince(e), target.LastTurn(sharer)
-	if at > 0 && at == s.latest {
+	if at > 0 && at >= s.latest {
 		return s.now
 	}
 	return max(since, at)

@@ -194,6 +194,21 @@ func TestSingleCallGetsTheNextCapacity(t *testing.T) {
 	}
 }
 
+// Each sweep has one permit, so it uses nothing at the moment when that is free.
+func TestSingleCallGoesBeforeSeveralSweeps(t *testing.T) {
+	t.Parallel()
+	f := newFarm(t)
+	small := f.start(f.user())
+	f.sweep(f.start(f.user()), "db", 100)
+	f.sweep(f.start(f.user()), "db", 100)
+	for range 10 {
+		f.run(3)
+		if n := f.await(f.sweep(small, "db", 1)[0], 10); n > 0 {
+			t.Fatalf("%d calls of the sweeps started first", n)
+		}
+	}
+}
+
 func TestSlotsAreSharedByUserAndThenByRun(t *testing.T) {
 	t.Parallel()
 	f := newFarm(t)
@@ -243,18 +258,20 @@ func TestCalledWorkflowsShareTheJobOfTheirCaller(t *testing.T) {
 // With a single permit, every run's usage is zero whenever the permit is granted.
 func TestRunsTakeTurnsForOnePermit(t *testing.T) {
 	t.Parallel()
-	f := newFarm(t)
-	for range 4 {
-		f.sweep(f.start(nil), "lock", 20)
-	}
-	f.run(41)
-	counts := map[string]int{}
-	for _, e := range f.started[len(f.started)-40:] {
-		counts[e.Run]++
-	}
-	for run, n := range counts {
-		if n != 10 {
-			t.Errorf("run %s got %d of 40 turns, want 10", run, n)
+	for _, runs := range []int{2, 4} {
+		f := newFarm(t)
+		for range runs {
+			f.sweep(f.start(nil), "lock", 50)
+		}
+		f.run(41)
+		counts := map[string]int{}
+		for _, e := range f.started[len(f.started)-40:] {
+			counts[e.Run]++
+		}
+		for run, n := range counts {
+			if n != 40/runs {
+				t.Errorf("one of %d runs, %s, got %d of 40 turns", runs, run, n)
+			}
 		}
 	}
 }

@@ -130,6 +130,11 @@ func (d *decision) createNextAttempt(e *state.Execution, result *state.Result) (
 func (d *decision) end(e *state.Execution, result *state.Result, next *state.Execution, delay int64) {
 	done := *e
 	done.Result, done.CompletedAt, done.Job = result, d.now, state.Job{}
+	if e.Session != "" {
+		if served := d.Served(e.Workspace, e.Module, e.Target); served.ExtendTurn(e, d.now) {
+			d.Put(&served)
+		}
+	}
 	d.settleStreams(&done)
 	d.Put(&done)
 	d.emit(EventFinished, "", e.ID())

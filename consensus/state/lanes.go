@@ -107,7 +107,7 @@ func (e *Execution) Sharers() (owner, job Sharer) {
 	return Sharer{e.Job.Owner, e.Priority, ""}, Sharer{e.Job.Owner, e.Priority, e.JobID()}
 }
 
-// Turn records when an execution of a sharer was last assigned, in log time.
+// Turn records when an execution of a sharer last started or ended, in log time.
 type Turn struct {
 	Sharer Sharer `codec:"s"`
 	At     int64  `codec:"a"`
@@ -145,4 +145,18 @@ func (s *Served) RecordTurn(e *Execution, backlog bool, now int64) {
 	}
 	turns = append(turns, Turn{owner, now})
 	s.At, s.Turns = now, turns[max(0, len(turns)-maxTurns):]
+}
+
+// ExtendTurn records that a job with a backlog has used the target until now, so that it does not
+// count as waiting while its executions run. It reports whether the row has changed.
+func (s *Served) ExtendTurn(e *Execution, now int64) bool {
+	owner, job := e.Sharers()
+	if s.LastTurn(job) == 0 {
+		return false
+	}
+	started := s.At
+	// The end must sort before the start that takes its place in the same entry.
+	s.RecordTurn(e, true, max(now-1, s.LastTurn(owner)))
+	s.At = started
+	return true
 }
