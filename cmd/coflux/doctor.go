@@ -77,7 +77,7 @@ func (o *doctorOptions) run(ctx context.Context, a *app, c *client.Client, _ []s
 		for _, why := range missing {
 			a.logf("the bundle has no settings or log of %s", printable(why))
 		}
-		a.logf("Wrote %s. Tokens, passwords and URL paths are masked, but logs can quote your code: read it before you share it.", o.bundle)
+		a.logf("Wrote %s. Credentials in common formats are masked, but an error can quote anything: read it before you share it.", o.bundle)
 	}
 	switch {
 	case !report.Quorum:

@@ -9,6 +9,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/cmd/internal/human"
 	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/text/truncate"
 )
 
 // The statuses of a check.
@@ -211,8 +212,7 @@ func (c checker) modules(r *Result) {
 		for _, m := range n.Modules {
 			switch {
 			case m.Error != nil:
-				lines := strings.Split(strings.TrimSpace(*m.Error), "\n")
-				r.add("fix the code or install what is missing; 'coflux nodes' shows the whole error", "%s cannot import module %s: %s", n.Name, m.Name, lines[len(lines)-1])
+				r.add("fix the code or install what is missing; 'coflux nodes' shows the whole error", "%s cannot import module %s: %s", n.Name, m.Name, truncate.Runes(strings.Join(strings.Fields(*m.Error), " "), 300, "…"))
 			case len(m.Refused) > 0:
 				r.add("fix the definition", "%s does not serve all of module %s: %s", n.Name, m.Name, m.Refused[0])
 			case !m.Serving && len(m.Plain) == 0 || m.Targets > 0 && c.Mesh.Quorum && !c.connected(n, m.Name):

@@ -61,7 +61,7 @@ func TestChecks(t *testing.T) {
 		{"nodes", "b is stopping", true, func(f *Facts) { f.Mesh.Nodes[1].Draining = true }},
 		{"nodes", "b is not ready: no leader", true, func(f *Facts) { f.Diagnostics.Nodes[1].NotReady = "no leader" }},
 		{"modules", "b is not serving module shop yet", true, func(f *Facts) { delete(f.Workspaces[0].Sessions, "b") }},
-		{"modules", "a cannot import module shop: ImportError: x", true, func(f *Facts) { f.Mesh.Nodes[0].Modules[0].Error = new("Traceback\nImportError: x\n") }},
+		{"modules", "a cannot import module shop: OSError: no (shop.py, line 2)", true, func(f *Facts) { f.Mesh.Nodes[0].Modules[0].Error = new("OSError: no\n (shop.py, line 2)") }},
 		{"modules", "b does not have deployment etl", true, func(f *Facts) {
 			f.Workspaces[0].Deployments = map[string]client.Deployment{"etl": {Nodes: map[string]string{"a": "", "b": "it is importing the modules"}}}
 		}},

@@ -47,7 +47,7 @@ var allowedImports = map[string][]string{
 	// The local directory in which a failed step is debugged.
 	"cmd/internal/fix": {"cmd/internal/clierr", "cmd/internal/deploy", "cmd/internal/download", "cmd/internal/jsonfile", "cmd/internal/runview", "node/api/client", "node/code/bundle", "node/code/environment", "pyexec/interpreter", "pyexec/sdk"},
 	// Parses crontabs and imports them as schedules.
-	"cmd/internal/doctor":  {"cmd/internal/human", "consensus/atomicfile", "node/api/client", "node/telemetry/support"},
+	"cmd/internal/doctor":  {"cmd/internal/human", "consensus/atomicfile", "node/api/client", "node/telemetry/support", "node/text/truncate"},
 	"cmd/internal/crontab": {"cmd/internal/clierr", "cmd/internal/human", "cmd/internal/wait", "node/api/client", "node/text/decode", "scheduler/cron", "scheduler/timezones"},
 	// Runs and compares benchmarks.
 	"cmd/internal/bench": {"cmd/internal/clierr", "cmd/internal/human", "cmd/internal/localmesh", "cmd/internal/version", "node/api/client"},

@@ -60,9 +60,9 @@ var masks = []struct {
 	// The paths of chat webhooks, and the queries of signed URLs, are credentials.
 	{regexp.MustCompile(`(https?://[^\s/?"]+)[/?][^\s"]+`), "$1/***"},
 	{regexp.MustCompile(`(/hooks/)[^\s"]+`), "$1***"},
-	{regexp.MustCompile(`(?i)(bearer |authorization\W{1,5}basic )[\w.~+/=-]+`), "$1***"},
+	{regexp.MustCompile(`(?i)(bearer |authorization\W{1,5}\w+ )[\w.~+/=-]+`), "$1***"},
 	// A log line may have escaped the quotes.
-	{regexp.MustCompile(`(?i)(` + credentialName + `\\?["']? ?[=:] ?)(?:\\".*?\\"|"[^"\n]*"|'[^'\n]*'|[^\s"'&,;]+)`), "$1***"},
+	{regexp.MustCompile(`(?i)(` + credentialName + `(?:\\?["']? ?[=:]|\\?["'],) ?)(?:\\".*?\\"|b?"[^"\n]*"|b?'[^'\n]*'|[^\s"'&,;]+)`), "$1***"},
 	{regexp.MustCompile(`(?i)(--[\w-]*` + credentialName + ` )[^\s"'-][^\s"']*`), "$1***"},
 }
 

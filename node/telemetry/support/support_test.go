@@ -22,6 +22,8 @@ func TestMask(t *testing.T) {
 		`{'password': 'two words', 'user': 'ann'}`:                            `{'password': ***, 'user': 'ann'}`,
 		`error="password=\"two words\" is wrong"`:                             `error="password=*** is wrong"`,
 		"api_key: k Authorization: Bearer t":                                  "api_key: *** Authorization: Bearer ***",
+		"Authorization: Token t":                                              "Authorization: Token ***",
+		`{'password': b'x'} ('password', 'y')`:                                `{'password': ***} ('password', ***)`,
 		"password: hunter2":                                                   "password: ***",
 		"run --api-key=abc --db-password abc -v":                              "run --api-key=*** --db-password *** -v",
 		"Server=db;Pwd=abc;Port=1":                                            "Server=db;Pwd=***;Port=1",
