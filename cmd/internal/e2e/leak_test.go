@@ -31,7 +31,8 @@ func (n *node) countResources() (h resourceCounts) {
 	h.threads = len(tasks)
 	for _, dir := range []string{filepath.Join(n.m.dir, "tmp-"+n.name), filepath.Join(n.dir, "scratch")} {
 		_ = filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
-			if err == nil && path != dir && !workDir.MatchString(path) {
+			// Python adds bytecode to the SDK when it first imports a module.
+			if err == nil && path != dir && !workDir.MatchString(path) && !strings.Contains(path, "/scratch/sdk-") {
 				h.files++
 			}
 			return nil

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -75,11 +76,17 @@ func (m *mesh) cutPower() {
 			}
 			return ""
 		})
-		if err := mountImage(n.dir); err != nil {
+		// The mount namespace of a parallel test may keep the dead file system alive, and mounting the
+		// same image again would return that one.
+		image := n.dir + ".img"
+		if out, err := exec.Command("cp", "--sparse=always", image, image+".new").CombinedOutput(); err != nil {
+			t.Fatalf("copy the disk of %s: %v: %s", n.name, err, out)
+		}
+		if err := errors.Join(os.Rename(image+".new", image), mountImage(n.dir)); err != nil {
 			t.Fatal(err)
 		}
-		if text, _ := os.ReadFile(filepath.Join(n.dir, "unsynced")); len(text) > 0 {
-			t.Fatalf("unsynced data of %s survived the simulated power failure", n.name)
+		if text, err := os.ReadFile(filepath.Join(n.dir, "unsynced")); len(text) > 0 || err != nil && !errors.Is(err, os.ErrNotExist) {
+			t.Fatalf("after the simulated power failure, the unsynced file of %s has %q, %v", n.name, text, err)
 		}
 	}
 }
