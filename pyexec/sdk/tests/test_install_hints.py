@@ -20,7 +20,9 @@ class InstallHintsTest(unittest.TestCase):
             ("os.nothing", "", "^$"),
         ):
             with unittest.mock.patch.dict(
-                os.environ, COFLUX_DEPLOYED=deployed, COFLUX_PYTHON_BECAUSE="it was specified explicitly"
+                os.environ,
+                COFLUX_DEPLOYED=deployed,
+                COFLUX_PYTHON_BECAUSE="it was specified explicitly",
             ):
                 self.assertRegex(_install_hints.hint(ModuleNotFoundError(name=module)), pattern)
 
