@@ -45,7 +45,7 @@ type (
 	backupRestoreOptions     struct{ unsupportedOptions }
 	workerOptions            struct {
 		unsupportedOptions
-		user bool
+		agentRun bool
 	}
 )
 
