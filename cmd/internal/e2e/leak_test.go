@@ -19,9 +19,9 @@ type resourceCounts struct {
 	processes, descriptors, files, threads int
 }
 
-// workDir matches an execution's working directory, but not its contents. As many are kept for
-// reuse as were in use concurrently.
-var workDir = regexp.MustCompile(`/scratch/x[0-9]+$`)
+// workDir matches an execution's working or temporary directory, but not its contents. As many are
+// kept for reuse as were in use concurrently.
+var workDir = regexp.MustCompile(`/(scratch|tmp-[^/]+/[^/]+)/x[0-9]+$`)
 
 func (n *node) countResources() (h resourceCounts) {
 	h.processes = len(executorPIDs(n.id))
@@ -31,8 +31,7 @@ func (n *node) countResources() (h resourceCounts) {
 	h.threads = len(tasks)
 	for _, dir := range []string{filepath.Join(n.m.dir, "tmp-"+n.name), filepath.Join(n.dir, "scratch")} {
 		_ = filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
-			// Python adds bytecode to the SDK when it first imports a module.
-			if err == nil && path != dir && !workDir.MatchString(path) && !strings.Contains(path, "/scratch/sdk-") {
+			if err == nil && path != dir && !workDir.MatchString(path) {
 				h.files++
 			}
 			return nil
