@@ -241,6 +241,10 @@ func requiredAccess(v *state.View, r Request) (role string, scopes []accessScope
 		return RoleOperate, scopesOf(q.Workspace)
 	case *RemoveWebhook:
 		return RoleOperate, scopesOf(q.Workspace)
+	case *SetVariable:
+		return RoleOperate, scopesOf(q.Workspace) // workflows read a value that none of them has checked
+	case *DeleteVariable:
+		return RoleOperate, scopesOf(q.Workspace)
 	case *ForgetMemory:
 		return RoleOperate, scopesOf(q.Workspace)
 	case *SetLimit:

@@ -284,7 +284,7 @@ func (r *replay) retry(keep, timeout bool) {
 	// attempt fail in the same way. A task also repeats its sleeps, but a workflow need not wait
 	// for days again.
 	r.forget(func(o placedObservation) bool {
-		timed := o.Kind == state.ObservedEmpty || o.Kind == state.ObservedTimer || o.Kind == state.ObservedNow
+		timed := o.Kind == state.ObservedEmpty || o.Kind == state.ObservedTimer || o.Kind == state.ObservedNow || o.Kind == state.ObservedPeek
 		return !r.influenced(o) && (timed || o.Kind == state.ObservedSleep && !r.workflow)
 	})
 	// Failed calls and calls without a memo key are made again. They return new handles, so calls

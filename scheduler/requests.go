@@ -110,6 +110,10 @@ var kinds = []struct {
 	{90, "repair_step", func() Request { return &RepairStep{} }},               // repair.go
 	{92, "read_calls", func() Request { return &ReadCalls{} }},                 // replay.go
 	{93, "forget_memory", func() Request { return &ForgetMemory{} }},           // memory_reset.go
+	{100, "read_variable", func() Request { return &ReadVariable{} }},          // variables_access.go
+	{101, "write_variable", func() Request { return &WriteVariable{} }},        // variables_access.go
+	{102, "set_variable", func() Request { return &SetVariable{} }},            // variables.go
+	{103, "delete_variable", func() Request { return &DeleteVariable{} }},      // variables.go
 }
 
 // Name returns the name of a request, for logs.
@@ -180,6 +184,8 @@ type Answer struct {
 	New bool `codec:"nw,omitempty"`
 	// Calls is the response to ReadCalls.
 	Calls *Calls `codec:"cl,omitempty"`
+	// Variable is the response to ReadVariable and WriteVariable.
+	Variable *VariableAnswer `codec:"va,omitempty"`
 }
 
 // Reply is the response to one request, sent after its log entry is committed.

@@ -131,6 +131,10 @@ func samples() []Request {
 		&RepairStep{RequestID: "q", Workspace: "W", Step: "R:2", Arguments: []state.Argument{{Index: 1}}, Result: &state.Value{Data: []byte("1")}, Note: "n", Alone: true, Repeat: true, Check: true},
 		&ReadCalls{Session: "S", Execution: "R:1:2", Step: 2},
 		&ForgetMemory{RequestID: "q", Workspace: "W", Module: "m", Target: "t"},
+		&ReadVariable{Session: "S", Execution: "R:1:1", Number: 2, Name: "last_id", Peek: true, Replays: 3},
+		&WriteVariable{Session: "S", Execution: "R:1:1", Number: 2, Name: "last_id", Value: state.Value{Data: []byte("7")}},
+		&SetVariable{RequestID: "q", Workspace: "W", Name: "last_id", Value: state.Value{Data: []byte("7")}},
+		&DeleteVariable{RequestID: "q", Workspace: "W", Name: "last_id"},
 	}
 }
 

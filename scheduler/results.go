@@ -136,6 +136,7 @@ func (d *decision) end(e *state.Execution, result *state.Result, next *state.Exe
 		}
 	}
 	d.settleStreams(&done)
+	d.settleVariables(&done)
 	d.Put(&done)
 	d.emit(EventFinished, "", e.ID())
 	if e.Session != "" {

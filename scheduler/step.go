@@ -87,6 +87,8 @@ const (
 	// EventWanted means that a suspended execution waits for an item of Stream, whose writer may
 	// need to continue.
 	EventWanted
+	// EventLocked means that the run with the handle Lock now holds that lock, and continues.
+	EventLocked
 )
 
 // Event is a message to be sent to agents.
@@ -96,6 +98,7 @@ type Event struct {
 	Execution state.ExecutionID
 	Input     state.InputID
 	Stream    string
+	Lock      string
 }
 
 // decision is one request being decided.
@@ -134,6 +137,7 @@ func Step(scratch *state.Scratch, in Input) Output {
 	b.schedules()
 	b.expireRequests()
 	b.expireStarts()
+	b.expireVariables()
 	b.sweep()
 	b.release()
 	b.correctHolds()

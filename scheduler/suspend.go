@@ -139,6 +139,11 @@ func (d *decision) awaitAny(e *state.Execution, handles []state.Reference) (wait
 	}
 	anyFinal := false
 	for _, h := range handles {
+		if h.Kind == state.KindLock {
+			anyFinal = anyFinal || !LockPending(&d.View, h.ID)
+			waits = append(waits, &state.Wait{Kind: h.Kind, On: h.ID})
+			continue
+		}
 		exists := false
 		switch h.Kind {
 		case state.KindExecution:

@@ -134,6 +134,7 @@ const (
 	CauseTime     = "time"     // not due yet
 	CauseQuestion = "question" // an unanswered question
 	CauseRunning  = "running"  // in progress
+	CauseState    = "state"    // another run holds the lock of a variable
 )
 
 // Cause describes what blocks an execution, or something that it waits for.
@@ -175,7 +176,7 @@ func (y *Why) Causes(id state.ExecutionID, now int64) (causes []Cause) {
 			continue
 		}
 		awaitedIDs, questions := y.waitsFor(e)
-		var found []Cause
+		found := y.lockCauses(e)
 		for _, q := range questions {
 			found = append(found, Cause{Kind: CauseQuestion, Execution: e, Reason: fmt.Sprintf("is waiting for an answer: respond with 'coflux inputs respond %s ANSWER'", q)})
 		}
@@ -209,6 +210,9 @@ func (y *Why) waitsFor(e *state.Execution) (awaitedIDs, questions []string) {
 		} else if in := VisibleInput(y.view, e.Workspace, id); in != nil && in.Response == nil {
 			questions = append(questions, id)
 		}
+	}
+	for _, c := range y.lockCauses(e) {
+		add(c.Holders[0])
 	}
 	for _, r := range WaitsFor(y.view, e) {
 		add(r.ID)
@@ -324,7 +328,8 @@ func (y *Why) blocked(id state.ExecutionID) bool {
 			return true
 		}
 	}
-	return false
+	e := y.view.Execution(id)
+	return e != nil && len(y.lockCauses(e)) > 0
 }
 
 // running returns the executions on the given sessions that are not waiting for others.

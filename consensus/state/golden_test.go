@@ -111,6 +111,10 @@ func goldenRows() []Row {
 func schema3Rows() []Row {
 	return []Row{
 		&Observations{Run: "R1", Step: 1, Attempt: 2, Number: 3, More: true, List: []Observation{{ID: 4, Kind: ObservedFailure, Key: "R1:2:1", Value: 5, Call: "ab#0", Request: 6}}},
+		&Variable{Workspace: "W", Name: "last_id", Version: 2, Value: &Value{Data: []byte("7")}, SetAt: 3, Run: "R1", Workflow: "m/t", SetBy: "ann"},
+		&VariableLock{Run: "R1", Workspace: "W", Name: "last_id", Recurrence: 2, Ticket: 3, Handle: "R1/lock/2/4", Read: 1, Unverified: true, Committed: true,
+			Write: &VariableWrite{Attempt: 2, Request: 5, Value: Value{Data: []byte("7")}}},
+		&VariableRead{Run: "R1", Name: "last_id", Number: 1, Value: &Value{Data: []byte("6")}, FromClient: true},
 	}
 }
 

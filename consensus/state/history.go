@@ -50,6 +50,8 @@ const (
 	ObservedNow ObservationKind = "now"
 	// ObservedSleep: a sleep of Key milliseconds started at Value, in microseconds since 1970.
 	ObservedSleep ObservationKind = "sleep"
+	// ObservedPeek: peek() of the variable Key returned the VariableRead with the number Value.
+	ObservedPeek ObservationKind = "peek"
 	// ObservedFailure: the step saw the handle or stream Key fail, or cancelled it.
 	ObservedFailure ObservationKind = "failure"
 	// ObservedUncaught: the step ended without handling the failure of Key. The calls after that

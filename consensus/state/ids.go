@@ -70,3 +70,14 @@ func RunOf(id string) string {
 	}
 	return id
 }
+
+// LockHandle returns the handle of the lock that an attempt of a run's workflow asks for in one of
+// its requests, written `R/lock/1/4`.
+func LockHandle(e ExecutionID, request int64) string {
+	return e.Run + "/lock/" + strconv.Itoa(e.Attempt) + "/" + strconv.FormatInt(request, 10)
+}
+
+// IsLockHandle reports whether handle has the form that LockHandle returns.
+func IsLockHandle(handle string) bool {
+	return strings.HasPrefix(handle[len(RunOf(handle)):], "/lock/")
+}

@@ -18,6 +18,8 @@ var runTables = []struct {
 	{TableInputs, func(run string) string { return run + "\x00" }},
 	{TableCheckpoints, func(run string) string { return run + "\x00" }},
 	{TableHistory, func(run string) string { return run + "\x00" }},
+	{TableVariableLocks, func(run string) string { return run + "\x00" }},
+	{TableVariableReads, func(run string) string { return run + "\x00" }},
 	{TableDependencies, func(run string) string { return run + ":" }}, // from here on, keys begin with an execution ID
 	{TableStreams, func(run string) string { return run + ":" }},
 	{TableChunks, func(run string) string { return run + ":" }},

@@ -87,6 +87,13 @@ var Introduced = Formats{
 	{Schema: 3, Release: "0.2.0", What: "--keep-failures", Table: TableExecutions, Field: "KeepsFailures"},
 	{Schema: 3, Release: "0.2.0", What: "--keep-failures", Table: TableExecutions, Field: "ForgetsFailures"},
 	{Schema: 3, Release: "0.2.0", What: "forgetting a memory estimate", Request: "forget_memory"},
+	{Schema: 3, Release: "0.2.0", What: "state between runs", Table: TableVariables},
+	{Schema: 3, Release: "0.2.0", What: "state between runs", Table: TableVariableLocks},
+	{Schema: 3, Release: "0.2.0", What: "state between runs", Table: TableVariableReads},
+	{Schema: 3, Release: "0.2.0", What: "state between runs", Request: "read_variable"},
+	{Schema: 3, Release: "0.2.0", What: "state between runs", Request: "write_variable"},
+	{Schema: 3, Release: "0.2.0", What: "state between runs", Request: "set_variable"},
+	{Schema: 3, Release: "0.2.0", What: "state between runs", Request: "delete_variable"},
 }
 
 // Format is something that nodes write to the log or send to each other, and that older versions do

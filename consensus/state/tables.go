@@ -53,6 +53,9 @@ const (
 	TableWebhooks      Table = 46
 	TableDeskRuns      Table = 48
 	TableHistory       Table = 50
+	TableVariables     Table = 51
+	TableVariableLocks Table = 52
+	TableVariableReads Table = 53
 )
 
 // spec describes one table: its number, its name, a constructor for an empty row, and its secondary
@@ -216,6 +219,14 @@ var specs = []spec{
 		by("wished", func(r *DeskRun) (string, bool) { return r.key(), r.MailRequested() }),
 	}, 0},
 	{TableHistory, "history", func() Row { return &Observations{} }, nil, 0},
+	{TableVariables, "variables", func() Row { return &Variable{} }, []index{
+		by("deleted", func(x *Variable) (string, bool) { return be8(x.SetAt) + x.key(), x.Value == nil }),
+	}, 0},
+	{TableVariableLocks, "variable_locks", func() Row { return &VariableLock{} }, []index{
+		by("queue", func(l *VariableLock) (string, bool) { return join(l.Workspace, l.Name) + be8(l.Ticket), l.Ticket > 0 }),
+		by("handle", func(l *VariableLock) (string, bool) { return join(l.Run, l.Handle), l.Ticket > 0 }),
+	}, 0},
+	{TableVariableReads, "variable_reads", func() Row { return &VariableRead{} }, nil, 0},
 }
 
 // maxIndexes is the maximum number of indexes of a table, including "id".

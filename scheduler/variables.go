@@ -1,0 +1,161 @@
+package scheduler
+
+import (
+	"regexp"
+	"slices"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+)
+
+// Limits on variables, which users know as state.
+const (
+	// maxVariableBytes is the maximum size of a value, including its blobs.
+	maxVariableBytes = 16 << 20
+	// maxVariables is the maximum number of variables with a value in a workspace.
+	maxVariables = 10_000
+	// variableVersions is the number of versions that are kept of each variable.
+	variableVersions = 20
+	// deletedVariableAge is how long the history of a deleted variable is kept, in milliseconds.
+	deletedVariableAge = 30 * 24 * 3600 * 1000
+	// maxRunVariables and maxUncommitted limit the number of a run's locks and the bytes of its
+	// writes as counted by sizeOf, because one log entry commits them all.
+	maxRunVariables = 100
+	maxUncommitted  = 192 << 10
+)
+
+// CodeLocked means that a run holds the lock of a variable.
+const CodeLocked = "locked"
+
+// variableName matches names that are also valid as a segment of a URL path.
+var variableName = regexp.MustCompile(`^[\pL\pN_][\pL\pN_.:@+=-]{0,199}$`)
+
+// CheckVariableName returns an error if name is not a valid name for a variable.
+func CheckVariableName(name string) error {
+	if variableName.MatchString(name) {
+		return nil
+	}
+	return refuse(CodeBadRequest, "%.200q is not a valid state name: use 1 to 200 letters, digits and _.:@+=-, starting with a letter, a digit or _", name)
+}
+
+// SetVariable is a client's request to set a variable.
+type SetVariable struct {
+	// RequestID is an optional ULID. A duplicate request with the same ID has no effect.
+	RequestID       string
+	Workspace, Name string
+	Value           state.Value
+}
+
+func (r *SetVariable) decide(d *decision) (Answer, error) {
+	return d.changeVariable(r.RequestID, r.Workspace, r.Name, &r.Value)
+}
+
+// DeleteVariable is a client's request to delete the value that a variable has in the workspace
+// itself.
+type DeleteVariable struct {
+	RequestID, Workspace, Name string // as in SetVariable
+}
+
+func (r *DeleteVariable) decide(d *decision) (Answer, error) {
+	return d.changeVariable(r.RequestID, r.Workspace, r.Name, nil)
+}
+
+// changeVariable sets a variable for a client, or deletes it if value is nil.
+func (d *decision) changeVariable(requestID, workspace, name string, value *state.Value) (Answer, error) {
+	if previous, err := d.previousAnswer(requestID); previous != "" || err != nil {
+		return Answer{WorkspaceID: previous}, err
+	}
+	if _, err := d.workspace(workspace); err != nil {
+		return Answer{}, err
+	}
+	if err := CheckVariableName(name); err != nil {
+		return Answer{}, err
+	}
+	if holder := d.VariableHolder(workspace, name); holder != nil {
+		err := refuse(CodeLocked, "state %s is locked by %s, which would overwrite the change", name, describeRun(&d.View, holder.Run))
+		err.Hint = "try again when the run has ended, or cancel it with 'coflux runs cancel " + holder.Run + "'"
+		return Answer{}, err
+	}
+	if value != nil {
+		if err := d.checkVariable(workspace, name, value); err != nil {
+			return Answer{}, err
+		}
+	} else if own := d.Variable(workspace, name); own == nil || own.Value == nil {
+		err := refuse(CodeNotFound, "state %s has no value in this workspace", name)
+		if base := d.InheritedVariable(workspace, name); base != nil {
+			err.Hint = "the value is inherited from workspace " + d.Workspace(base.Workspace).Name
+		}
+		return Answer{}, err
+	}
+	d.addVersion(&state.Variable{Workspace: workspace, Name: name, Value: value, SetBy: d.author()})
+	d.storeAnswer(requestID, workspace)
+	return Answer{WorkspaceID: workspace}, nil
+}
+
+// checkVariable returns an error if a variable cannot be given the value.
+func (d *decision) checkVariable(workspace, name string, value *state.Value) error {
+	size := int64(len(value.Data)+len(value.Exact)) + value.Size
+	transient := len(streamsIn([]state.Value{*value})) > 0
+	for _, ref := range value.References {
+		size += ref.Size
+		transient = transient || ref.Kind != "fragment"
+	}
+	switch {
+	case transient:
+		return refuse(CodeBadRequest, "state %s cannot hold a handle, a stream, a file or an asset, because those are deleted with their run: store the result or the bytes instead", name)
+	case size > maxVariableBytes:
+		return refuse(CodeTooLarge, "the value of state %s is %d bytes: the maximum is %d MiB. Store the data elsewhere, and its location in the state", name, size, maxVariableBytes>>20)
+	case sizeOf([]state.Value{*value}) > maxUncommitted:
+		return refuse(CodeTooLarge, "the value of state %s has %d separately stored parts, such as bytes or arrays, which is too many: combine them", name, len(value.References))
+	}
+	if own := d.Variable(workspace, name); own != nil && own.Value != nil {
+		return nil
+	}
+	count := 0
+	for x := range d.Variables(workspace) {
+		if x.Value != nil {
+			count++
+		}
+	}
+	if count >= maxVariables {
+		return refuse(CodeTooLarge, "state %s cannot be added, because the workspace has the maximum of %d state values: delete some with 'coflux state delete'", name, maxVariables)
+	}
+	return nil
+}
+
+// addVersion makes x the committed version of its variable, and trims the history.
+func (d *decision) addVersion(x *state.Variable) {
+	history := slices.Collect(d.VariableHistory(x.Workspace, x.Name))
+	x.Version, x.SetAt = 1, d.now
+	if len(history) > 0 {
+		x.Version = history[0].Version + 1
+	}
+	for _, old := range history[min(len(history), variableVersions-1):] {
+		d.Delete(old)
+	}
+	d.Put(x)
+}
+
+// expireVariables removes the history up to an old deletion, which frees its blobs. It handles one
+// variable per batch, because the cleanup is not urgent.
+func (b *batch) expireVariables() {
+	deletion := b.scratch.View().OldestVariableDeletion()
+	if deletion == nil || deletion.SetAt+deletedVariableAge > b.Now {
+		return
+	}
+	_ = b.try(func(d *decision) error {
+		for _, x := range slices.Collect(d.VariableHistory(deletion.Workspace, deletion.Name)) {
+			if x.Version <= deletion.Version {
+				d.Delete(x)
+			}
+		}
+		return nil
+	})
+}
+
+// describeRun returns a run's ID and workflow, as in "run R (shop/order)".
+func describeRun(v *state.View, id string) string {
+	if run := v.Run(id); run != nil {
+		return "run " + id + " (" + run.Module + "/" + run.Target + ")"
+	}
+	return "run " + id
+}

@@ -1,0 +1,171 @@
+package scheduler
+
+import (
+	"cmp"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+)
+
+// VariableAnswer is the response to ReadVariable and WriteVariable.
+type VariableAnswer struct {
+	// Wait, if not empty, is the handle of the lock. The request had no other effect, and must be
+	// made again once the handle is final.
+	Wait string `codec:"w,omitempty"`
+	// Value and FromClient are as in state.VariableRead.
+	Value      *state.Value `codec:"v,omitempty"`
+	FromClient bool         `codec:"c,omitempty"`
+	// Read is the number of the run's state.VariableRead, or 0 for an uncommitted value.
+	Read int64 `codec:"r,omitempty"`
+}
+
+// ReadVariable reads a variable on behalf of a running execution. It takes the lock, and returns
+// the attempt's own write or else the value that the run first read.
+type ReadVariable struct {
+	Session, Execution string
+	// Number is the sequence number of the request within Execution.
+	Number int64
+	Name   string
+	// Peek reads the committed value instead, without the lock.
+	Peek bool
+	// Replays is the VariableAnswer.Read of the peek that this one replays, or 0.
+	Replays int64
+}
+
+func (r *ReadVariable) session() *string { return &r.Session }
+
+func (r *ReadVariable) decide(d *decision) (Answer, error) {
+	e, err := d.variableUser(r.Session, r.Execution, r.Name)
+	if err != nil {
+		return Answer{}, err
+	}
+	if r.Peek {
+		read := d.VariableRead(e.Run, r.Name, r.Replays)
+		if read == nil {
+			read = d.recordRead(e, r.Name)
+		}
+		return readAnswer(read), nil
+	}
+	lock, held, err := d.acquire(e, r.Name, r.Number)
+	switch {
+	case err != nil:
+		return Answer{}, err
+	case !held:
+		return Answer{Variable: &VariableAnswer{Wait: lock.Handle}}, nil
+	case lock.Write != nil && lock.Write.Attempt == e.Attempt:
+		return Answer{Variable: &VariableAnswer{Value: &lock.Write.Value}}, nil
+	}
+	return readAnswer(d.VariableRead(e.Run, r.Name, lock.Read)), nil
+}
+
+func readAnswer(read *state.VariableRead) Answer {
+	return Answer{Variable: &VariableAnswer{Value: read.Value, FromClient: read.FromClient, Read: read.Number}}
+}
+
+// WriteVariable takes the lock of a variable, and stores a value that is committed if the execution
+// succeeds.
+type WriteVariable struct {
+	Session, Execution string
+	// Number is the sequence number of the request within Execution. It identifies duplicates.
+	Number int64
+	Name   string
+	Value  state.Value
+}
+
+func (r *WriteVariable) session() *string { return &r.Session }
+
+func (r *WriteVariable) decide(d *decision) (Answer, error) {
+	e, err := d.variableUser(r.Session, r.Execution, r.Name)
+	if err != nil {
+		return Answer{}, err
+	}
+	lock, held, err := d.acquire(e, r.Name, r.Number)
+	if err != nil {
+		return Answer{}, err
+	}
+	if !held {
+		return Answer{Variable: &VariableAnswer{Wait: lock.Handle}}, nil
+	}
+	if w := lock.Write; w != nil && w.Attempt == e.Attempt && w.Request >= r.Number {
+		return Answer{Variable: &VariableAnswer{}}, nil // a duplicate
+	}
+	if err := d.checkVariable(e.Workspace, r.Name, &r.Value); err != nil {
+		return Answer{}, err
+	}
+	uncommitted := []state.Value{r.Value}
+	for _, other := range d.locksOf(e) {
+		if other.Name != r.Name && other.Write != nil && other.Write.Attempt == e.Attempt {
+			uncommitted = append(uncommitted, other.Write.Value)
+		}
+	}
+	if sizeOf(uncommitted) > maxUncommitted {
+		return Answer{}, refuse(CodeTooLarge, "state %s cannot be set, because the run would commit more than %d KiB of small values at once: combine them into one state", r.Name, maxUncommitted>>10)
+	}
+	written := *lock
+	written.Write = &state.VariableWrite{Attempt: e.Attempt, Request: r.Number, Value: r.Value}
+	d.Put(&written)
+	return Answer{Variable: &VariableAnswer{}}, nil
+}
+
+// variableUser returns the execution if it may access the named variable.
+func (d *decision) variableUser(session, execution, name string) (*state.Execution, error) {
+	e, err := d.live(session, execution)
+	if err != nil {
+		return nil, err
+	}
+	if err := CheckVariableName(name); err != nil {
+		return nil, err
+	}
+	if d.Step(e.ID().StepID()).Cache != nil {
+		return nil, refuse(CodeBadRequest, "%s cannot use state %s, because it is cached, and a cache hit would ignore the state: remove cache=, or pass the value as an argument", e.Target, name)
+	}
+	return e, nil
+}
+
+// recordRead returns the run's copy of the committed value of a variable.
+func (d *decision) recordRead(e *state.Execution, name string) *state.VariableRead {
+	read := &state.VariableRead{Run: e.Run, Name: name, Number: 1}
+	if x := d.InheritedVariable(e.Workspace, name); x != nil {
+		read.Value, read.FromClient = x.Value, x.Run == ""
+	}
+	if last := d.LastVariableRead(e.Run, name); last != nil {
+		if last.FromClient == read.FromClient && sameValue(last.Value, read.Value) {
+			return last
+		}
+		read.Number = last.Number + 1
+	}
+	d.Put(read)
+	return read
+}
+
+// sameValue reports whether two optional values are equal.
+func sameValue(a, b *state.Value) bool {
+	if a == nil || b == nil {
+		return a == b
+	}
+	key := func(v *state.Value) string { return argumentsKey("", "", Params{All: true}, []state.Value{*v}) }
+	return key(a) == key(b) && a.Exact == b.Exact
+}
+
+// checkRerun returns an error if a run that has released a lock must not use the variable again.
+// Its recorded results, times and arguments belong to the value that it first read (RULES.md 14).
+func (d *decision) checkRerun(lock *state.VariableLock) error {
+	var value *state.Value
+	current := d.InheritedVariable(lock.Workspace, lock.Name)
+	if current != nil {
+		value = current.Value
+	}
+	const advice = "Start a new run, or restore the earlier value with 'coflux state set' and rerun this one"
+	switch {
+	case lock.Committed && current != nil && current.Run != "" && current.Workspace == lock.Workspace:
+		return refuse(CodeBadRequest, "this run has already committed state %s, so a rerun would apply its change twice. %s", lock.Name, advice)
+	case sameValue(value, d.VariableRead(lock.Run, lock.Name, lock.Read).Value):
+		return nil
+	}
+	changer := "a user"
+	if latest := cmp.Or(d.Variable(lock.Workspace, lock.Name), current); latest != nil && latest.Run != "" {
+		changer = "run " + latest.Run
+	} else if latest != nil {
+		changer = cmp.Or(latest.SetBy, changer)
+	}
+	return refuse(CodeBadRequest, "state %s was changed by %s after this run read it, so a rerun would work from an outdated value. %s", lock.Name, changer, advice)
+}

@@ -1,0 +1,202 @@
+package scheduler
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+)
+
+// acquire puts the run of e in the queue of a variable, unless it is already there. If the run
+// holds the lock, the returned row has its Read.
+func (d *decision) acquire(e *state.Execution, name string, request int64) (lock *state.VariableLock, held bool, err error) {
+	switch {
+	case e.Step != 1:
+		return nil, false, refuse(CodeBadRequest, "the task %s cannot get or set state %s: only the workflow function can, because tasks are retried, reused and run in parallel. "+
+			"Pass the value as an argument and return the new one, or read it with peek()", e.Target, name)
+	case e.Result != nil:
+		return nil, false, refuse(CodeBadRequest, "%s cannot get or set state %s, because its run has already succeeded: a workflow that is a generator returns before its body runs", e.Target, name)
+	}
+	lock = d.VariableLock(e.Run, e.Workspace, name)
+	if lock == nil || lock.Ticket == 0 {
+		if lock, err = d.enqueue(e, name, request, lock); err != nil {
+			return nil, false, err
+		}
+	}
+	if LockPending(&d.View, lock.Handle) {
+		return lock, false, nil
+	}
+	if lock.Read > 0 && !lock.Unverified {
+		return lock, true, nil
+	}
+	granted := *lock
+	if lock.Unverified {
+		if err := d.checkRerun(lock); err != nil {
+			return nil, false, err
+		}
+	}
+	granted.Read, granted.Unverified = d.recordRead(e, name).Number, false
+	d.Put(&granted)
+	return &granted, true, nil
+}
+
+// enqueue appends the run of e to the queue of a variable. released is the run's earlier use of the
+// variable, or nil.
+func (d *decision) enqueue(e *state.Execution, name string, request int64, released *state.VariableLock) (*state.VariableLock, error) {
+	if len(d.locksOf(e)) >= maxRunVariables {
+		return nil, refuse(CodeTooLarge, "state %s cannot be used, because the run already uses the maximum of %d: keep related values in one state, as a dict", name, maxRunVariables)
+	}
+	lock := &state.VariableLock{Run: e.Run, Workspace: e.Workspace, Name: name, Recurrence: e.RecurrenceStart, Ticket: 1, Handle: state.LockHandle(e.ID(), request)}
+	if released != nil && released.Recurrence == e.RecurrenceStart {
+		lock.Read, lock.Unverified, lock.Committed = released.Read, released.Read > 0, released.Committed
+	}
+	if last := d.LastInVariableQueue(e.Workspace, name); last != nil {
+		if err := d.checkDeadlock(e, name); err != nil {
+			return nil, err
+		}
+		lock.Ticket = last.Ticket + 1
+	}
+	d.Put(lock)
+	return lock, nil
+}
+
+// locksOf returns the locks that the run of e holds or waits for in the workspace of e.
+func (d *decision) locksOf(e *state.Execution) (locks []*state.VariableLock) {
+	for lock := range d.ActiveVariableLocks(e.Run) {
+		if lock.Workspace == e.Workspace {
+			locks = append(locks, lock)
+		}
+	}
+	return locks
+}
+
+// LockPending reports whether the handle is that of a lock that another run holds.
+func LockPending(v *state.View, handle string) bool {
+	lock := v.VariableLockByHandle(handle)
+	return lock != nil && v.VariableHolder(lock.Workspace, lock.Name).Run != lock.Run
+}
+
+// checkDeadlock returns an error if a run in the queue of the variable may have to wait for e. A
+// run waits for those ahead of it in each of its queues, and is assumed to wait for its calls.
+func (d *decision) checkDeadlock(e *state.Execution, name string) error {
+	type blocker struct {
+		root *state.Execution
+		via  string // the variable through which root waits for e, or "" for e itself
+	}
+	pending, seen := []blocker{{root: e}}, map[string]bool{}
+	visited := map[string]bool{} // by handle; everything behind such a lock is already pending
+	for len(pending) > 0 {
+		next := pending[0]
+		pending = pending[1:]
+		waiting, _ := waitingFor(&d.View, next.root)
+		var runs []string
+		for id := range waiting {
+			if !seen[id.Run] {
+				seen[id.Run], runs = true, append(runs, id.Run)
+			}
+		}
+		slices.Sort(runs)
+		for _, run := range runs {
+			for lock := range d.ActiveVariableLocks(run) {
+				if lock.Workspace == e.Workspace && lock.Name == name {
+					return d.deadlock(lock, next.via)
+				}
+				for behind := range d.VariableQueue(lock.Workspace, lock.Name, lock.Ticket+1) {
+					if visited[behind.Handle] {
+						break
+					}
+					visited[behind.Handle] = true
+					if root := rootOf(&d.View, behind); root != nil {
+						pending = append(pending, blocker{root, lock.Name})
+					}
+				}
+			}
+		}
+	}
+	return nil
+}
+
+// deadlock returns the refusal of a wait behind ahead, whose run waits for the requesting run:
+// through the variable via, or as its caller if via is "".
+func (d *decision) deadlock(ahead *state.VariableLock, via string) error {
+	other := describeRun(&d.View, ahead.Run)
+	if via == "" {
+		return refuse(CodeBadRequest, "waiting for state %s could deadlock: %s has called this workflow, and keeps the lock until it ends. "+
+			"Pass the value as an argument and return the new one, or read it with peek()", ahead.Name, other)
+	}
+	return refuse(CodeBadRequest, "waiting for state %s would deadlock: %s has the lock first, and cannot end until state %s is released. "+
+		"Use the states in the same order in every workflow", ahead.Name, other, via)
+}
+
+// rootOf returns the latest attempt of the workflow that holds or waits for a lock.
+func rootOf(v *state.View, lock *state.VariableLock) *state.Execution {
+	latest := v.LatestAttempt(state.StepID{Run: lock.Run, Number: 1})
+	if latest == nil || latest.Workspace == lock.Workspace {
+		return latest
+	}
+	for e := range v.AttemptsBefore(latest.ID()) {
+		if e.Workspace == lock.Workspace {
+			return e
+		}
+	}
+	return nil
+}
+
+// settleVariables releases the locks of a run, or of one recurrence, that ends with the result of
+// e. If it has succeeded, the writes of e are committed. It may add a warning to e.
+func (d *decision) settleVariables(e *state.Execution) {
+	succeeded := e.Result.Type == state.ResultValue || e.Result.Type == state.ResultRecurred
+	if e.Step != 1 || e.Result.Retry > 0 && !succeeded {
+		return
+	}
+	committed := ""
+	for _, lock := range d.locksOf(e) {
+		wasHolder := !LockPending(&d.View, lock.Handle)
+		released := *lock
+		released.Ticket, released.Handle, released.Write = 0, "", nil
+		if w := lock.Write; succeeded && w != nil && w.Attempt == e.Attempt {
+			d.addVersion(&state.Variable{Workspace: e.Workspace, Name: lock.Name, Value: &w.Value, Run: e.Run, Workflow: e.Module + "/" + e.Target})
+			released.Committed, committed = true, lock.Name
+		}
+		d.Put(&released)
+		for _, w := range slices.Collect(d.Waiters(state.KindLock, lock.Handle)) {
+			d.Delete(w)
+		}
+		if next := d.VariableHolder(lock.Workspace, lock.Name); next != nil && wasHolder {
+			d.events = append(d.events, Event{Kind: EventLocked, Lock: next.Handle})
+			for _, w := range slices.Collect(d.Waiters(state.KindLock, next.Handle)) {
+				d.resolveWait(w)
+			}
+		}
+	}
+	if committed != "" {
+		d.warnOfUnfinishedCalls(e, committed)
+	}
+}
+
+// warnOfUnfinishedCalls adds a warning to a workflow that commits a variable while one of its calls
+// may still fail.
+func (d *decision) warnOfUnfinishedCalls(e *state.Execution, name string) {
+	for s := range d.Children(e.ID()) {
+		if call := d.LatestAttempt(s.ID()); call != nil && Outcome(&d.View, call.ID()) == nil {
+			e.Warnings = append(slices.Clone(e.Warnings), fmt.Sprintf("%s returned and committed state %s while %s was still in progress. "+
+				"If that call fails, the state keeps its new value: wait for its result() before returning.", e.Target, name, s.Target))
+			return
+		}
+	}
+}
+
+// lockCauses returns the locks that an execution waits for, and the workflows that hold them.
+func (y *Why) lockCauses(e *state.Execution) (causes []Cause) {
+	if e.Step != 1 || e.Session == "" && e.Wait == state.WaitNone {
+		return nil
+	}
+	for lock := range y.view.ActiveVariableLocks(e.Run) {
+		holder := y.view.VariableHolder(lock.Workspace, lock.Name)
+		if root := rootOf(y.view, holder); lock.Workspace == e.Workspace && holder.Run != e.Run && root != nil {
+			causes = append(causes, Cause{Kind: CauseState, Execution: e, Holders: []string{root.ID().String()},
+				Reason: fmt.Sprintf("is waiting for state %s, which is locked until %s ends", lock.Name, describeRun(y.view, holder.Run))})
+		}
+	}
+	return causes
+}

@@ -1,0 +1,367 @@
+package scheduler
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+)
+
+// variableRig numbers the requests of executions, which all run on session S1 unless stated.
+type variableRig struct {
+	*rig
+	w      string
+	number int64
+}
+
+func newVariableRig(t *testing.T) *variableRig {
+	r := &variableRig{rig: newRig(t)}
+	r.w = r.workspace()
+	r.session("S1", 1000)
+	return r
+}
+
+func (r *variableRig) start(options state.Options) string {
+	r.Helper()
+	submit := submitRun(r.w, r.now)
+	submit.Options = options
+	return r.ok(submit).ExecutionID
+}
+
+func (r *variableRig) read(e, name string) *ReadVariable {
+	r.number++
+	return &ReadVariable{Session: r.execution(e).Session, Execution: e, Number: r.number, Name: name}
+}
+
+func (r *variableRig) write(e, name, json string) *WriteVariable {
+	r.number++
+	return &WriteVariable{Session: r.execution(e).Session, Execution: e, Number: r.number, Name: name, Value: state.Value{Data: []byte(json)}}
+}
+
+func (r *variableRig) set(name, json string) *SetVariable {
+	return &SetVariable{Workspace: r.w, Name: name, Value: state.Value{Data: []byte(json)}}
+}
+
+// wantAnswer checks the response to a request: its JSON, "unset" or "wait".
+func (r *variableRig) wantAnswer(request Request, want string) {
+	r.Helper()
+	got := "unset"
+	if answer := r.ok(request).Variable; answer.Wait != "" {
+		got = "wait"
+	} else if answer.Value != nil {
+		got = string(answer.Value.Data)
+	}
+	if got != want {
+		r.Errorf("%+v returned %s, want %s", request, got, want)
+	}
+}
+
+func (r *variableRig) wantCommitted(workspace, name, want string) {
+	r.Helper()
+	got := "unset"
+	if x := r.store.View().InheritedVariable(workspace, name); x != nil {
+		got = string(x.Value.Data)
+	}
+	if got != want {
+		r.Errorf("%s is %s, want %s", name, got, want)
+	}
+}
+
+func (r *variableRig) wantRefusal(request Request, want string) {
+	r.Helper()
+	if err := r.step(request)[0].Err; err == nil || !strings.Contains(err.Message, want) {
+		r.Errorf("%s returned %v, want a refusal with %q", Name(request), err, want)
+	}
+}
+
+func (r *variableRig) rerun(e string) string {
+	r.Helper()
+	return r.ok(&RerunStep{RequestID: ulidAt(r.now), Workspace: r.w, Step: r.execution(e).ID().StepID().String()}).ExecutionID
+}
+
+func secondAttempt(e string) string { return strings.TrimSuffix(e, ":1") + ":2" }
+
+func TestOnlySuccessCommitsVariables(t *testing.T) {
+	t.Parallel()
+	for name, tt := range map[string]struct {
+		end  func(r *variableRig, e string) Request
+		want string
+	}{
+		"a value":        {func(_ *variableRig, e string) Request { return valueOf("S1", e, "0") }, "1"},
+		"an error":       {func(_ *variableRig, e string) Request { return failed("S1", e, state.ResultError) }, "unset"},
+		"a timeout":      {func(_ *variableRig, e string) Request { return failed("S1", e, state.ResultTimeout) }, "unset"},
+		"a loss":         {func(_ *variableRig, e string) Request { return failed("S1", e, state.ResultAbandoned) }, "unset"},
+		"a cancellation": {func(r *variableRig, e string) Request { return &Cancel{Workspace: r.w, Execution: e} }, "unset"},
+		"a repair with a result": {func(r *variableRig, e string) Request {
+			return &RepairStep{RequestID: ulidAt(r.now), Workspace: r.w, Step: strings.TrimSuffix(e, ":1"), Result: &state.Value{Data: []byte("0")}}
+		}, "unset"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := newVariableRig(t)
+			holder, waiter := r.start(state.Options{}), r.start(state.Options{})
+			r.ok(r.write(holder, "a", "1"))
+			r.ok(r.write(holder, "b", "1"))
+			r.wantAnswer(r.read(holder, "a"), "1")
+			handle := r.ok(r.read(waiter, "a")).Variable.Wait
+			r.wantCommitted(r.w, "a", "unset")
+			r.refused(CodeLocked, r.set("a", "2"))
+			r.refused(CodeLocked, &DeleteVariable{Workspace: r.w, Name: "a"})
+			r.ok(tt.end(r, holder))
+			if !slices.Contains(r.last.Events, Event{Kind: EventLocked, Lock: handle}) {
+				t.Errorf("the waiter was not notified: %+v", r.last.Events)
+			}
+			r.wantAnswer(r.read(waiter, "a"), tt.want)
+			r.wantCommitted(r.w, "b", tt.want)
+		})
+	}
+}
+
+func TestAttemptsStartFromTheFirstRead(t *testing.T) {
+	t.Parallel()
+	for name, interrupt := range map[string]func(e string) Request{
+		"a retry":      func(e string) Request { return failed("S1", e, state.ResultError) },
+		"a suspension": func(e string) Request { return &Suspend{Session: "S1", Execution: e} },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := newVariableRig(t)
+			r.ok(r.set("a", "5"))
+			e, waiter := r.start(state.Options{Retries: &state.Retries{Limit: new(1)}}), r.start(state.Options{})
+			r.ok(r.write(e, "a", "6"))
+			r.ok(r.write(e, "b", "1"))
+			r.wantAnswer(r.read(waiter, "a"), "wait")
+			r.ok(interrupt(e))
+			r.wantAnswer(r.read(waiter, "a"), "wait")
+			e = secondAttempt(e)
+			r.wantAnswer(r.read(e, "a"), "5")
+			first := r.write(e, "a", "0")
+			r.ok(first)
+			r.ok(r.write(e, "a", "6"))
+			r.ok(first) // a late duplicate
+			r.ok(valueOf("S1", e, "0"))
+			r.wantAnswer(r.read(waiter, "a"), "6")
+			r.wantCommitted(r.w, "b", "unset")
+		})
+	}
+}
+
+func TestRerunComparesTheVariable(t *testing.T) {
+	t.Parallel()
+	r := newVariableRig(t)
+	commit := func(e, json string) {
+		r.ok(r.write(e, "a", json))
+		r.ok(valueOf("S1", e, "0"))
+	}
+	r.ok(r.set("a", "5"))
+	e := r.start(state.Options{})
+	r.wantAnswer(r.read(e, "a"), "5")
+	r.ok(failed("S1", e, state.ResultError))
+
+	other := r.start(state.Options{})
+	r.ok(r.write(other, "a", "9"))
+	e = r.rerun(e)
+	r.wantAnswer(r.read(e, "a"), "wait")
+	r.ok(valueOf("S1", other, "0"))
+	r.wantRefusal(r.read(e, "a"), "changed by run "+state.RunOf(other))
+	r.wantRefusal(r.write(e, "a", "6"), "changed by run") // also if the workflow has caught the error
+	r.ok(failed("S1", e, state.ResultError))
+
+	r.ok(r.set("a", "5"))
+	e = r.rerun(e)
+	commit(e, "6")
+	commit(r.start(state.Options{}), "5")
+	e = r.rerun(e)
+	r.wantRefusal(r.read(e, "a"), "already committed")
+	r.ok(r.set("a", "5"))
+	r.wantAnswer(r.read(e, "a"), "5")
+}
+
+func TestEachRecurrenceCommitsAndQueuesAgain(t *testing.T) {
+	t.Parallel()
+	r := newVariableRig(t)
+	e, other := r.start(state.Options{Recurrent: true}), r.start(state.Options{})
+	r.ok(r.write(e, "a", "1"))
+	r.wantAnswer(r.read(other, "a"), "wait")
+	r.ok(valueOf("S1", e, "null"))
+	e = secondAttempt(e)
+	r.wantAnswer(r.read(e, "a"), "wait")
+	r.wantAnswer(r.read(other, "a"), "1")
+	r.ok(r.write(other, "a", "2"))
+	r.ok(valueOf("S1", other, "0"))
+	r.wantAnswer(r.read(e, "a"), "2")
+}
+
+func TestSuspendedRunKeepsItsPlaceInTheQueue(t *testing.T) {
+	t.Parallel()
+	r := newVariableRig(t)
+	holder, e, last := r.start(state.Options{}), r.start(state.Options{}), r.start(state.Options{})
+	r.ok(r.write(holder, "a", "1"))
+	handle := r.ok(r.read(e, "a")).Variable.Wait
+	r.wantAnswer(r.read(last, "a"), "wait")
+	r.ok(&Suspend{Session: "S1", Execution: e, Handles: []state.Reference{{Kind: state.KindLock, ID: handle}}})
+	e = secondAttempt(e)
+	causes := NewWhy(r.store.View()).Causes(r.execution(e).ID(), r.now)
+	if r.execution(e).Session != "" || len(causes) != 2 || causes[0].Kind != CauseState || !slices.Equal(causes[0].Holders, []string{holder}) || causes[1].Kind != CauseRunning {
+		t.Fatalf("the suspended run is not waiting for the holder: %+v", causes)
+	}
+	r.ok(valueOf("S1", holder, "0"))
+	r.wantAnswer(r.read(last, "a"), "wait")
+	r.wantAnswer(r.read(e, "a"), "1")
+}
+
+func TestVariableDeadlocksAreRefused(t *testing.T) {
+	t.Parallel()
+	r := newVariableRig(t)
+	callWorkflow := func(caller string) string {
+		r.number++
+		c := call("S1", caller, r.number)
+		c.Target, c.Type = "flow", state.TypeWorkflow
+		return r.execution(r.ok(c).ExecutionID).Result.Link
+	}
+	x, y, z := r.start(state.Options{}), r.start(state.Options{}), r.start(state.Options{})
+	r.ok(r.read(x, "a"))
+	r.ok(r.read(y, "b"))
+	r.ok(r.read(z, "c"))
+	r.wantRefusal(r.read(callWorkflow(callWorkflow(x)), "a"), "has called this workflow")
+	r.wantAnswer(r.read(callWorkflow(x), "b"), "wait")
+	r.wantAnswer(r.read(y, "c"), "wait")
+	r.wantRefusal(r.read(z, "a"), "would deadlock")
+	r.wantRefusal(r.read(callWorkflow(y), "c"), "has called this workflow") // its caller is ahead in the queue
+
+	parent := r.start(state.Options{})
+	for range 3 {
+		r.wantAnswer(r.read(callWorkflow(parent), "a"), "wait")
+	}
+	r.wantAnswer(r.read(parent, "a"), "wait") // behind its own calls
+}
+
+func TestDerivedWorkspaceNeverWritesOrBlocksItsBase(t *testing.T) {
+	t.Parallel()
+	r := newVariableRig(t)
+	derived := r.ok(&CreateWorkspace{Project: "p", Name: "derived", Base: r.w, Ensure: true}).WorkspaceID
+	r.ok(&OpenSession{Session: "S2", Project: "p", Workspace: "derived", Node: "n2", NodeName: "n2", Boot: "1", Slots: 8})
+	r.ready("S2", derived)
+	r.ok(r.set("a", "1"))
+	e, base := r.ok(submitRun(derived, r.now)).ExecutionID, r.start(state.Options{})
+	r.wantAnswer(r.read(e, "a"), "1")
+	r.ok(r.write(base, "a", "2"))
+	r.ok(valueOf("S1", base, "0"))
+	r.wantAnswer(r.read(e, "a"), "1")
+	r.ok(r.write(e, "a", "7"))
+	r.ok(valueOf("S2", e, "0"))
+	r.wantCommitted(r.w, "a", "2")
+	r.wantCommitted(derived, "a", "7")
+	r.ok(&DeleteVariable{Workspace: derived, Name: "a"})
+	r.refused(CodeNotFound, &DeleteVariable{Workspace: derived, Name: "a"})
+	r.wantCommitted(derived, "a", "2")
+	r.ok(&ArchiveWorkspace{Workspace: derived})
+	r.drain()
+	if x := r.store.View().Variable(derived, "a"); x != nil {
+		t.Errorf("the archived workspace still has %+v", x)
+	}
+}
+
+func TestPeekReplaysAfterTheHistoryIsTrimmed(t *testing.T) {
+	t.Parallel()
+	r := newVariableRig(t)
+	r.ok(r.set("a", `"first"`))
+	peek := r.read(r.ok(call("S1", r.start(state.Options{}), 1)).ExecutionID, "a")
+	r.wantRefusal(peek, "only the workflow function")
+	peek.Peek = true
+	first := r.ok(peek).Variable.Read
+	for i := range variableVersions + 5 {
+		r.ok(r.set("a", fmt.Sprint(i)))
+	}
+	if history := slices.Collect(r.store.View().VariableHistory(r.w, "a")); len(history) != variableVersions {
+		t.Errorf("the history has %d versions", len(history))
+	}
+	r.wantAnswer(peek, fmt.Sprint(variableVersions+4))
+	peek.Replays = first
+	r.wantAnswer(peek, `"first"`)
+}
+
+func TestDeletedVariablesExpire(t *testing.T) {
+	t.Parallel()
+	r := newVariableRig(t)
+	set := r.set("a", "1")
+	set.RequestID = ulidAt(r.now)
+	r.ok(set)
+	r.ok(&DeleteVariable{Workspace: r.w, Name: "a"})
+	r.ok(set) // a duplicate
+	r.wantCommitted(r.w, "a", "unset")
+	r.ok(r.set("a", "2"))
+	r.now += deletedVariableAge
+	r.step()
+	if history := slices.Collect(r.store.View().VariableHistory(r.w, "a")); len(history) != 1 || history[0].Version != 3 {
+		t.Errorf("the history is %+v, want only version 3", history)
+	}
+}
+
+func TestVariableLimits(t *testing.T) {
+	t.Parallel()
+	r := newVariableRig(t)
+	for _, name := range []string{"", "a b", "..", "a/b", "a\x00", strings.Repeat("a", 201)} {
+		r.refused(CodeBadRequest, r.set(name, "1"))
+	}
+	r.refused(CodeTooLarge, &SetVariable{Workspace: r.w, Name: "a", Value: state.Value{BlobKey: "k", Size: maxVariableBytes + 1}})
+	r.refused(CodeBadRequest, r.set("a", `{"type":"stream","id":"R:1_0"}`))
+
+	// The largest run that is accepted also fits in the entry that commits it.
+	e := r.start(state.Options{})
+	large := `"` + strings.Repeat("x", maxUncommitted/maxRunVariables-100) + `"`
+	name := func(i int) string { return fmt.Sprint(strings.Repeat("n", 190), i) }
+	for i := range maxRunVariables {
+		r.ok(r.write(e, name(i), large))
+	}
+	r.refused(CodeTooLarge, r.read(e, "one_more"))
+	r.refused(CodeTooLarge, r.write(e, name(0), `"`+strings.Repeat("x", 32<<10)+`"`))
+	r.ok(valueOf("S1", e, "0"))
+	r.wantCommitted(r.w, name(maxRunVariables-1), large)
+
+	scratch := r.store.Scratch()
+	for i := maxRunVariables; i < maxVariables; i++ {
+		if i%1000 == 0 {
+			r.apply(scratch)
+			scratch = r.store.Scratch()
+		}
+		_ = scratch.Try(func(tx *state.Tx) error {
+			tx.Put(&state.Variable{Workspace: r.w, Name: fmt.Sprint(i), Version: 1, Value: &state.Value{Data: []byte("1")}})
+			return nil
+		})
+	}
+	r.apply(scratch)
+	r.refused(CodeTooLarge, r.set("new", "1"))
+	r.ok(r.set(name(0), "1"))
+	r.ok(&DeleteVariable{Workspace: r.w, Name: name(0)})
+	r.ok(r.set("new", "1"))
+}
+
+func (r *variableRig) apply(scratch *state.Scratch) {
+	r.Helper()
+	data, err := scratch.Entry(r.now).Encode()
+	if err == nil {
+		err = r.store.Apply(data)
+	}
+	if err != nil {
+		r.Fatal(err)
+	}
+}
+
+func TestCommitWarnsOfUnfinishedCalls(t *testing.T) {
+	t.Parallel()
+	r := newVariableRig(t)
+	for _, finished := range []bool{true, false} {
+		e := r.start(state.Options{})
+		if task := r.ok(call("S1", e, 1)).ExecutionID; finished {
+			r.ok(valueOf("S1", task, "0"))
+		}
+		r.ok(r.write(e, "a", "1"))
+		r.ok(valueOf("S1", e, "0"))
+		if warnings := r.execution(e).Warnings; (len(warnings) == 0) != finished {
+			t.Errorf("finished = %t: the warnings are %q", finished, warnings)
+		}
+	}
+}
