@@ -62,6 +62,7 @@ var frames = map[string]frame{
 	"select":           {request: true, code: "select_error", handle: onSelect},
 	"cancel":           {request: true, code: "cancel_error", handle: onCancel},
 	"label":            {request: true, code: "label_error", handle: onLabel},
+	"state":            {request: true, code: "state_error", handle: onState},
 	"submit_input":     {request: true, code: "input_error", handle: onInput},
 	"suspend":          {request: true, code: "suspend_error", handle: onSuspend},
 	"persist_asset":    {request: true, code: "persist_error", handle: onPersistAsset},

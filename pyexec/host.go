@@ -27,6 +27,7 @@ type Caller interface {
 	Suspend(req SuspendRequest, reply func(error)) // after a successful reply the host kills the execution
 	SaveCheckpoints(update CheckpointUpdate, done func())
 	Flush(reply func(error)) // replies once all earlier updates are stored
+	State(req StateRequest, reply func(StateReply, error))
 	// Streams that the process writes. StreamItem may block like Log. All of these may come after
 	// Result.
 	OpenStream(req StreamRequest, to Streams, reply func(StreamReply, error))

@@ -257,6 +257,8 @@ func (e *execution) describeLocked() string {
 	for _, h := range slices.Sorted(maps.Keys(handles)) {
 		if _, isInput := state.ParseInputID(h); isInput {
 			h = "an answer to input " + h
+		} else if state.IsLockHandle(h) {
+			h = "the lock of a state"
 		}
 		awaited = append(awaited, h)
 	}

@@ -141,7 +141,7 @@ func cancelHandles(handles []pyexec.Handle) (ids []string) {
 func validHandle(h pyexec.Handle) bool {
 	_, isInput := state.ParseInputID(h.ID)
 	_, isExecution := state.ParseExecutionID(h.ID)
-	return h.Type == "input" && isInput || h.Type == "execution" && isExecution
+	return h.Type == "input" && isInput || h.Type == "execution" && isExecution || h.Type == state.KindLock && state.IsLockHandle(h.ID)
 }
 
 // unknownHandle returns the error for a wait on an execution or input that does not exist.

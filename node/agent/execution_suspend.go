@@ -65,6 +65,8 @@ func (q *pendingSelect) suspendLocked() {
 		kind := state.KindExecution
 		if _, isInput := state.ParseInputID(h); isInput {
 			kind = state.KindInput
+		} else if state.IsLockHandle(h) {
+			kind = state.KindLock
 		}
 		r.Handles = append(r.Handles, state.Reference{Kind: kind, ID: h})
 	}

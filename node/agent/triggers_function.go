@@ -176,6 +176,10 @@ func (*functionPoll) OpenStream(_ pyexec.StreamRequest, _ pyexec.Streams, reply 
 	reply(pyexec.StreamReply{}, errNoRun)
 }
 
+func (*functionPoll) State(_ pyexec.StateRequest, reply func(pyexec.StateReply, error)) {
+	reply(pyexec.StateReply{}, errNoRun)
+}
+
 func (*functionPoll) GetAsset(_ string, reply func(pyexec.AssetEntries, error)) {
 	reply(pyexec.AssetEntries{}, errNoRun)
 }

@@ -391,6 +391,12 @@ func (a *agents) sendOutcomesLocked(k *agentConn, q *wire.Select) (sent bool) {
 // outcomeOf returns the outcome of an execution or input as seen from a workspace, or nil if there
 // is none yet.
 func outcomeOf(view *state.View, workspace, name string) *wire.Outcome {
+	if state.IsLockHandle(name) {
+		if scheduler.LockPending(view, name) {
+			return nil
+		}
+		return lockOutcome(name)
+	}
 	if _, ok := state.ParseInputID(name); ok {
 		in := scheduler.VisibleInput(view, workspace, name)
 		switch {

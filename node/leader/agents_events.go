@@ -36,6 +36,8 @@ func (a *agents) sendEvents(events []scheduler.Event) {
 			if in := view.Input(e.Input); in != nil && in.Response != nil {
 				a.resolveLocked(&wire.Outcome{Execution: e.Input.String(), Response: in.Response})
 			}
+		case scheduler.EventLocked:
+			a.resolveLocked(lockOutcome(e.Lock))
 		case scheduler.EventWanted:
 			a.demandLocked(view, e.Stream)
 		}
@@ -135,4 +137,9 @@ func parentSession(view *state.View, id state.ExecutionID) string {
 		return e.Session
 	}
 	return ""
+}
+
+// lockOutcome returns the outcome that ends the wait for the lock of a variable.
+func lockOutcome(handle string) *wire.Outcome {
+	return &wire.Outcome{Execution: handle, Result: &state.Result{Type: state.ResultValue, Value: &state.Value{Data: []byte("null")}}}
 }

@@ -1,0 +1,51 @@
+package agent
+
+import (
+	"fmt"
+
+	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/scheduler"
+)
+
+// State reads or writes a variable. If another run holds its lock, the reply has a handle to wait
+// for instead.
+func (e *execution) State(req pyexec.StateRequest, reply func(pyexec.StateReply, error)) {
+	e.do(func() {
+		if e.mask.Load().Text(req.Name) != req.Name {
+			reply(pyexec.StateReply{}, fmt.Errorf("the name of a state must not contain a secret"))
+			return
+		}
+		var r scheduler.Request = &scheduler.ReadVariable{Execution: e.id, Number: req.Number, Name: req.Name, Peek: req.Peek, Replays: req.Replays}
+		if req.Value != nil {
+			value, err := e.storeValue(e.ctx, req.Value)
+			if err != nil {
+				reply(pyexec.StateReply{}, fmt.Errorf("state %s: %w", req.Name, err))
+				return
+			}
+			r = &scheduler.WriteVariable{Execution: e.id, Number: req.Number, Name: req.Name, Value: value}
+		}
+		e.sendRequest(r, func(p scheduler.Reply) {
+			go func() { reply(e.stateReply(req.Name, p)) }() // it may have to fetch blobs
+		})
+	})
+}
+
+func (e *execution) stateReply(name string, p scheduler.Reply) (pyexec.StateReply, error) {
+	switch {
+	case p.Err == nil:
+	case p.Err.Code == scheduler.CodeBadRequest || p.Err.Code == scheduler.CodeTooLarge: // a retry cannot help
+		return pyexec.StateReply{}, &pyexec.RequestError{Code: "state_refused", Message: p.Err.Message}
+	default:
+		return pyexec.StateReply{}, &pyexec.RequestError{Code: "state_error", Message: p.Err.Message}
+	}
+	answer := p.Answer.Variable
+	out := pyexec.StateReply{Wait: answer.Wait, FromClient: answer.FromClient, Read: answer.Read}
+	if answer.Value != nil {
+		value, err := e.loadValue(e.ctx, answer.Value)
+		if err != nil {
+			return pyexec.StateReply{}, fmt.Errorf("state %s: %w", name, err)
+		}
+		out.Value = &value
+	}
+	return out, nil
+}

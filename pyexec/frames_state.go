@@ -1,0 +1,48 @@
+package pyexec
+
+import "encoding/json"
+
+// StateRequest reads or writes a value that outlives runs (sdk/coflux/_state.py).
+type StateRequest struct {
+	Number int64  `json:"-"` // sequence number of the request within its execution
+	Name   string `json:"name"`
+	// Value is the value to write, or nil for a read.
+	Value *Value `json:"value"`
+	// Peek reads the committed value without the lock. Replays is the StateReply.Read of the peek
+	// that this one replays, or 0.
+	Peek    bool  `json:"peek"`
+	Replays int64 `json:"replays"`
+}
+
+// StateReply is the reply to a StateRequest.
+type StateReply struct {
+	// Wait, if not empty, is the handle of a lock. The process waits for it and repeats the request.
+	Wait string `json:"wait,omitempty"`
+	// Value is the value that was read, or nil if there is none.
+	Value *Value `json:"value,omitempty"`
+	// FromClient reports that a client set the value, so the state's type determines its conversion.
+	FromClient bool `json:"from_client,omitempty"`
+	// Read identifies the read for a replay.
+	Read int64 `json:"read,omitempty"`
+}
+
+func onState(x *execution, id int64, params json.RawMessage) error {
+	var req StateRequest
+	if err := parse(params, &req); err != nil {
+		return err
+	}
+	req.Number = id
+	slot := x.exec.replies.unordered(id, "state_error")
+	x.call(func(h Caller) {
+		h.State(req, func(r StateReply, err error) {
+			if r.Value != nil {
+				*r.Value, err = x.exec.shareValue(*r.Value)
+			}
+			if req.Value != nil {
+				x.exec.dropFiles(*req.Value)
+			}
+			slot.reply(r, err)
+		})
+	})
+	return nil
+}
