@@ -51,6 +51,7 @@ var statuses = map[string]int{
 	scheduler.CodeForbidden:         http.StatusForbidden,
 	scheduler.CodeInputMismatch:     http.StatusConflict,
 	scheduler.CodeAlreadyResponded:  http.StatusConflict,
+	scheduler.CodeLocked:            http.StatusConflict,
 	scheduler.CodeInContact:         http.StatusConflict,
 	scheduler.CodePaused:            http.StatusConflict,
 	scheduler.CodeRateLimited:       http.StatusTooManyRequests,

@@ -72,6 +72,7 @@ func (m *memoryNode) populate(workspace, word string) fieldValues {
 		m.must(&scheduler.PutAlert{Workspace: scope, Name: name, On: []string{scheduler.AlertFailed}, To: m.secrets.Seal(scope, AlertSecret(name), "https://localhost/"+word)})
 	}
 	m.must(&scheduler.SetSecret{Workspace: w, Name: name, Sealed: m.secrets.Seal(w, name, word)})
+	m.must(&scheduler.SetVariable{Workspace: w, Name: name, Value: text("state")})
 	hook := m.must(&scheduler.AddWebhook{Workspace: w, Name: name, Sealed: m.secrets.Seal(w, webhookSecretName(name), genericValues["secret"].(string)),
 		Terms: state.WebhookConfig{Module: module, Target: word + "_flow", PerMinute: 1000, MaxSize: 1000, Signature: "X-Signature"}}).Webhook
 	m.must(&scheduler.PutSchedule{Workspace: w, Name: name, Create: true, Plan: state.Plan{Module: module, Target: word + "_flow", Cron: "@daily"}})
@@ -135,6 +136,7 @@ var routeOverrides = map[string]fieldValues{
 	"POST /api/set_history":      {"keepRuns": 1},
 	"POST /api/add_issuer":       {"audiences": []any{"mesh"}, "keys": json.RawMessage(issuerKey), "url": "https://localhost/new"},
 	"POST /api/set_secret":       {"value": "correct horse"},
+	"POST /api/set_state":        {"value": 7},
 	"POST /api/create_workspace": {"name": "new"},
 	"POST /api/deploy":           {"name": "new"},
 	"POST /api/create_alert":     {"name": "new"},

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"encoding/json"
 	"net/http"
 	"slices"
 	"strconv"
@@ -122,6 +121,7 @@ func (s *Server) stepValues(w http.ResponseWriter, r *http.Request) (*apitype.St
 		collector.doc.HashSeed = int64(s.HashSeed())
 	}
 	collector.doc.Arguments = collector.values(step.Arguments)
+	collector.doc.State = newStateReads(v, latest)
 	if step.Items > 0 {
 		collector.addCall(step.ID())
 	}
@@ -209,6 +209,5 @@ func (c *valueCollector) value(value *state.Value) apitype.ExactValue {
 			c.doc.Results[ref.ID] = c.value(result.Value)
 		}
 	}
-	text, _ := json.Marshal(newValueDoc(c.v, value)) // never fails
-	return apitype.ExactValue{Value: text, Exact: value.Exact, Masked: value.Sealed != nil}
+	return *newExactValue(c.v, value)
 }

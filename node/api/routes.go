@@ -288,6 +288,18 @@ var sections = []section{
 			"remove a limit that was set manually, so that the limit in the code applies again"),
 		action("/api/forget_memory", permOperate, (*Server).forgetMemory,
 			"discard the memory estimate of a task or workflow"),
+		get("/topics/workspaces/{workspace}/state", permRead, (*Server).variables,
+			"the state that workflows keep between runs, by name").
+			withQuery(apitype.ReadQuery{}),
+		get("/topics/workspaces/{workspace}/state/{name}", permRead, (*Server).variable,
+			"one state with its value and recent history").
+			withQuery(apitype.ReadQuery{}),
+		actionUnchecked("/api/set_state", permOperate, (*Server).setVariable,
+			"set a state").
+			withNotes("It is refused with the code locked while a run holds the lock."),
+		action("/api/delete_state", permOperate, (*Server).deleteVariable,
+			"delete the value of a state").
+			withNotes("It is refused with the code locked while a run holds the lock."),
 		get("/topics/workspaces/{workspace}/secrets", permRead, (*Server).secrets,
 			"the secrets of a workspace by name, without their values").
 			withQuery(apitype.ReadQuery{}),

@@ -52,7 +52,9 @@ type StepValues struct {
 	// of the values refer to, by id.
 	Calls   []FinishedCall        `json:"calls"`
 	Results map[string]ExactValue `json:"results"`
-	Cut     bool                  `json:"cut"` // the lists are truncated
+	// State holds what the run has read from each state, by name.
+	State map[string]StateRead `json:"state,omitempty"`
+	Cut   bool                 `json:"cut"` // the lists are truncated
 	// HashSeed is the PYTHONHASHSEED of the mesh, unless the environment of a node sets one.
 	HashSeed int64 `json:"hashSeed,omitempty"`
 	// Batches lists the finished batches of the step's maps, or the step itself if it is a batch.

@@ -100,6 +100,9 @@ type (
 	Schedule          = apitype.Schedule
 	ScheduleOutcome   = apitype.ScheduleOutcome
 	Secret            = apitype.Secret
+	State             = apitype.State
+	StateRead         = apitype.StateRead
+	StateVersion      = apitype.StateVersion
 	Session           = apitype.Session
 	SetLimit          = apitype.SetLimit
 	Source            = apitype.Source

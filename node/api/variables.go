@@ -1,0 +1,146 @@
+package api
+
+import (
+	"context"
+	"encoding/json"
+	"net/http"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/api/bind"
+	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/internal/fields"
+	"github.com/coflux-mesh/coflux/node/value/preview"
+	"github.com/coflux-mesh/coflux/scheduler"
+)
+
+// variables serves the variables of a workspace that have a value or a lock, by name.
+func (s *Server) variables(w http.ResponseWriter, r *http.Request) (map[string]apitype.State, error) {
+	id := r.PathValue("workspace")
+	reading, err := s.readWorkspace(w, r, id)
+	if err != nil {
+		return nil, err
+	}
+	v, doc := reading.View, map[string]apitype.State{}
+	add := func(name string) {
+		if _, listed := doc[name]; !listed {
+			doc[name] = newStateDoc(v, id, name)
+		}
+	}
+	for base := range v.Lineage(id) {
+		for x := range v.Variables(base.ID) {
+			if x.Value != nil {
+				add(x.Name)
+			}
+		}
+	}
+	for lock := range v.VariableQueues(id) {
+		add(lock.Name)
+	}
+	return doc, nil
+}
+
+// variable serves one variable with its values. A name that was never used has no value.
+func (s *Server) variable(w http.ResponseWriter, r *http.Request) (*apitype.State, error) {
+	id, name := r.PathValue("workspace"), r.PathValue("name")
+	reading, err := s.readWorkspace(w, r, id)
+	if err != nil {
+		return nil, err
+	}
+	if err := scheduler.CheckVariableName(name); err != nil {
+		return nil, err
+	}
+	v := reading.View
+	doc := newStateDoc(v, id, name)
+	if doc.Current != nil {
+		doc.Current.Content = newExactValue(v, v.InheritedVariable(id, name).Value)
+	}
+	for x := range v.VariableHistory(id, name) {
+		version := newStateVersion(x)
+		version.Content = newExactValue(v, x.Value)
+		doc.History = append(doc.History, *version)
+	}
+	return &doc, nil
+}
+
+func newStateDoc(v *state.View, workspace, name string) (doc apitype.State) {
+	if x := v.InheritedVariable(workspace, name); x != nil {
+		doc.Current = newStateVersion(x)
+	}
+	for lock := range v.VariableQueue(workspace, name, 0) {
+		if doc.LockedBy == nil {
+			doc.LockedBy = apitype.OrNil(lock.Run)
+		} else {
+			doc.Waiting++
+		}
+	}
+	return doc
+}
+
+func newStateVersion(x *state.Variable) *apitype.StateVersion {
+	doc := &apitype.StateVersion{WorkspaceID: x.Workspace, Version: x.Version, Deleted: x.Value == nil, SetAt: x.SetAt,
+		RunID: apitype.OrNil(x.Run), Workflow: apitype.OrNil(x.Workflow), SetBy: apitype.OrNil(x.SetBy)}
+	if x.Value != nil {
+		doc.Preview = preview.Arguments([]state.Value{*x.Value})
+	}
+	return doc
+}
+
+// newExactValue returns the document from which Python reconstructs a value, or nil for nil.
+func newExactValue(v *state.View, value *state.Value) *apitype.ExactValue {
+	if value == nil {
+		return nil
+	}
+	text, _ := json.Marshal(newValueDoc(v, value)) // never fails
+	return &apitype.ExactValue{Value: text, Exact: value.Exact, Masked: value.Sealed != nil}
+}
+
+// newStateReads returns what the run of e has read, by name: the value under the lock, or else the
+// latest peek.
+func newStateReads(v *state.View, e *state.Execution) map[string]apitype.StateRead {
+	reads, doc := map[string]*state.VariableRead{}, map[string]apitype.StateRead{}
+	for read := range v.VariableReads(e.Run) {
+		if lock := v.VariableLock(e.Run, e.Workspace, read.Name); lock == nil || lock.Read == 0 || lock.Read == read.Number {
+			reads[read.Name] = read
+		}
+	}
+	for name, read := range reads {
+		doc[name] = apitype.StateRead{Content: newExactValue(v, read.Value), FromClient: read.FromClient}
+	}
+	return doc
+}
+
+func (s *Server) setVariable(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.SetStateRequest) error {
+	var a bind.Argument
+	text := b.Raw("value") // null is a value, too
+	switch isJSON := len(text) > 0; {
+	case isJSON == (req.PythonValue != ""):
+		b.Invalid("value", "the new value as JSON, unless pythonValue is given")
+	case isJSON:
+		a = bind.Parse(b, "value", []string{"json", string(text)})
+	default:
+		a = bind.Parse(b, "pythonValue", []string{"value", req.PythonValue})
+	}
+	if err := b.Err(); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), readTimeout)
+	defer cancel()
+	if err := s.checkWorkspace(ctx, r, req.WorkspaceID); err != nil {
+		return err
+	}
+	if principal := PrincipalOf(r.Context()); a.RunsCode() && !principal.Allows(scheduler.RoleWorker) {
+		return &apitype.Error{Code: scheduler.CodeForbidden, Message: "the value is a Python object, which can run arbitrary code when it is read: this also requires the permissions of the role worker, but " + principal.String() + " has the role " + principal.Role,
+			Hint: "pass a value that JSON can represent, or use a token with the role admin"}
+	}
+	value, err := s.store(ctx, a)
+	if err != nil {
+		return err
+	}
+	q := &scheduler.SetVariable{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name, Value: value}
+	return s.changeWorkspace(w, r, q.Workspace, q, &q.RequestID)
+}
+
+func (s *Server) deleteVariable(w http.ResponseWriter, r *http.Request, req *apitype.DeleteStateRequest) error {
+	q := &scheduler.DeleteVariable{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name}
+	return s.changeWorkspace(w, r, q.Workspace, q, &q.RequestID)
+}

@@ -1,0 +1,54 @@
+package apitype
+
+import "encoding/json"
+
+// State is a named value that outlives runs, as a workspace sees it.
+type State struct {
+	// Current is the committed value, or null if there is none. It may be inherited.
+	Current *StateVersion `json:"current"`
+	// LockedBy is the id of the run that holds the lock, or null.
+	LockedBy *string `json:"lockedBy"`
+	// Waiting is the number of runs that wait for the lock.
+	Waiting int `json:"waiting"`
+	// History lists the recent changes in the workspace itself, newest first. Lists omit it.
+	History []StateVersion `json:"history,omitempty"`
+}
+
+// StateVersion is one change of a state.
+type StateVersion struct {
+	// WorkspaceID is where the change was made: this workspace, or one that it inherits from.
+	WorkspaceID string `json:"workspaceId"`
+	Version     int64  `json:"version"` // counts the changes in that workspace, from 1
+	// Content is the new value. Lists omit it, as do deletions.
+	Content *ExactValue `json:"content,omitempty"`
+	Preview string      `json:"preview"` // the start of the value, for display
+	Deleted bool        `json:"deleted"`
+	SetAt   int64       `json:"setAt"`
+	// RunID and Workflow identify the run that committed the change. They are null if a client made
+	// it, and SetBy is then the name of that client, if it has one.
+	RunID    *string `json:"runId"`
+	Workflow *string `json:"workflow"`
+	SetBy    *string `json:"setBy"`
+}
+
+// SetStateRequest is the body of POST /api/set_state.
+type SetStateRequest struct {
+	WorkspaceID string          `json:"workspaceId" check:"text"`
+	Name        string          `json:"name"`
+	Value       json.RawMessage `json:"value,omitempty"`       // any JSON; Python converts it to the type of the state
+	PythonValue string          `json:"pythonValue,omitempty"` // in place of value: a value as the Python client encodes it
+	Idempotent
+}
+
+// DeleteStateRequest is the body of POST /api/delete_state.
+type DeleteStateRequest struct {
+	WorkspaceID string `json:"workspaceId" check:"text"`
+	Name        string `json:"name"`
+	Idempotent
+}
+
+// StateRead is the value of a state as a run has read it.
+type StateRead struct {
+	Content    *ExactValue `json:"content"`    // null if the state had no value
+	FromClient bool        `json:"fromClient"` // a client set it, so the type of the state applies
+}
