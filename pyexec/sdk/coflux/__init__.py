@@ -16,6 +16,7 @@ from coflux._errors import ExecutionError as ExecutionError
 from coflux._errors import ExecutionTerminated as ExecutionTerminated
 from coflux._errors import ExecutionTimeout as ExecutionTimeout
 from coflux._errors import InputDismissed as InputDismissed
+from coflux._errors import StateError as StateError
 from coflux._errors import StreamSuperseded as StreamSuperseded
 from coflux._handles import Execution as Execution
 from coflux._handles import Input as Input
@@ -55,6 +56,7 @@ if TYPE_CHECKING:
     from coflux._skipped import Skipped as Skipped
     from coflux._sources._database import new_rows as new_rows
     from coflux._sources._mail import new_mail as new_mail
+    from coflux._state import State as State
     from coflux._streams import Stream as Stream
     from coflux._streams import StreamIterator as StreamIterator
     from coflux._streams import stream as stream
@@ -74,6 +76,7 @@ else:
         "File": "_files",
         "Checkpoint": "_checkpoints",
         "flush": "_checkpoints",
+        "State": "_state",
         "Client": "_client._client",
         "Cost": "_costs",
         "Run": "_client._runs",
@@ -154,6 +157,8 @@ __all__ = [
     "stream",
     "Checkpoint",
     "flush",
+    "State",
+    "StateError",
     "group",
     "suspense",
     "suspend",

@@ -6,6 +6,7 @@ from _thread import get_ident
 
 from coflux import _context
 from coflux._durable import _history
+from coflux._errors import StateError
 from coflux._generic import Generic, T
 
 TYPE_CHECKING = False
@@ -32,7 +33,7 @@ class Checkpoint(Generic[T]):
     If the function is retried, loses its node, suspends itself or is rerun manually, the new
     attempt sees the value that the previous one set. Each call has its own values. A change is
     stored almost immediately, and always before the attempt ends; if the node is lost, the last
-    change may be lost with it.
+    change may be lost with it. To keep a value from one run to the next, use State.
 
     name: identifies the checkpoint within the function.
     default: what get() returns while no value is set.
@@ -166,6 +167,7 @@ class Cursor:
         """Commits the current item when the loop advances to the next one."""
         if self._end():
             self.done += 1
+            _require_no_state("a loop over a stream inside suspense() cannot advance")
             history = self._context.history
             self.send(
                 {self._name: self._context.serialize(self.done)},
@@ -216,6 +218,7 @@ def _change(
     default: object,
 ) -> None:
     """Sends a change, or buffers it in the enclosing stream loop. A None value is a reset."""
+    _require_no_state(f"the checkpoint {name!r} cannot change")
     cursors, history = _active_cursors.get(get_ident()), _context.current().history
     if cursors and cursors[-1].is_current():
         cursors[-1].hold(values, name, sent)
@@ -226,6 +229,15 @@ def _change(
             name,
             {"reset": [name]} if sent is None else {"set": {name: sent}},
             lambda: _is_same(_read(values, name, default), value),
+        )
+
+
+def _require_no_state(refused: str) -> None:
+    """Refuses a checkpoint that could make the next attempt skip a write that is not committed."""
+    if name := _context.current().written_state:
+        raise StateError(
+            f"{refused} after the state {name} was set: a resumed workflow could skip the set(),"
+            " and lose the update. Keep the running value in a checkpoint, and set the state last"
         )
 
 

@@ -88,6 +88,10 @@ class StreamSuperseded(ExecutionTerminated):
         super().__init__(message)
 
 
+class StateError(RuntimeError):
+    """A use of State was refused, for example because it would deadlock. It is never retried."""
+
+
 class InputDismissed(Exception):
     """The user declined to answer."""
 

@@ -22,6 +22,7 @@ from typing import TYPE_CHECKING, Any, NoReturn
 from coflux import _errors
 from coflux._generic import T_co
 from coflux._handles import Execution, Handle
+from coflux._local_state import LocalStates
 from coflux._options import milliseconds
 
 if TYPE_CHECKING:
@@ -123,6 +124,7 @@ class Local:
         # Loaders of the results that 'coflux fix' has fetched, by id.
         self.results: dict[str, Callable[[], Any]] = {}
         self.remote_assets: dict[str, Mesh] = {}  # by asset id or blob key
+        self.states = LocalStates()
         # The checkpoints of the current call, by name.
         self.checkpoints: contextvars.ContextVar[dict[str, Any]] = contextvars.ContextVar(
             "coflux_checkpoints"
@@ -263,15 +265,17 @@ def _not_in_run(what: str) -> RuntimeError:
     return RuntimeError(f"{what} belongs to a run, and this process is not part of one")
 
 
-def call(function: Callable[[], Any]) -> Any:
+def call(function: Callable[[], Any], is_workflow: bool) -> Any:
     """Calls the function, and calls it again whenever it suspends itself."""
     token = context.checkpoints.set({})
     try:
-        while True:
-            try:
-                return function()
-            except Suspended as suspended:
-                time.sleep(suspended.delay)
+        with context.states.call(is_workflow) as current:
+            while True:
+                try:
+                    return function()
+                except Suspended as suspended:
+                    current.writes.clear()
+                    time.sleep(suspended.delay)
     finally:
         context.checkpoints.reset(token)
 

@@ -290,7 +290,7 @@ class Target(Generic[P, T, C]):
         from coflux import _local
 
         try:
-            return _local.call(lambda: run(self.fn, args, kwargs))
+            return _local.call(lambda: run(self.fn, args, kwargs), self.kind == "workflow")
         except Exception as exc:
             _local.add_secret_note(exc, self.secrets)
             if self.options.retries is not None and self.module == "__main__":

@@ -30,6 +30,7 @@ SECTIONS = {
     "Time": ["sleep", "asleep", "now"],
     "Streams": ["stream", "Stream", "StreamIterator"],
     "Checkpoints": ["Checkpoint", "flush"],
+    "State": ["State", "StateError"],
     "Schedules": ["scheduled_time"],
     "Triggers": ["new_files", "new_mail", "Mail", "new_rows", "trigger", "Skipped", "finished"],
     "Errors": [

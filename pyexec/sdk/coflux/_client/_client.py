@@ -12,7 +12,7 @@ import warnings
 from collections.abc import Sequence
 from typing import Any, overload
 
-from coflux import _costs
+from coflux import _costs, _state
 from coflux._client import _cost_report, _credentials, _values
 from coflux._client._runs import Run, RunPoller
 from coflux._client._transport import Call, Mesh, Refusal, parse
@@ -214,6 +214,46 @@ class Client:
         run_id: its id.
         """
         return Run(self, run_id)
+
+    def get_state(self, name: str, default: Any = None) -> Any:
+        """Returns the committed value of a State, without waiting for its lock.
+
+        name: the name of the state.
+        default: what to return if it has no value.
+        """
+        _state.check_name(name)
+        try:
+            workspace = self._find_workspace()
+        except LookupError:
+            return default  # the first submission creates the workspace
+        path = urllib.parse.quote(f"/topics/workspaces/{workspace}/state/{name}")
+        current = self._ask("GET", path)["current"]
+        if current is None:
+            return default
+        content = current["content"]
+        return _values._value(self._mesh, content["value"], content.get("exact"))
+
+    def set_state(self, name: str, value: object) -> None:
+        """Sets the value of a State. It raises RuntimeError while a run holds the lock.
+
+        name: the name of the state.
+        value: the new value, as for State.set().
+        """
+        _state.check_name(name)
+        workspace = self._find_workspace(create=True)
+        _, encoded = _values.send(self._mesh, workspace, value, f"the state {name!r} was given")
+        self._post_once(
+            "/api/set_state", {"workspaceId": workspace, "name": name, "pythonValue": encoded}
+        )
+
+    def delete_state(self, name: str) -> None:
+        """Deletes the value of a State, so that workflows get the default or the inherited value.
+
+        It raises LookupError if there is no value, and RuntimeError while a run holds the lock.
+
+        name: the name of the state.
+        """
+        self._post_once("/api/delete_state", {"workspaceId": self._find_workspace(), "name": name})
 
     def costs(
         self,

@@ -181,6 +181,11 @@ class History:
         value: int = found["value"]
         return value
 
+    def recorded_peek(self, name: str) -> int | None:
+        """Returns the number of the read that the next peek() of a state replays, if any."""
+        found = self._replay("peek", name)
+        return None if found is None else int(found["value"])
+
     def sleep(self, milliseconds: int, blocking: bool) -> Observation:
         """Returns the observation of a sleep's start time, in epoch microseconds."""
         with self._lock:

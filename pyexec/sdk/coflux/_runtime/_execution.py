@@ -93,6 +93,7 @@ class Context:
         self.history: History | None = None  # set for a step of a durable run
         self.no_history = ""  # why a durable step has no history
         self.is_workflow = False
+        self.written_state = ""  # the name of a state that this attempt has set
         self._groups = count()
         self._submissions: dict[int, Submission] = {}  # sent and not yet answered, in order
         self._outcomes: dict[Key, dict[str, Any]] = {}

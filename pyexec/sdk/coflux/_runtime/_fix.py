@@ -50,6 +50,15 @@ class _FixDirectory:
         mesh: Any = self
         return _values._value(mesh, document["value"], document.get("exact"))
 
+    def state(self, read: dict[str, Any]) -> dict[str, Any]:
+        """Returns the value of a state as the run has read it, in the form of _local_state."""
+        if read["content"] is None:
+            return {}
+        return {
+            "value": self.value(read["content"]),
+            "from_client": read["fromClient"] and not _is_exact(read["content"]),
+        }
+
     def save_result(self, value: Any, problem: str) -> None:
         """Records the successful result for 'coflux fix --done', or why it cannot be used."""
         mesh: Any = self
@@ -126,6 +135,10 @@ def _run(folder: str) -> tuple[str, Any]:
     _local.context.results = {
         name: functools.partial(stored.value, value) for name, value in step["results"].items()
     }
+    _local.context.states.recorded = {
+        name: functools.partial(stored.state, read)
+        for name, read in (step.get("state") or {}).items()
+    }
     function = target.fn
     for call in step["calls"]:
         _calls.setdefault((call["module"], call["target"]), _Recorded(stored)).calls.append(call)
@@ -133,10 +146,7 @@ def _run(folder: str) -> tuple[str, Any]:
         _calls.setdefault((call["module"], call["target"]), _Recorded(stored)).batches.append(call)
 
     arguments = _handles.retype(function, [stored.value(value) for value in step["arguments"]])
-    exact = [
-        bool(value.get("exact")) or _wire.is_exact({"references": _formats(value)})
-        for value in step["arguments"]
-    ]
+    exact = [_is_exact(value) for value in step["arguments"]]
     if step["items"]:
         items, settings = arguments
         recorded_calls = _calls.get((target.module, target.name), _Recorded(stored))
@@ -166,6 +176,10 @@ def _is_generator(function: Any) -> bool:
     )
 
 
+def _is_exact(document: dict[str, Any]) -> bool:
+    return bool(document.get("exact")) or _wire.is_exact({"references": _formats(document)})
+
+
 def _formats(document: dict[str, Any]) -> list[list[Any]]:
     return [
         [reference["type"], reference.get("format")]
@@ -178,7 +192,7 @@ def _call(target: _target.Target[..., Any], function: Any, arguments: list[Any])
         value = _target.run(function, *target.parameters.unpack(target.name, arguments))
         return list(value) if _is_generator(function) else value
 
-    return _local.call(call)
+    return _local.call(call, target.kind == "workflow")
 
 
 def recorded(target: _target.Target[..., Any], args: Any, kwargs: Any, awaited: bool) -> list[Any]:

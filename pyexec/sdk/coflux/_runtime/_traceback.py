@@ -95,6 +95,8 @@ def describe(exc: BaseException, target: Target[..., Any] | None) -> dict[str, o
             retryable = target.options.retries.accepts(exc)  # type: ignore[arg-type]
         except Exception as predicate_error:
             exc = predicate_error
+        if type(exc) is _errors.StateError:
+            retryable = False  # a retry keeps the run's locks, and would be refused again
     described: dict[str, object] = {
         "type": _errors.type_name(exc),
         "message": _failures.text(exc),

@@ -70,6 +70,20 @@ def convert(
     return converted
 
 
+def convert_checked(value: Any, annotation: Any) -> Any:
+    """Converts a value to a type, and raises if the result is evidently of another type."""
+    result = _value(value, annotation)
+    is_union = typing.get_origin(annotation) in (typing.Union, types.UnionType)
+    kinds = typing.get_args(annotation) if is_union else (annotation,)
+    try:
+        fits = isinstance(result, tuple(typing.get_origin(kind) or kind for kind in kinds))
+    except TypeError:  # such as Any, Literal and TypedDict
+        fits = True
+    if not fits and typing.get_origin(annotation) is not typing.Annotated:
+        raise TypeError(f"its type is {type(value).__name__}")
+    return result
+
+
 def _value(value: Any, annotation: Any) -> Any:
     origin, parts = typing.get_origin(annotation), typing.get_args(annotation)
     if origin is typing.Annotated and "coflux._files" in sys.modules:
