@@ -26,6 +26,7 @@ var meshReaders = map[string]meshReader{
 	"schedules NAME": readSchedules, "alerts NAME": readAlerts, "secrets NAME": readSecrets, "TOKEN-ID": readTokens, "DEPLOYMENT": readDeployments,
 	"TRIGGER":       readTriggers,
 	"webhooks NAME": readWebhooks,
+	"state NAME":    readStates,
 	"CALENDAR":      readCalendars,
 }
 
@@ -261,6 +262,11 @@ func readSchedules(ctx context.Context, _ *completer, api *client.Client, worksp
 func readCalendars(ctx context.Context, _ *completer, api *client.Client, _ string) []candidate {
 	doc, err := api.Calendars(ctx, 0)
 	return readNamed(doc, err, func(c client.Calendar) string { return c.CountryName })
+}
+
+func readStates(ctx context.Context, _ *completer, api *client.Client, workspace string) []candidate {
+	doc, err := api.States(ctx, workspace)
+	return readNamed(doc, err, func(client.State) string { return "" })
 }
 
 func readSecrets(ctx context.Context, _ *completer, api *client.Client, workspace string) []candidate {

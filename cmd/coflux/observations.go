@@ -67,6 +67,8 @@ func formatObservation(o client.Observation) string {
 		return "asyncio received " + name
 	case "timer":
 		return fmt.Sprintf("an asyncio timer of %s fired %s", cmp.Or(strings.Trim(name, "-"), "a task"), human.Count(int(o.Count), "time"))
+	case "peek":
+		return "peek() read the state " + name
 	case "now":
 		return "now() returned " + human.FormatTime(o.At)
 	case "sleep":

@@ -272,6 +272,11 @@ func (f *fetcher) fetchValues(ctx context.Context) error {
 	for _, call := range slices.Concat(doc.Value.Calls, doc.Value.Batches) {
 		values = append(append(values, call.Arguments...), call.Result)
 	}
+	for _, read := range doc.Value.State {
+		if read.Content != nil {
+			values = append(values, *read.Content)
+		}
+	}
 	blobs, assets := map[string]client.AssetFile{}, map[string]client.Asset{}
 	for _, exact := range values {
 		var value client.Value

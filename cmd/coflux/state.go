@@ -1,0 +1,166 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/pflag"
+
+	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
+	"github.com/coflux-mesh/coflux/cmd/internal/human"
+	"github.com/coflux-mesh/coflux/cmd/internal/wait"
+	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/text/decode"
+)
+
+const stateGetHelp = `Prints the committed value of a coflux.State as JSON, without waiting for its lock. It fails if
+the state has no value, in which case workflows get the default from their code. 'coflux state
+history' shows who changed it, and when.`
+
+const stateSetHelp = `Sets a coflux.State to a JSON value, or to the JSON on stdin if VALUE is -. Python converts the value
+to the type of the state: a string to a datetime, or an object to a dataclass. The command fails
+while a run holds the lock.
+
+  coflux state set last_id 4711
+  coflux state set since --string 2026-01-31T00:00:00Z
+  coflux state set cursor '{"page": 3}'`
+
+// listStates lists the state of the workspace.
+func listStates(ctx context.Context, a *app, c *client.Client, id string, _ []string) error {
+	doc, err := c.States(ctx, id)
+	switch {
+	case err != nil:
+		return err
+	case a.json():
+		return a.printJSON(doc.Raw)
+	case len(doc.Value) == 0:
+		fmt.Fprintln(a.stdout, "No state found.")
+		return nil
+	}
+	workspaces, err := c.Workspaces(ctx)
+	if err != nil {
+		return err
+	}
+	rows := [][]string{{"Name", "Value", "Changed", "By", "Workspace", "Locked by"}}
+	for _, name := range slices.Sorted(maps.Keys(doc.Value)) {
+		s, row := doc.Value[name], []string{name, "-", "-", "-", "-", "-"}
+		if v := s.Current; v != nil {
+			row = []string{name, v.Preview, human.FormatTime(v.SetAt), stateAuthor(v), workspaces.Value[v.WorkspaceID].Name, "-"}
+		}
+		if s.LockedBy != nil {
+			row[5] = *s.LockedBy
+		}
+		if s.Waiting > 0 {
+			row[5] += fmt.Sprintf(" (%d waiting)", s.Waiting)
+		}
+		rows = append(rows, row)
+	}
+	return a.table(rows)
+}
+
+// stateAuthor returns the run or the client that made a change.
+func stateAuthor(v *client.StateVersion) string {
+	switch {
+	case v.RunID != nil && v.Workflow != nil:
+		return *v.RunID + " (" + *v.Workflow + ")"
+	case v.SetBy != nil:
+		return *v.SetBy
+	}
+	return "a user"
+}
+
+// getState prints the value of a state.
+func getState(ctx context.Context, a *app, c *client.Client, id string, args []string) error {
+	doc, err := c.State(ctx, id, args[0])
+	if err != nil {
+		return err
+	}
+	current := doc.Value.Current
+	if current == nil || current.Content == nil {
+		return clierr.WithHint(fmt.Errorf("state %s has no value in workspace '%s'", args[0], a.opts.workspace), "'coflux state list' shows the names that have one")
+	}
+	var value client.Value
+	if err := json.Unmarshal(current.Content.Value, &value); err != nil {
+		return fmt.Errorf("decode the value: %w", err)
+	}
+	text, err := human.ValueJSON(ctx, c, &value)
+	if err != nil {
+		return err
+	}
+	_, err = fmt.Fprintln(a.stdout, printable(text))
+	return err
+}
+
+// showStateHistory lists the recent changes of a state.
+func showStateHistory(ctx context.Context, a *app, c *client.Client, id string, args []string) error {
+	doc, err := c.State(ctx, id, args[0])
+	switch {
+	case err != nil:
+		return err
+	case a.json():
+		return a.printJSON(doc.Raw)
+	case len(doc.Value.History) == 0:
+		a.note("State %s has no changes in workspace '%s'.", args[0], a.opts.workspace)
+		return nil
+	}
+	rows := [][]string{{"Version", "Value", "Changed", "By"}}
+	for _, v := range doc.Value.History {
+		rows = append(rows, []string{strconv.FormatInt(v.Version, 10), cmp.Or(v.Preview, "(deleted)"), human.FormatTime(v.SetAt), stateAuthor(&v)})
+	}
+	return a.table(rows)
+}
+
+// stateSetOptions implements 'coflux state set'.
+type stateSetOptions struct{ isString bool }
+
+func (o *stateSetOptions) AddFlags(f *pflag.FlagSet) {
+	f.BoolVar(&o.isString, "string", false, "treat VALUE as a string instead of JSON")
+}
+
+func (o *stateSetOptions) run(ctx context.Context, a *app, c *client.Client, id string, args []string) error {
+	name, text := args[0], args[1]
+	if text == "-" {
+		data, err := io.ReadAll(a.stdin)
+		if err == nil {
+			text, err = decode.Clean(data)
+		}
+		if err != nil {
+			return fmt.Errorf("failed to read the value: %w", err)
+		}
+		text = strings.TrimSuffix(text, "\n")
+	}
+	if o.isString {
+		text = quoted(text)
+	}
+	if !json.Valid([]byte(text)) {
+		return clierr.WithHint(errors.New("the value is not valid JSON"), "if it is a string, such as a date, add --string")
+	}
+	ctx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
+	defer cancel()
+	if err := c.SetState(ctx, id, name, json.RawMessage(text)); err != nil {
+		return err
+	}
+	return a.printStateChange("Set", name)
+}
+
+// deleteState deletes the value of a state.
+func deleteState(ctx context.Context, a *app, c *client.Client, id string, args []string) error {
+	ctx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
+	defer cancel()
+	if err := c.DeleteState(ctx, id, args[0]); err != nil {
+		return err
+	}
+	return a.printStateChange("Deleted", args[0])
+}
+
+func (a *app) printStateChange(verb, name string) error {
+	return a.report(map[string]string{"name": name}, "%s state %s in workspace '%s'.\n", verb, name, printable(a.opts.workspace))
+}

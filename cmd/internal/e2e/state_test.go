@@ -1,0 +1,220 @@
+package e2e
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/coflux-mesh/coflux/node/api/client"
+)
+
+// startStateMesh starts nodes that serve testdata/state.py as the module counters.
+func startStateMesh(t *testing.T, nodes int, args ...string) *mesh {
+	t.Helper()
+	m := newStateMesh(t)
+	for range nodes {
+		m.add(append([]string{"--repo", "counters"}, args...)...)
+	}
+	m.ready()
+	return m
+}
+
+func newStateMesh(t *testing.T) *mesh {
+	t.Helper()
+	source, err := os.ReadFile("testdata/state.py")
+	if err != nil {
+		t.Fatal(err)
+	}
+	m := newMesh(t)
+	m.write("counters.py", string(source))
+	return m
+}
+
+// startCounter submits a workflow of the module counters, and returns its run.
+func (n *node) startCounter(target string, args ...string) string {
+	n.m.t.Helper()
+	out := n.expectCLI(`run: R\w+`, append([]string{"submit", "--no-wait", "counters/" + target}, args...)...)
+	return regexp.MustCompile(`R\w+`).FindString(out)
+}
+
+// expectOutcome checks that the value of a run, or else its whole result, matches want.
+func (n *node) expectOutcome(run, want string) {
+	n.m.t.Helper()
+	r, err := awaitResult(n.m.t.Context(), n, n.m.workspace, run, waitTimeout)
+	if err != nil {
+		n.m.t.Fatal(err)
+	}
+	got := string(r.Raw)
+	if r.Value != nil {
+		got = string(r.Value.Data)
+	}
+	if !regexp.MustCompile(want).MatchString(got) {
+		n.m.t.Errorf("run %s ended with %s, want %s", run, got, want)
+	}
+}
+
+// expectFailure checks that a command fails with an output that matches want.
+func (n *node) expectFailure(want string, args ...string) {
+	n.m.t.Helper()
+	if o := n.cli(args...); o.status == 0 || !regexp.MustCompile(want).MatchString(o.stdout+o.stderr) {
+		n.m.t.Errorf("coflux %s: want a failure that matches %s\n%s", strings.Join(args, " "), want, o)
+	}
+}
+
+// awaitOutput repeats a command until its output matches want.
+func (n *node) awaitOutput(want string, args ...string) {
+	n.m.t.Helper()
+	await(n.m.t, waitTimeout, func() string {
+		if o := n.cli(args...); !regexp.MustCompile(want).MatchString(o.stdout + o.stderr) {
+			return fmt.Sprintf("coflux %s: output does not match %s\n%s", strings.Join(args, " "), want, o)
+		}
+		return ""
+	})
+}
+
+// Runs wait for the lock in order and without a slot, and users see who holds the lock.
+func TestStateLock(t *testing.T) {
+	t.Parallel()
+	m := startStateMesh(t, 1, "--concurrency", "2")
+	n := m.nodes[0]
+	n.expectFailure("has no value", "state", "get", "count")
+	cancelled := n.startCounter("increment", "never")
+	n.awaitOutput(cancelled, "state", "list")
+	var runs []string
+	for i, target := range []string{"increment", "increment_without_process", "increment", "increment"} {
+		runs = append(runs, n.startCounter(target))
+		n.awaitOutput(fmt.Sprintf(`%s \(%d waiting\)`, cancelled, i+1), "state", "list")
+	}
+	for _, run := range runs[:2] {
+		n.awaitOutput("is waiting for state count, which is locked until run "+cancelled+` \(counters/increment\) ends`, "why", run)
+	}
+	n.expectOutcome(n.startCounter("peek_in_map"), `^\[(0,){19}0\]$`)
+	n.expectFailure("locked by run "+cancelled, "state", "set", "count", "7")
+	n.expectCLI("", "runs", "cancel", cancelled)
+	for i, run := range runs {
+		n.expectOutcome(run, fmt.Sprintf("^%d$", i+1))
+	}
+	n.expectCLI("^4\n$", "state", "get", "count")
+	n.expectCLI("^Deleted", "state", "delete", "count")
+	n.expectCLI(`(?s)5 +\(deleted\) .*4 +4 .*`+runs[3]+` \(counters/increment\)`, "state", "history", "count")
+}
+
+// An increment counts once, however its run is interrupted or rerun.
+func TestStateCountsOnce(t *testing.T) {
+	t.Parallel()
+	m := startStateMesh(t, 1)
+	n := m.nodes[0]
+	for i, how := range []string{"crash", "suspend", "retry"} {
+		n.expectOutcome(n.startCounter("interrupted", how), fmt.Sprintf("^%d$", i+1))
+	}
+	outdated, current := n.startCounter("fails_once", "a"), n.startCounter("fails_once", "b")
+	n.expectOutcome(outdated, "failed with 4")
+	n.expectOutcome(current, "failed with 4")
+	n.expectCLI("", "runs", "rerun", current)
+	n.expectFailure("changed by run "+current+" after this run read it", "runs", "rerun", outdated)
+	n.expectFailure("already committed state count", "runs", "rerun", current)
+	n.expectCLI("^4\n$", "state", "get", "count")
+
+	peeker := n.startCounter("peeks_twice", "peek")
+	n.awaitOutput(`peek\(\) read the state count`, "runs", "observations", peeker)
+	n.expectCLI("^Set", "state", "set", "count", "10")
+	m.openGate("peek")
+	n.expectOutcome(peeker, `^\[4,10\]$`)
+}
+
+const stateClient = `
+import datetime, coflux, counters
+client = coflux.Client()
+assert client.get_state("unused", 7) == 7
+assert client.get_state("cursor").page == 4
+assert client.get_state("large")["bytes"] == b"x" * 200_000
+client.set_state("cursor", counters.Cursor(8, datetime.datetime(2026, 5, 1)))
+assert client.submit(counters.next_page).result() == "9 2026-05-02"
+client.set_state("count", None)
+assert client.get_state("count", 7) is None
+client.delete_state("count")
+assert client.get_state("count", 7) == 7
+`
+
+func TestStateValues(t *testing.T) {
+	t.Parallel()
+	m := startStateMesh(t, 1)
+	n := m.nodes[0]
+	n.expectCLI("^Set", "state", "set", "cursor", `{"page": 3, "since": "2026-01-31T00:00:00"}`)
+	n.expectOutcome(n.startCounter("next_page"), `^"4 2026-02-01"$`)
+	n.expectOutcome(n.startCounter("mutate"), `^\["kept"\]$`)
+	n.expectOutcome(n.startCounter("grow", "100000"), `^\[100000,100000\]$`)
+	n.expectOutcome(n.startCounter("grow", "100000"), `^\[200000,200000\]$`)
+	for how, want := range map[string]string{
+		"task": "only the workflow function can", "cache": "because it is cached", "handle": "cannot hold a handle", "size": "the maximum is 16 MiB",
+		"checkpoint": "set the state last", "deadlock": "could deadlock: .* has called this workflow",
+	} {
+		n.expectOutcome(n.startCounter("misuse", how), want)
+	}
+	n.expectFailure("has no value", "state", "get", "count")
+	n.expectFailure("add --string", "state", "set", "count", "seven")
+	n.expectCLI("^Set", "state", "set", "count", "--string", "seven")
+	n.expectOutcome(n.startCounter("increment"), "'seven', which cannot be converted to int")
+	n.expectCLI("^Set", "state", "set", "count", "null")
+	n.expectCLI("^null\n$", "state", "get", "count")
+
+	python := exec.CommandContext(t.Context(), "python3", "-B", "-c", stateClient)
+	python.Env = append(environment(), "COFLUX_HOST="+n.host(), "PYTHONPATH="+filepath.Join(repository(t), "pyexec", "sdk")+":"+m.code)
+	if out, err := python.CombinedOutput(); err != nil {
+		t.Errorf("the Python client failed: %v\n%s", err, out)
+	}
+}
+
+// TestStateUnderLeaderKills runs 50 increments at once, and kills the leader three times while they
+// are in progress. Each number is returned exactly once.
+func TestStateUnderLeaderKills(t *testing.T) {
+	slow(t)
+	t.Parallel()
+	const increments = 50
+	m := startStateMesh(t, 3)
+	var runs []string
+	for i := range increments {
+		runs = append(runs, m.nodes[i%3].startCounter("increment", "start", "0.2"))
+	}
+	m.openGate("start")
+	for _, reached := range []int64{3, 15, 30} {
+		var current client.State
+		await(t, 4*waitTimeout, func() string {
+			doc, err := m.running()[0].client.State(t.Context(), m.workspace, "count")
+			if current = doc.Value; err != nil || current.Current == nil || current.Current.Version < reached {
+				return fmt.Sprintf("the count has not reached %d: %s %v", reached, doc.Raw, err)
+			}
+			return ""
+		})
+		leader := m.leader()
+		leader.hardKill()
+		t.Logf("killed the leader at %d, with %d runs waiting", current.Current.Version, current.Waiting)
+		m.leader()
+		leader.start()
+		m.ready()
+	}
+	var got []int
+	for _, run := range runs {
+		r, err := awaitResult(t.Context(), m.nodes[0], m.workspace, run, 4*waitTimeout)
+		if err != nil || r.Value == nil {
+			t.Fatalf("run %s ended with %+v: %v", run, r, err)
+		}
+		number, _ := strconv.Atoi(string(r.Value.Data))
+		got = append(got, number)
+	}
+	slices.Sort(got)
+	for i, number := range got {
+		if number != i+1 {
+			t.Fatalf("the runs returned %v, want each of 1 to %d", got, increments)
+		}
+	}
+	for _, n := range m.nodes {
+		n.expectCLI("^50\n$", "state", "get", "count")
+	}
+}
