@@ -104,6 +104,13 @@ func (p Principal) authorize(v *state.View, r Request) error {
 			return p.OutOfScope(scope.String())
 		}
 	}
+	if send, ok := r.(*SendEvent); ok {
+		for _, ref := range send.Value.References {
+			if !p.canReference(v, ref) {
+				return p.OutOfScope("the workspace of " + ref.ID + ", which the value refers to")
+			}
+		}
+	}
 	if run, ok := r.(*SubmitRun); ok {
 		for _, a := range run.Arguments {
 			for _, ref := range a.References {
@@ -206,6 +213,10 @@ func requiredAccess(v *state.View, r Request) (role string, scopes []accessScope
 		return RoleSubmit, scopesOf(inputWorkspace(v, q.Input))
 	case *DismissInput:
 		return RoleSubmit, scopesOf(inputWorkspace(v, q.Input))
+	case *SendEvent:
+		return RoleSubmit, scopesOf(q.Workspace)
+	case *DeleteEvent:
+		return RoleSubmit, scopesOf(q.Workspace)
 	case *CreateWorkspace:
 		return RoleSubmit, append(scopesOf(q.Base), accessScope{q.Project, q.Name})
 	case *UpdateWorkspace:

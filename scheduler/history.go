@@ -143,6 +143,9 @@ func (r *replay) add(e *state.Execution) {
 	for in := range r.v.InputsOf(e.ID()) {
 		r.effects = append(r.effects, position{e.Attempt, in.Request})
 	}
+	for sent := range r.v.SentEvents(e.ID()) {
+		r.effects = append(r.effects, position{e.Attempt, sent.Request})
+	}
 	slices.SortFunc(r.effects[start:], position.compare)
 	if len(r.effects) > start {
 		r.suspensions = 0

@@ -223,7 +223,7 @@ func (d *decision) respond(requestID, input string, response *state.Response) (A
 		}
 	}
 	in := d.Input(id)
-	if !ok || in == nil {
+	if !ok || in == nil || in.Event != nil {
 		return Answer{}, refuse(CodeNotFound, "input %s does not exist", input)
 	}
 	if r := in.Response; r != nil && (requestID == "" || r.RequestID != requestID || r.Type != response.Type) {
@@ -260,7 +260,9 @@ func (d *decision) cancelInput(caller *state.Execution, handle string) bool {
 	if _, ok := state.ParseInputID(handle); !ok {
 		return false
 	}
-	if in := VisibleInput(&d.View, caller.Workspace, handle); in != nil && in.Response == nil {
+	if in := VisibleInput(&d.View, caller.Workspace, handle); in != nil && in.Event != nil {
+		d.withdrawWait(caller, in)
+	} else if in != nil && in.Response == nil {
 		d.endInput(in, &state.Response{Type: state.ResponseCancelled})
 	}
 	return true

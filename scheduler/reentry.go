@@ -69,13 +69,17 @@ func (d *decision) attemptFor(caller *state.Execution, s *state.Step, latest *st
 	return e
 }
 
-// hasCalled reports whether any attempt of a step has made a call or asked a question.
+// hasCalled reports whether any attempt of a step has made a call, asked a question, or waited for
+// or sent an event.
 func (d *decision) hasCalled(e *state.Execution) bool {
 	for attempt := range d.Attempts(e.ID().StepID()) {
 		for range d.Children(attempt.ID()) {
 			return true
 		}
 		for range d.InputsOf(attempt.ID()) {
+			return true
+		}
+		for range d.SentEvents(attempt.ID()) {
 			return true
 		}
 	}

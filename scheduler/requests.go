@@ -114,6 +114,11 @@ var kinds = []struct {
 	{101, "write_variable", func() Request { return &WriteVariable{} }},        // variables_access.go
 	{102, "set_variable", func() Request { return &SetVariable{} }},            // variables.go
 	{103, "delete_variable", func() Request { return &DeleteVariable{} }},      // variables.go
+	{110, "send_event", func() Request { return &SendEvent{} }},                // events.go
+	{111, "emit_event", func() Request { return &EmitEvent{} }},                // events.go
+	{112, "delete_event", func() Request { return &DeleteEvent{} }},            // events.go
+	{113, "await_event", func() Request { return &AwaitEvent{} }},              // eventwaits.go
+	{114, "call_event_webhook", func() Request { return &CallEventWebhook{} }}, // eventwebhooks.go
 }
 
 // Name returns the name of a request, for logs.
@@ -182,6 +187,9 @@ type Answer struct {
 	Replaces int `codec:"rp,omitempty"`
 	// New reports that no earlier attempt of the caller has made the call, in a durable run.
 	New bool `codec:"nw,omitempty"`
+	// Event is the number of the event that was sent. See AwaitEvent and EmitEvent for Stale.
+	Event int64 `codec:"ev,omitempty"`
+	Stale bool  `codec:"es,omitempty"`
 	// Calls is the response to ReadCalls.
 	Calls *Calls `codec:"cl,omitempty"`
 	// Variable is the response to ReadVariable and WriteVariable.

@@ -135,6 +135,11 @@ func samples() []Request {
 		&WriteVariable{Session: "S", Execution: "R:1:1", Number: 2, Name: "last_id", Value: state.Value{Data: []byte("7")}},
 		&SetVariable{RequestID: "q", Workspace: "W", Name: "last_id", Value: state.Value{Data: []byte("7")}},
 		&DeleteVariable{RequestID: "q", Workspace: "W", Name: "last_id"},
+		&SendEvent{RequestID: "q", Workspace: "W", Key: "k", Value: value, IdempotencyKey: "i"},
+		&EmitEvent{EventCall: EventCall{Session: "S", Execution: "R:1:1", Number: 1, Key: "k", Call: "c", Item: new(2)}, Value: value, IdempotencyKey: "i"},
+		&DeleteEvent{RequestID: "q", Workspace: "W", Event: 1},
+		&AwaitEvent{EventCall: EventCall{Session: "S", Execution: "R:1:1", Number: 1, Key: "k", Call: "c"}, Timeout: new(int64(2)), Continues: "R/i1"},
+		&CallEventWebhook{RequestID: "q", Webhook: "H", Sealed: []byte{1}, Delivery: "d", Key: "k", Value: value},
 	}
 }
 

@@ -104,6 +104,7 @@ func (d *decision) finish(e *state.Execution, result *state.Result) {
 	if next != nil && result.Type != state.ResultRecurred {
 		next.ExpectedMemory = d.expectedMemoryAfter(e)
 	}
+	d.closeEventWaits(e, next)
 	d.end(e, result, next, delay)
 	if reported == state.ResultAbandoned && result.Type != reported && e.Session != "" { // the abandonment was turned into an error
 		d.emit(EventAbort, e.Session, e.ID())

@@ -86,6 +86,18 @@ func (t rewinder) row(old state.Row) (state.Row, bool) {
 			answered.CreatedAt = t.to
 			row.Response, changed = &answered, true
 		}
+		if row.Event != nil {
+			wait := *row.Event
+			if old.(*state.Input).CreatedAt > t.to && wait.Deadline > t.to {
+				wait.Deadline, changed = t.shift(wait.Deadline), true
+			}
+			changed = clamp(&wait.SentAt, t.to) || changed
+			row.Event = &wait
+		}
+	case *state.Event:
+		if changed {
+			row.ExpiresAt = t.shift(row.ExpiresAt)
+		}
 	case *state.Gate:
 		changed = clamp(&row.OpensAt, t.to) || changed // so that it is checked again
 	case *state.Starts:

@@ -46,13 +46,15 @@ type Input struct {
 // Sizes overrides constants with its non-zero fields, so that a test can observe a partial sweep
 // without thousands of rows.
 type Sizes struct {
-	Sweep      int   // instead of maxSweep
-	Erase      int   // instead of maxErase
-	AssetTouch int64 // instead of assetTouchInterval
+	Sweep         int   // instead of maxSweep
+	Erase         int   // instead of maxErase
+	AssetTouch    int64 // instead of assetTouchInterval
+	PendingEvents int   // instead of maxPendingEvents
 }
 
 func (s Sizes) orDefault() Sizes {
-	return Sizes{cmp.Or(s.Sweep, maxSweep), cmp.Or(s.Erase, maxErase), cmp.Or(s.AssetTouch, assetTouchInterval)}
+	return Sizes{cmp.Or(s.Sweep, maxSweep), cmp.Or(s.Erase, maxErase), cmp.Or(s.AssetTouch, assetTouchInterval),
+		cmp.Or(s.PendingEvents, maxPendingEvents)}
 }
 
 // Output is the result of a batch, besides the changed scratch.
@@ -133,6 +135,7 @@ func Step(scratch *state.Scratch, in Input) Output {
 		b.out.Replies = append(b.out.Replies, reply)
 	}
 	b.fireTimers()
+	b.fireEventTimers()
 	b.replan()
 	b.schedules()
 	b.expireRequests()

@@ -75,6 +75,9 @@ func (r *Suspend) decide(d *decision) (Answer, error) {
 		w.Execution, next.Wait = next.ID().String(), state.WaitAny
 		d.Put(w)
 	}
+	if len(r.Handles) == 0 && r.Stream == "" && !r.Replays {
+		d.closeEventWaits(e, next)
+	}
 	d.transferStreams(e, next)
 	if e.Result != nil { // keep the value that refers to the streams
 		d.emit(EventAbort, e.Session, e.ID())

@@ -173,12 +173,9 @@ func (r *CallWebhook) decide(d *decision) (Answer, error) {
 	if run, err := d.recordedAnswer(r.RequestID); run != "" || err != nil {
 		return Answer{RunID: run}, err
 	}
-	old := d.WebhookByID(r.Webhook)
-	if old == nil || d.archived(old.Workspace) {
-		return Answer{}, refuse(CodeNotFound, "the webhook was removed")
-	}
-	if !bytes.Equal(old.Sealed, r.Sealed) {
-		return Answer{}, refuse(CodeUnauthorized, "the webhook's secret has changed")
+	old, err := d.calledWebhook(r.Webhook, r.Sealed)
+	if err != nil {
+		return Answer{}, err
 	}
 	h := *old
 	h.UsedAt = d.now
@@ -207,12 +204,30 @@ func (r *CallWebhook) decide(d *decision) (Answer, error) {
 	if r.Delivery != "" {
 		d.Put(&state.Request{Kind: state.RequestDelivery, Workspace: h.Workspace, ID: h.ID + r.Delivery, Answer: id, ExpiresAt: d.now + DeliveryWindow})
 	}
+	d.countCall(&h)
+	h.Outcome, h.Run = WebhookStarted, id
+	d.Put(&h)
+	return Answer{RunID: id}, nil
+}
+
+// calledWebhook returns a webhook, if it still has the secret that a node has verified.
+func (d *decision) calledWebhook(id string, sealed []byte) (*state.Webhook, error) {
+	h := d.WebhookByID(id)
+	if h == nil || d.archived(h.Workspace) {
+		return nil, refuse(CodeNotFound, "the webhook was removed")
+	}
+	if !bytes.Equal(h.Sealed, sealed) {
+		return nil, refuse(CodeUnauthorized, "the webhook's secret has changed")
+	}
+	return h, nil
+}
+
+// countCall counts a request toward the rate limit.
+func (d *decision) countCall(h *state.Webhook) {
 	if d.now >= h.OpenedAt+rateWindow {
 		h.OpenedAt, h.Started = d.now, 0
 	}
-	h.Outcome, h.Run, h.Started = WebhookStarted, id, h.Started+1
-	d.Put(&h)
-	return Answer{RunID: id}, nil
+	h.Started++
 }
 
 // Delivered returns the run that a delivery has started, or "" if the delivery is new.
@@ -275,7 +290,7 @@ func (w *alertEvaluator) refusedDeliveries() {
 		report := func(at int64, text string) {
 			if at != 0 && at >= w.Seen && at < w.now && w.covers(h.Workspace, h.Terms.Module, h.Terms.Target) {
 				w.events = append(w.events, AlertEvent{Kind: AlertMissed, At: at, Workspace: w.workspaceName(h.Workspace),
-					Workflow: h.Terms.Module + "/" + h.Terms.Target, Text: truncateLine("webhook " + h.Name + " refused " + text)})
+					Workflow: strings.TrimPrefix(h.Terms.Module+"/"+h.Terms.Target, "/"), Text: truncateLine("webhook " + h.Name + " refused " + text)})
 			}
 		}
 		report(h.LimitedAt, "deliveries above its rate limit: raise it with 'coflux webhooks update "+h.Name+" --per-minute N', and resend them if the sender does not retry")

@@ -133,6 +133,7 @@ const (
 	CauseSlot     = "slot"     // all slots are taken
 	CauseTime     = "time"     // not due yet
 	CauseQuestion = "question" // an unanswered question
+	CauseEvent    = "event"    // an event that has not been sent
 	CauseRunning  = "running"  // in progress
 	CauseState    = "state"    // another run holds the lock of a variable
 )
@@ -178,6 +179,10 @@ func (y *Why) Causes(id state.ExecutionID, now int64) (causes []Cause) {
 		awaitedIDs, questions := y.waitsFor(e)
 		found := y.lockCauses(e)
 		for _, q := range questions {
+			if in := VisibleInput(y.view, e.Workspace, q); in.Event != nil {
+				found = append(found, Cause{Kind: CauseEvent, Execution: e, Reason: eventReason(in.Event)})
+				continue
+			}
 			found = append(found, Cause{Kind: CauseQuestion, Execution: e, Reason: fmt.Sprintf("is waiting for an answer: respond with 'coflux inputs respond %s ANSWER'", q)})
 		}
 		if len(awaitedIDs)+len(questions) == 0 {

@@ -115,6 +115,12 @@ func schema3Rows() []Row {
 		&VariableLock{Run: "R1", Workspace: "W", Name: "last_id", Recurrence: 2, Ticket: 3, Handle: "R1/lock/2/4", Read: 1, Unverified: true, Committed: true,
 			Write: &VariableWrite{Attempt: 2, Request: 5, Value: Value{Data: []byte("7")}}},
 		&VariableRead{Run: "R1", Name: "last_id", Number: 1, Value: &Value{Data: []byte("6")}, FromClient: true},
+		&Event{Workspace: "W1", Key: "paid:7", Number: 1, Value: Value{Data: []byte("5")}, CreatedAt: 2, ExpiresAt: 3, CreatedBy: "T1", Sender: "R1:1:1"},
+		&EventCounters{Workspace: "W1", Events: 1, Waits: 2, Pending: 3, Bytes: 4},
+		&EventWaiter{Run: "R1", Step: 1, Workspace: "W1", Stale: 2},
+		&SentEvent{Run: "R1", Workspace: "W1", Call: "c", Execution: "R1:1:1", Request: 1, Key: "paid:7", Number: 2, Digest: "d"},
+		&Input{Run: "R1", Number: 9, Event: &EventWait{Key: "paid:7", Step: 1, Position: 2, Deadline: 3, Number: 4, SentAt: 5, Sender: "R2:1:1"}, Response: &Response{Type: ResponseEvent}},
+		&Webhook{Workspace: "W1", Name: "paid", ID: "H2", Terms: WebhookConfig{Event: "paid:{id}"}},
 	}
 }
 

@@ -24,7 +24,8 @@ func ParseInputID(s string) (id InputID, ok bool) {
 	return InputID{Run: run, Number: n}, true
 }
 
-// Input is a question for a user. Only Response and ReusedBy ever change.
+// Input is a question for a user, or a wait for an event. Only Response, ReusedBy and Event ever
+// change.
 type Input struct {
 	rowCommon
 	Run    string `codec:"r"`
@@ -57,6 +58,8 @@ type Input struct {
 	Response *Response `codec:"z,omitempty"`
 	// ReusedBy is the first execution that consumed the response twice, and warned about it.
 	ReusedBy string `codec:"ru,omitempty"`
+	// Event is set if the input is a wait for an event. It then has no template.
+	Event *EventWait `codec:"ev,omitempty"`
 }
 
 // Placeholder is a named value in a template.
@@ -76,8 +79,13 @@ const (
 	ResponseValue
 	// ResponseDismissed means that a user declined to answer.
 	ResponseDismissed
-	// ResponseCancelled means that an execution withdrew the question.
+	// ResponseCancelled means that an execution withdrew the question or the wait.
 	ResponseCancelled
+	// ResponseEvent means that a wait received an event. It becomes ResponseCancelled if the step
+	// returns the event unread.
+	ResponseEvent
+	// ResponseTimedOut means that a wait reached its deadline.
+	ResponseTimedOut
 )
 
 // String returns the name that clients see.
@@ -89,6 +97,10 @@ func (t ResponseType) String() string {
 		return "dismissed"
 	case ResponseCancelled:
 		return "cancelled"
+	case ResponseEvent:
+		return "received"
+	case ResponseTimedOut:
+		return "timeout"
 	default:
 		return "none"
 	}
@@ -97,7 +109,7 @@ func (t ResponseType) String() string {
 // Response is how an input ended; the first that is recorded wins.
 type Response struct {
 	Type ResponseType `codec:"t"`
-	// Value is the answer, as plain JSON exactly as it was submitted.
+	// Value is the answer, as plain JSON exactly as it was submitted, or the value of the event.
 	Value *Value `codec:"v,omitempty"`
 	// CreatedAt is the log time in milliseconds.
 	CreatedAt int64 `codec:"c"`
@@ -145,12 +157,12 @@ func (v *View) InputsOf(execution ExecutionID) iter.Seq[*Input] {
 	return walk[*Input](v, TableInputs, "cause", join(execution.String()), "")
 }
 
-// OpenInputs walks the inputs of a workspace that have no response, oldest first.
+// OpenInputs walks the questions of a workspace that have no response, oldest first.
 func (v *View) OpenInputs(workspace string) iter.Seq[*Input] {
 	return walk[*Input](v, TableInputs, "open", join(workspace), "")
 }
 
-// AllOpenInputs walks the open inputs of all workspaces.
+// AllOpenInputs walks the open questions of all workspaces.
 func (v *View) AllOpenInputs() iter.Seq[*Input] { return walk[*Input](v, TableInputs, "open", "", "") }
 
 // InputWaits walks the dependencies on an input: the executions that asked for it.

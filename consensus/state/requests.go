@@ -18,6 +18,8 @@ const (
 	// RequestMails is a creator (scheduler.Principal.Creator). Its Answer field holds the number of
 	// emails that the creator has requested at the desk in the current hour.
 	RequestMails RequestKind = "m"
+	// RequestEvent is the key of an event, a newline and the idempotency key of its sender.
+	RequestEvent RequestKind = "e"
 )
 
 // Request records an external request until it expires, so that a retry gets the same response

@@ -20,6 +20,8 @@ var runTables = []struct {
 	{TableHistory, func(run string) string { return run + "\x00" }},
 	{TableVariableLocks, func(run string) string { return run + "\x00" }},
 	{TableVariableReads, func(run string) string { return run + "\x00" }},
+	{TableEventWaiters, func(run string) string { return run + "\x00" }},
+	{TableSentEvents, func(run string) string { return run + "\x00" }},
 	{TableDependencies, func(run string) string { return run + ":" }}, // from here on, keys begin with an execution ID
 	{TableStreams, func(run string) string { return run + ":" }},
 	{TableChunks, func(run string) string { return run + ":" }},

@@ -56,6 +56,10 @@ const (
 	TableVariables     Table = 51
 	TableVariableLocks Table = 52
 	TableVariableReads Table = 53
+	TableEvents        Table = 54
+	TableEventCounters Table = 55
+	TableEventWaiters  Table = 56
+	TableSentEvents    Table = 57
 )
 
 // spec describes one table: its number, its name, a constructor for an empty row, and its secondary
@@ -159,7 +163,17 @@ var specs = []spec{
 		by("key", func(i *Input) (string, bool) { return join(i.Run, i.Workspace, i.Key) + i.key(), i.Key != "" }),
 		by("alias", func(i *Input) (string, bool) { return aliasKey(i.Alias, i, i.Run, i.Workspace, i.Alias) }),
 		by("open", func(i *Input) (string, bool) {
-			return join(i.Workspace) + be8(i.CreatedAt) + i.key(), i.Response == nil
+			return join(i.Workspace) + be8(i.CreatedAt) + i.key(), i.Response == nil && i.Event == nil
+		}),
+		by("event", func(i *Input) (string, bool) {
+			return eventWaitKey(i, func(w *EventWait) string { return join(i.Workspace, w.Key) + be8(w.Position) })
+		}),
+		by("waiter", func(i *Input) (string, bool) {
+			return eventWaitKey(i, func(w *EventWait) string { return join(i.Run, i.Workspace) + be4(w.Step) })
+		}),
+		by("deadline", func(i *Input) (string, bool) {
+			key, open := eventWaitKey(i, func(w *EventWait) string { return be8(w.Deadline) })
+			return key, open && i.Event.Deadline != 0
 		}),
 	}, 0},
 	{TableWaits, "waits", func() Row { return &Wait{} }, []index{
@@ -227,6 +241,15 @@ var specs = []spec{
 		by("handle", func(l *VariableLock) (string, bool) { return join(l.Run, l.Handle), l.Ticket > 0 }),
 	}, 0},
 	{TableVariableReads, "variable_reads", func() Row { return &VariableRead{} }, nil, 0},
+	{TableEvents, "events", func() Row { return &Event{} }, []index{
+		by("key", func(e *Event) (string, bool) { return join(e.Workspace, e.Key) + be8(e.Number), true }),
+		by("expiry", func(e *Event) (string, bool) { return be8(e.ExpiresAt) + e.key(), true }),
+	}, 0},
+	{TableEventCounters, "event_counters", func() Row { return &EventCounters{} }, nil, 0},
+	{TableEventWaiters, "event_waiters", func() Row { return &EventWaiter{} }, nil, 0},
+	{TableSentEvents, "sent_events", func() Row { return &SentEvent{} }, []index{
+		by("cause", func(s *SentEvent) (string, bool) { return join(s.Execution) + be8(s.Request), true }),
+	}, 0},
 }
 
 // maxIndexes is the maximum number of indexes of a table, including "id".

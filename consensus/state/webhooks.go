@@ -62,6 +62,9 @@ type WebhookConfig struct {
 	Sender     string `codec:"se,omitempty"`
 	Signature  string `codec:"si,omitempty"`
 	DeliveryID string `codec:"di,omitempty"`
+	// Event is set, in place of Module and Target, if requests send events. It is the template of
+	// their keys, such as "paid:{order.id}".
+	Event string `codec:"ev,omitempty"`
 }
 
 func (*Webhook) table() Table  { return TableWebhooks }

@@ -1,0 +1,253 @@
+package scheduler
+
+import (
+	"fmt"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+)
+
+// Limits of events.
+const (
+	// EventRetention is how long an event waits for a receiver, and how long an idempotency key
+	// counts, in milliseconds.
+	EventRetention = 7 * 24 * 60 * 60 * 1000
+	// MaxEventKey is the maximum length of a key or an idempotency key, in bytes.
+	MaxEventKey = 200
+	// maxPendingEvents and maxPendingBytes limit the pending events of a workspace. Large values
+	// are blobs, which do not count.
+	maxPendingEvents = 100_000
+	maxPendingBytes  = 64 << 20
+	// maxEventBytes limits one value, as counted by sizeOf.
+	maxEventBytes = 64 << 10
+)
+
+// CodeTooManyEvents means that the workspace has reached its limit of pending events.
+const CodeTooManyEvents = "too_many_events"
+
+// CheckEventKey returns an error if key is not a valid event key.
+func CheckEventKey(key string) error {
+	switch {
+	case key == "":
+		return refuse(CodeBadRequest, "an event key must not be empty")
+	case len(key) > MaxEventKey:
+		return refuse(CodeBadRequest, "the event key is %d bytes long: the maximum is %d", len(key), MaxEventKey)
+	case !utf8.ValidString(key) || strings.ContainsFunc(key, unicode.IsControl):
+		return refuse(CodeBadRequest, "the event key %q is not valid: use UTF-8 text without control characters", key)
+	}
+	return nil
+}
+
+// SendEvent is an external request that sends an event. It sets Answer.Event, and Answer.RunID if a
+// run has received the event. Answer.Repeated reports that the idempotency key was used before.
+type SendEvent struct {
+	// RequestID is a ULID. A duplicate request with the same ID gets the same response.
+	RequestID      string
+	Workspace, Key string
+	Value          state.Value
+	// IdempotencyKey, if not empty, makes later sends with the same Key and IdempotencyKey do
+	// nothing.
+	IdempotencyKey string
+}
+
+func (r *SendEvent) decide(d *decision) (Answer, error) {
+	if recorded, err := d.recordedAnswer(r.RequestID); recorded != "" || err != nil {
+		return parseEventAnswer(recorded), err
+	}
+	if _, err := d.workspace(r.Workspace); err != nil {
+		return Answer{}, err
+	}
+	answer, err := d.sendEvent(state.Event{Workspace: r.Workspace, Key: r.Key, Value: r.Value, CreatedBy: d.creator()}, r.IdempotencyKey)
+	if err == nil && !answer.Repeated {
+		d.recordAnswer(r.RequestID, formatEventAnswer(answer))
+	}
+	return answer, err
+}
+
+// formatEventAnswer and parseEventAnswer convert the response to a send to and from
+// state.Request.Answer.
+func formatEventAnswer(a Answer) string { return state.EventID(a.Event) + " " + a.RunID }
+
+func parseEventAnswer(recorded string) Answer {
+	id, run, _ := strings.Cut(recorded, " ")
+	number, _ := state.ParseEventID(id)
+	return Answer{Event: number, RunID: run}
+}
+
+// sendEvent delivers a new event to the oldest wait for its key, or queues it.
+func (d *decision) sendEvent(e state.Event, idempotencyKey string) (answer Answer, err error) {
+	if err := CheckEventKey(e.Key); err != nil {
+		return Answer{}, err
+	}
+	if len(idempotencyKey) > MaxEventKey || strings.ContainsRune(idempotencyKey, 0) {
+		return Answer{}, refuse(CodeBadRequest, "an idempotency key must be at most %d bytes long, and must not contain NUL", MaxEventKey)
+	}
+	id := e.Key + "\n" + idempotencyKey
+	if k := d.Request(state.RequestEvent, e.Workspace, id); k != nil && k.ExpiresAt > d.now {
+		answer = parseEventAnswer(k.Answer)
+		answer.Repeated = true
+		return answer, nil
+	}
+	if e.Value, err = d.resolve(e.Workspace, e.Value); err != nil {
+		return Answer{}, err
+	}
+	if size := eventSize(&e); size > maxEventBytes {
+		return Answer{}, refuse(CodeTooLarge, "the event takes %d bytes, not counting blobs: the maximum is %d. Send fewer files and handles in one value", size, maxEventBytes)
+	}
+	counters := d.EventCounters(e.Workspace)
+	counters.Events++
+	d.Put(&counters)
+	e.Number, e.CreatedAt = counters.Events, d.now
+	answer = Answer{Event: e.Number, RunID: d.offerEvent(&e)}
+	if answer.RunID == "" && (counters.Pending >= d.sizes.PendingEvents || counters.Bytes >= maxPendingBytes) {
+		return Answer{}, &Error{Code: CodeTooManyEvents,
+			Message: fmt.Sprintf("no run is waiting for %q, and the workspace already has %d unconsumed events in %d MiB: the maximum is %d events or %d MiB",
+				e.Key, counters.Pending, counters.Bytes>>20, d.sizes.PendingEvents, maxPendingBytes>>20),
+			Hint: "see them with 'coflux events list', and remove those that nothing will wait for with 'coflux events delete'"}
+	}
+	if idempotencyKey != "" {
+		d.Put(&state.Request{Kind: state.RequestEvent, Workspace: e.Workspace, ID: id, Answer: formatEventAnswer(answer), ExpiresAt: d.now + EventRetention})
+	}
+	return answer, nil
+}
+
+func eventSize(e *state.Event) int { return len(e.Key) + sizeOf([]state.Value{e.Value}) }
+
+// offerEvent gives an event to the oldest live wait for its key, and returns that wait's run. If
+// there is none, it queues the event and returns "".
+func (d *decision) offerEvent(e *state.Event) (run string) {
+	for in := range d.EventWaitsByKey(e.Workspace, e.Key) {
+		// Timers and sweeps run after requests, so they may not have closed the wait yet.
+		if waiter := EventReceiver(&d.View, in); waiter != nil && !pastDeadline(in.Event, d.now) && !d.isBeingCancelled(waiter) {
+			d.deliverEvent(in, e)
+			return in.Run
+		}
+	}
+	e.ExpiresAt = d.now + EventRetention
+	d.Put(e)
+	d.countPending(e, 1)
+	return ""
+}
+
+// removeEvent removes a pending event from its queue.
+func (d *decision) removeEvent(e *state.Event) {
+	d.Delete(e)
+	d.countPending(e, -1)
+}
+
+func (d *decision) countPending(e *state.Event, delta int) {
+	counters := d.EventCounters(e.Workspace)
+	counters.Pending += delta
+	counters.Bytes += delta * eventSize(e)
+	d.Put(&counters)
+}
+
+// EventCall identifies a send or a wait of an execution. All attempts of a step use the same Call
+// for it.
+type EventCall struct {
+	// Session is the fencing token of the agent that runs Execution.
+	Session, Execution string
+	// Number is the sequence number of the request within Execution, from 1.
+	Number int64
+	Key    string
+	// Call is unique among the sends, or the waits, of Execution or of Item.
+	Call string
+	// Item is the position in its map of the item that a batch is working on, or nil.
+	Item *int `codec:",omitempty"`
+}
+
+// identity returns a key for the call that is unique within its run. An item of a map has the same
+// key in its batch and in its own step.
+func (c *EventCall) identity(d *decision, caller *state.Execution) string {
+	scope := fmt.Sprintf("step %d %d", caller.Step, caller.RecurrenceStart)
+	if c.Item != nil {
+		scope = fmt.Sprintf("item %d %d", caller.Step, *c.Item)
+	} else if item := d.Step(caller.ID().StepID()).Item; item != nil {
+		scope = fmt.Sprintf("item %d %d", item.Batch, item.Index)
+	}
+	return "event " + argumentsKey(c.Key, scope+" "+c.Call, Params{}, nil)
+}
+
+// EmitEvent sends an event on behalf of a running execution, unless an earlier attempt has sent it.
+// It sets Answer.Event. Answer.Stale reports that the earlier attempt sent a different value.
+type EmitEvent struct {
+	EventCall
+	Value          state.Value
+	IdempotencyKey string // as in SendEvent
+}
+
+func (r *EmitEvent) session() *string { return &r.Session }
+
+func (r *EmitEvent) decide(d *decision) (Answer, error) {
+	caller, err := d.live(r.Session, r.Execution)
+	if err != nil {
+		return Answer{}, err
+	}
+	sent := &state.SentEvent{Run: caller.Run, Workspace: caller.Workspace, Call: r.identity(d, caller), Execution: r.Execution, Request: r.Number,
+		Key: r.Key, Digest: argumentsKey("", "", Params{All: true}, []state.Value{r.Value})[:16]}
+	if earlier := d.SentEvent(sent.Run, sent.Workspace, sent.Call); earlier != nil {
+		return Answer{Event: earlier.Number, Stale: earlier.Digest != sent.Digest}, nil
+	}
+	answer, err := d.sendEvent(state.Event{Workspace: caller.Workspace, Key: r.Key, Value: r.Value, Sender: r.Execution}, r.IdempotencyKey)
+	if err != nil {
+		return Answer{}, err
+	}
+	sent.Number = answer.Event
+	d.Put(sent)
+	return Answer{Event: answer.Event}, nil
+}
+
+// DeleteEvent is an external request that removes a pending event.
+type DeleteEvent struct {
+	RequestID string // as in SendEvent
+	Workspace string
+	Event     int64
+}
+
+func (r *DeleteEvent) decide(d *decision) (Answer, error) {
+	if recorded, err := d.recordedAnswer(r.RequestID); recorded != "" || err != nil {
+		return Answer{}, err
+	}
+	e := d.Event(r.Workspace, r.Event)
+	if e == nil {
+		return Answer{}, refuse(CodeNotFound, "the workspace has no unconsumed event %s: it may have been received or deleted, or it has expired", state.EventID(r.Event))
+	}
+	d.removeEvent(e)
+	d.recordAnswer(r.RequestID, state.EventID(r.Event))
+	return Answer{}, nil
+}
+
+// NextEventTimer returns the log time at which the next wait times out or the next event expires,
+// or 0 if there is none.
+func NextEventTimer(v *state.View) (at int64) {
+	if e := v.NextExpiringEvent(); e != nil {
+		at = e.ExpiresAt
+	}
+	if in := v.NextEventTimeout(); in != nil && (at == 0 || in.Event.Deadline < at) {
+		at = in.Event.Deadline
+	}
+	return at
+}
+
+// fireEventTimers times out the waits whose deadline has passed, and removes expired events.
+func (b *batch) fireEventTimers() {
+	for range maxDue {
+		if at := NextEventTimer(b.scratch.View()); at == 0 || at > b.Now {
+			return
+		}
+		err := b.try(func(d *decision) error {
+			if in := d.NextEventTimeout(); in != nil && pastDeadline(in.Event, d.now) {
+				d.endInput(in, &state.Response{Type: state.ResponseTimedOut})
+			} else {
+				d.removeEvent(d.NextExpiringEvent())
+			}
+			return nil
+		})
+		if err != nil {
+			break
+		}
+	}
+	b.out.More = true
+}

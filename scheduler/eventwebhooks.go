@@ -1,0 +1,46 @@
+package scheduler
+
+import "github.com/coflux-mesh/coflux/consensus/state"
+
+// WebhookSent is the outcome of a request that has sent an event.
+const WebhookSent = "sent"
+
+// CallEventWebhook sends an event for an authenticated request. Its response is that of SendEvent.
+type CallEventWebhook struct {
+	// RequestID, Webhook, Sealed and Delivery are as in CallWebhook.
+	RequestID, Webhook string
+	Sealed             []byte
+	Delivery           string
+	Key                string
+	Value              state.Value
+}
+
+func (r *CallEventWebhook) decide(d *decision) (Answer, error) {
+	if recorded, err := d.recordedAnswer(r.RequestID); recorded != "" || err != nil {
+		return parseEventAnswer(recorded), err
+	}
+	old, err := d.calledWebhook(r.Webhook, r.Sealed)
+	if err != nil {
+		return Answer{}, err
+	}
+	idempotencyKey := ""
+	if r.Delivery != "" {
+		idempotencyKey = old.ID + r.Delivery
+	}
+	answer, err := d.sendEvent(state.Event{Workspace: old.Workspace, Key: r.Key, Value: r.Value, CreatedBy: WebhookCreator(old.Name)}, idempotencyKey)
+	if err != nil {
+		return Answer{}, err
+	}
+	h := *old
+	h.UsedAt, h.Outcome = d.now, WebhookRepeated
+	if !answer.Repeated {
+		if err := CheckWebhookOpen(old, d.now); err != nil {
+			return Answer{}, err
+		}
+		d.recordAnswer(r.RequestID, formatEventAnswer(answer))
+		d.countCall(&h)
+		h.Outcome = WebhookSent
+	}
+	d.Put(&h)
+	return answer, nil
+}
