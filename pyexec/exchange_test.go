@@ -103,6 +103,14 @@ func (h *scriptHost) Label(labels map[string]string, reply func(error)) {
 	reply(nil)
 }
 
+func (h *scriptHost) AwaitEvent(_ EventRequest, reply func(EventReply, error)) {
+	reply(EventReply{}, &RequestError{Code: "event_error", Message: "the script has no events"})
+}
+
+func (h *scriptHost) SendEvent(_ EventRequest, reply func(EventReply, error)) {
+	reply(EventReply{}, &RequestError{Code: "event_error", Message: "the script has no events"})
+}
+
 func (h *scriptHost) Input(r InputRequest, reply func(InputReply, error)) {
 	h.record("input %d key=%s title=%s actions=%q schema=%s initial=%s requires=%v who=%s: %s", r.Number, r.Key, r.Title, r.Actions, r.Schema,
 		r.Initial, r.Requires, r.Placeholders["who"].Value, r.Template)

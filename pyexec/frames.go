@@ -64,6 +64,8 @@ var frames = map[string]frame{
 	"label":            {request: true, code: "label_error", handle: onLabel},
 	"state":            {request: true, code: "state_error", handle: onState},
 	"submit_input":     {request: true, code: "input_error", handle: onInput},
+	"await_event":      {request: true, code: "event_error", handle: onEvent(Caller.AwaitEvent)},
+	"send_event":       {request: true, code: "event_error", handle: onEvent(Caller.SendEvent)},
 	"suspend":          {request: true, code: "suspend_error", handle: onSuspend},
 	"persist_asset":    {request: true, code: "persist_error", handle: onPersistAsset},
 	"get_asset":        {request: true, code: "get_asset_error", handle: onGetAsset},

@@ -24,6 +24,8 @@ type Caller interface {
 	Cancel(req CancelRequest, reply func(error))
 	Label(labels map[string]string, reply func(error)) // "" removes a label
 	Input(req InputRequest, reply func(InputReply, error))
+	AwaitEvent(req EventRequest, reply func(EventReply, error))
+	SendEvent(req EventRequest, reply func(EventReply, error))
 	Suspend(req SuspendRequest, reply func(error)) // after a successful reply the host kills the execution
 	SaveCheckpoints(update CheckpointUpdate, done func())
 	Flush(reply func(error)) // replies once all earlier updates are stored

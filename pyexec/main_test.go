@@ -316,6 +316,14 @@ func (h *testHost) Cancel(req CancelRequest, reply func(error)) {
 	reply(nil)
 }
 
+func (h *testHost) AwaitEvent(_ EventRequest, reply func(EventReply, error)) {
+	reply(EventReply{}, &RequestError{Code: "event_error", Message: "the test host has no events"})
+}
+
+func (h *testHost) SendEvent(_ EventRequest, reply func(EventReply, error)) {
+	reply(EventReply{}, &RequestError{Code: "event_error", Message: "the test host has no events"})
+}
+
 func (h *testHost) Input(_ InputRequest, reply func(InputReply, error)) {
 	reply(InputReply{}, &RequestError{Code: "input_error", Message: "nobody answers here"})
 }

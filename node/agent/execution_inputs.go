@@ -108,6 +108,8 @@ func (v Values) responseToPython(ctx context.Context, winner int, r *state.Respo
 		out.Status, out.Value = pyexec.StatusOK, &value
 	case state.ResponseDismissed:
 		out.Status = pyexec.StatusDismissed
+	case state.ResponseTimedOut:
+		out.Status = pyexec.StatusTimeout
 	case state.ResponseCancelled:
 		out.Status = pyexec.StatusCancelled
 	default:

@@ -140,7 +140,9 @@ func (q *pendingSelect) respond(winner int, o *wire.Outcome, reply func(*pyexec.
 	}
 	var out *pyexec.Outcome
 	var err error
-	if o.Response != nil {
+	if r := o.Response; r != nil && r.Type == state.ResponseEvent { // like a result, it may contain secrets
+		out, err = q.e.outcome(winner, &state.Result{Type: state.ResultValue, Value: r.Value})
+	} else if o.Response != nil {
 		out, err = q.e.a.Values.responseToPython(q.e.ctx, winner, o.Response)
 	} else {
 		out, err = q.e.outcome(winner, o.Result)

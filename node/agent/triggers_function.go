@@ -172,6 +172,14 @@ func (*functionPoll) Input(_ pyexec.InputRequest, reply func(pyexec.InputReply, 
 	reply(pyexec.InputReply{}, errNoRun)
 }
 
+func (*functionPoll) AwaitEvent(_ pyexec.EventRequest, reply func(pyexec.EventReply, error)) {
+	reply(pyexec.EventReply{}, errNoRun)
+}
+
+func (*functionPoll) SendEvent(_ pyexec.EventRequest, reply func(pyexec.EventReply, error)) {
+	reply(pyexec.EventReply{}, errNoRun)
+}
+
 func (*functionPoll) OpenStream(_ pyexec.StreamRequest, _ pyexec.Streams, reply func(pyexec.StreamReply, error)) {
 	reply(pyexec.StreamReply{}, errNoRun)
 }

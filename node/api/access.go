@@ -218,7 +218,7 @@ func (c scope) run(v *state.View, id string) error {
 // input returns an input of the project, or a not_found error for any other.
 func (c scope) input(v *state.View, id string) (*state.Input, error) {
 	if parsed, ok := state.ParseInputID(id); ok {
-		if in := v.Input(parsed); in != nil && v.Project(in.Workspace) == c.project {
+		if in := v.Input(parsed); in != nil && in.Event == nil && v.Project(in.Workspace) == c.project {
 			_, err := c.workspace(v, in.Workspace)
 			return in, err
 		}

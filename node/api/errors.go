@@ -55,6 +55,7 @@ var statuses = map[string]int{
 	scheduler.CodeInContact:         http.StatusConflict,
 	scheduler.CodePaused:            http.StatusConflict,
 	scheduler.CodeRateLimited:       http.StatusTooManyRequests,
+	scheduler.CodeTooManyEvents:     http.StatusTooManyRequests,
 	scheduler.CodeDiskFull:          http.StatusInsufficientStorage,
 	scheduler.CodeUpgradeNeeded:     http.StatusConflict,
 	scheduler.CodeDeployedMeanwhile: http.StatusConflict,

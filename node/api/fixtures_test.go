@@ -62,6 +62,8 @@ func (m *memoryNode) populate(workspace, word string) fieldValues {
 		questions = append(questions, m.must(&scheduler.SubmitInput{Session: session, Execution: execution, Number: 2 + n, Template: word + "?", Title: word, Requires: tags}).InputID)
 	}
 	m.must(&scheduler.AddDependency{Session: session, Execution: execution, On: questions})
+	event := m.must(&scheduler.EmitEvent{EventCall: scheduler.EventCall{Session: session, Execution: execution, Number: 4, Key: word + " sent"}, Value: text("event")}).Event
+	m.must(&scheduler.AwaitEvent{EventCall: scheduler.EventCall{Session: session, Execution: execution, Number: 5, Key: word + " awaited"}})
 	stream := m.must(&scheduler.OpenStream{Session: session, Execution: execution}).Stream
 	m.must(&scheduler.WriteStream{Session: session, Execution: execution, Items: []state.Value{text("item")}})
 
@@ -95,8 +97,8 @@ func (m *memoryNode) populate(workspace, word string) fieldValues {
 		"workspaceId": w, "workspace": workspace, "baseId": base, "workspaces": w, "module": module, "moduleName": module, "target": word + "_flow", "workflow": module + "/" + word + "_flow",
 		"runId": root.RunID, "run": root.RunID, "runIds": []any{root.RunID}, "stepId": root.RunID + ":1", "step": "1", "executionId": execution, "execution": execution,
 		"streamId": stream, "stream": stream, "inputId": questions[0], "input": questions[0], "asset": m.asset(session, execution, word),
-		"webhook": hook,
-		"name":    name, "query": "flows", "sessionId": worker, "worker": worker, "node": "n-" + workspace, "key": key, "keys": []any{key}, "content": string(content), "bundle": key, "externalId": id, "token": token,
+		"webhook": hook, "eventId": state.EventID(event),
+		"name": name, "query": "flows", "sessionId": worker, "worker": worker, "node": "n-" + workspace, "key": key, "keys": []any{key}, "content": string(content), "bundle": key, "externalId": id, "token": token,
 	}
 }
 
@@ -129,6 +131,7 @@ const issuerKey = `{"keys":[{"kty":"EC","crv":"P-256","x":"MKBCTNIcKUSDii11ySs35
 // fixture value.
 var routeOverrides = map[string]fieldValues{
 	"POST /api/submit_workflow":  {"workspaceId": nil},
+	"POST /api/send_event":       {"workspaceId": nil},
 	"POST /api/create_schedule":  {"cron": "@daily", "name": "new"},
 	"POST /api/delete_calendar":  {"name": "bank"},
 	"POST /api/set_concurrency":  {"limit": 1},
@@ -140,7 +143,7 @@ var routeOverrides = map[string]fieldValues{
 	"POST /api/create_workspace": {"name": "new"},
 	"POST /api/deploy":           {"name": "new"},
 	"POST /api/create_alert":     {"name": "new"},
-	"POST /api/add_webhook":      {"name": "new"},
+	"POST /api/add_webhook":      {"name": "new", "module": nil, "target": nil},
 	"POST /hooks/{webhook}":      {"secret": nil},
 }
 

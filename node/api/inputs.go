@@ -201,7 +201,7 @@ func newInputStatus(v *state.View, in *state.Input) inputStatus {
 // answeredOf returns the questions of an execution that have been answered or dismissed.
 func answeredOf(v *state.View, e state.ExecutionID) (out []answeredInput) {
 	for in := range v.InputsOf(e) {
-		if in.Response != nil && in.Response.Type != state.ResponseCancelled {
+		if in.Event == nil && in.Response != nil && in.Response.Type != state.ResponseCancelled {
 			out = append(out, answeredInput{in.ID().String(), questionLine(in), newInputStatus(v, in)})
 		}
 	}
@@ -212,11 +212,13 @@ func answeredOf(v *state.View, e state.ExecutionID) (out []answeredInput) {
 func inputsOf(v *state.View, e state.ExecutionID) map[string]inputStatus {
 	doc := map[string]inputStatus{}
 	for in := range v.InputsOf(e) {
-		doc[in.ID().String()] = newInputStatus(v, in)
+		if in.Event == nil {
+			doc[in.ID().String()] = newInputStatus(v, in)
+		}
 	}
 	for h := range v.Hits(e) {
 		if id, ok := state.ParseInputID(h.Input); ok {
-			if in := v.Input(id); in != nil {
+			if in := v.Input(id); in != nil && in.Event == nil {
 				doc[h.Input] = newInputStatus(v, in)
 			}
 		}

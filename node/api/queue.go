@@ -61,8 +61,8 @@ func newQueueDoc(v *state.View, workspace string, limit int) (doc map[string]api
 	return doc, omitted
 }
 
-// unanswered reports whether id identifies an input that has no response.
+// unanswered reports whether id identifies a question that has no response.
 func unanswered(v *state.View, e *state.Execution, id string) bool {
 	in := scheduler.VisibleInput(v, e.Workspace, id)
-	return in != nil && in.Response == nil
+	return in != nil && in.Event == nil && in.Response == nil
 }

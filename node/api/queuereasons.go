@@ -64,7 +64,7 @@ func questionsOf(v *state.View, run string) (ids []string) {
 	seen := map[string]bool{run: true}
 	for runs := []string{run}; len(runs) > 0; runs = runs[1:] {
 		for in := range v.RunInputs(runs[0]) {
-			if !hasResponse(in) && scheduler.Awaited(v, in.ID()) {
+			if in.Event == nil && !hasResponse(in) && scheduler.Awaited(v, in.ID()) {
 				ids = append(ids, in.ID().String())
 			}
 		}

@@ -125,6 +125,7 @@ func (s *Server) stepValues(w http.ResponseWriter, r *http.Request) (*apitype.St
 	if step.Items > 0 {
 		collector.addCall(step.ID())
 	}
+	collector.addEvents(latest)
 	caller := latest
 	if step.Item != nil && latest.Session == "" { // it ran only as part of its batch
 		caller = cmp.Or(v.LatestAttempt(state.StepID{Run: run.ID, Number: step.Item.Batch}), latest)

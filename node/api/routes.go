@@ -206,6 +206,15 @@ var sections = []section{
 		call("/api/dismiss_input", permSubmit, (*Server).dismissInput,
 			"decline to answer a question"),
 	}},
+	{"Events", []route{
+		callUnchecked("/api/send_event", permSubmit, (*Server).sendEvent,
+			"send an event to the oldest wait for its key").
+			withNotes("If nothing waits for the key, the event is kept for 7 days."),
+		getQuery("/topics/workspaces/{workspace}/events", permRead, (*Server).listEvents,
+			"the unconsumed events, and the waits that have no event yet"),
+		action("/api/delete_event", permSubmit, (*Server).deleteEvent,
+			"remove an unconsumed event"),
+	}},
 	{"Logs and metrics", []route{
 		raw("GET", "/logs", permRead, (*Server).logs,
 			"the log lines of a run").

@@ -41,6 +41,7 @@ type stepDoc struct {
 	Executions  map[string]*executionDoc       `json:"executions"`            // by attempt
 	Streams     map[string]apitype.StreamFacts `json:"streams,omitempty"`     // streams that it wrote, by id
 	Checkpoints map[string]*valueDoc           `json:"checkpoints,omitempty"` // checkpoints visible to its next attempt, by name
+	Events      []apitype.EventWait            `json:"events,omitempty"`      // its latest 1,000 waits for events, oldest first
 }
 
 type executionDoc struct {
@@ -193,7 +194,7 @@ func newStepDoc(v *state.View, run visibleRun, s *state.Step, queueReasons reaso
 		}
 	}
 	if last != nil {
-		doc.Checkpoints = checkpointsOf(v, last)
+		doc.Checkpoints, doc.Events = checkpointsOf(v, last), eventWaitsOf(v, last)
 	}
 	for stream := range v.StreamsOf(s.ID()) {
 		if run.showsStream(stream) {
@@ -244,7 +245,9 @@ func newExecutionDoc(v *state.View, e *state.Execution) *executionDoc {
 		doc.Groups[strconv.Itoa(g.ID)] = apitype.OrNil(g.Name)
 	}
 	for d := range v.Dependencies(e.ID()) {
-		doc.Dependencies[d.On] = newDependency(v, d)
+		if !isEventWait(v, d.On) {
+			doc.Dependencies[d.On] = newDependency(v, d)
+		}
 	}
 	doc.Children = newChildDocs(v, e.ID())
 	return doc

@@ -66,6 +66,8 @@ type shortStep struct {
 	Replaces  int                `json:"replaces,omitempty"` // the number of a failed step whose call a rerun repeated
 	Uses      []int              `json:"uses,omitempty"`     // the numbers of steps whose results are among its arguments, at most 100
 	Attempts  []shortAttempt     `json:"attempts"`           // latest last
+	// WaitsFor lists the keys of the events that the step is waiting for.
+	WaitsFor []string `json:"waitsFor,omitempty"`
 	// Streams maps the id of each stream that the step writes to its state: open, paused, or the
 	// reason it ended.
 	Streams map[string]string `json:"streams,omitempty"`
@@ -243,6 +245,13 @@ func newShortStep(v *state.View, run visibleRun, s *state.Step, queueReasons rea
 			doc.Streams[stream.ID().String()] = streamState(stream)
 		}
 	}
+	if last != nil {
+		for in := range v.EventWaitsOf(s.ID(), last.Workspace) {
+			if scheduler.EventReceiver(v, in) != nil {
+				doc.WaitsFor = append(doc.WaitsFor, in.Event.Key)
+			}
+		}
+	}
 	if s.Number == 1 && last != nil {
 		doc.RerunAt, doc.RerunBy = archive.RerunAt(v, last), archive.RerunBy(v, last)
 		doc.WaitedMs = archive.IdleTime(v, run.Run, max(run.CreatedAt, doc.RerunAt), scheduler.Last(v, last.ID()))
@@ -289,7 +298,7 @@ func newShortAttempt(v *state.View, e *state.Execution, queueReasons reasons) sh
 		doc.Error = newShortError(result.Error)
 	}
 	for in := range v.InputsOf(e.ID()) {
-		if !hasResponse(in) && scheduler.Awaited(v, in.ID()) {
+		if in.Event == nil && !hasResponse(in) && scheduler.Awaited(v, in.ID()) {
 			doc.Questions = append(doc.Questions, in.ID().String())
 		}
 	}

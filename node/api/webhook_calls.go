@@ -115,6 +115,9 @@ func (s *Server) deliver(w http.ResponseWriter, r *http.Request, v *state.View, 
 	if err != nil {
 		return acceptedCall{}, &apitype.Error{Code: scheduler.CodeBadRequest, Message: err.Error(), Hint: "set the location of the delivery id with 'coflux webhooks update --id'"}
 	}
+	if h.Terms.Event != "" && !delivery.Ping {
+		return s.deliverEvent(w, r, h, delivery.ID, data)
+	}
 	q := &scheduler.CallWebhook{Webhook: h.ID, Sealed: h.Sealed, Delivery: delivery.ID, Ping: delivery.Ping, Module: h.Terms.Module, Target: h.Terms.Target}
 	// Build the arguments even for a duplicate delivery whose record is about to expire, in case
 	// the leader treats it as new.

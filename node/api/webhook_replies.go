@@ -30,6 +30,9 @@ type calledDoc struct {
 	// Warning explains why the result of a completed run is missing, or reports that the run of a
 	// redelivery failed.
 	Warning string `json:"warning,omitempty"`
+	// EventID is set if the webhook sends events. RunID is then the run that was waiting for the
+	// event, or null if the event was queued.
+	EventID string `json:"eventId,omitempty"`
 	// Challenge echoes the challenge of Slack's URL verification.
 	Challenge string `json:"challenge,omitempty"`
 }
@@ -43,6 +46,10 @@ type acceptedCall struct {
 // respondToCall responds to an accepted webhook request. The run already exists, so only the run's
 // own failure is reported as an error: after any other error, the sender might start a second run.
 func (s *Server) respondToCall(w http.ResponseWriter, r *http.Request, h *state.Webhook, accepted acceptedCall) error {
+	if accepted.Event != 0 {
+		respondToEvent(w, r, h, accepted.Answer)
+		return nil
+	}
 	doc, status := calledDoc{RunID: apitype.OrNil(accepted.RunID), Repeated: accepted.Repeated, Challenge: accepted.challenge}, http.StatusAccepted
 	var v *state.View
 	var result *state.Result

@@ -50,6 +50,7 @@ func (s *Server) newWebhookDoc(ctx context.Context, v *state.View, h *state.Webh
 		Wait: t.Wait, PerMinute: t.PerMinute, MaxSize: t.MaxSize, RenewedAt: h.SetAt, RenewedBy: apitype.OrNil(h.SetBy), PausedAt: timeOrNil(h.PausedAt), PausedBy: apitype.OrNil(h.PausedBy),
 		CalledAt: timeOrNil(h.UsedAt), Outcome: apitype.OrNil(h.Outcome), RunID: apitype.OrNil(h.Run), RefusedAt: timeOrNil(h.RefusedAt), Refusal: apitype.OrNil(h.Refusal)}
 	maps.Copy(doc.Headers, t.Headers)
+	doc.Event = t.Event
 	doc.Sender, doc.Signature, doc.DeliveryID = apitype.OrNil(t.Sender), apitype.OrNil(t.Signature), apitype.OrNil(t.DeliveryID)
 	doc.RepeatedAt, doc.RepeatedRunID = timeOrNil(h.RepeatedAt), apitype.OrNil(h.RepeatedRun)
 	if h.RepeatedRun != "" && v.Time() < h.RepeatedAt+scheduler.DeliveryWindow {
@@ -81,6 +82,9 @@ func applyOptions(b *fields.Object, o apitype.WebhookOptions, t *state.WebhookCo
 		t.Headers = o.Headers
 	}
 	checkSender(b, *t)
+	if t.Event = valueOr(o.Event, t.Event); t.Event != "" || o.Event != nil {
+		checkEventWebhook(b, *t)
+	}
 	for parameter, header := range t.Headers.Sorted() {
 		switch {
 		case !webhook.IsHeaderName(header):
@@ -118,6 +122,9 @@ func checkSender(b *fields.Object, t state.WebhookConfig) {
 
 // checkWebhookConfig refuses a configuration with which no request could start a run.
 func (s *Server) checkWebhookConfig(v *state.View, workspace string, t state.WebhookConfig) error {
+	if t.Event != "" {
+		return nil
+	}
 	f, ok := definition.Lookup(v, workspace, t.Module, t.Target)
 	if !ok {
 		return s.noWorkflow(v, workspace, t.Module, t.Target)
@@ -155,7 +162,11 @@ func (s *Server) newHookSecret(b *fields.Object, workspace, name string) []byte 
 
 func (s *Server) addWebhook(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.AddWebhookRequest) (*apitype.WebhookSecret, error) {
 	q := &scheduler.AddWebhook{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name,
-		Terms: state.WebhookConfig{Module: req.Module, Target: req.Target, PerMinute: defaultPerMinute, MaxSize: defaultHookSize}}
+		Terms: state.WebhookConfig{PerMinute: defaultPerMinute, MaxSize: defaultHookSize}}
+	if valueOr(req.Event, "") == "" || b.Has("module") || b.Has("target") {
+		q.Terms.Module = b.RequiredString("module", fields.ModuleName, fields.MaxName)
+		q.Terms.Target = b.RequiredString("target", fields.TargetName, fields.MaxName)
+	}
 	applyOptions(b, req.WebhookOptions, &q.Terms)
 	q.Sealed = s.newHookSecret(b, q.Workspace, q.Name)
 	if err := b.Err(); err != nil {

@@ -31,6 +31,8 @@ type Step struct {
 	Checkpoints map[string]Value       `json:"checkpoints"`
 	// Item is set if the step represents a map item from an earlier batch.
 	Item *BatchItem `json:"item,omitempty"`
+	// Events lists its latest waits for events, oldest first.
+	Events []EventWait `json:"events,omitempty"`
 }
 
 // BatchItem identifies where a map item was first called.

@@ -6,6 +6,7 @@ type Webhook struct {
 	Path   string `json:"path"` // relative to the URL of any node
 	Module string `json:"module"`
 	Target string `json:"target"`
+	Event  string `json:"event,omitempty"` // if it sends events, the template of their keys; module and target are then empty
 	// Body is the parameter that gets the whole body; null = the fields of the body are the
 	// arguments.
 	Body      *string           `json:"body"`
@@ -18,7 +19,7 @@ type Webhook struct {
 	PausedAt  *int64            `json:"pausedAt"` // null unless it is paused
 	PausedBy  *string           `json:"pausedBy"`
 	CalledAt  *int64            `json:"calledAt"`  // when it last accepted a request
-	Outcome   *string           `json:"outcome"`   // outcome of that request: started, repeated or pinged
+	Outcome   *string           `json:"outcome"`   // outcome of that request: started, sent, repeated or pinged
 	RunID     *string           `json:"runId"`     // the latest run that it started
 	Status    *string           `json:"status"`    // status of that run; null once it is archived
 	RefusedAt *int64            `json:"refusedAt"` // when it last refused a request. For senders without the secret, one refusal per second is recorded
@@ -66,13 +67,15 @@ type WebhookOptions struct {
 	Sender     *string `json:"sender,omitempty"`     // a preset: gitea, github, gitlab, jira, shopify, slack, stripe or svix; "" = none
 	Signature  *string `json:"signature,omitempty"`  // the header with an HMAC-SHA256 of the body, in hex or base64; "" = use the preset
 	DeliveryID *string `json:"deliveryId,omitempty"` // location of the delivery id: header:NAME, body:FIELD or body:FIELD.FIELD; "" = use the preset
+
+	Event *string `json:"event,omitempty"` // send the body as an event instead of starting a workflow. Its key may contain fields of the body: paid:{order.id}
 }
 
 // AddWebhookRequest is the body of POST /api/add_webhook.
 type AddWebhookRequest struct {
 	RenewWebhookRequest
-	Module string `json:"module" check:"module"`
-	Target string `json:"target" check:"target"` // the name of a registered workflow
+	Module string `json:"module,omitempty" check:"deferred"` // required unless event is set
+	Target string `json:"target,omitempty" check:"deferred"` // the name of a registered workflow; required unless event is set
 	WebhookOptions
 }
 

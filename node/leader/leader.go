@@ -289,6 +289,9 @@ func (l *leader) nextWork() (due bool, wait time.Duration) {
 	if e := view.NextDue(); e != nil {
 		wait = min(wait, time.Duration(e.ExecuteAfter-l.LogTime())*time.Millisecond)
 	}
+	if at := scheduler.NextEventTimer(view); at > 0 {
+		wait = min(wait, time.Duration(at-l.LogTime())*time.Millisecond)
+	}
 	if l.nextPlacement > 0 {
 		wait = min(wait, time.Duration(l.nextPlacement-l.LogTime())*time.Millisecond)
 	}

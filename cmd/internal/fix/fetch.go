@@ -277,6 +277,11 @@ func (f *fetcher) fetchValues(ctx context.Context) error {
 			values = append(values, *read.Content)
 		}
 	}
+	for _, event := range doc.Value.Events {
+		if event.Value != nil {
+			values = append(values, *event.Value)
+		}
+	}
 	blobs, assets := map[string]client.AssetFile{}, map[string]client.Asset{}
 	for _, exact := range values {
 		var value client.Value

@@ -107,4 +107,5 @@ var webhookFields = []Field{
 	{Name: "sender", Flag: "--sender"},
 	{Name: "signature", Flag: "--signature"},
 	{Name: "deliveryId", Flag: "--id"},
+	{Name: "event", Flag: "--event"},
 }

@@ -9,6 +9,7 @@ from coflux._coordination import suspense as suspense
 from coflux._decorators import stub as stub
 from coflux._decorators import task as task
 from coflux._decorators import workflow as workflow
+from coflux._errors import EventTypeError as EventTypeError
 from coflux._errors import ExecutionAbandoned as ExecutionAbandoned
 from coflux._errors import ExecutionCancelled as ExecutionCancelled
 from coflux._errors import ExecutionCrashed as ExecutionCrashed
@@ -43,6 +44,10 @@ if TYPE_CHECKING:
     from coflux._client._client import Client as Client
     from coflux._client._runs import Run as Run
     from coflux._costs import Cost as Cost
+    from coflux._events._api import next_event as next_event
+    from coflux._events._api import send_event as send_event
+    from coflux._events._api import wait_for_event as wait_for_event
+    from coflux._events._waits import EventHandle as EventHandle
     from coflux._files import File as File
     from coflux._labels import label as label
     from coflux._local import Local
@@ -80,6 +85,10 @@ else:
         "Client": "_client._client",
         "Cost": "_costs",
         "Run": "_client._runs",
+        "EventHandle": "_events._waits",
+        "next_event": "_events._api",
+        "send_event": "_events._api",
+        "wait_for_event": "_events._api",
         "label": "_labels",
         "Metric": "_metrics",
         "MetricGroup": "_metrics",
@@ -167,6 +176,11 @@ __all__ = [
     "now",
     "select",
     "cancel",
+    "wait_for_event",
+    "next_event",
+    "send_event",
+    "EventHandle",
+    "EventTypeError",
     "log_debug",
     "log_info",
     "log_warning",

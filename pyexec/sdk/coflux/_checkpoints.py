@@ -21,10 +21,11 @@ if TYPE_CHECKING:
 class _Decoded:
     """A checkpoint value that has already been deserialized."""
 
-    __slots__ = ("value",)
+    __slots__ = ("value", "digest")
 
     def __init__(self, value: Any) -> None:
         self.value = value
+        self.digest = ""  # computed by position()
 
 
 class Checkpoint(Generic[T]):
@@ -101,6 +102,8 @@ class Checkpoint(Generic[T]):
         values, history = _values(), _context.current().history
         if history is not None:
             history.read(self._name)
+        elif _context.active():
+            _context.current().checkpoints_read.add(self._name)
         return values
 
     def __repr__(self) -> str:
@@ -131,6 +134,24 @@ def read(name: str, default: Any) -> Any:
     return _read(_values(), name, default)
 
 
+def position(describe: Callable[[Any], str]) -> str:
+    """Returns a digest of the values of the checkpoints that the execution has read.
+
+    It tells apart the iterations of a checkpointed loop in a step that has no history.
+
+    describe: returns a string that identifies a value in every process.
+    """
+    from coflux import _wire
+
+    context, parts = _context.current(), []
+    for name in sorted(context.checkpoints_read & context.checkpoints.keys()):
+        value = _read(context.checkpoints, name, None)
+        entry = context.checkpoints[name]
+        entry.digest = entry.digest or describe(value)
+        parts.append((name, entry.digest))
+    return _wire.sha256(repr(parts).encode())[:32] if parts else ""
+
+
 def store(name: str, value: Any) -> None:
     """Stores an internal checkpoint and waits for the commit, even inside a loop over a stream."""
     values, context = _values(), _context.current()
@@ -155,6 +176,7 @@ class Cursor:
         self._before: dict[str, Any] = {}  # the values to restore on drop()
         self._events: list[Event] = []  # the calls and observations of the item
         self.done: int = _read(_values(), name, 0)
+        self._context.checkpoints_read.add(name)
         _history.uses_checkpoints = True
 
     def begin(self) -> None:

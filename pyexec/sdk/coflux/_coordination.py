@@ -95,7 +95,7 @@ def select(handles: Sequence[H], *, cancel_remaining: bool = False) -> tuple[H, 
 
     If several have finished, the first one in the list wins. Its result() does not block.
 
-    handles: executions and inputs.
+    handles: executions, inputs and events.
     cancel_remaining: whether to cancel the others that have not finished.
     """
     handles = _handles.as_list(handles)
@@ -103,7 +103,9 @@ def select(handles: Sequence[H], *, cancel_remaining: bool = False) -> tuple[H, 
         raise ValueError("select requires at least one handle")
     keys = _handles.keys(handles)
     winner: int | None
-    if not _context.active():
+    if events := [handle for handle in handles if handle._kind == "event"]:
+        winner = events[0]._select(handles, cancel_remaining)  # type: ignore[attr-defined]
+    elif not _context.active():
         from coflux import _local
 
         winner = _local.select(handles, cancel_remaining)
@@ -127,7 +129,7 @@ def cancel(handles: Sequence[Handle[Any]]) -> None:
     handles = _handles.as_list(handles)
     keys = _handles.keys(handles)
     if _context.active():
-        _handles.cancel(keys)
-    else:
-        for handle in handles:
-            handle.cancel()
+        _handles.cancel([key for key in keys if key[0] != "event"])
+        handles = [handle for handle in handles if handle._kind == "event"]
+    for handle in handles:
+        handle.cancel()

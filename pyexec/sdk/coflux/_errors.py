@@ -99,6 +99,19 @@ class InputDismissed(Exception):
         super().__init__(message)
 
 
+class EventTypeError(TypeError):
+    """The value of an event does not match the type that the wait expects.
+
+    The event is consumed.
+
+    key: the key of the event.
+    value: its value, unconverted.
+    """
+
+    key: str
+    value: Any
+
+
 BY_STATUS: dict[str, Callable[..., Exception]] = {
     "cancelled": ExecutionCancelled,
     "timeout": ExecutionTimeout,

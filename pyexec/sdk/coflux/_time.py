@@ -7,6 +7,7 @@ import time
 from datetime import datetime, timedelta, timezone
 
 from coflux import _context
+from coflux._durable._stack import is_only_thread
 from coflux._options import milliseconds
 
 TYPE_CHECKING = False
@@ -47,7 +48,7 @@ def sleep_until(end: float) -> None:
     if (
         _context.active()
         and (asyncio is None or asyncio._get_running_loop() is None)
-        and _can_resume()
+        and can_resume()
     ):
         _suspend_until(end, _context.suspense_timeout_ms.get())
     while (remaining := end - time.time()) > 0:
@@ -75,7 +76,7 @@ async def asleep(duration: Duration | datetime) -> None:
     context, suspense_ms = _context.current(), _context.suspense_timeout_ms.get()
     with _event_order.waiting() as wait:
         if wait is not None:
-            if _can_resume():
+            if can_resume():
                 wait.wake_at, wait.suspend = end, lambda: _suspend_until(end, suspense_ms)
             wait.is_for(name)
         while (remaining := end - time.time()) > 0:
@@ -112,7 +113,7 @@ def _start(context: _context.Context, seconds: float) -> int:
     )
 
 
-def _can_resume() -> bool:
+def can_resume() -> bool:
     """Reports whether a replay would return to this point, or to an equivalent one."""
     history = _context.current().history
     return history is not None and (
@@ -130,12 +131,7 @@ def _suspend_until(end: float, suspense_ms: int | None) -> None:
         if suspense_ms is None
         else remaining > suspense_ms / 1000
     )
-    threading = sys.modules.get("threading")
-    if is_long and (
-        threading is None
-        or [thread for thread in threading.enumerate() if not thread.daemon]
-        == [threading.current_thread()]
-    ):
+    if is_long and is_only_thread():
         context.suspend(None, int(remaining * 1000) + 1, replays=True)
 
 

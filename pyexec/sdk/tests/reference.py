@@ -28,6 +28,7 @@ SECTIONS = {
         "suspend",
     ],
     "Time": ["sleep", "asleep", "now"],
+    "Events": ["wait_for_event", "next_event", "EventHandle", "send_event", "EventTypeError"],
     "Streams": ["stream", "Stream", "StreamIterator"],
     "Checkpoints": ["Checkpoint", "flush"],
     "State": ["State", "StateError"],

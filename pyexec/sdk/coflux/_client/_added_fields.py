@@ -22,6 +22,7 @@ ADDED: dict[str, dict[str, str]] = {
         "sender": "",
         "signature": "",
         "deliveryId": "",
+        "event": "",
     },
     "POST /api/create_schedule": {
         "calendar": "/api/repair_step",
@@ -78,5 +79,6 @@ ADDED: dict[str, dict[str, str]] = {
         "sender": "",
         "signature": "",
         "deliveryId": "",
+        "event": "",
     },
 }

@@ -175,6 +175,43 @@ class Client:
         """
         return await asyncio.to_thread(self.submit, workflow, *args, **kwargs)
 
+    def send_event(
+        self, key: str, value: object = None, *, idempotency_key: str | None = None
+    ) -> str:
+        """Sends an event to the oldest wait for its key, and returns the event's id.
+
+        It returns once a majority of the mesh has stored the event. If nothing waits for the key,
+        the event is kept for 7 days. It counts once, even if the request is retried.
+
+        key: the key that the receiver passes to wait_for_event().
+        value: anything that can be passed to a workflow.
+        idempotency_key: makes all sends with this key and idempotency key within 7 days count
+            once. By default, the key that with_key() has set.
+        """
+        from coflux._events._api import check_key
+
+        check_key(key)
+        workspace = self._find_workspace(create=True)
+        source = f"the event {key!r} was given"
+        body = {
+            "workspaceId": workspace,
+            "key": key,
+            "pythonValue": _values.send(self._mesh, workspace, value, source)[1],
+            "idempotencyKey": idempotency_key or self._key,
+        }
+        return str(self._post_once("/api/send_event", body)["eventId"])
+
+    async def asend_event(
+        self, key: str, value: object = None, *, idempotency_key: str | None = None
+    ) -> str:
+        """Like send_event(), but does not block the event loop.
+
+        key: as for send_event().
+        value: as for send_event().
+        idempotency_key: as for send_event().
+        """
+        return await asyncio.to_thread(self.send_event, key, value, idempotency_key=idempotency_key)
+
     def with_key(self, key: str) -> Client:
         """Returns a client with an idempotency key.
 

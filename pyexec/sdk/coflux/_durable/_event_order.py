@@ -22,6 +22,7 @@ from typing import TYPE_CHECKING, Any
 
 from coflux import _context
 from coflux._durable import _timers
+from coflux._durable._stack import is_only_thread
 
 if TYPE_CHECKING:
     from coflux._durable._history import History, Observation
@@ -72,6 +73,7 @@ class Wait(_Event):
         self._order = order
         self.key: _context.Key | None = None  # the key of the awaited handle
         self.suspend_at: float | None = None  # inside suspense, on the monotonic clock
+        self.only_if_idle = False  # suspend_at yields to threads and I/O, as a sleep does
         self.wake_at: float | None = None  # the end of a sleep that may release the process
         self.suspend: Callable[[], None] = lambda: None
 
@@ -232,18 +234,23 @@ class Order:
         if not self._waits or any(wait.wake_at is None for wait in self._waits):
             return
         self._prune()
-        # One of the sockets belongs to the event loop itself.
-        sockets = len(self.loop._selector.get_map()) if hasattr(self.loop, "_selector") else 2
-        if not self._timers and sockets <= 1:
+        if not self._timers and not self._has_sockets():
             min(self._waits, key=lambda wait: wait.wake_at or 0).suspend()
+
+    def _has_sockets(self) -> bool:
+        # One of the sockets belongs to the event loop itself.
+        return not hasattr(self.loop, "_selector") or len(self.loop._selector.get_map()) > 1
 
     def _suspend_if_due(self) -> None:
         """Releases the process inside suspense, if the loop is only waiting for handles."""
         if len(self._waits) > _MAX_HANDLES or any(wait.key is None for wait in self._waits):
             return
-        due = min(
-            (wait.suspend_at for wait in self._waits if wait.suspend_at is not None), default=None
-        )
+        waits = [wait for wait in self._waits if wait.suspend_at is not None]
+        if any(wait.only_if_idle for wait in waits) and (
+            self._has_sockets() or not is_only_thread()
+        ):
+            waits = [wait for wait in waits if not wait.only_if_idle]
+        due = min((wait.suspend_at or 0 for wait in waits), default=None)
         self._prune()
         if due is None or self._timers:
             return

@@ -28,8 +28,11 @@ if TYPE_CHECKING:
 
     Observation: TypeAlias = dict[str, Any]
 
+# The requests that a later attempt matches with those of this one.
+_CALLS = frozenset(("submit_execution", "submit_input", "await_event", "send_event"))
+
 # The requests that act on what was observed.
-EFFECTS = frozenset(("submit_execution", "submit_input", "cancel", "label", "suspend"))
+EFFECTS = _CALLS | {"cancel", "label", "suspend"}
 
 # The key prefix of a sleep after which a checkpointed loop continues with its next iteration.
 _LAST = "last "
@@ -128,6 +131,14 @@ class History:
             self.add("empty", key[1], 1)
             return None
         return found[1]
+
+    def timed_out(self, key: Key, stale: bool) -> bool:
+        """Records that a wait for an event has timed out, and reports whether that counts.
+
+        A stale timeout counts only if the retry or rerun has kept its record.
+        """
+        name = f"timeout {key[1]}"
+        return bool(self._replay("empty", name) or not stale and self.add("empty", name, 1))
 
     def failed(self, name: str, kind: str = "failure") -> None:
         """Records that the step has seen a handle or a stream fail."""
@@ -310,7 +321,7 @@ class History:
                 and self._unsent[-1]["kind"] not in ("empty", "timer")
             ):
                 self.flush()  # the wait may be long
-            if method not in ("submit_execution", "submit_input"):
+            if method not in _CALLS:
                 return self._context.channel.request(method, params)
             self._requests += 1
             if self._unhandled and "item" not in params:

@@ -410,8 +410,7 @@ class ParallelMap:
                 and not isinstance(exc, _errors.ExecutionCancelled)
             ):
                 parts = [
-                    self._start(_Part(part.first + i, [item]), self._retried)
-                    for i, item in enumerate(part.items)
+                    self._resubmit(part, i, {"status": "error"}) for i in range(len(part.items))
                 ]
                 for each in parts:
                     yield from self._results_of(each)

@@ -84,6 +84,7 @@ class _Calls:
     def make(self, packed: Sequence[Any], alone: bool) -> None:
         """Runs one call, after resetting the process state that earlier calls may have changed."""
         self._reset()
+        self._context.item = self._first + len(self._results)
         value, size, failure = None, 0, None
         try:
             if alone:

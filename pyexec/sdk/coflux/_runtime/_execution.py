@@ -78,7 +78,9 @@ class Context:
         self.zone_offset: int | None = None
         self.streams: dict[str, Any] = {"buffer": 0}  # the default stream settings
         self.checkpoints: dict[str, Any] = {}  # managed by _checkpoints, by name
+        self.checkpoints_read: set[str] = set()
         self.in_batch = False
+        self.item: int | None = None  # the position in its map of a batch's current item
         self.memo = False  # the run's default for memoization
         self.has_failed = False  # a call in the batch has failed
         self.failed_items = 0  # for display; the batch's result has the errors

@@ -139,6 +139,11 @@ def _run(folder: str) -> tuple[str, Any]:
         name: functools.partial(stored.state, read)
         for name, read in (step.get("state") or {}).items()
     }
+    for event in step.get("events") or ():
+        from coflux._events._local import add_outcome
+
+        received = event["value"] and {"status": "ok", "made": stored.value(event["value"])}
+        add_outcome(event["key"], received or {"status": "timeout"})
     function = target.fn
     for call in step["calls"]:
         _calls.setdefault((call["module"], call["target"]), _Recorded(stored)).calls.append(call)

@@ -1,0 +1,126 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/pflag"
+
+	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
+	"github.com/coflux-mesh/coflux/cmd/internal/human"
+	"github.com/coflux-mesh/coflux/cmd/internal/wait"
+	"github.com/coflux-mesh/coflux/node/api/client"
+)
+
+const eventsSendHelp = `Sends an event to the run that has waited longest for KEY with coflux.wait_for_event(). If no run
+is waiting, the event is kept for 7 days.
+
+  coflux events send paid:7 '{"amount": 5}'
+  coflux events send approved:7
+  coflux events send report:march - < report.json
+
+VALUE is JSON or plain text, or - to read it from stdin. The default is null. Put "--" before a
+value that starts with "-".`
+
+// eventsSendOptions implements 'coflux events send'.
+type eventsSendOptions struct{ idempotencyKey string }
+
+func (o *eventsSendOptions) AddFlags(f *pflag.FlagSet) {
+	f.StringVar(&o.idempotencyKey, "idempotency-key", "", "count all sends of the key with this `TEXT` within 7 days as one")
+}
+
+func (o *eventsSendOptions) run(ctx context.Context, a *app, args []string) error {
+	value, err := a.eventValue(args[1:])
+	if err != nil {
+		return err
+	}
+	c, workspace, err := a.workspace(ctx)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
+	defer cancel()
+	sent, err := c.SendEvent(ctx, workspace, args[0], value, o.idempotencyKey)
+	switch {
+	case err != nil:
+		return err
+	case sent.Repeated:
+		return a.report(sent, "Not sent again: event %s has the same key and idempotency key.\n", sent.EventID)
+	case sent.RunID != "":
+		return a.report(sent, "Sent event %s to run %s.\n", sent.EventID, sent.RunID)
+	}
+	return a.report(sent, "Queued event %s: no run is waiting for '%s'. It is kept for 7 days.\n", sent.EventID, printable(args[0]))
+}
+
+// eventValue returns the JSON for the optional VALUE argument.
+func (a *app) eventValue(args []string) (value json.RawMessage, err error) {
+	if len(args) == 0 {
+		return nil, nil
+	}
+	text := args[0]
+	if text == "-" {
+		if text, err = a.readStdin(); err != nil {
+			return nil, fmt.Errorf("failed to read the value: %w", err)
+		}
+		text = strings.TrimSuffix(text, "\n")
+	}
+	if json.Valid([]byte(text)) {
+		return json.RawMessage(text), nil
+	}
+	if strings.IndexAny(strings.TrimSpace(text), `{["`) == 0 {
+		return nil, clierr.WithHint(errors.New("the value starts like JSON, but is not valid JSON"), `put names and strings in double quotes, as in '{"amount": 5}'`)
+	}
+	return json.Marshal(text)
+}
+
+// eventsListOptions implements 'coflux events list'.
+type eventsListOptions struct{ watch bool }
+
+func (o *eventsListOptions) AddFlags(f *pflag.FlagSet) {
+	f.BoolVar(&o.watch, "watch", false, "on a terminal, show them live until Ctrl-C")
+}
+
+func (o *eventsListOptions) run(ctx context.Context, a *app, c *client.Client, workspace string, args []string) error {
+	omitted := 0
+	err := a.showTable(ctx, o.watch, "No unconsumed events, and no run is waiting for one.", func() ([][]string, []byte, error) {
+		doc, err := c.Events(ctx, workspace, strings.Join(args, ""))
+		omitted = doc.Value.PendingCount + doc.Value.WaitCount - len(doc.Value.Pending) - len(doc.Value.Waits)
+		return eventRows(doc.Value), doc.Raw, err
+	})
+	if omitted > 0 && !a.json() {
+		a.logf("%d more are not shown: pass a key to narrow the list", omitted)
+	}
+	return err
+}
+
+func eventRows(events client.Events) [][]string {
+	rows := [][]string{{"Key", "Status", "Event or step", "Since", "Until", "Value or target"}}
+	for _, w := range events.Waits {
+		until := "-"
+		if w.Deadline != 0 {
+			until = human.FormatTime(w.Deadline)
+		}
+		rows = append(rows, []string{w.Key, "awaited", w.StepID, human.FormatTime(w.CreatedAt), until, w.Module + "/" + w.Target})
+	}
+	for _, e := range events.Pending {
+		rows = append(rows, []string{e.Key, "unconsumed", e.ID, human.FormatTime(e.SentAt), human.FormatTime(e.ExpiresAt), cmp.Or(e.Preview, "-")})
+	}
+	return rows
+}
+
+// deleteEvents removes unconsumed events.
+func deleteEvents(ctx context.Context, a *app, c *client.Client, workspace string, ids []string) error {
+	for _, id := range ids {
+		deleteCtx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
+		err := c.DeleteEvent(deleteCtx, workspace, id)
+		cancel()
+		if err != nil {
+			return err
+		}
+	}
+	return a.report(map[string][]string{"deleted": ids}, "Deleted %s.\n", human.Count(len(ids), "event"))
+}

@@ -1,0 +1,180 @@
+"""Workflows that wait for and send events. Each returns what it has observed."""
+
+import asyncio
+import dataclasses
+import os
+
+import coflux
+from coflux import Checkpoint, next_event, select, send_event, task, wait_for_event, workflow
+
+
+@dataclasses.dataclass
+class Payment:
+    amount: int
+
+
+def first_time(name):
+    """Reports whether this is the first call with the name, in any process."""
+    try:
+        os.mkdir(os.path.join(os.path.dirname(__file__), f"seen-{name}"))
+    except FileExistsError:
+        return False
+    return True
+
+
+def drain(key):
+    found = []
+    while (value := next_event(key).poll(default=drain)) is not drain:
+        found.append(value)
+    return found
+
+
+@workflow()
+def plain(key, timeout=None):
+    try:
+        return wait_for_event(key, timeout=timeout)
+    except TimeoutError as error:
+        return str(error)
+
+
+@workflow(durable=True, strict=True)
+def paid(key):
+    try:
+        return repr(wait_for_event(key, Payment, timeout="2d"))
+    except coflux.EventTypeError as error:
+        return [str(error), error.value]
+
+
+@workflow(durable=True, strict=True)
+async def both(key):
+    return await asyncio.gather(next_event(key + ".a"), next_event(key + ".b", timeout="1h"))
+
+
+@workflow()
+def race(key):
+    """Both keys have events, so the loser of each select has to return one."""
+    for number in range(2):
+        send_event(key + ".a", f"a{number}")
+        send_event(key + ".b", f"b{number}")
+    found = [select([next_event(key + ".a"), next_event(key + ".b")])[0].result() for _ in range(3)]
+    rest = [next_event(key + ".c", timeout=0.2), next_event(key + ".b")]
+    while rest:
+        winner, rest = select(rest)
+        try:
+            found.append(winner.result())
+        except TimeoutError:
+            found.append("timeout")
+    return found
+
+
+@task()
+def quick():
+    return "task"
+
+
+@workflow(durable=True)
+def race_with_task(key):
+    event = next_event(key)
+    winner, _ = select([event, quick.submit()], cancel_remaining=True)
+    send_event(key, "later")
+    try:
+        return event.result()
+    except coflux.ExecutionCancelled:
+        return [winner.result(), drain(key)]
+
+
+@workflow(durable=True)
+async def gives_up(key):
+    try:
+        await asyncio.wait_for(next_event(key), 0.1)
+    except asyncio.TimeoutError:
+        send_event(key, "later")
+    return drain(key)
+
+
+@workflow(retries=1)
+def crashes(key):
+    for number in range(3):
+        send_event(key, number)
+    found = [wait_for_event(key), wait_for_event(key)]
+    if first_time(key):
+        os._exit(1)
+    return [found, drain(key)]
+
+
+done = Checkpoint("done", default=[])
+
+
+@workflow(retries=1)
+def checkpointed(key):
+    while len(done.get()) < 3:
+        send_event(key, len(done.get()))
+        value = wait_for_event(key, timeout=0)
+        if value == 1 and first_time(key):
+            raise ValueError("again")
+        done.set([*done.get(), value])
+    return [done.get(), drain(key)]
+
+
+@task(retries=1)
+def announce(key, number):
+    send_event(key, number)
+    if number == 2 and first_time(key):
+        raise ValueError("again")
+    if number == 5 and first_time(key + "-crash"):
+        os._exit(1)
+
+
+@workflow()
+def batched(key):
+    announce.map([key] * 8, range(8), chunksize=4)
+    return sorted(drain(key))
+
+
+@task()
+def receive(key):
+    return wait_for_event(key, timeout=0)
+
+
+@workflow()
+def batched_waits(key):
+    for number in range(4):
+        send_event(key, number)
+    return sorted(receive.map([key] * 4, chunksize=2))
+
+
+@workflow()
+def large(key):
+    send_event(key, {"data": b"x" * 300_000, "payment": Payment(5)})
+    value = wait_for_event(key)
+    return [len(value["data"]), repr(value["payment"])]
+
+
+@workflow()
+def restarts(key):
+    try:
+        return wait_for_event(key, timeout=0)
+    except TimeoutError:
+        send_event(key, "after suspend()")
+        coflux.suspend()
+
+
+@workflow(durable=True)
+def too_late(key):
+    return [wait_for_event(key + ".first"), wait_for_event(key, timeout=0.1)]
+
+
+@task()
+def refund(key):
+    return "refunded"
+
+
+@workflow(durable=True)
+def compensates(key):
+    try:
+        outcome = wait_for_event(key, timeout=0.1)
+    except TimeoutError:
+        outcome = refund(key)
+    if first_time(key):
+        raise ValueError("after the refund")
+    return outcome

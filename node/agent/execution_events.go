@@ -1,0 +1,90 @@
+package agent
+
+import (
+	"fmt"
+	"strconv"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/scheduler"
+)
+
+// AwaitEvent creates the input that receives an event. The process waits for it with Select.
+func (e *execution) AwaitEvent(req pyexec.EventRequest, reply func(pyexec.EventReply, error)) {
+	e.do(func() {
+		call, err := e.eventCall(&req, "wait", "A wait for the event ")
+		if err != nil {
+			reply(pyexec.EventReply{}, err)
+			return
+		}
+		e.sendRequest(&scheduler.AwaitEvent{EventCall: call, Timeout: req.Timeout, Continues: req.Continues}, func(p scheduler.Reply) {
+			if p.Err != nil {
+				reply(pyexec.EventReply{}, eventError(p.Err))
+				return
+			}
+			e.forgetOutcome(p.Answer.InputID) // an earlier attempt may have returned its event
+			reply(pyexec.EventReply{ID: p.Answer.InputID, Stale: p.Answer.Stale}, nil)
+		})
+	})
+}
+
+// forgetOutcome removes the outcome of a handle from the run's cache.
+func (e *execution) forgetOutcome(handle string) {
+	e.a.mu.Lock()
+	defer e.a.mu.Unlock()
+	if c := e.a.runs[e.run]; c != nil {
+		delete(c.outcomes, handle)
+	}
+}
+
+// SendEvent sends an event, unless an earlier attempt has sent it.
+func (e *execution) SendEvent(req pyexec.EventRequest, reply func(pyexec.EventReply, error)) {
+	e.do(func() {
+		call, err := e.eventCall(&req, "send", "Sending the event ")
+		r := &scheduler.EmitEvent{EventCall: call, IdempotencyKey: req.IdempotencyKey}
+		if err == nil {
+			r.Value, err = e.storeValue(e.ctx, &req.Value)
+		}
+		if err != nil {
+			reply(pyexec.EventReply{}, err)
+			return
+		}
+		e.sendRequest(r, func(p scheduler.Reply) {
+			if p.Err != nil {
+				reply(pyexec.EventReply{}, eventError(p.Err))
+				return
+			}
+			reply(pyexec.EventReply{ID: state.EventID(p.Answer.Event), Stale: p.Answer.Stale}, nil)
+		})
+	})
+}
+
+// eventCall numbers the sends or waits of an execution that have the same key, so that each of them
+// matches its counterpart in an earlier attempt.
+func (e *execution) eventCall(req *pyexec.EventRequest, verb, subject string) (scheduler.EventCall, error) {
+	if e.mask.Load().Text(req.Key+"\n"+req.IdempotencyKey) != req.Key+"\n"+req.IdempotencyKey {
+		return scheduler.EventCall{}, &pyexec.RequestError{Code: "event_error", Message: "the key contains a secret, but keys are visible to everyone who can read the workspace"}
+	}
+	if e.promptCounts == nil {
+		e.promptCounts = map[string]int{}
+	}
+	name := fmt.Sprintf("%s %q %q", verb, req.Position, req.IdempotencyKey)
+	counter := name + " " + req.Key
+	if req.Item != nil {
+		counter = strconv.Itoa(*req.Item) + " " + counter
+	}
+	ordinal := e.promptCounts[counter] + 1
+	if e.history != nil {
+		e.identify(req.Number, subject+req.Key, counter, &ordinal, req.Iteration)
+	}
+	e.promptCounts[counter] = ordinal
+	return scheduler.EventCall{Execution: e.id, Number: req.Number, Key: req.Key, Call: name + " " + strconv.Itoa(ordinal), Item: req.Item}, nil
+}
+
+func eventError(refusal *scheduler.Error) error {
+	message := refusal.Message
+	if refusal.Hint != "" {
+		message += "; " + refusal.Hint
+	}
+	return &pyexec.RequestError{Code: "event_error", Message: message}
+}

@@ -1,0 +1,41 @@
+package client
+
+import (
+	"context"
+	"encoding/json"
+	"net/url"
+
+	"github.com/coflux-mesh/coflux/node/apitype"
+)
+
+// The documents of events.
+type (
+	EventContent  = apitype.EventContent
+	EventWait     = apitype.EventWait
+	Events        = apitype.Events
+	PendingEvent  = apitype.PendingEvent
+	RecordedEvent = apitype.RecordedEvent
+	SentEvent     = apitype.SentEvent
+)
+
+// SendEvent sends an event with a JSON value. It retries like Submit, and the event counts once.
+// Further calls with the same key and a non-empty idempotencyKey do nothing for 7 days.
+func (c *Client) SendEvent(ctx context.Context, workspace, key string, value json.RawMessage, idempotencyKey string) (sent SentEvent, err error) {
+	err = c.change(ctx, "/api/send_event", apitype.SendEventRequest{WorkspaceID: workspace, Key: key, Value: value, IdempotencyKey: idempotencyKey}, &sent)
+	return sent, err
+}
+
+// Events lists the unconsumed events and the open waits of a workspace, or only those with a key if
+// key is not empty.
+func (c *Client) Events(ctx context.Context, workspace, key string) (Document[Events], error) {
+	var query url.Values
+	if key != "" {
+		query = url.Values{"key": {key}}
+	}
+	return read[Events](ctx, c, topic("workspaces", workspace, "events"), query)
+}
+
+// DeleteEvent removes an unconsumed event.
+func (c *Client) DeleteEvent(ctx context.Context, workspace, id string) error {
+	return c.change(ctx, "/api/delete_event", apitype.DeleteEventRequest{WorkspaceID: workspace, EventID: id}, nil)
+}

@@ -1,0 +1,190 @@
+package api
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"net/http"
+	"slices"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/api/bind"
+	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/internal/fields"
+	"github.com/coflux-mesh/coflux/node/storage/archive"
+	"github.com/coflux-mesh/coflux/node/value/preview"
+	"github.com/coflux-mesh/coflux/scheduler"
+)
+
+// maxEvents is the maximum number of events, and of waits, in one list.
+const maxEvents = 1000
+
+// sendEvent delivers an event to the oldest wait for its key, or queues it.
+func (s *Server) sendEvent(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.SendEventRequest) (*apitype.SentEvent, error) {
+	if req.Workspace == "" || b.Has("workspaceId") {
+		b.RequiredString("workspaceId", fields.PlainText, fields.MaxName)
+	}
+	value := parseEventValue(b, req)
+	if err := cmp.Or(b.Err(), scheduler.CheckEventKey(req.Key)); err != nil {
+		return nil, err
+	}
+	q := &scheduler.SendEvent{RequestID: req.RequestID, Workspace: req.WorkspaceID, Key: req.Key, IdempotencyKey: req.IdempotencyKey}
+	ctx, cancel := context.WithTimeout(r.Context(), readTimeout)
+	defer cancel()
+	var err error
+	if q.Workspace == "" {
+		if q.Workspace, err = s.workspaceNamed(ctx, r, req.Workspace); err != nil {
+			return nil, err
+		}
+	}
+	if err := s.checkWorkspace(ctx, r, q.Workspace); err != nil {
+		return nil, err
+	}
+	if principal := PrincipalOf(r.Context()); value.RunsCode() && !principal.Allows(scheduler.RoleWorker) {
+		return nil, &apitype.Error{Code: scheduler.CodeForbidden, Message: "the value is a Python object, which can run arbitrary code when it is read: this requires the role worker, but " + principal.String() + " has the role " + principal.Role,
+			Hint: "send numbers, strings, lists and dicts, or use a token with the role worker"}
+	}
+	if q.Value, err = s.store(r.Context(), value); err != nil {
+		return nil, err
+	}
+	auditRecordOf(r).addSubject("key", req.Key)
+	reply, err := s.decideOnce(w, r, q, &q.RequestID)
+	if err != nil {
+		return nil, err
+	}
+	return newSentEvent(reply), nil
+}
+
+func newSentEvent(a scheduler.Answer) *apitype.SentEvent {
+	return &apitype.SentEvent{EventID: state.EventID(a.Event), RunID: a.RunID, Repeated: a.Repeated}
+}
+
+// parseEventValue returns the value of a request. If it is invalid, the error is recorded in b.
+func parseEventValue(b *fields.Object, req *apitype.SendEventRequest) bind.Argument {
+	if req.PythonValue != "" {
+		value, ok := bind.FromPython(req.PythonValue)
+		if !ok || b.Has("value") {
+			b.Invalid("pythonValue", "a value as the Python client encodes it, in place of value")
+		}
+		return value
+	}
+	value, err := bind.FromJSON([]byte(cmp.Or(string(req.Value), "null")))
+	if err != nil {
+		b.Invalid("value", "JSON that is nested at most 128 levels deep")
+	}
+	return value
+}
+
+// deleteEvent removes an unconsumed event.
+func (s *Server) deleteEvent(w http.ResponseWriter, r *http.Request, req *apitype.DeleteEventRequest) error {
+	number, ok := state.ParseEventID(req.EventID)
+	if !ok {
+		return notFound("event", req.EventID)
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), readTimeout)
+	defer cancel()
+	if err := s.checkWorkspace(ctx, r, req.WorkspaceID); err != nil {
+		return err
+	}
+	auditRecordOf(r).addSubject("eventId", req.EventID)
+	q := &scheduler.DeleteEvent{RequestID: req.RequestID, Workspace: req.WorkspaceID, Event: number}
+	_, err := s.decideOnce(w, r, q, &q.RequestID)
+	return err
+}
+
+// listEvents lists the unconsumed events and the open waits of a workspace.
+func (s *Server) listEvents(w http.ResponseWriter, r *http.Request, params *apitype.EventsQuery) (*apitype.Events, error) {
+	workspace := r.PathValue("workspace")
+	reading, err := s.readWorkspace(w, r, workspace)
+	if err != nil {
+		return nil, err
+	}
+	v := reading.View
+	pending, waits := v.Events(workspace), v.EventWaits(workspace)
+	if params.Key != "" {
+		pending, waits = v.EventsByKey(workspace, params.Key), v.EventWaitsByKey(workspace, params.Key)
+	}
+	doc := &apitype.Events{Pending: []apitype.PendingEvent{}, Waits: []apitype.EventWait{}}
+	for e := range pending {
+		if doc.PendingCount++; doc.PendingCount <= maxEvents {
+			doc.Pending = append(doc.Pending, apitype.PendingEvent{ID: state.EventID(e.Number), Key: e.Key, ExpiresAt: e.ExpiresAt, EventContent: newEventContent(v, e)})
+		}
+	}
+	for in := range waits {
+		if scheduler.EventReceiver(v, in) == nil {
+			continue
+		}
+		if doc.WaitCount++; doc.WaitCount <= maxEvents {
+			doc.Waits = append(doc.Waits, newEventWait(v, in))
+		}
+	}
+	return doc, nil
+}
+
+func newEventContent(v *state.View, e *state.Event) apitype.EventContent {
+	value, _ := json.Marshal(newValueDoc(v, &e.Value)) // never fails
+	return apitype.EventContent{Value: value, Preview: preview.Arguments([]state.Value{e.Value}), SentAt: e.CreatedAt,
+		SentBy: cmp.Or(e.Sender, archive.Creator(v, e.CreatedBy))}
+}
+
+func newEventWait(v *state.View, in *state.Input) apitype.EventWait {
+	wait, step := in.Event, state.StepID{Run: in.Run, Number: in.Event.Step}
+	doc := apitype.EventWait{Key: wait.Key, RunID: in.Run, StepID: step.String(), Status: "waiting", CreatedAt: in.CreatedAt, Deadline: wait.Deadline}
+	if s := v.Step(step); s != nil {
+		doc.Module, doc.Target = s.Module, s.Target
+	}
+	if r := in.Response; r != nil {
+		if doc.Status = r.Type.String(); r.Value != nil {
+			doc.EventID = state.EventID(wait.Number)
+			doc.EventContent = newEventContent(v, &state.Event{Value: *r.Value, CreatedAt: wait.SentAt, CreatedBy: r.CreatedBy, Sender: wait.Sender})
+		}
+	}
+	return doc
+}
+
+// eventInputsOf returns the waits for events that the attempts of a step have made up to e, in the
+// order of their creation. It omits those that were withdrawn.
+func eventInputsOf(v *state.View, e *state.Execution) (waits []*state.Input) {
+	if v.Run(e.Run).Inputs == 0 {
+		return nil
+	}
+	for attempt := range v.Attempts(e.ID().StepID()) {
+		if attempt.Attempt > e.Attempt || attempt.RecurrenceStart != e.RecurrenceStart || !v.Inherits(e.Workspace, attempt.Workspace) {
+			continue
+		}
+		waits = slices.AppendSeq(waits, v.InputsOf(attempt.ID()))
+	}
+	return slices.DeleteFunc(waits, func(in *state.Input) bool {
+		return in.Event == nil || in.Response != nil && in.Response.Type == state.ResponseCancelled
+	})
+}
+
+// eventWaitsOf returns the latest waits of a step for events, as of the attempt e.
+func eventWaitsOf(v *state.View, e *state.Execution) (docs []apitype.EventWait) {
+	waits := eventInputsOf(v, e)
+	for _, in := range waits[max(0, len(waits)-maxEvents):] {
+		docs = append(docs, newEventWait(v, in))
+	}
+	return docs
+}
+
+// isEventWait reports whether id identifies a wait for an event. Such an input is not a question.
+func isEventWait(v *state.View, id string) bool {
+	parsed, ok := state.ParseInputID(id)
+	return ok && v.Input(parsed) != nil && v.Input(parsed).Event != nil
+}
+
+// addEvents adds the outcomes of a step's waits for events to the document.
+func (c *valueCollector) addEvents(e *state.Execution) {
+	for _, in := range eventInputsOf(c.v, e) {
+		if in.Response == nil {
+			continue
+		}
+		recorded := apitype.RecordedEvent{Key: in.Event.Key}
+		if in.Response.Value != nil {
+			value := c.value(in.Response.Value)
+			recorded.Value = &value
+		}
+		c.doc.Events = append(c.doc.Events, recorded)
+	}
+}

@@ -1,0 +1,64 @@
+package api
+
+import (
+	"cmp"
+	"context"
+	"net/http"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/api/bind"
+	"github.com/coflux-mesh/coflux/node/api/webhook"
+	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/internal/fields"
+	"github.com/coflux-mesh/coflux/scheduler"
+)
+
+// checkEventWebhook validates the configuration of a webhook that sends events.
+func checkEventWebhook(b *fields.Object, t state.WebhookConfig) {
+	switch {
+	case t.Module != "" || t.Target != "":
+		b.Reject("event", "invalid", "a webhook either starts a workflow or sends an event: add a second webhook for the other")
+	case t.Body != "" || len(t.Headers) > 0 || t.Wait != 0:
+		b.Reject("event", "invalid", "the value of the event is the whole body and nothing is awaited, so body, headers and wait do not apply")
+	}
+	if err := scheduler.CheckEventKey(t.Event); err != nil {
+		b.Reject("event", "invalid", asError(err).Message)
+	} else if err := webhook.CheckKeyTemplate(t.Event); err != nil {
+		b.Reject("event", "invalid", fields.Quote(t.Event)+" is not a valid event key: "+err.Error())
+	}
+}
+
+// deliverEvent sends the body of an authenticated request as an event.
+func (s *Server) deliverEvent(w http.ResponseWriter, r *http.Request, h *state.Webhook, delivery string, data []byte) (acceptedCall, error) {
+	q, t := &scheduler.CallEventWebhook{Webhook: h.ID, Sealed: h.Sealed, Delivery: delivery}, h.Terms
+	body, err := senderOf(t).Parse(r.Header, data)
+	if err == nil {
+		q.Key, err = senderOf(t).EventKey(t.Event, r.Header, data)
+	}
+	if err != nil {
+		return acceptedCall{}, &apitype.Error{Code: scheduler.CodeBadRequest, Message: err.Error(), Hint: "'coflux webhooks update --event' changes the key"}
+	}
+	if err := scheduler.CheckEventKey(q.Key); err != nil {
+		return acceptedCall{}, err
+	}
+	argument, err := bind.FromJSON([]byte(cmp.Or(string(body.JSON), "null")))
+	if err != nil {
+		return acceptedCall{}, &apitype.Error{Code: scheduler.CodeBadRequest, Message: "the body is " + err.Error()}
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), replyTimeout/2)
+	defer cancel()
+	if q.Value, err = s.store(ctx, argument); err != nil {
+		return acceptedCall{}, err
+	}
+	decision, err := s.decideOnce(w, r, q, &q.RequestID)
+	return acceptedCall{Answer: decision}, err
+}
+
+// respondToEvent responds to a webhook request that has sent an event.
+func respondToEvent(w http.ResponseWriter, r *http.Request, h *state.Webhook, sent scheduler.Answer) {
+	if senderOf(h.Terms).ShowsResponse(r.Header) {
+		writeMessage(w, nil)
+		return
+	}
+	writeJSON(w, http.StatusOK, calledDoc{RunID: apitype.OrNil(sent.RunID), Repeated: sent.Repeated, EventID: state.EventID(sent.Event)})
+}

@@ -1,0 +1,78 @@
+package apitype
+
+import "encoding/json"
+
+// SendEventRequest is the body of POST /api/send_event.
+type SendEventRequest struct {
+	WorkspaceID    string          `json:"workspaceId,omitempty" check:"text"` // required unless workspace is set
+	Workspace      string          `json:"workspace,omitempty" check:"text"`   // workspace name; ignored if workspaceId is set
+	Key            string          `json:"key"`                                // what the receiver waits for: at most 200 bytes, without control characters
+	Value          json.RawMessage `json:"value,omitempty"`                    // any JSON; defaults to null
+	PythonValue    string          `json:"pythonValue,omitempty"`              // replaces value: a value as the Python client encodes it
+	IdempotencyKey string          `json:"idempotencyKey,omitempty"`           // sends with the same key and idempotency key within 7 days count once
+	Idempotent
+}
+
+// SentEvent is the reply of POST /api/send_event.
+type SentEvent struct {
+	EventID  string `json:"eventId"`
+	RunID    string `json:"runId,omitempty"`    // the run that was waiting for the event; omitted if the event was queued
+	Repeated bool   `json:"repeated,omitempty"` // the idempotency key was used before, and the other fields describe that send
+}
+
+// DeleteEventRequest is the body of POST /api/delete_event.
+type DeleteEventRequest struct {
+	WorkspaceID string `json:"workspaceId" check:"text"`
+	EventID     string `json:"eventId" check:"text"`
+	Idempotent
+}
+
+// EventsQuery is the query of GET /topics/workspaces/{workspace}/events.
+type EventsQuery struct {
+	Key string `json:"key,omitempty"` // only events and waits with this key
+}
+
+// Events lists the unconsumed events of a workspace, and the waits that have no event yet.
+type Events struct {
+	Pending []PendingEvent `json:"pending"` // oldest first, at most 1,000
+	Waits   []EventWait    `json:"waits"`   // by key and then oldest first, at most 1,000
+	// PendingCount and WaitCount include those that the lists omit.
+	PendingCount int `json:"pendingCount"`
+	WaitCount    int `json:"waitCount"`
+}
+
+// PendingEvent is an event that no wait has received.
+type PendingEvent struct {
+	ID        string `json:"id"`
+	Key       string `json:"key"`
+	ExpiresAt int64  `json:"expiresAt"`
+	EventContent
+}
+
+// EventContent is the value and the origin of an event.
+type EventContent struct {
+	Value   json.RawMessage `json:"value,omitempty"`   // as in the run document
+	Preview string          `json:"preview,omitempty"` // the beginning of the value, as text
+	SentAt  int64           `json:"sentAt,omitempty"`
+	SentBy  string          `json:"sentBy,omitempty"` // the token, user, webhook or execution that sent it
+}
+
+// EventWait is a wait of a step for an event.
+type EventWait struct {
+	Key       string `json:"key"`
+	RunID     string `json:"runId"`
+	StepID    string `json:"stepId"`
+	Module    string `json:"module"`
+	Target    string `json:"target"`
+	Status    string `json:"status"` // waiting, received or timeout
+	CreatedAt int64  `json:"createdAt"`
+	Deadline  int64  `json:"deadline,omitempty"` // when it times out; omitted if it never does
+	EventID   string `json:"eventId,omitempty"`  // the event that it received, which the next fields describe
+	EventContent
+}
+
+// RecordedEvent is how a wait of a step has ended.
+type RecordedEvent struct {
+	Key   string      `json:"key"`
+	Value *ExactValue `json:"value"` // null for a timeout
+}

@@ -1,0 +1,47 @@
+package pyexec
+
+import "encoding/json"
+
+// EventRequest waits for an event (await_event) or sends one (send_event).
+type EventRequest struct {
+	Number int64  `json:"-"`
+	Key    string `json:"key"`
+	// Item is the position in its map of the item that a batch is working on, or nil.
+	Item *int `json:"item"`
+	// Position is a digest of the checkpoints that a step without a history has read.
+	Position string `json:"position"`
+	Iteration
+
+	// Timeout and Continues are as in scheduler.AwaitEvent.
+	Timeout   *int64 `json:"timeout_ms"`
+	Continues string `json:"continues"`
+
+	// Value and IdempotencyKey are as in scheduler.EmitEvent.
+	Value          Value  `json:"value"`
+	IdempotencyKey string `json:"idempotency_key"`
+}
+
+// EventReply identifies the input of a wait, or the event that was sent.
+type EventReply struct {
+	ID    string `json:"id"`
+	Stale bool   `json:"stale,omitempty"` // as in scheduler.AwaitEvent and scheduler.EmitEvent
+}
+
+// onEvent returns the handler of a message that a method of Caller serves.
+func onEvent(serve func(Caller, EventRequest, func(EventReply, error))) func(*execution, int64, json.RawMessage) error {
+	return func(x *execution, id int64, params json.RawMessage) error {
+		var req EventRequest
+		if err := parse(params, &req); err != nil {
+			return err
+		}
+		req.Number = id
+		slot := x.exec.replies.ordered(id, "event_error")
+		x.call(func(h Caller) {
+			serve(h, req, func(r EventReply, err error) {
+				slot.reply(r, err)
+				x.exec.dropFiles(req.Value)
+			})
+		})
+		return nil
+	}
+}

@@ -1,0 +1,1 @@
+"""Events: messages that a running task or workflow waits for by key."""

@@ -1,0 +1,119 @@
+"""wait_for_event, next_event and send_event."""
+
+from __future__ import annotations
+
+from coflux import _context
+from coflux._events import _waits
+from coflux._events._waits import EventHandle
+from coflux._options import milliseconds
+
+TYPE_CHECKING = False
+
+if TYPE_CHECKING:
+    from typing import Any, TypeVar, overload
+
+    from coflux._options import Duration
+
+    T = TypeVar("T")
+
+_MAX_KEY_BYTES = 200  # scheduler.MaxEventKey
+_WARNING = 4  # log level
+
+if TYPE_CHECKING:
+
+    @overload
+    def wait_for_event(key: str, type: type[T], *, timeout: Duration | None = None) -> T: ...
+    @overload
+    def wait_for_event(
+        key: str, type: object = None, *, timeout: Duration | None = None
+    ) -> Any: ...
+
+
+def wait_for_event(key: str, type: Any = None, *, timeout: Duration | None = None) -> Any:
+    """Waits for the next event with a key, without holding a slot, and returns its value.
+
+    The events of a key form a queue, and each goes to one wait. A step that is replayed, retried or
+    rerun gets the same events again.
+
+    key: any text of up to 200 bytes, such as "paid:7".
+    type: the type to convert the value to, such as a dataclass, a pydantic model or list[int]. A
+        value that does not match raises EventTypeError.
+    timeout: how long to wait before raising TimeoutError, such as 30 or "2d". None waits forever,
+        and 0 takes only an event that has already arrived.
+    """
+    return next_event(key, type, timeout=timeout).result()
+
+
+if TYPE_CHECKING:
+
+    @overload
+    def next_event(
+        key: str, type: type[T], *, timeout: Duration | None = None
+    ) -> EventHandle[T]: ...
+    @overload
+    def next_event(
+        key: str, type: object = None, *, timeout: Duration | None = None
+    ) -> EventHandle[Any]: ...
+
+
+def next_event(key: str, type: Any = None, *, timeout: Duration | None = None) -> EventHandle[Any]:
+    """Returns a handle for the next event with a key, to await or to pass to select().
+
+    The handle takes an event only while the function waits for it, so one that loses a select() or
+    whose coroutine is cancelled consumes nothing.
+
+    key: as for wait_for_event().
+    type: as for wait_for_event().
+    timeout: as for wait_for_event(). It counts from the first wait for the handle.
+    """
+    check_key(key)
+    if isinstance(type, (str, int, float)):
+        raise TypeError(f"{type!r} is not a type: to set a timeout, write timeout={type!r}")
+    timeout_ms = None if timeout is None else milliseconds("timeout", timeout)
+    if _context.entered() is None:
+        from coflux._events._local import LocalEventHandle
+
+        return LocalEventHandle(key, type, timeout_ms)
+    return EventHandle(key, type, timeout_ms)
+
+
+def send_event(key: str, value: object = None, *, idempotency_key: str | None = None) -> None:
+    """Sends an event from a task or workflow, and returns once the mesh has stored it.
+
+    If the step is replayed, retried or rerun, it does not send the event again. To send from
+    outside a run, use Client.send_event().
+
+    key: the key that the receiver waits for.
+    value: anything that can be passed to a task.
+    idempotency_key: makes all sends with this key and idempotency key within 7 days count once,
+        whichever run or client they come from.
+    """
+    check_key(key)
+    if _context.entered() is None:
+        from coflux._events import _local
+
+        return _local.send(key, value, idempotency_key)
+    context = _waits.connected_context()
+    params = {
+        **_waits.identity(context, key),
+        "value": context.serialize(value, f"the event {key!r} was given", keyed=True),
+        "idempotency_key": idempotency_key or "",
+    }
+    if context.ask("send_event", params).get("stale"):
+        context.log(
+            _WARNING,
+            "An earlier attempt has already sent the event {key} with a different value. It was not"
+            " sent again.",
+            {"key": key},
+        )
+
+
+def check_key(key: str) -> None:
+    if not isinstance(key, str):
+        raise TypeError(f"an event key must be a string, not {type(key).__name__}")
+    if not 0 < len(key.encode()) <= _MAX_KEY_BYTES:
+        raise ValueError(
+            f"the event key is {len(key.encode())} bytes long: use 1 to {_MAX_KEY_BYTES} bytes"
+        )
+    if any(c < " " or "\x7f" <= c <= "\x9f" for c in key):
+        raise ValueError(f"the event key {key!r} is not valid: it contains a control character")

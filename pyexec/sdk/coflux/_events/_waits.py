@@ -1,0 +1,291 @@
+"""EventHandle, and how it waits.
+
+Each time that the function blocks on a handle, the node creates an input for it, which the
+scheduler resolves with an event or a timeout. If the function continues without that outcome, the
+input is withdrawn, and an event that it has received returns to the queue. See rule 15 in
+scheduler/RULES.md.
+"""
+
+from __future__ import annotations
+
+import sys
+import time
+from _thread import RLock
+
+from coflux import _context, _errors, _handles, _time
+from coflux._durable._stack import is_only_thread
+from coflux._events import _types
+from coflux._generic import T_co
+from coflux._options import milliseconds
+
+TYPE_CHECKING = False
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+    from typing import Any, NoReturn
+
+    from coflux._context import Context, Key
+    from coflux._options import Duration
+
+# How long a durable workflow keeps its process during a long wait, in milliseconds.
+_RELEASE_AFTER_MS = 1000
+
+
+class EventHandle(_handles.Handle[T_co]):
+    """The next event with a key: the handle that next_event() returns.
+
+    Its result is the value of the event. It belongs to the function that created it, and cannot be
+    passed to other calls.
+    """
+
+    _kind = "event"
+
+    def __init__(self, _key: str, _type: Any, _timeout_ms: int | None) -> None:
+        self._event_key, self._type, self._timeout_ms = _key, _type, _timeout_ms
+        self._lock = RLock()
+        self._outcome: dict[str, Any] | None = None
+        self._input: str | None = None  # the open input
+        self._stale = False  # as in scheduler.AwaitEvent
+        self._continues = ""  # the last input that was withdrawn
+        self._users = 0  # the threads and coroutines that are waiting
+
+    @property
+    def key(self) -> str:
+        """The key of the event."""
+        return self._event_key
+
+    @property
+    def id(self) -> str:
+        """The same as key."""
+        return self._event_key
+
+    def result(self) -> T_co:
+        """Waits for the event and returns its value, or raises TimeoutError."""
+        if self._outcome is None:
+            self._select([self], False)
+        return self._read()
+
+    async def _awaited(self) -> T_co:
+        from coflux._durable import _event_order
+
+        context = connected_context()
+        with _Waiting([self]):
+            while (key := self._open()) is not None:
+                suspense_ms = _context.suspense_timeout_ms.get()
+                with _event_order.waiting() as wait:
+                    if wait is not None and suspense_ms is None and _may_release([self]):
+                        wait.suspend_at = time.monotonic() + _RELEASE_AFTER_MS / 1000
+                        wait.only_if_idle = True
+                    outcome = await context.outcome(key, suspense_ms, wait)
+                self._settle(key, outcome)
+        return self._read()
+
+    if not TYPE_CHECKING:
+
+        def poll(self, timeout=None, default=None):
+            """Returns the value if an event arrives within the timeout, and otherwise the default.
+
+            timeout: how long to wait; None or 0 does not wait.
+            default: what to return if there is no event.
+            """
+            return self._read() if self._poll(timeout) else default
+
+    def _poll(self, timeout: Duration | None) -> bool:
+        context, timeout_ms = connected_context(), milliseconds("timeout", timeout)
+        with _Waiting([self]):
+            while (key := self._open()) is not None:
+                if context.history is not None:
+                    outcome = context.history.poll(key, timeout_ms)
+                else:
+                    found = context.select([key], timeout_ms, False)
+                    outcome = found and found[1]
+                if outcome is None:
+                    return False
+                self._settle(key, outcome)
+        return True
+
+    def cancel(self) -> None:
+        """Makes result() raise ExecutionCancelled, unless the handle already has its outcome."""
+        with self._lock:
+            self._outcome = self._outcome or {"status": "cancelled"}
+            if keys := self._withdraw():
+                connected_context().cancel(keys)
+
+    def _select(self, handles: Sequence[_handles.Handle[Any]], cancel_remaining: bool) -> int:
+        """Implements select() for handles that include this one."""
+        context = connected_context()
+        events = [handle for handle in handles if isinstance(handle, EventHandle)]
+        others = [handle._key for handle in handles if not isinstance(handle, EventHandle)]
+        with _Waiting(events):
+            while not (done := [handle for handle in events if handle._outcome is not None]):
+                keys = [h._open() if isinstance(h, EventHandle) else h._key for h in handles]
+                open_keys = [key for key in keys if key is not None]
+                if len(open_keys) < len(keys):
+                    continue  # another thread has finished a handle
+                index = _first(context, open_keys, events)
+                if not isinstance(winner := handles[index], EventHandle):
+                    break
+                winner._settle(open_keys[index], context.known(open_keys[index]))
+            else:
+                winner = done[0]
+        if cancel_remaining:
+            for handle in events:
+                handle.cancel()
+            if losers := [key for key in others if key[0] == "execution" and key != winner._key]:
+                _handles.cancel(losers)
+        return next(index for index, handle in enumerate(handles) if handle is winner)
+
+    def _open(self) -> Key | None:
+        """Returns the input to wait for, or None if the handle has its outcome."""
+        with self._lock:
+            if self._outcome is not None:
+                return None
+            if self._input is None:
+                context = connected_context()
+                context.require_own_step()  # a wait would hold up the other items of a batch
+                params = {"timeout_ms": self._timeout_ms, "continues": self._continues}
+                reply = context.ask("await_event", {**identity(context, self.key), **params})
+                self._input, self._stale = reply["id"], reply.get("stale", False)
+            return "input", self._input
+
+    def _settle(self, key: Key, outcome: dict[str, Any] | None) -> None:
+        """Takes the outcome of an input, unless the handle has to wait again with a new one."""
+        if outcome is None:
+            raise TimeoutError("the wait ended without an outcome")
+        with self._lock:
+            if key[1] != self._input:
+                return  # another waiter was faster
+            self._input, self._continues = None, key[1]
+            if outcome["status"] == "ok" or outcome["status"] == "timeout" and self._counts(key):
+                self._outcome = outcome
+
+    def _counts(self, key: Key) -> bool:
+        """Reports whether a timeout applies. After a retry, only one in the history does."""
+        history = _context.current().history
+        return not self._stale if history is None else history.timed_out(key, self._stale)
+
+    def _withdraw(self) -> list[Key]:
+        """Gives up the open input, and returns it for the caller to cancel."""
+        if self._input is None:
+            return []
+        self._continues = self._input
+        self._input = None
+        return [("input", self._continues)]
+
+    def _read(self) -> T_co:
+        assert self._outcome is not None
+        if self._outcome["status"] == "timeout":
+            seconds = (self._timeout_ms or 0) / 1000
+            raise TimeoutError(f"no event {self.key!r} arrived within {_describe(seconds)}")
+        if self._outcome["status"] == "cancelled":
+            raise _errors.ExecutionCancelled(f"the wait for the event {self.key!r} was cancelled")
+        if "made" not in self._outcome:
+            self._outcome["made"] = _context.current().deserialize(self._outcome.get("value"))
+        return _types.convert(self.key, self._outcome["made"], self._type)  # type: ignore[no-any-return]
+
+    def __eq__(self, other: object) -> bool:
+        return self is other
+
+    def __hash__(self) -> int:
+        return id(self)
+
+    def __reduce__(self) -> NoReturn:
+        raise TypeError(
+            f"{self!r} belongs to the function that created it: pass its key or its result() instead"
+        )
+
+    def __repr__(self) -> str:
+        return f"<EventHandle {self.key!r}>"
+
+
+class _Waiting:
+    """Withdraws the inputs of handles once nothing waits for them anymore."""
+
+    def __init__(self, handles: Sequence[EventHandle[Any]]) -> None:
+        self._handles = handles
+
+    def __enter__(self) -> None:
+        for handle in self._handles:
+            with handle._lock:
+                handle._users += 1
+
+    def __exit__(self, *exc_info: object) -> None:
+        keys: list[Key] = []
+        for handle in self._handles:
+            with handle._lock:
+                handle._users -= 1
+                if not handle._users:
+                    keys += handle._withdraw()
+        if keys and _context.active() and _context.current().is_connected():
+            _context.current().cancel(keys)
+
+
+def _first(context: Context, keys: list[Key], events: Sequence[EventHandle[Any]]) -> int:
+    """Returns the index of the first key that has an outcome."""
+    suspense_ms = _context.suspense_timeout_ms.get()
+    asyncio = sys.modules.get("asyncio")
+    if (
+        suspense_ms is None
+        and (asyncio is None or asyncio._get_running_loop() is None)
+        and _may_release(events)
+        and is_only_thread()
+    ):
+        suspense_ms = _RELEASE_AFTER_MS
+    if context.history is not None:
+        winner = context.history.select(keys, suspense_ms, False)
+    else:
+        found = context.select(keys, suspense_ms, True)
+        winner = None if found is None else found[0]
+    if winner is None:
+        raise TimeoutError("the wait ended without an outcome")
+    return winner
+
+
+def _may_release(events: Sequence[EventHandle[Any]]) -> bool:
+    """Reports whether a wait may be long, and a replay would return to it cheaply."""
+    context = _context.current()
+    return (
+        context.is_workflow
+        and context.history is not None
+        and not context.writing
+        and all(
+            handle._timeout_ms is None or handle._timeout_ms >= _time.SUSPEND_THRESHOLD * 1000
+            for handle in events
+        )
+        and context.history.is_worth_replaying()
+        and _time.can_resume()
+    )
+
+
+def _describe(seconds: float) -> str:
+    for unit, length in (("d", 86400), ("h", 3600), ("m", 60)):
+        if seconds >= length and not seconds % length:
+            return f"{seconds / length:g}{unit}"
+    return f"{seconds:g}s"
+
+
+def connected_context() -> Context:
+    """Returns the current execution, or raises if it can no longer make requests."""
+    if not _context.active() or not _context.current().is_connected():
+        raise RuntimeError(
+            "events can only be used in the execution's own process, before its function returns:"
+            " use coflux.Client to send them from anywhere else"
+        )
+    return _context.current()
+
+
+def identity(context: Context, key: str) -> dict[str, object]:
+    """Returns the parameters by which the node matches a send or wait with an earlier attempt."""
+    params: dict[str, object] = {"key": key, "item": context.item}
+    if context.history is None and context.checkpoints_read:
+        from coflux import _checkpoints
+
+        params["position"] = _checkpoints.position(_content_key)
+    return params
+
+
+def _content_key(value: object) -> str:
+    from coflux import _prompt
+
+    sent = _context.current().serialize(value, keyed=True, canonical=True)
+    return str(sent.get("canonical") or _prompt._content(sent))
